@@ -8,6 +8,7 @@
 
 import { createHash, randomFillSync } from 'node:crypto';
 import type { Clock } from '../model/ports.js';
+import { networkOf } from '../model/security/host.js';
 
 const seedSize = 16;
 const slotsCount = 2 ** 17;
@@ -21,14 +22,6 @@ export function createFailureMemory(): FailureMemory {
   const memory = new SharedArrayBuffer(seedSize + slotsCount * Float64Array.BYTES_PER_ELEMENT);
   randomFillSync(new Uint8Array(memory, 0, seedSize));
   return memory;
-}
-
-/** An IPv4 address, or the /64 prefix of an IPv6 address, because one IPv6 host can use all addresses of its prefix. */
-export function networkOf(host: string): string {
-  if (!host.includes(':')) return host;
-  const [head = [], tail = []] = host.split('::').map((half) => (half === '' ? [] : half.split(':')));
-  const zeros = Array.from({ length: Math.max(0, 8 - head.length - tail.length) }, () => '0');
-  return [...head, ...zeros, ...tail].slice(0, 4).join(':');
 }
 
 /**

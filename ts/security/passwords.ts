@@ -1,9 +1,10 @@
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { failed, ok } from '../model/result.js';
+import { networkOf } from '../model/security/host.js';
 import type { Login, LoginMechanism } from '../model/security/login.js';
 import type { SecurityView } from '../model/security/tables.js';
 import { findUser, principalNameError, type ScramCredential, type ScramMechanism, secretNames } from '../model/security/users.js';
-import { type FailureLimiter, networkOf } from './failure-limiter.js';
+import type { FailureLimiter } from './failure-limiter.js';
 import type { FairQueue } from './fair-queue.js';
 import { type Attempt, invalid, queueIsFull } from './rejection.js';
 import { parseScramFinal, parseScramFirst, type ScramClientFinal, type ScramClientFirst } from './sasl-messages.js';

@@ -102,9 +102,7 @@ export function testKafkaMatrix(options: readonly string[]): void {
     for (const each of cases.filter(({ api }) => !['AddPartitionsToTxn', 'InitProducerId'].includes(api.name))) {
       const need = recordsNeedOf(each.needs);
       if (need === undefined) continue;
-      // The token may describe the topic, so its name and ID are no secret.
-      const { secret: _, ...visible } = each;
-      for (const version of each.versions) expectDenied(visible, need, version, await each.send(keyLimited, version));
+      for (const version of each.versions) expectDenied(each, need, version, await each.send(keyLimited, version));
     }
     expect(await state()).toEqual(before);
   });

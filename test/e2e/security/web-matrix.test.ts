@@ -139,7 +139,7 @@ describe.each([
       const need = recordsNeedOf(each.needs);
       if (need === undefined) continue;
       const response = await send(sender, each);
-      // visitor-tokens.test.ts checks the records that these get.
+      // visitor-tokens.long.test.ts checks the records that these get.
       if (each.isNarrowedToKeys) expect(errorNamesIn(response), titleOf(each)).toEqual([]);
       else expectDenied(each, need, response);
     }

@@ -22,11 +22,11 @@ async function issue(fixture: LoginFixture, fields: Record<string, unknown>) {
 }
 
 /** The access of a token that the super user alice issued. */
-async function accessWith(fields: Record<string, unknown>, superUsers = ['User:alice']): Promise<Access> {
+async function accessWith(fields: Record<string, unknown>): Promise<Access> {
   const fixture = await LoginFixture.withAlice();
   const { token } = valueIn(await issue(fixture, fields));
   const { principal } = valueIn(await fixture.authenticator.token(browser, token));
-  const settings = { superUsers, allowsEveryoneWithoutAcl: false };
+  const settings = { superUsers: ['User:alice'], allowsEveryoneWithoutAcl: false };
   const authorizer = new AclAuthorizer(settings, { security: fixture.view.security, onDenied: () => undefined });
   return new Access({ authorizer, audit: noAuditLog }, { ...origin, principal });
 }
@@ -51,15 +51,15 @@ test('a key-limited entry allows describing the topic, and no request that does 
   expect(access.check(actions.describeTopic('orders'))).toBeUndefined();
   expect(access.check(actions.allocateProducer)).toBeUndefined();
   for (const action of [actions.consume, actions.produce, actions.describeProducers, actions.registerSchema])
-    expect(access.check(action('orders'))?.message).toContain("limited to some keys of the topic 'orders'");
+    expect(access.check(action('orders'))?.message).toContain('limited to some keys of the topic');
 });
 
-test('a denial says if the scope was the reason, and names the resource unless it is a hidden topic', async () => {
-  const fields = { readTopics: [{ topic: 'orders', keys: ['ann'] }] };
-  const [access, withoutAcls] = [await accessWith(fields), await accessWith(fields, [])];
-  expect(access.check(actions.produce('orders'))?.message).toMatch(/scope .* lacks the write permission on the topic 'orders'/);
+test('a denial says if the scope was the reason, and names the resource if the client did', async () => {
+  const access = await accessWith({ readTopics: [{ topic: 'orders', keys: ['ann'] }] });
+  const message = expect.stringMatching(/scope .* lacks the read permission on the topic 'other'/);
+  expect(access.checkFiltered('other', matchAll)).toMatchObject({ error: { message } });
   expect(access.check(actions.joinGroup('shipping'))?.message).toContain("the group 'shipping'");
-  expect(withoutAcls.check(actions.consume('orders'))?.message).not.toContain('orders');
+  expect(access.check(actions.consume('orders'))?.message).not.toContain('orders');
 });
 
 test('an entry without keys lifts the limit, but only for its own operation', async () => {

@@ -5,6 +5,7 @@ import { type AddressInfo, isIP } from 'node:net';
 import { hostname } from 'node:os';
 import { setTimeout } from 'node:timers/promises';
 import { type Address, formatAddress, isWildcard } from '../../model/quantities.js';
+import { canonicalHost, networkOf } from '../../model/security/host.js';
 import type { ApiResponse } from '../control/status.js';
 import { messageOf, RequestError } from '../errors.js';
 import { CallerRejectedError } from '../security/node-api.js';
@@ -33,7 +34,7 @@ const inactivityTimeoutMs = 120_000;
  */
 const failedLoginDelayMs = 500;
 
-/** A limit on connections or requests, of which one address can take only a part. */
+/** A limit on connections or requests, of which one IPv4 address or IPv6 network can take only a part. */
 class SharedLimit {
   readonly #totalMax: number;
   readonly #perAddressMax: number;
@@ -46,7 +47,8 @@ class SharedLimit {
   }
 
   /** Counts one connection or request. Returns the function that releases it, or undefined if a limit has been reached. */
-  take(address: string): (() => void) | undefined {
+  take(host: string): (() => void) | undefined {
+    const address = networkOf(canonicalHost(host) ?? host);
     if (this.#total >= this.#totalMax || (this.#counts.get(address) ?? 0) >= this.#perAddressMax) return undefined;
     this.#add(address, 1);
     return () => this.#add(address, -1);

@@ -82,7 +82,7 @@ export class Access {
     const shown = key === null ? 'a record without a key' : JSON.stringify(Buffer.from(key.slice(0, 100), 'latin1').toString());
     return {
       error: 'topic-authorization-failed',
-      message: `not authorized: the token may ${operation} only some keys of the topic '${topic}', and ${shown} is outside them`,
+      message: `not authorized: the token may ${operation} only some keys of the topic, and ${shown} is outside them`,
     };
   }
 

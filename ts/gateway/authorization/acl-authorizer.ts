@@ -42,16 +42,10 @@ export class AclAuthorizer implements Authorizer {
   check(requester: Requester, action: Action): Failure | undefined {
     if (this.allows(requester.principal, action)) return undefined;
     this.#ports.onDenied(requester, action);
-    const { principal } = requester;
-    // A client that named a topic by its ID must not learn the name of one that is hidden from it.
-    const {
-      resourceType,
-      resourceName = '',
-      isNamedByClient = resourceType === 'group' || resourceType === 'transactional-id',
-    } = action;
-    const isShown = isNamedByClient || (resourceType === 'topic' && this.allows(principal, actions.describeTopic(resourceName)));
-    const reason = describeDenial(principal, { ...action, isNamedByClient: isShown && action.resourceName !== undefined });
-    return { error: denialErrors[resourceType], message: `not authorized: ${reason}` };
+    return {
+      error: denialErrors[action.resourceType],
+      message: `not authorized: ${describeDenial(requester.principal, action)}`,
+    };
   }
 
   topicViewOf(principal: Principal): TopicView | undefined {
@@ -110,8 +104,10 @@ function describeDenial({ name, scope }: Principal, action: Action): string {
   return `the token is limited to some keys of ${describeResource(action)}, and this request needs all of them; ${instead}`;
 }
 
+/** Leaves out a topic's name by default, because a client that named the topic by its ID may not know it. */
 function describeResource({ resourceType, resourceName, isNamedByClient }: Action): string {
-  const name = isNamedByClient === true ? ` '${resourceName?.slice(0, shownNameLengthMax)}'` : '';
+  const isShown = isNamedByClient === true || resourceType === 'group' || resourceType === 'transactional-id';
+  const name = isShown && resourceName !== undefined ? ` '${resourceName.slice(0, shownNameLengthMax)}'` : '';
   return `${resourceName === undefined ? 'a' : 'the'} ${resourceType}${name}`;
 }
 

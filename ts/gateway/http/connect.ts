@@ -23,10 +23,9 @@ import {
 import type { Failure } from '../../model/errors.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { type Action, actions } from '../../model/security/actions.js';
-import { canonicalHost } from '../../model/security/host.js';
+import { canonicalHost, networkOf } from '../../model/security/host.js';
 import type { Principal } from '../../model/security/principal.js';
 import { findUser, secretNames } from '../../model/security/users.js';
-import { networkOf } from '../../security/failure-limiter.js';
 import { Access } from '../authorization/access.js';
 import type { Caller } from '../authorization/caller.js';
 import { callerWithHeader } from './authentication.js';

@@ -41,7 +41,7 @@ export const produceRecords: Route = {
   isForApplications: true,
   quota: 'producer_byte_rate',
   summary: 'Produce records: a JSON array of records, or a binary body as the value of a single record',
-  access: ({ topic = '' }) => [actions.produceKeys(topic)],
+  access: ({ topic = '' }) => [{ ...actions.produceKeys(topic), isNamedByClient: true }],
   parameters: [
     topicParameter,
     { name: 'partition', in: 'query', description: 'Partition for records that do not specify one', type: 'integer' },

@@ -2,6 +2,7 @@ import type { ExportedUser } from '../../model/backup.js';
 import type { ClusterCommands, Failure, SystemClock } from '../../model/ports.js';
 import { failed, type Result } from '../../model/result.js';
 import type { AuditLog, Requester } from '../../model/security/audit.js';
+import { networkOf } from '../../model/security/host.js';
 import type { SecurityView } from '../../model/security/tables.js';
 import { subjectProblem } from '../../model/security/token-limits.js';
 import {
@@ -13,7 +14,6 @@ import {
   type UserDescription,
   userChangesMax,
 } from '../../model/security/users.js';
-import { networkOf } from '../../security/failure-limiter.js';
 import type { FairQueue } from '../../security/fair-queue.js';
 import { deriveCredentials, passwordError } from '../../security/scram-keys.js';
 import type { Sessions } from '../../security/sessions.js';

@@ -1,4 +1,5 @@
 import type { Clock } from '../../model/ports.js';
+import { networkOf } from '../../model/security/host.js';
 import { anonymousName, type Principal } from '../../model/security/principal.js';
 import {
   type AppliedQuota,
@@ -10,7 +11,6 @@ import {
 } from '../../model/security/quotas.js';
 import type { SecurityView } from '../../model/security/tables.js';
 import { createSharedTable, SharedTable, type SharedTableMemory } from '../../ring/shared-table.js';
-import { networkOf } from '../../security/failure-limiter.js';
 import { ClientMeter, type QuotaCounts, rateQuotas } from './client-meter.js';
 import { TokenBucket } from './token-bucket.js';
 

@@ -14,9 +14,9 @@ import { StorageFault } from '../../model/assert.js';
 import type { Clock, ClusterWatch, DebugLog } from '../../model/ports.js';
 import { actions } from '../../model/security/actions.js';
 import type { Authorizer } from '../../model/security/authorizer.js';
+import { networkOf } from '../../model/security/host.js';
 import { anonymousName, type Principal } from '../../model/security/principal.js';
 import { createSharedTable, SharedTable, type SharedTableMemory } from '../../ring/shared-table.js';
-import { networkOf } from '../../security/failure-limiter.js';
 import { SerialTasks } from '../operations/serial-tasks.js';
 import { TokenBucket } from '../quotas/token-bucket.js';
 

@@ -2,8 +2,7 @@
 
 import type { ClientTransport } from '../../model/listeners.js';
 import type { ConnectionLimiter } from '../../model/ports.js';
-import { canonicalHost } from '../../model/security/host.js';
-import { networkOf } from '../../security/failure-limiter.js';
+import { canonicalHost, networkOf } from '../../model/security/host.js';
 
 /** Only this many X-Forwarded-For entries are examined, from the right, which bounds the work for one header. */
 const hopsMax = 16;

@@ -18,3 +18,11 @@ export function canonicalHost(text: string): string | undefined {
     .flatMap((value) => [value >> 8, value & 0xff])
     .join('.');
 }
+
+/** An IPv4 address, or the /64 prefix of an IPv6 address, because one IPv6 host can use all addresses of its prefix. */
+export function networkOf(host: string): string {
+  if (!host.includes(':')) return host;
+  const [head = [], tail = []] = host.split('::').map((half) => (half === '' ? [] : half.split(':')));
+  const zeros = Array.from({ length: Math.max(0, 8 - head.length - tail.length) }, () => '0');
+  return [...head, ...zeros, ...tail].slice(0, 4).join(':');
+}

@@ -148,7 +148,9 @@ function planOf({ operations, sequenceGuard, access }: RequestContext, { topicDa
   const slots = topicData.map(({ name, topicId, partitionData }) => {
     const isById = version >= topicIdsFrom;
     const topic = resolveTopicName(operations.routing, { name, topicId, isById });
-    const denial = transactionDenial ?? (topic.ok ? access.check(actions.produceKeys(topic.value)) : undefined);
+    const denial =
+      transactionDenial ??
+      (topic.ok ? access.check({ ...actions.produceKeys(topic.value), isNamedByClient: !isById }) : undefined);
     if (denial !== undefined) return partitionData.map(() => reject(denial));
     const sequenceCheck = (index: number, batch: Uint8Array, leaderEpoch?: number, isStillLeader?: () => boolean) =>
       sequenceGuard.checkFor(guardKey({ name, topicId }, index), batch, leaderEpoch, isStillLeader);

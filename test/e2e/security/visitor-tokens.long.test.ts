@@ -191,10 +191,8 @@ test('reads that name no keys get only those of the token, stored and live, on e
   }
   await write('live');
   for (const socket of sockets) {
-    const pushed = () => socket.messages.map((each) => (each.body === 'push' ? Buffer.from(each.push.batches) : '')).join();
-    await socket.until(() => pushed().includes('ann/live'));
-    expect(pushed()).toContain('ann/stored');
-    expect(pushed()).not.toMatch(/bob|no key/);
+    await socket.until(() => socket.values.includes('ann/live'));
+    expect(socket.values).toEqual(['ann/stored', 'ann/live']);
   }
   expect(await keysIn('reads', ann)).toEqual(['ann/stored', 'ann/live']);
   expect(await keysIn('reads', none)).toEqual([]);
