@@ -5,9 +5,10 @@ import { defineCommand } from '../command.js';
 
 /** Reads TOPIC, TOPIC=KEY or TOPIC^=PREFIX. A topic's name contains neither = nor ^. */
 function topicLimitOf(text: string): TopicLimit {
-  const [, topic = '', operator, key = ''] = /^(.*?)(\^?=)(.*)$/s.exec(text) ?? [];
-  if (operator === undefined) return text;
-  return operator === '=' ? { topic, keys: [key] } : { topic, keyPrefixes: [key] };
+  const at = text.indexOf('=');
+  if (at < 0) return text;
+  const [name, key] = [text.slice(0, at), text.slice(at + 1)];
+  return name.endsWith('^') ? { topic: name.slice(0, -1), keyPrefixes: [key] } : { topic: name, keys: [key] };
 }
 
 export const command = defineCommand({
