@@ -1,11 +1,15 @@
 import { expect, test } from 'vitest';
+import type { Deadlines } from '../../../ts/gateway/deadlines.js';
 import { gatherBounded, mapBounded, mapInSteps } from '../../../ts/gateway/operations/map-bounded.js';
 import { inRequest, onPartitions, RequestQueue } from '../../../ts/gateway/requests/queue.js';
 import type { RequestSettings } from '../../../ts/gateway/requests/scheduler.js';
+import { ShareFetch } from '../../../ts/gateway/share/share-fetch.js';
 import { BrokenInvariant, StorageFault } from '../../../ts/model/assert.js';
+import type { TopicId } from '../../../ts/model/ids.js';
 import type { ClusterView } from '../../../ts/model/ports.js';
 import { ok } from '../../../ts/model/result.js';
 import type { Authorizer } from '../../../ts/model/security/authorizer.js';
+import type { ShareHost } from '../../../ts/model/share-records.js';
 import { ManualClock } from '../../support/gateway/memory-cluster.js';
 import { quietScheduler } from '../../support/gateway/quiet-scheduler.js';
 
@@ -187,6 +191,24 @@ test("a sender's operations on many partitions run one at a time, with a pause, 
   clock.advance(1);
   turn();
   expect(ends.has('second')).toBe(true);
+});
+
+test('the later steps of share fetches on many partitions take one turn each', async () => {
+  const { clock, connect, turn, events } = newThread();
+  const partitions = Array.from({ length: 2000 }, (_, partition) => ({ topicId: 't' as TopicId, partition }));
+  const send: ShareHost['send'] = (_, done) => {
+    events.push('acquire');
+    clock.nowMs += 50;
+    done(ok([]));
+  };
+  const hostsOf = () => new Array(4).fill({ host: { send }, partitions });
+  const ports = { clock, deadlines: {} as Deadlines, followsLeaders: false, hostsOf };
+  const limits = { recordsMax: 1, sizeMax: 1, waitMs: 0, isRecordsMaxStrict: true };
+  const request = { groupId: 'g', memberId: 'm', partitions, ...limits };
+  connect('ann').send('fetch', 1, () => new ShareFetch(request, ports, () => events.push('done')).start());
+  await new Promise(setImmediate);
+  expect(events).toEqual(['fetch', 'acquire']);
+  expect(turn()).toEqual(['fetch', 'acquire', 'acquire']);
 });
 
 const raise = (error: Error) => () => {
