@@ -1,4 +1,6 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
+import { codecLoaders } from '../../../ts/sdk/core/compression/loaders.js';
+import { deferred } from '../../../ts/sdk/core/deferred.js';
 import type { Producer } from '../../../ts/sdk/core/producer/producer.js';
 import { json, text } from '../../../ts/sdk/core/serde.js';
 import { decodeClientMessage, decodeServerMessage } from '../../../ts/wire/proto/messages.js';
@@ -481,4 +483,33 @@ test("keeps in-flight bytes within the server's limit", async () => {
   await Promise.all(Array.from({ length: 80 }, (_, index) => producer.send({ topic: 't', partition: index % 40, value })));
   expect(peak).toBeGreaterThan(2 << 20);
   expect(peak).toBeLessThanOrEqual(4 << 20);
+});
+
+test('a codec that fails to load fails the send with the reason, and the next send loads it again', async () => {
+  const zstd = vi.fn(codecLoaders.zstd).mockRejectedValueOnce(new Error('HTTP 404'));
+  const { client } = await connectToModel(new ModelServer(), {}, undefined, { ...codecLoaders, zstd });
+  const producer = client.producer({ compression: 'zstd' });
+  await expect(producer.send({ topic: 't', value: 'lost' })).rejects.toMatchObject({
+    code: 'codec-unavailable',
+    reason: 'the zstd codec failed: HTTP 404',
+  });
+  await producer.send({ topic: 't', value: 'stored' });
+});
+
+test('a codec that hangs fails the send at the delivery timeout, once, and does not hold up later batches', async () => {
+  const server = new ModelServer();
+  const codec = await codecLoaders.lz4();
+  const hang = deferred<Uint8Array>();
+  const lz4 = { ...codec, compress: vi.fn(codec.compress).mockReturnValueOnce(hang.promise) };
+  const { client } = await connectToModel(server, {}, undefined, { ...codecLoaders, lz4: async () => lz4 });
+  const onError = vi.fn();
+  const producer = client.producer({ compression: 'lz4', deliveryTimeoutMs: 1000, onError });
+  await expect(producer.send({ topic: 't', partition: 0, value: 'lost' })).rejects.toMatchObject({
+    code: 'codec-unavailable',
+    reason: 'the lz4 codec failed: it was not ready within deliveryTimeoutMs',
+  });
+  expect(await producer.send({ topic: 't', partition: 0, value: 'stored' })).toMatchObject({ offset: 0 });
+  hang.resolve(Promise.reject(new Error('too late')));
+  await sleep(0);
+  expect(onError).toHaveBeenCalledOnce();
 });

@@ -7,6 +7,7 @@ type LocalCode =
   | 'buffer-full'
   | 'closed'
   | 'cluster-changed'
+  | 'codec-unavailable'
   | 'commit-failed'
   | 'connection-failed'
   | 'connection-lost'

@@ -11,7 +11,15 @@ export function writeClientPackage(target: string): void {
   for (const file of ['messages.js', 'messages.d.ts']) {
     cpSync(join(root, 'ts/wire/proto/generated', file), join(target, 'lib/wire/proto/generated', file));
   }
+  embedZstdWasm(target);
   copyDescription('ts/sdk', target);
+}
+
+/** Replaces ts/sdk/core/compression/zstd-wasm.ts, which says why. */
+function embedZstdWasm(target: string): void {
+  const base64 = readFileSync(join(root, 'node_modules/@bokuweb/zstd-wasm/dist/web/zstd.wasm'), 'base64');
+  const code = `export const zstdWasm = async () => Uint8Array.from(atob('${base64}'), (char) => char.charCodeAt(0));\n`;
+  writeFileSync(join(target, 'lib/sdk/core/compression/zstd-wasm.js'), code);
 }
 
 /** The SDK is a peer dependency and not a copy, so that an application has only one `MillraceError` class. */

@@ -1,5 +1,5 @@
 import type { CompressionName } from '../../../wire/records/header.js';
-import { CorruptDataError, type MillraceError } from '../errors.js';
+import { CorruptDataError, MillraceError } from '../errors.js';
 
 export interface Codec {
   compress(bytes: Uint8Array): Uint8Array | Promise<Uint8Array>;
@@ -25,11 +25,15 @@ export class Codecs {
   }
 
   async compress(name: CodecName, bytes: Uint8Array): Promise<Uint8Array> {
-    return (await this.#codec(name)).compress(bytes);
+    try {
+      return await (await this.#codec(name)).compress(bytes);
+    } catch (error) {
+      throw codecUnavailable(name, error);
+    }
   }
 
   async decompress(name: CodecName, bytes: Uint8Array): Promise<Uint8Array> {
-    const codec = await this.#codec(name);
+    const codec = await this.#codec(name).catch((error: unknown) => Promise.reject(codecUnavailable(name, error)));
     try {
       return await codec.decompress(bytes, this.decompressedSizeMax);
     } catch (error) {
@@ -48,9 +52,15 @@ export class Codecs {
   }
 }
 
+const reasonOf = (error: unknown) => (error instanceof Error ? error.message : String(error));
+
+export function codecUnavailable(name: CompressionName, cause: unknown): MillraceError {
+  const hint = "check that the codec's files can be loaded";
+  return new MillraceError('codec-unavailable', `the ${name} codec failed: ${reasonOf(cause)}`, false, hint);
+}
+
 function corruptCompression(name: CodecName, error: unknown): MillraceError {
-  const reason = error instanceof Error ? error.message : String(error);
-  return new CorruptDataError('corrupt-data', `failed to decompress ${name} data: ${reason}`);
+  return new CorruptDataError('corrupt-data', `failed to decompress ${name} data: ${reasonOf(error)}`);
 }
 
 /** Accumulates chunks of output whose final size is not known in advance, up to a limit. */

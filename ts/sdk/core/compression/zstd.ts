@@ -29,9 +29,21 @@ export const zstd: Codec = {
 let initPromise: Promise<void> | undefined;
 
 function ensureInitialized(): Promise<void> {
-  initPromise ??= init().catch((error: unknown) => {
+  initPromise ??= initialize().catch((error: unknown) => {
     initPromise = undefined;
     throw error;
   });
   return initPromise;
+}
+
+/** The type definitions for Node do not declare WebAssembly. */
+declare const WebAssembly: { compile(bytes: Uint8Array): Promise<unknown> };
+
+/** The library's `init` never settles if its module cannot be fetched or compiled, so both are tried here first. */
+async function initialize(): Promise<void> {
+  // The library's build for Node takes no argument, and reads its own file.
+  if (init.length === 0) return init();
+  const bytes = await (await import('./zstd-wasm.js')).zstdWasm();
+  await WebAssembly.compile(bytes);
+  await (init as (bytes: Uint8Array) => Promise<void>)(bytes);
 }

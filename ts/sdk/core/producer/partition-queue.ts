@@ -1,5 +1,6 @@
 import { stampBatch } from '../../../wire/records/batch-writer.js';
 import type { CompressionName } from '../../../wire/records/header.js';
+import { codecUnavailable } from '../compression/codec.js';
 import type { Context } from '../context.js';
 import { MillraceError, toMillraceError } from '../errors.js';
 import type { OpenBatch } from './open-batch.js';
@@ -53,6 +54,8 @@ export class PartitionQueue {
     this.#compressing.push(batch);
     const previous = this.#compressionTail;
     this.#compressionTail = this.#compress(batch, previous).then(onReady, (error: unknown) => {
+      // A batch that expired or was abandoned has failed already.
+      if (!this.#compressing.includes(batch)) return;
       this.#compressing = this.#compressing.filter((other) => other !== batch);
       onFailed([{ batch, error: toMillraceError(error) }]);
     });
@@ -70,6 +73,16 @@ export class PartitionQueue {
     batch.bytes = batch.writer.finish(name, records);
     this.#compressing = this.#compressing.filter((other) => other !== batch);
     this.sender.push(batch);
+  }
+
+  /** Fails the batches that are past their deadline and still wait for the codec. */
+  expireCompressing(now: number): readonly Settled<OpenBatch>[] {
+    const expired = this.#compressing.filter(({ deadline }) => deadline <= now);
+    this.#compressing = this.#compressing.filter(({ deadline }) => deadline > now);
+    // Later batches must not wait for a codec call that may never return.
+    if (this.#compressing.length === 0) this.#compressionTail = undefined;
+    const reason = 'it was not ready within deliveryTimeoutMs';
+    return expired.map((batch) => ({ batch, error: codecUnavailable(this.#compression, reason) }));
   }
 
   /** Restarts the sequence numbers if `identity` belongs to a new transaction. */

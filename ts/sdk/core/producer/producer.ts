@@ -483,7 +483,10 @@ export class Producer<Key = Bytes, Value = Bytes> {
     const { clock } = this.#context;
     this.#cancelExpiry ??= clock.after(this.#settings.deliveryTimeoutMs / expiryChecks, () => {
       this.#cancelExpiry = undefined;
-      this.#dispatch.expire(clock.monotonicMs());
+      const now = clock.monotonicMs();
+      this.#dispatch.expire(now);
+      for (const { queues } of this.#topics.values())
+        for (const queue of queues) this.#handleSettled(queue, queue.expireCompressing(now));
       if (!this.#isIdle) this.#watchExpiry();
     });
   }
