@@ -14,6 +14,17 @@ removeDirectoriesAfterwards();
 
 const page = (name: string) => readFileSync(join(root, 'docs/operating', name), 'utf8');
 
+/** Checks that Accept-Encoding selects the encoding, and that each encoding has the same content and an ETag of its own. */
+async function expectCompressed(url: string): Promise<void> {
+  const accepted = ['identity', 'gzip, deflate, br', 'br;q=0, GZIP; q=0.5'];
+  const responses = await Promise.all(accepted.map((value) => fetch(url, { headers: { 'accept-encoding': value } })));
+  const header = (name: string) => responses.map(({ headers }) => headers.get(name));
+  expect(header('content-encoding')).toEqual([null, 'br', 'gzip']);
+  expect(header('vary')).toEqual(accepted.map(() => 'accept-encoding, origin'));
+  expect([new Set(header('etag')).size, new Set(header('content-type')).size]).toEqual([3, 1]);
+  expect(new Set(await Promise.all(responses.map((response) => response.text()))).size).toBe(1);
+}
+
 test('the files of a release are enough to run a node', async () => {
   // Outside the repository, where no import can find its node_modules.
   const installed = mkdtempSync(join(tmpdir(), 'millrace-release-'));
@@ -46,6 +57,7 @@ test('the files of a release are enough to run a node', async () => {
     };
     expect(await get('/')).toContain('<title>');
     expect(await get('/sdk.js')).toContain('export');
+    for (const path of ['/', '/sdk.js']) await expectCompressed(`${gateway}${path}`);
     const at = ['--bootstrap', gateway.replace('http://', '')];
     const produced = spawnSync(command, ['produce', 'lines', ...at], { input: 'a line\n', encoding: 'utf8' });
     expect(produced.status, produced.stderr).toBe(0);

@@ -50,10 +50,13 @@ export interface DecodedRecords {
 }
 
 /** The browser SDK, and the codecs that it loads from its own directory on first use. */
-export const sdkFiles = /^\/(sdk(-\w+)?\.js|zstd\.wasm)$/;
+export const sdkFiles = /^\/(sdk(-\w+)?\.js|zstd\.wasm)(\.br|\.gz)?$/;
 
 /** Static files shipped with the broker: the console with its assets, and the browser SDK. */
 export interface StaticFiles {
-  /** Returns `undefined` if there is no such file. `path` never contains `.` or `..` segments. */
+  /**
+   * Returns `undefined` if there is no such file. `path` never contains `.` or `..` segments. The build puts compressed copies
+   * beside each file, whose names end in `.br` and `.gz`.
+   */
   find(path: string): { readonly bytes: Uint8Array; readonly etag: string } | undefined;
 }

@@ -14,6 +14,12 @@ const types: Readonly<Record<string, string>> = {
   txt: 'text/plain; charset=utf-8',
 };
 
+/** The smallest comes first. */
+const encodings = [
+  { name: 'br', suffix: '.br' },
+  { name: 'gzip', suffix: '.gz' },
+];
+
 /** The console loads resources from, and connects to, its own origin only. */
 const contentSecurityPolicy = [
   "default-src 'self'",
@@ -29,15 +35,25 @@ const contentSecurityPolicy = [
 export function staticFile(files: StaticFiles, request: HttpRequest): HttpResponse | undefined {
   const path = request.path === '/' ? '/index.html' : request.path;
   if (!/^(\/[\w-][\w.-]*)+$/.test(path)) return undefined;
-  const file = files.find(path);
+  const accepted = acceptedEncodings(request.header('accept-encoding'));
+  const encoding = encodings.find(({ name, suffix }) => accepted.has(name) && files.find(path + suffix) !== undefined);
+  const file = files.find(path + (encoding?.suffix ?? ''));
   if (file === undefined) return undefined;
   const extension = path.slice(path.lastIndexOf('.') + 1);
   const headers = {
     'content-type': types[extension] ?? 'application/octet-stream',
     etag: file.etag,
+    // The CORS headers depend on the origin.
+    vary: 'accept-encoding, origin',
     ...(extension === 'html' ? { 'content-security-policy': contentSecurityPolicy } : {}),
   };
   const known = request.header('if-none-match').split(',');
   if (known.some((tag) => tag.trim().replace(/^W\//, '') === file.etag)) return { status: 304, headers, body: '' };
-  return { status: 200, headers, body: file.bytes };
+  return { status: 200, headers: { ...headers, ...(encoding && { 'content-encoding': encoding.name }) }, body: file.bytes };
+}
+
+/** The encodings that an Accept-Encoding header names with a weight above 0. */
+function acceptedEncodings(header: string): ReadonlySet<string | undefined> {
+  const entries = header.split(',').map((entry) => entry.toLowerCase().replaceAll(' ', '').split(';q='));
+  return new Set(entries.filter(([, weight = '1']) => Number(weight) > 0).map(([name]) => name));
 }

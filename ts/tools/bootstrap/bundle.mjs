@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { codecReplacements } from './client-schema.mjs';
 import { filesUnder, fingerprint, readStamp, writeStamp } from './fingerprint.mjs';
 import { dist, nodeModules, packageLock, root } from './paths.mjs';
+import { precompress } from './precompress.mjs';
 
 const output = join(dist, 'sdk', 'browser');
 const bundle = join(output, 'sdk.js');
@@ -128,5 +129,6 @@ export async function buildBundle() {
   });
   // The codec fetches this from its own directory.
   copyFileSync(join(nodeModules, '@bokuweb', 'zstd-wasm', 'dist', 'web', 'zstd.wasm'), join(output, 'zstd.wasm'));
+  await precompress(filesUnder(output, (path) => /\/(sdk(-\w+)?\.js|zstd\.wasm)$/.test(path)));
   writeStamp(stampFile, stamp);
 }

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { codecReplacements } from './client-schema.mjs';
 import { filesUnder, fingerprint, readStamp, writeStamp } from './fingerprint.mjs';
 import { dist, packageLock, root } from './paths.mjs';
+import { precompress } from './precompress.mjs';
 
 export const consoleOutput = join(dist, 'console', '/');
 const page = join(consoleOutput, 'index.html');
@@ -33,5 +34,6 @@ export async function buildConsole() {
   const replacements = await codecReplacements();
   const load = (/** @type {string} */ path) => replacements.find(({ filter }) => filter.test(path))?.contents;
   await build({ configFile: configuration, plugins: [{ name: 'schema-codec', load }] });
+  await precompress(filesUnder(consoleOutput, (path) => !path.endsWith('.map')));
   writeStamp(stampFile, stamp);
 }

@@ -12,7 +12,7 @@ const programFiles: readonly (readonly [path: string, files?: RegExp])[] = [
   ['dist/cli/main.js.map'],
   ['dist/program'],
   ['dist/console'],
-  ['dist/sdk/browser', /^\/(sdk(-\w+)?\.js|zstd\.wasm)$/],
+  ['dist/sdk/browser', /^\/(sdk(-\w+)?\.js|zstd\.wasm)(\.br|\.gz)?$/],
   ['hardware-profiles'],
   ['package.json'],
   ['node_modules/uWebSockets.js', new RegExp(`^/(package\\.json|uws\\.js|ESM_wrapper\\.mjs|${serverBinary})$`)],
