@@ -98,7 +98,7 @@ const rules = [
   {
     name: 'runs-in-a-browser',
     from: {
-      path: '^ts/(model|wire|sdk/core|sdk/browser|connect/control|sdk/registry|console)/',
+      path: '^ts/(model|wire|sdk/core|sdk/browser|sdk/react|connect/control|sdk/registry|console)/',
       pathNot: '(\\.test|\\.config|/registry/node)\\.ts$',
     },
     to: { dependencyTypes: ['core'] },

@@ -380,9 +380,7 @@ test('colors JSON in the list and in the record details', async () => {
   await rowOf(page, 'paid').click();
   for (const place of [rowOf(page, 'paid'), page.getByRole('region', { name: 'Value' })]) {
     const colorOf = (text: string) =>
-      place
-        .getByText(text, { exact: true })
-        .evaluate((element) => element.ownerDocument.defaultView.getComputedStyle(element).color);
+      place.getByText(text, { exact: true }).evaluate((element) => Reflect.get(globalThis, 'getComputedStyle')(element).color);
     expect(new Set(await Promise.all(['"state"', '"paid"', '12'].map(colorOf))).size).toBe(3);
   }
 });

@@ -22,6 +22,12 @@ const run = (command: string, args: readonly string[], cwd: string) => execFileS
 const program = `
 import { connect, json, text, MillraceError, type RecordMetadata, version } from '@millrace/client';
 import { schemaRegistry } from '@millrace/client/registry';
+import { useKey, useStream, useTable } from '@millrace/client/react';
+export const useNumbers = (): (number | undefined)[] => [
+  useTable('t', { filter: { keys: ['k'] }, valueDeserializer: json.deserialize<number> }).data.get('k'),
+  useKey('t', 'k', { valueDeserializer: (bytes) => bytes?.length ?? 0 }).value,
+  useStream('t', { valueDeserializer: json.deserialize<number> }).records[0]?.value,
+];
 export const decoded: bigint = schemaRegistry().deserializer<bigint>()(null);
 export async function roundTrip(url: string): Promise<readonly [RecordMetadata, string | null]> {
   const client = await connect(url, { connectTimeoutMs: 1 });
@@ -105,7 +111,7 @@ test('the packed SDK is small, contains only JavaScript and types, and imports a
   const installed = join(project, 'node_modules/@millrace/client');
   mkdirSync(installed, { recursive: true });
   run('tar', ['-xzf', join(folder, packed.filename), '-C', installed, '--strip-components=1'], folder);
-  for (const name of [...Object.keys(read(join(installed, 'package.json')).dependencies), 'long']) {
+  for (const name of [...Object.keys(read(join(installed, 'package.json')).dependencies), 'long', '@types/react']) {
     mkdirSync(dirname(join(project, 'node_modules', name)), { recursive: true });
     symlinkSync(join(root, 'node_modules', name), join(project, 'node_modules', name));
   }

@@ -3,6 +3,7 @@ import { crc32c } from '../../wire/records/crc32c.js';
 import { Admin } from './admin.js';
 import {
   aBoolean,
+  aFunction,
   aNumber,
   anObject,
   arrayOf,
@@ -16,6 +17,7 @@ import {
   type Shape,
   timerMsMax,
 } from './arguments.js';
+import { invokeCallback } from './callbacks.js';
 import type { Random } from './clock.js';
 import { type CodecLoaders, Codecs, defaultDecompressedSizeMax } from './compression/codec.js';
 import { Connection } from './connection/connection.js';
@@ -57,6 +59,11 @@ import { TransactionalProducer } from './transaction/transactional-producer.js';
 
 /** The gateways of one or more nodes of a cluster: an array, or one string with commas between them. */
 export type GatewayAddresses = string | readonly string[];
+
+export interface ConnectionChange {
+  readonly status: 'connected' | 'reconnecting' | 'closed';
+  readonly error?: Error;
+}
 
 export interface ConnectOptions {
   /** Client id, shown in the server's log. */
@@ -199,6 +206,20 @@ export class Client {
 
   get isConnected(): boolean {
     return this.#context.connection.welcome !== undefined;
+  }
+
+  /**
+   * Calls `listener` whenever the connection opens, is lost, or is closed permanently. `error` is the reason for `closed`. Returns a
+   * function that removes the listener.
+   */
+  onConnectionChange(listener: (change: ConnectionChange) => void): () => void {
+    checkArgument('onConnectionChange', 'the listener', listener, aFunction);
+    const { connection } = this.#context;
+    return connection.listen({
+      onOpen: () => invokeCallback(listener, { status: 'connected' }),
+      onLost: () => connection.isClosed || invokeCallback(listener, { status: 'reconnecting' }),
+      onEnd: (error) => invokeCallback(listener, { status: 'closed', error }),
+    });
   }
 
   /** Resolves once the client is connected. Rejects with a `ConnectionError` after `timeoutMs`. */

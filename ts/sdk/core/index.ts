@@ -27,7 +27,7 @@ export { headersAt as readHeaders } from '../../wire/records/iterate.js';
 export { partitionOfKey as partitionForKey } from '../../wire/records/murmur2.js';
 export { absent as nullLength, type RecordScan } from '../../wire/records/scan.js';
 export type { Admin, ElectionOptions, ElectionResult, ListedOffset, NewTopic } from './admin.js';
-export type { Client, ConnectOptions, GatewayAddresses } from './client.js';
+export type { Client, ConnectionChange, ConnectOptions, GatewayAddresses } from './client.js';
 export type { AuthOptions, TokenProvider } from './connection/credentials.js';
 export type { SslOptions } from './connection/ssl.js';
 export type { ConsumerBatch, ConsumerRecord, RawBatch, TopicPartition } from './consumer/batch.js';

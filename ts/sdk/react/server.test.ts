@@ -1,0 +1,24 @@
+import { createElement } from 'react';
+import { renderToString } from 'react-dom/server';
+import { expect, test, vi } from 'vitest';
+import type { Client } from '../core/index.js';
+import { MillraceProvider, useConnectionStatus, useKey, useStream, useTable } from './index.js';
+
+// The behaviour in a browser is tested in test/e2e/browser/react.long.test.ts.
+
+const Statuses = () =>
+  [useConnectionStatus(), useTable('t'), useKey('t', 'k'), useStream('t')].map(({ status }) => status).join();
+
+test('on a server, the hooks render their loading state and open nothing', async () => {
+  const open = vi.fn();
+  for (const props of [{ connect: open }, { client: { table: open, consumer: open } as unknown as Client }])
+    expect(renderToString(createElement(MillraceProvider, props, createElement(Statuses)))).toBe(
+      'connecting,loading,loading,loading',
+    );
+  await new Promise((resolve) => setTimeout(resolve));
+  expect(open).not.toHaveBeenCalled();
+});
+
+test('a hook without a provider says what is missing', () => {
+  expect(() => renderToString(createElement(Statuses))).toThrow('need a <MillraceProvider>');
+});

@@ -1,0 +1,126 @@
+import { useEffect } from 'react';
+import type { Client, KeyFilter, Table, TableKey, TableOptions } from '../core/index.js';
+import { type Source, type SubscriptionOptions, type SubscriptionState, toError, useSubscription } from './subscription.js';
+
+export interface UseTableOptions<Key extends TableKey, Value>
+  extends Omit<TableOptions<Key, Value>, 'signal'>,
+    SubscriptionOptions {}
+
+export interface TableResult<Key, Value> extends SubscriptionState {
+  /** A new map whenever a row has changed. Unchanged rows keep their value objects. */
+  readonly data: ReadonlyMap<Key, Value>;
+  readonly lagMs: number;
+}
+
+export type KeyOptions<Value> = Omit<UseTableOptions<string, Value>, 'filter' | 'keyDeserializer'>;
+
+export interface KeyResult<Value> extends SubscriptionState {
+  /** Undefined while loading, and if the key does not exist. */
+  readonly value: Value | undefined;
+  readonly lagMs: number;
+}
+
+interface TableState<Key, Value> extends TableResult<Key, Value> {
+  /** The JSON of the filter that the status refers to. */
+  readonly filterJson?: string;
+}
+
+const loading: TableState<never, never> = { data: new Map<never, never>(), status: 'loading', lagMs: 0, error: undefined };
+/** A table's lag also grows while nothing arrives, and no event reports that. */
+const lagCheckMs = 1000;
+
+/** The latest value of each key of a topic. When the filter changes, the rows stay and are `stale` until the new ones have loaded. */
+export function useTable<Key extends TableKey = string, Value = Uint8Array>(
+  topic: string,
+  options: UseTableOptions<Key, Value> = {},
+): TableResult<Key, Value> {
+  return useTableState([], topic, options);
+}
+
+/** The latest value of one key. Each call has a subscription of its own, so use `useTable` for a list. */
+export function useKey<Value = Uint8Array>(topic: string, key: string, options: KeyOptions<Value> = {}): KeyResult<Value> {
+  const { data, ...state } = useTableState([key], topic, { ...options, filter: { keys: [key] } });
+  return { ...state, value: data.get(key) };
+}
+
+function useTableState<Key extends TableKey, Value>(
+  identity: readonly unknown[],
+  topic: string,
+  { enabled, ...options }: UseTableOptions<Key, Value>,
+): TableResult<Key, Value> {
+  const [{ filterJson: loadedJson, ...state }, store] = useSubscription<TableState<Key, Value>, TableSource<Key, Value>>(
+    [topic, options.intervalMs, ...identity],
+    { enabled },
+    loading,
+    (client, onChange) => new TableSource(client, topic, options, onChange),
+  );
+  const filterJson = JSON.stringify(options.filter);
+  // biome-ignore lint/correctness/useExhaustiveDependencies: the filter is compared as JSON.
+  useEffect(() => store.source?.setFilter(options.filter), [store, filterJson]);
+  // The table learns of a new filter only after the render.
+  return state.status === 'live' && loadedJson !== filterJson ? { ...state, status: 'stale' } : state;
+}
+
+class TableSource<Key extends TableKey, Value> implements Source<TableState<Key, Value>> {
+  readonly #open: (filter: KeyFilter | undefined) => Table<Key, Value>;
+  readonly #onChange: () => void;
+  readonly #lagTimer: ReturnType<typeof setInterval>;
+  #table: Table<Key, Value> | undefined;
+  #filterJson = '';
+  #error: Error | undefined;
+  /** The copy that `read` returned last, unless a row has changed since. */
+  #data: ReadonlyMap<Key, Value> | undefined;
+  #readLagMs = 0;
+
+  constructor(client: Client, topic: string, options: TableOptions<Key, Value>, onChange: () => void) {
+    this.#open = (filter) => client.table(topic, { ...options, filter });
+    this.#onChange = onChange;
+    this.#lagTimer = setInterval(() => this.#lagMs !== this.#readLagMs && onChange(), lagCheckMs);
+    this.setFilter(options.filter);
+  }
+
+  /** If the table has failed, perhaps because of its filter, the next filter gets a new table. */
+  setFilter(filter: KeyFilter | undefined): void {
+    if (JSON.stringify(filter) === this.#filterJson) return;
+    this.#filterJson = JSON.stringify(filter);
+    this.#error = undefined;
+    try {
+      if (this.#table === undefined || this.#table.status === 'closed') this.#openTable(filter);
+      else this.#table.setFilter(filter);
+    } catch (error) {
+      this.#error = toError(error);
+      void this.#table?.close();
+    }
+    this.#onChange();
+  }
+
+  read(): TableState<Key, Value> {
+    this.#data ??= new Map(this.#table);
+    this.#readLagMs = this.#lagMs;
+    const status = this.#table?.status ?? 'closed';
+    return { data: this.#data, status, lagMs: this.#readLagMs, error: this.#error, filterJson: this.#filterJson };
+  }
+
+  close(): void {
+    clearInterval(this.#lagTimer);
+    void this.#table?.close();
+  }
+
+  get #lagMs(): number {
+    return this.#table?.lagMs ?? 0;
+  }
+
+  #openTable(filter: KeyFilter | undefined): void {
+    this.#table = this.#open(filter);
+    this.#data = undefined;
+    this.#table.on('status', this.#onChange);
+    this.#table.on('change', () => {
+      this.#data = undefined;
+      this.#onChange();
+    });
+    this.#table.on('error', (error) => {
+      this.#error = toError(error);
+      this.#onChange();
+    });
+  }
+}
