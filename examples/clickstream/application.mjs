@@ -1,5 +1,5 @@
 // Runs the topology. Start it several times, and the instances share the partitions.
-// `npm run example` starts one. To run it by hand, install @millrace/streams and set GATEWAY.
+// `npm run example -- clickstream` starts one. To run it by hand, install @millrace/streams and set GATEWAY.
 import { connect } from '@millrace/client';
 import { start } from '@millrace/streams';
 import { topology } from './topology.mjs';

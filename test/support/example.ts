@@ -6,10 +6,10 @@ import { newDirectory } from './directory.js';
 
 const tool = fileURLToPath(new URL('../../dist/tools/example.js', import.meta.url));
 
-/** Starts what `npm run example -- NAME` runs. The test file must call `removeDirectoriesAfterwards`. */
-export async function startExample(name: string) {
+/** Starts what `npm run example -- ARGS` runs. The test file must call `removeDirectoriesAfterwards`. */
+export async function startExample(...args: readonly string[]) {
   const temporary = await newDirectory();
-  const child = spawn(process.execPath, [tool, name], {
+  const child = spawn(process.execPath, [tool, ...args], {
     env: { ...process.env, TMPDIR: temporary },
     stdio: ['ignore', 'pipe', 'inherit'],
   });

@@ -2,7 +2,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { ExampleRun } from './examples/example-run.js';
 
-// `npm run example -- NAME`: runs examples/NAME/run.mjs with a node of its own, on free ports and in a temporary directory.
+// `npm run example -- NAME`: runs examples/NAME/run.mjs with nodes of its own, on free ports and in a temporary directory.
 
 interface Example {
   readonly summary: string;
@@ -32,7 +32,7 @@ async function run(name: string): Promise<void> {
   }
 }
 
-const [chosen = 'clickstream'] = process.argv.slice(2);
+const [chosen = 'market'] = process.argv.slice(2);
 if (chosen === '--list') console.log(await listing());
 else if (names.includes(chosen)) await run(chosen);
 else {

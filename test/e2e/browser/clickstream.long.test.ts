@@ -5,7 +5,7 @@ import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { startExample } from '../../support/example.js';
 import { launch } from './chromium.js';
 
-// Runs what `npm run example` runs. SCREENSHOT_FILE names a file for a picture of the dashboard.
+// Runs what `npm run example -- clickstream` runs. SCREENSHOT_FILE names a file for a picture of the dashboard.
 
 removeDirectoriesAfterwards();
 

@@ -13,9 +13,8 @@ import { launch } from './chromium.js';
 
 // Tests examples/page, served by a web server other than the node, and the SDK inside such a page.
 
-const pageAt = (url = '') =>
-  new URL(`../../../examples/page/${url.startsWith('/dashboard') ? 'dashboard' : 'index'}.html`, import.meta.url);
-const server = createServer(({ url }, reply) => reply.setHeader('content-type', 'text/html').end(readFileSync(pageAt(url))));
+const html = readFileSync(new URL('../../../examples/page/index.html', import.meta.url));
+const server = createServer((_, reply) => reply.setHeader('content-type', 'text/html').end(html));
 const data = mkdtempSync(join(tmpdir(), 'millrace-page-'));
 let browser: Browser;
 let origin: string;
@@ -68,13 +67,23 @@ test('the example page connects two browsers across a node restart, and is rejec
     .waitFor();
 });
 
-test('the dashboard shows the latest committed value of each key, live and across a node restart', async () => {
+test('a table in a page has the latest committed value of each key, live and across a node restart', async () => {
   const options = ['--origins', origin, ...smallInternalTopics];
   const node = await startNode(join(data, 'c'), options);
   const page = await (await browser.newContext()).newPage();
-  await page.goto(`${origin}/dashboard.html?gateway=${node.gateway}`);
-  const status = (name: string) => page.getByRole('status').filter({ hasText: name }).waitFor();
-  const expectRows = (...rows: string[]) => expect.poll(() => page.locator('tbody tr').allInnerTexts()).toEqual(rows);
+  const load = async () => {
+    await page.goto(`${origin}/?gateway=${node.gateway}`);
+    await page.evaluate(`(async () => {
+      const { connect, text } = await import('${node.url}/sdk.js');
+      const client = await connect('${node.gateway}');
+      await client.admin.ensureTopic('stock', { configs: { 'cleanup.policy': 'compact' } });
+      window.stock = client.table('stock', { valueDeserializer: text.deserialize });
+    })()`);
+  };
+  const status = (name: string) => expect.poll(() => page.evaluate('stock.status')).toBe(name);
+  const expectRows = (...rows: string[]) =>
+    expect.poll(() => page.evaluate(`[...stock].map((row) => row.join('\\t'))`)).toEqual(rows);
+  await load();
   await status('live');
   const client = await connect(node.gateway, { reconnect: { maxMs: 100 } });
   const producer = client.producer();
@@ -94,7 +103,7 @@ test('the dashboard shows the latest committed value of each key, live and acros
   })()`);
   await status('live');
   await expectRows('apples\t2');
-  await page.reload();
+  await load();
   await status('live');
   await expectRows('apples\t2');
   await client.close();

@@ -86,6 +86,14 @@ test('the examples README lists every example', () => {
   for (const name of files) expect(readme, name).toContain(name);
 });
 
+test("the README's excerpts of the market example are its real lines", () => {
+  const [, section = ''] = readFileSync(join(root, 'README.md'), 'utf8').split(/^## /m);
+  const lines = [...section.matchAll(/```\w+\n([\s\S]*?)```/g)].flatMap(([, code = '']) => code.split('\n'));
+  const source = ['backend.mjs', 'page.tsx'].map((name) => readFileSync(join(examples, 'market', name), 'utf8')).join('');
+  expect(lines.length).toBeGreaterThan(10);
+  expect(lines.filter((line) => !line.includes('// …') && !source.includes(line))).toEqual([]);
+});
+
 test('the produce, consume and replay examples work together', async () => {
   expect(await example('produce.mjs', '9')).toMatch(
     /^10 orders acknowledged; the last is at offset \d+ of partition [01] \(fsync\)\n$/,

@@ -19,9 +19,9 @@ Other options go to millrace start. Each node has one shard unless --shards is g
     example: 'npm run cluster -- --shards 2',
   },
   example: {
-    text: `Runs an example with a temporary node.
+    text: `Runs an example with temporary nodes.
 
-  NAME    a folder of examples/ (default: clickstream)
+  NAME    a folder of examples/ (default: market)
   --list  lists the examples`,
     example: 'npm run example -- clickstream',
   },

@@ -1,13 +1,14 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { createServer } from 'node:http';
+import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { join, parse, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
+import { parseEnv } from 'node:util';
 import { TemporaryPostgres } from '../temporary-postgres.js';
 
 const built = (path: string) => new URL(`../../${path}`, import.meta.url);
@@ -27,18 +28,28 @@ const withPackages = ['--import', moduleOf(`import { register } from 'node:modul
 /** A file in the example's folder, or `ExampleRun.millrace`, followed by its arguments. */
 type Program = readonly [file: string, ...args: string[]];
 
+/** A node of a cluster. The example continues while it is killed. */
+export interface ExampleNode {
+  start(): Promise<void>;
+  kill(): Promise<void>;
+}
+
 /** The processes and the temporary directory of one run of an example. `examples/NAME/run.mjs` receives it. */
 export class ExampleRun {
   /** The working directory of every program. It is deleted at the end. */
   readonly directory = mkdtempSync(join(tmpdir(), 'millrace-example-'));
   /** The `millrace` command, for `start` and `finish`. */
   readonly millrace = fileURLToPath(built('cli/main.js'));
-  /** The environment of every program. `startNode` adds GATEWAY. */
+  /** The environment of every program. Starting nodes adds GATEWAY. */
   readonly env: NodeJS.ProcessEnv = { ...process.env };
   readonly #folder: string;
-  readonly #children: ChildProcess[] = [];
+  /** The running programs, by name. */
+  readonly #named = new Map<string, ChildProcess>();
+  readonly #children = new Set<ChildProcess>();
   readonly #cleanups: (() => unknown)[] = [];
   readonly #origins: string[] = [];
+  /** How to log in to the console, if that is needed. */
+  #login = '';
   #stopping: Promise<never> | undefined;
 
   constructor(folder: string) {
@@ -49,10 +60,32 @@ export class ExampleRun {
   async servePage(file: string): Promise<string> {
     const page = readFileSync(join(this.#folder, file));
     const server = createServer((_, response) => response.setHeader('content-type', 'text/html').end(page));
-    await once(server.listen(0, '127.0.0.1'), 'listening');
-    const origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-    this.#origins.push(origin);
-    return origin;
+    return this.#allow(await listen(server));
+  }
+
+  /** Returns a free origin for a page that the example serves itself. Call it before starting nodes, which allow that origin. */
+  async reserveOrigin(): Promise<string> {
+    const [address = ''] = await freeAddresses(1);
+    return this.#allow(address);
+  }
+
+  /** Bundles a page's script with React and the SDK. `NAME.tsx` becomes `NAME.js` in the working directory. */
+  async bundle(file: string): Promise<void> {
+    const { build } = await import('esbuild');
+    await build({
+      entryPoints: [join(this.#folder, file)],
+      outfile: join(this.directory, `${parse(file).name}.js`),
+      alias: {
+        '@millrace/client': fileURLToPath(built('sdk/browser/index.js')),
+        '@millrace/client/react': fileURLToPath(built('sdk/react/index.js')),
+      },
+      // The repository's tsconfig.json would map those names to the SDK for Node.
+      tsconfigRaw: {},
+      jsx: 'automatic',
+      format: 'esm',
+      bundle: true,
+      minify: true,
+    });
   }
 
   /** Starts a node on free ports, and returns its gateway as HOST:PORT. */
@@ -61,10 +94,37 @@ export class ExampleRun {
       this.millrace,
       ...['start', '--data', 'data', '--shards', '1', '--log-level', 'error'],
       ...['--gateway', '127.0.0.1:0', '--kafka', '127.0.0.1:0'],
-      ...(this.#origins.length > 0 ? ['--origins', this.#origins.join(',')] : []),
+      ...this.#originsOption,
     ]);
     this.env['GATEWAY'] = new URL(JSON.parse(ready).gateway).host;
     return this.env['GATEWAY'];
+  }
+
+  /**
+   * Starts three nodes that require a login, and adds the admin's MILLRACE_USER and MILLRACE_PASSWORD to the environment. Their
+   * gateways are on loopback without TLS, because a browser would not trust the temporary authority.
+   */
+  async startSecuredCluster(): Promise<readonly ExampleNode[]> {
+    const addresses = await freeAddresses(6);
+    const [gateways, peers] = [addresses.slice(0, 3), addresses.slice(3)];
+    const quorum = peers.map((peer, index) => `${index + 1}@${peer}`).join(',');
+    await this.finish([this.millrace, 'init', '--secure', '--dir', 'secure', '--quorum', quorum], { quiet: true });
+    const nodes = gateways.map((gateway, index): ExampleNode => {
+      const [nodeId, name] = [String(index + 1), `node ${index + 1}`];
+      const program: Program = [
+        this.millrace,
+        ...['start', '--config', 'secure/millrace.config.json', '--node-id', nodeId, '--data', `data-${nodeId}`],
+        ...['--gateway', gateway, '--peer', peers[index] ?? '', '--kafka', 'SASL_SSL://127.0.0.1:0'],
+        ...['--shards', '1', '--log-level', 'error', ...this.#originsOption],
+      ];
+      return { start: async () => void (await this.start(name, program)), kill: () => this.#kill(name) };
+    });
+    await Promise.all(nodes.map((node) => node.start()));
+    const admin = parseEnv(readFileSync(join(this.directory, 'secure/admin.env'), 'utf8')) as NodeJS.ProcessEnv;
+    for (const name of ['MILLRACE_USER', 'MILLRACE_PASSWORD']) this.env[name] = admin[name];
+    this.env['GATEWAY'] = gateways.join(',');
+    this.#login = ` (log in as ${admin['MILLRACE_USER']}, with the password ${admin['MILLRACE_PASSWORD']})`;
+    return nodes;
   }
 
   /** Starts a PostgreSQL server, and adds PGHOST, PGPORT, PGUSER and PGPASSWORD to the environment. */
@@ -81,7 +141,8 @@ export class ExampleRun {
   start(name: string, program: Program, { echo = false } = {}): Promise<string> {
     console.log(`starting ${name}`);
     const child = this.#spawn(program, 'pipe');
-    child.on('exit', () => this.#handleExit(name, child));
+    this.#named.set(name, child);
+    child.on('exit', () => this.#named.get(name) === child && this.#handleExit(name, child));
     const lines = createInterface({ input: child.stdout as Readable });
     return new Promise((onFirstLine) =>
       lines.once('line', (first) => {
@@ -91,16 +152,16 @@ export class ExampleRun {
     );
   }
 
-  /** Runs a program to its end and shows its output. If it fails, the example ends. */
-  async finish(program: Program): Promise<void> {
-    const child = this.#spawn(program, 'inherit');
+  /** Runs a program to its end and shows its output, unless it is `quiet`. If it fails, the example ends. */
+  async finish(program: Program, { quiet = false } = {}): Promise<void> {
+    const child = this.#spawn(program, quiet ? 'ignore' : 'inherit');
     await once(child, 'exit');
     if (child.exitCode !== 0) await this.#handleExit(program[0], child);
   }
 
   /** Prints the addresses to visit, by label, and keeps the example running. Otherwise it ends when its `run` returns. */
   untilInterrupted(links: Readonly<Record<string, string>> = {}): Promise<never> {
-    const rows = Object.entries({ ...links, Console: `http://${this.env['GATEWAY']}/` });
+    const rows = Object.entries({ ...links, Console: `http://${this.env['GATEWAY']?.split(',')[0]}/${this.#login}` });
     const lines = rows.map(([label, url]) => `${label.padEnd(10)} ${url}`);
     console.log(`\n${lines.join('\n')}\n\nCtrl-C stops everything and deletes the data.`);
     return new Promise(() => undefined);
@@ -118,7 +179,7 @@ export class ExampleRun {
 
   /** Everything is temporary, so nothing needs a graceful shutdown. */
   async #stop(exitCode: number): Promise<never> {
-    const running = this.#children.filter((child) => child.exitCode === null && child.signalCode === null);
+    const running = [...this.#children].filter((child) => child.exitCode === null && child.signalCode === null);
     for (const child of running.toReversed()) child.kill('SIGKILL');
     await Promise.all(running.map((child) => once(child, 'exit')));
     await Promise.allSettled(this.#cleanups.map(async (cleanup) => cleanup()));
@@ -126,7 +187,26 @@ export class ExampleRun {
     process.exit(exitCode);
   }
 
-  #spawn([file, ...args]: Program, stdout: 'pipe' | 'inherit'): ChildProcess {
+  #allow(address: string): string {
+    this.#origins.push(`http://${address}`);
+    return `http://${address}`;
+  }
+
+  get #originsOption(): readonly string[] {
+    return this.#origins.length > 0 ? ['--origins', this.#origins.join(',')] : [];
+  }
+
+  async #kill(name: string): Promise<void> {
+    const child = this.#named.get(name);
+    if (child === undefined) return;
+    console.log(`killing ${name} with SIGKILL`);
+    this.#named.delete(name);
+    child.kill('SIGKILL');
+    await once(child, 'exit');
+    this.#children.delete(child);
+  }
+
+  #spawn([file, ...args]: Program, stdout: 'pipe' | 'inherit' | 'ignore'): ChildProcess {
     if (this.#stopping !== undefined) throw new Error(`${file} was not started, because the example is stopping`);
     const script = file === this.millrace ? [file] : [...withPackages, resolve(this.#folder, file)];
     const child = spawn(process.execPath, [...script, ...args], {
@@ -134,7 +214,7 @@ export class ExampleRun {
       env: this.env,
       stdio: ['ignore', stdout, 'inherit'],
     });
-    this.#children.push(child);
+    this.#children.add(child);
     return child;
   }
 
@@ -144,4 +224,18 @@ export class ExampleRun {
     if (this.#stopping === undefined && !isInterrupted) console.error(`${name} ended with ${exitCode ?? signalCode}`);
     return this.stop(isInterrupted ? 0 : 1);
   }
+}
+
+/** Listens on a free port, and returns HOST:PORT. */
+async function listen(server: Server): Promise<string> {
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  return `127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+/** For addresses that others must know before the program that listens there has started. */
+async function freeAddresses(count: number): Promise<readonly string[]> {
+  const servers = Array.from({ length: count }, () => createServer());
+  const addresses = await Promise.all(servers.map(listen));
+  await Promise.all(servers.map((server) => once(server.close(), 'close')));
+  return addresses;
 }

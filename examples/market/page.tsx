@@ -1,0 +1,54 @@
+/** @jsxImportSource react */
+// The market page. This file has everything that concerns Millrace, and views.tsx only draws.
+import { connect, json } from '@millrace/client';
+import { MillraceProvider, useClient, useConnectionStatus, useTable } from '@millrace/client/react';
+import { StrictMode, useMemo, useState } from 'react';
+import { createRoot } from 'react-dom/client';
+import type { Order, OrderRequest, Price } from './model.mjs';
+import { Cluster, Orders, Watchlist } from './views.js';
+
+const query = new URLSearchParams(location.search);
+const visitor = query.get('visitor') ?? 'ann';
+const firstSymbols = query.get('watch')?.split(',') ?? ['BOLX', 'DATQ', 'LUMX', 'TORQ', 'ZENX'];
+
+async function get(path: string): Promise<string> {
+  const response = await fetch(path);
+  if (!response.ok) throw new Error(await response.text());
+  return response.text();
+}
+
+const logIn = async () => connect(await get('/gateways'), { auth: { token: () => get(`/token?visitor=${visitor}`) } });
+
+function Market() {
+  const [symbols, setSymbols] = useState(firstSymbols);
+  // The node sends only these keys, and only the latest value of each.
+  const prices = useTable('prices', { filter: { keys: symbols }, intervalMs: 250, valueDeserializer: json.deserialize<Price> });
+  // The token limits this table to the visitor's own orders.
+  const orders = useTable('orders', { valueDeserializer: json.deserialize<Order> });
+
+  const client = useClient();
+  const producer = useMemo(() => client?.producer({ valueSerializer: json.serialize<OrderRequest> }), [client]);
+  const order = (value: OrderRequest) =>
+    producer?.send({ topic: 'order-requests', key: `${visitor}/${crypto.randomUUID()}`, value });
+
+  return (
+    <main>
+      <Watchlist symbols={symbols} prices={prices} onChange={setSymbols} onOrder={order} />
+      <Orders visitor={visitor} orders={orders} />
+    </main>
+  );
+}
+
+function Header() {
+  const nodes = useTable('nodes', { valueDeserializer: json.deserialize<string> });
+  return <Cluster nodes={nodes.data} connection={useConnectionStatus()} />;
+}
+
+createRoot(document.body.appendChild(document.createElement('div'))).render(
+  <StrictMode>
+    <MillraceProvider connect={logIn}>
+      <Header />
+      <Market />
+    </MillraceProvider>
+  </StrictMode>,
+);
