@@ -39,8 +39,12 @@ export async function roundTrip(url: string): Promise<readonly [RecordMetadata, 
 }
 `;
 
-/** Ambient declarations for the Node APIs that the README uses. */
+/** Ambient declarations for the Node APIs that the README uses, and for React, whose real ones take seconds to check. */
 const ambientDeclarations = `
+declare module 'react' {
+  export type ReactElement = object;
+  export type ReactNode = unknown;
+}
 declare module 'node:diagnostics_channel' {
   export function channel(name: string): { subscribe(listener: (detail: any) => void): void };
 }
@@ -111,7 +115,7 @@ test('the packed SDK is small, contains only JavaScript and types, and imports a
   const installed = join(project, 'node_modules/@millrace/client');
   mkdirSync(installed, { recursive: true });
   run('tar', ['-xzf', join(folder, packed.filename), '-C', installed, '--strip-components=1'], folder);
-  for (const name of [...Object.keys(read(join(installed, 'package.json')).dependencies), 'long', '@types/react']) {
+  for (const name of [...Object.keys(read(join(installed, 'package.json')).dependencies), 'long']) {
     mkdirSync(dirname(join(project, 'node_modules', name)), { recursive: true });
     symlinkSync(join(root, 'node_modules', name), join(project, 'node_modules', name));
   }
