@@ -105,6 +105,8 @@ test('the example in every --help runs successfully', { timeout: 120_000 }, asyn
   const node = await startNode(join(directory, 'data'), ['--gateway', `127.0.0.1:${port}`, ...smallInternalTopics]);
   const client = await connect(node.gateway);
   await client.producer({ transactionalId: 'billing' }).initTransactions();
+  await client.admin.createTopic('scores');
+  await client.producer().send({ topic: 'scores', key: 'ann', value: '42' });
   await client.close();
   for (const commandName of withNode) await runHelpExample(commandName, directory);
   expect(await node.kill('SIGTERM')).toBe(0);

@@ -12,7 +12,7 @@ import { registryOf } from '../schema/session.js';
 
 export const command = defineCommand({
   summary: 'Print the latest committed value of one key of a topic; exits with 5 if it has none',
-  example: `echo '{"key":"ann","value":"42"}' | millrace produce scores --json && millrace get scores ann`,
+  example: 'millrace get scores ann',
   positionals: [
     { name: 'TOPIC', help: 'topic name' },
     { name: 'KEY', help: 'the key, as text' },

@@ -1,9 +1,11 @@
-import type { BatchRecord } from '../../wire/records/iterate.js';
+import type { ConsumerRecord } from '../../sdk/node/index.js';
 import type { Decoded } from './decoding.js';
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-type PrintedRecord = Omit<BatchRecord, 'offset'> & { readonly offset: number };
+interface PrintedRecord extends Pick<ConsumerRecord, 'offset' | 'timestamp' | 'key' | 'value'> {
+  readonly headers: readonly { readonly name: Uint8Array; readonly value: Uint8Array | null }[];
+}
 
 /** Formats a record as one line of JSON. ts/cli/produce/json-record.ts parses the same format. */
 export function jsonLine(topic: string, partition: number, record: PrintedRecord, decoded?: Decoded): string {
@@ -34,7 +36,7 @@ export function jsonNullableBytes(bytes: Uint8Array | null): string {
  * Formats headers as a JSON object. Uses an array if an object would lose information: duplicate names, non-UTF-8 names, or
  * integer names, which objects reorder.
  */
-function jsonHeaders(headers: BatchRecord['headers']): string {
+function jsonHeaders(headers: PrintedRecord['headers']): string {
   if (headers.length === 0) return '{}';
   const rows = headers.map(({ name, value }) => ({ name: jsonNullableBytes(name), value: jsonNullableBytes(value) }));
   const fitsObject =

@@ -1,6 +1,5 @@
-import type { RawBatch, RecordScan } from '../../sdk/node/index.js';
+import { nullLength, type RawBatch, type RecordScan, readHeaders } from '../../sdk/node/index.js';
 import type { Inspector } from '../../sdk/registry/inspector.js';
-import { recordAt } from '../../wire/records/iterate.js';
 import { type Decoded, decodeFrames, framesOf } from './decoding.js';
 import { jsonLine } from './json-lines.js';
 import type { Output } from './output.js';
@@ -34,9 +33,15 @@ export class Printer {
   }
 
   #printRecord({ topic, partition }: RawBatch, scan: RecordScan, decoded: Decoded | undefined): void {
-    if (this.#json) this.#output.text(jsonLine(topic, partition, recordAt(scan), decoded));
+    if (this.#json) this.#output.text(jsonLine(topic, partition, recordOf(scan), decoded));
     else if (decoded?.value !== undefined) this.#output.text(`${decoded.value.json}\n`);
     // A null value prints as an empty line. Use `--json` to distinguish it from an empty value.
     else this.#output.line(scan.bytes, scan.valueFrom, Math.max(scan.valueFrom, scan.valueEnd));
   }
+}
+
+function recordOf(scan: RecordScan) {
+  const part = (from: number, end: number) => (end === nullLength ? null : scan.bytes.subarray(from, end));
+  const [key, value] = [part(scan.keyFrom, scan.keyEnd), part(scan.valueFrom, scan.valueEnd)];
+  return { offset: scan.offset, timestamp: scan.timestamp, key, value, headers: readHeaders(scan) };
 }
