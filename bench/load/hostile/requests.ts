@@ -143,7 +143,9 @@ function routeRequests(route: string, { parameters, requestBody }: Operation, sc
     ...(content && { body: jsonShape(content.schema) }),
   };
   const encode = (value: { readonly parameters: Record<string, string>; readonly body?: unknown }) => {
-    const query = Object.entries(value.parameters).filter(([name]) => !route.includes(`{${name}}`));
+    const query = Object.entries(value.parameters)
+      .filter(([name]) => !route.includes(`{${name}}`))
+      .flatMap(([name, given]) => [given].flat().map((each): [string, string] => [name, each]));
     const target = route.replace(/{(\w+)}/g, (_, name: string) =>
       name === 'subject' ? `${scene.topic}-value` : (value.parameters[name] ?? ''),
     );

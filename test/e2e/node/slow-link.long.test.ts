@@ -115,3 +115,15 @@ test('2,000 tables on one connection load, and are all live again after it was l
   await expect.poll(() => tables.every((table) => table.size === 1 && isCurrent(table)), patience).toBe(true);
   expect(link.connectionsCount).toBe(2);
 });
+
+test('a table is stale while its link delivers nothing, although the connection stays open', async () => {
+  const { link, reader } = await setUp('silent', 1);
+  const table = reader.table('silent', { valueDeserializer });
+  await table.ready();
+  link.bytesPerSecond = 0;
+  await expect.poll(() => table.status, patience).toBe('stale');
+  expect(table.lagMs).toBeGreaterThan(2_000);
+  link.bytesPerSecond = Number.POSITIVE_INFINITY;
+  await expect.poll(() => [table.status, table.lagMs], patience).toEqual(['live', 0]);
+  expect(link.connectionsCount).toBe(1);
+});

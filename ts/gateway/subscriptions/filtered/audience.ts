@@ -1,15 +1,19 @@
 import type { Offset } from '../../../model/offset.js';
-import type { Batches } from '../../../model/ports.js';
+import type { Batches, Clock } from '../../../model/ports.js';
 import type { SparseRecord } from '../../../wire/records/sparse.js';
-import type { Deadline } from '../../deadlines.js';
+import type { Deadline, Deadlines } from '../../deadlines.js';
 import type { FeedMember } from '../feed.js';
-import type { FilteredFeeds } from './feeds.js';
 import type { Entry } from './latest-values.js';
 import { SelectedRecords, type Selection } from './selection.js';
 
 /** What an audience needs from its feed. */
 export interface AudienceFeed {
-  readonly shared: Pick<FilteredFeeds, 'clock' | 'deadlines' | 'countPushed' | 'pushSizeMax'>;
+  readonly shared: {
+    readonly clock: Clock;
+    readonly deadlines: Deadlines;
+    readonly pushSizeMax: number;
+    countPushed(pushes: readonly Batches[], deliveries: number): void;
+  };
   readonly next: Offset;
   /** Entries below this offset may have been evicted from the latest values. */
   readonly latestBase: Offset;

@@ -3,8 +3,8 @@ import type { ByteString } from '../../../model/record-filter.js';
 import type { Crc32c } from '../../../wire/records/crc32c.js';
 import { headerTermsAt } from '../../../wire/records/filter.js';
 import type { Deadline, Deadlines } from '../../deadlines.js';
+import type { ReaderFeed } from '../feed.js';
 import type { Audience } from './audience.js';
-import type { FilteredFeed } from './feed.js';
 import { FilterIndex } from './filter-index.js';
 import { LatestValuesBudget } from './latest-values.js';
 import { type ScannedRecord, Scanner } from './scanner.js';
@@ -19,17 +19,22 @@ export interface FilteredFeedsOptions {
   countEvicted(size: number): void;
 }
 
+/** A `FilteredFeed`. Its sweep yields once for each reader. */
+interface SweptFeed extends ReaderFeed {
+  sweep(): Steps;
+}
+
 export interface FilteredFeedsPorts {
   readonly clock: Clock;
   readonly deadlines: Deadlines;
   readonly pushSizeMax: number;
   /** Closes the feed unless it is in use. */
-  release(feed: FilteredFeed): void;
+  release(feed: SweptFeed): void;
   countPublished(size: number, deliveries: number, pushes: number): void;
 }
 
 /** The audiences of one selection, in the partitions of a topic. */
-type Audiences = Map<FilteredFeed, Audience>;
+type Audiences = Map<SweptFeed, Audience>;
 
 /** One index serves all partitions of a topic, so that a filter's keys are stored once. It has only selections with live readers. */
 interface TopicIndex {
@@ -50,7 +55,7 @@ export class FilteredFeeds implements Deadline {
   readonly deadlines: Deadlines;
   readonly pushSizeMax: number;
   readonly #ports: FilteredFeedsPorts;
-  readonly #feeds = new Set<FilteredFeed>();
+  readonly #feeds = new Set<SweptFeed>();
   readonly #indexes = new Map<string, TopicIndex>();
   readonly #found: Audiences[] = [];
   #isSweepScheduled = false;
@@ -66,20 +71,20 @@ export class FilteredFeeds implements Deadline {
     this.#ports = ports;
   }
 
-  add(feed: FilteredFeed): void {
+  add(feed: SweptFeed): void {
     this.#feeds.add(feed);
     if (!this.#isSweepScheduled) this.#scheduleSweep(0);
   }
 
-  release(feed: FilteredFeed): void {
+  release(feed: SweptFeed): void {
     this.#ports.release(feed);
   }
 
-  onClosed(feed: FilteredFeed): void {
+  onClosed(feed: SweptFeed): void {
     this.#feeds.delete(feed);
   }
 
-  addAudience(feed: FilteredFeed, audience: Audience): void {
+  addAudience(feed: SweptFeed, audience: Audience): void {
     const { name } = feed.routed.topic;
     const { id, filter } = audience.selection;
     const index = this.#indexes.get(name) ?? { filters: new FilterIndex(), bySelection: new Map() };
@@ -89,7 +94,7 @@ export class FilteredFeeds implements Deadline {
     index.bySelection.set(id, audiences.set(feed, audience));
   }
 
-  removeAudience(feed: FilteredFeed, { selection: { id, filter } }: Audience): void {
+  removeAudience(feed: SweptFeed, { selection: { id, filter } }: Audience): void {
     const { name } = feed.routed.topic;
     const index = this.#indexes.get(name) as TopicIndex;
     const audiences = index.bySelection.get(id) as Audiences;
@@ -101,7 +106,7 @@ export class FilteredFeeds implements Deadline {
   }
 
   /** Appends the feed's audiences that match the record. Returns the cost of finding them. */
-  findAudiences(feed: FilteredFeed, key: ByteString | null, record: ScannedRecord, matches: Audience[]): number {
+  findAudiences(feed: SweptFeed, key: ByteString | null, record: ScannedRecord, matches: Audience[]): number {
     const index = this.#indexes.get(feed.routed.topic.name);
     if (index === undefined) return 0;
     let terms: ReadonlySet<string> | undefined;

@@ -42,7 +42,7 @@ export interface Scanned {
 }
 
 /** The cost after which a scan offers to give up the thread. */
-export const stepCost = 256;
+const stepCost = 256;
 /** Copying this many bytes costs about as much as visiting a record. */
 export const bytesPerCost = 256;
 

@@ -38,6 +38,7 @@ import {
 import { NodeCheck } from './node-check.js';
 import { NodeClock } from './node-clock.js';
 import { PendingRequests } from './pending.js';
+import { SilenceWatch } from './silence.js';
 import { TokenRefresh } from './token-refresh.js';
 import { type CloseInfo, closeCodeBase, closedNormally, type Dial, type Transport } from './transport.js';
 
@@ -67,6 +68,8 @@ export interface KnownCluster {
 export interface Listener {
   onOpen?(welcome: Welcome): void;
   onLost?(): void;
+  /** The connection is still open, but a ping has gone unanswered. Nothing has arrived since this monotonic time. */
+  onSilence?(sinceMs: number): void;
   onPush?(push: Push): void;
   onEvent?(event: SubscriptionEvent): void;
   /** Receives the other messages that respond to no request, such as a group's assignments. */
@@ -119,6 +122,7 @@ export class Connection {
   readonly #addresses: Addresses;
   /** Set while the connection is open, if there are other addresses. */
   #nodeCheck: NodeCheck | undefined;
+  readonly #silence: SilenceWatch;
   /** The credentials in the latest Hello. `isNew` is set if they were fetched for it. */
   #login: { readonly credentials: Draft<Credentials>; readonly isNew: boolean } | undefined;
   /** Set while the connection is open, if its token can be replaced. */
@@ -128,6 +132,13 @@ export class Connection {
   constructor(settings: ConnectionSettings, runtime: ConnectionRuntime, cluster: KnownCluster = { id: undefined }) {
     this.#settings = settings;
     this.#runtime = runtime;
+    this.#silence = new SilenceWatch({
+      clock: runtime.clock,
+      ping: () => this.#sendPing(),
+      onSilence: (sinceMs) => {
+        for (const listener of [...this.#listeners]) listener.onSilence?.(sinceMs);
+      },
+    });
     this.#cluster = cluster;
     this.#addresses = new Addresses(settings.urls, cluster.url ?? settings.urls[0] ?? '');
     const first = initialDecision(this.#now(), settings);
@@ -400,6 +411,7 @@ export class Connection {
 
   #sendPing(): void {
     const requestedMs = this.#now();
+    this.#silence.onPing();
     const onPong = (pong: unknown) => {
       this.#nodeClock.noteResponse((pong as Pong).nowMs, requestedMs, this.#now());
       this.#nodeCheck?.onStatus((pong as Pong).isIsolated);
@@ -512,6 +524,7 @@ export class Connection {
     this.#phase = this.#decide({ type: 'received' }).phase;
     this.#nodeCheck?.onMessage();
     const decoded = decodeServerMessage(bytes);
+    this.#silence.onMessage(decoded.ok && decoded.value.body === 'push' && decoded.value.push.sentAtMs > 0);
     if (!decoded.ok) this.reset(`invalid message from the server: ${decoded.error}`);
     else if (decoded.value.requestId === 0) this.#handleNotification(decoded.value);
     else this.#handleResponse(decoded.value);
@@ -591,6 +604,7 @@ export class Connection {
     this.#welcome = undefined;
     this.#nodeCheck?.close();
     this.#nodeCheck = undefined;
+    this.#silence.stop();
     this.#tokenRefresh?.close();
     this.#runtime.observe('connection.lost', { url: this.#addresses.current, code, reason: cause });
     this.#pending.failAll(this.#closeError ?? connectionLost(cause));

@@ -44,6 +44,8 @@ interface TableHooks {
   onPushStart(push: Push, delayMs: number): void;
   /** Called when the loop has finished with the last batch of the push. */
   onPushEnd(push: Push): void;
+  /** See `Listener.onSilence`. */
+  onSilence(sinceMs: number): void;
   onConnectionLost(): void;
 }
 
@@ -430,6 +432,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
         for (const reader of this.#readers) reader.handleConnectionLost();
         this.#owner.table?.onConnectionLost();
       },
+      onSilence: (sinceMs) => this.#owner.table?.onSilence(sinceMs),
       onEnd: (error) => {
         this.#connectionError = error;
         for (const reader of this.#readers) reader.close();

@@ -44,6 +44,12 @@ export class Lag {
     this.#isBehind ||= this.ms > staleAboveMs;
   }
 
+  /** Nothing has arrived since `sinceMs`, not even the response to a ping. */
+  handleSilence(sinceMs: number): void {
+    if (!this.#isBehind) this.#last = { delayMs: 0, readAtMs: sinceMs };
+    this.#isBehind = true;
+  }
+
   handlePartitionComplete(partition: number): void {
     this.#incompleteSince.delete(partition);
   }

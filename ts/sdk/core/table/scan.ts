@@ -62,9 +62,7 @@ const invalidatingEvents: readonly ConsumerEvent['type'][] = [
  * Reads a topic's latest committed values from the beginning, and reports when it has caught up or may have missed a tombstone.
  *
  * A check looks up the last stable offsets and waits until they are reached by pushes that are not behind. (A push that is behind
- * may have passed over a record whose successor is still to come.)
- *
- * A tombstone beyond them is committed after the check
+ * may have passed over a record whose successor is still to come.) A tombstone beyond those offsets is committed after the check
  * began, so compaction keeps it until at least `delete.retention.ms` after that. No tombstone is missed, therefore, if each check
  * completes within that time of the start of the one before. Checks run after a reconnect, and also periodically, because a
  * suspended process or a partition without a leader stops the records without breaking the connection.
@@ -108,7 +106,8 @@ export class TopicScan {
       },
       {
         table: {
-          onPushStart: (push, delayMs) => this.#handlePushStart(push, delayMs),
+          onPushStart: ({ partition }, delayMs) => this.#updateLag(() => this.lag.handlePushStart(partition, delayMs)),
+          onSilence: (sinceMs) => this.#updateLag(() => this.lag.handleSilence(sinceMs)),
           onPushEnd: (push) => this.#handlePushEnd(push),
           onConnectionLost: () => this.#handleConnectionLost(),
         },
@@ -178,9 +177,9 @@ export class TopicScan {
     this.#cancelProgressTimer();
   }
 
-  #handlePushStart({ partition }: Push, delayMs: number): void {
+  #updateLag(update: () => void): void {
     const wasBehind = this.lag.isBehind;
-    this.lag.handlePushStart(partition, delayMs);
+    update();
     if (wasBehind || !this.lag.isBehind) return;
     this.check();
     this.#listener.onBehind();
