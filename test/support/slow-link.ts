@@ -25,7 +25,6 @@ export async function startSlowLink(target: string) {
       if (head.bytes.length === 0) queue.shift();
     }
   };
-  const timer = setInterval(deliver, tickMs);
   const server = createServer({ noDelay: true }, (near) => {
     const far = connect({ host, port: Number(port), noDelay: true });
     link.connectionsCount++;
@@ -54,5 +53,6 @@ export async function startSlowLink(target: string) {
       link.dropConnections();
     },
   };
+  const timer = setInterval(deliver, tickMs);
   return link;
 }
