@@ -202,8 +202,8 @@ test('the hooks follow changes of their options, and report errors and outages',
   await page.evaluate('app.client.destroy()');
   await expectShown({
     connection: ['closed', undefined, 'ClosedError'],
-    table: shown('closed', { a: 1 }),
-    stream: shown('closed', [1]),
+    table: ['closed', { a: 1 }, 'ClosedError'],
+    stream: ['closed', [1], 'ClosedError'],
   });
 
   // A failure that retrying cannot fix reaches every hook.

@@ -102,10 +102,3 @@ export function useConnectionStatus(): ConnectionStatus {
   useClient();
   return useContext(StatusContext);
 }
-
-/** The reason why the provider will never have a client, if there is one. */
-export function useConnectError(): Error | undefined {
-  const client = useClient();
-  const { status, error } = useContext(StatusContext);
-  return client === undefined && status === 'closed' ? error : undefined;
-}

@@ -1,6 +1,6 @@
 import { useMemo, useSyncExternalStore } from 'react';
 import type { Client, TableStatus } from '../core/index.js';
-import { useClient, useConnectError } from './provider.js';
+import { useClient, useConnectionStatus } from './provider.js';
 
 export interface SubscriptionOptions {
   /** While this is false, the hook reads nothing and its status is `loading`. Default: true. */
@@ -77,12 +77,12 @@ export function useSubscription<State extends SubscriptionState, Opened extends 
   initial: State,
   open: Open<Opened>,
 ): readonly [State, { readonly source: Opened | undefined }] {
-  const [provided, error] = [useClient(), useConnectError()];
+  const [provided, { status, error }] = [useClient(), useConnectionStatus()];
   const client = enabled ? provided : undefined;
   // biome-ignore lint/correctness/useExhaustiveDependencies: see above.
   const store = useMemo(() => new Store(client, open, initial), [client, JSON.stringify(identity)]);
   const state = useSyncExternalStore(store.subscribe, store.getSnapshot, store.getSnapshot);
-  return [error === undefined ? state : { ...state, status: 'closed', error }, store];
+  return [status === 'closed' ? { ...state, status, error } : state, store];
 }
 
 export const toError = (thrown: unknown): Error => (thrown instanceof Error ? thrown : new Error(String(thrown)));
