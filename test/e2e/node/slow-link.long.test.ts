@@ -1,3 +1,4 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type Client, connect, type Table, type TableStatus } from '../../../ts/sdk/node/index.js';
@@ -101,6 +102,25 @@ test.each([
   await expect.poll(() => statuses, patience).toEqual(['stale', 'live']);
   expect(lagsMs.map((lagMs) => lagMs > 2_000)).toEqual([true, false]);
   await expect.poll(() => table.lagMs, patience).toBe(0);
+});
+
+test('tables that fall behind together share the lookups by which they become live again', async () => {
+  const { link, reader, write } = await setUp('together', 1);
+  const tables = Array.from({ length: keysCount }, (_, index) =>
+    reader.table('together', { valueDeserializer, filter: { keys: [`${index}`] } }),
+  );
+  await Promise.all(tables.map((table) => table.ready()));
+  const statuses = tables.map(statusesOf);
+  let lookupsCount = 0;
+  const count = (request: unknown) => void ((request as { body: string }).body === 'listOffsets' && lookupsCount++);
+  subscribe('millrace:request.end', count);
+  onTestFinished(() => void unsubscribe('millrace:request.end', count));
+  link.bytesPerSecond = 0;
+  await write(keysCount);
+  await sleep(3_000);
+  link.bytesPerSecond = 50_000;
+  await expect.poll(() => statuses.every((each) => each.join() === 'stale,live'), patience).toBe(true);
+  expect(lookupsCount).toBeLessThan(keysCount / 4);
 });
 
 test('2,000 tables on one connection load, and are all live again after it was lost', async () => {

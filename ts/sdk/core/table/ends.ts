@@ -8,24 +8,35 @@ export interface TopicEnds {
   readonly offsets: ReadonlyMap<number, number>;
 }
 
-/** Looks up the ends of topics for a client's tables. Calls in the same task share the requests, as they do after a reconnect. */
+/**
+ * Looks up the ends of topics for a client's tables. Thousands of them may ask at once, after a reconnect or a stall, so each topic
+ * has one lookup in flight. That one could miss a write made before a later call, so later calls share the next one.
+ */
 export class EndLookups {
   readonly #admin: Admin;
-  /** Lookups that have not been sent yet. One that has been sent could miss a write made before a later call. */
   readonly #unsent = new Map<string, Promise<TopicEnds>>();
+  /** These never reject. */
+  readonly #inFlight = new Map<string, Promise<unknown>>();
 
   constructor(admin: Admin) {
     this.#admin = admin;
   }
 
   lookUp(topic: string): Promise<TopicEnds> {
-    const lookup = this.#unsent.get(topic) ?? Promise.resolve().then(() => this.#send(topic));
+    const lookup = this.#unsent.get(topic) ?? Promise.resolve(this.#inFlight.get(topic)).then(() => this.#send(topic));
     this.#unsent.set(topic, lookup);
     return lookup;
   }
 
-  async #send(topic: string): Promise<TopicEnds> {
+  #send(topic: string): Promise<TopicEnds> {
     this.#unsent.delete(topic);
+    const lookup = this.#request(topic);
+    const forget = () => this.#inFlight.delete(topic);
+    this.#inFlight.set(topic, lookup.then(forget, forget));
+    return lookup;
+  }
+
+  async #request(topic: string): Promise<TopicEnds> {
     const [{ topicId, configs }, ends] = await Promise.all([
       this.#admin.describeTopic(topic),
       this.#admin.listOffsets(topic, 'end'),
