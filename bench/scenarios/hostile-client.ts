@@ -1,8 +1,9 @@
 // What a hostile client costs an honest producer, on a node made by `millrace init --secure` with one data thread.
 //
 // A first node without quotas gets each inflated request once, to find those that delay the most records. A second node with default
-// settings gets the worst of each protocol in a loop, at the largest size that it accepts. Runs with and without them alternate.
-// The worst Kafka request is also sent at its full size, which is rejected, and at the largest size that is not throttled.
+// settings gets the worst of each protocol in a loop. Runs with and without them alternate. That node rejects the worst Kafka and
+// WebSocket requests, so they are also sent at the largest size that it accepts. The inflated HTTP bodies have fewer
+// elements. The goal does not cover a last loop, at the largest size that is never throttled.
 // ```
 // node dist/bench/scenarios/hostile-client.js --directory DIR --case user --native PROGRAM [--quick]
 // ```
@@ -197,7 +198,10 @@ async function measure(context: ScenarioContext): Promise<void> {
   await node.produceUntil(sleep(2000));
   const loopOf = (name: string, size: number, seconds: number) => ({ name, size, seconds, attacked: [] as number[][] });
   const [kafkaName = ''] = names;
-  const results = [...names.map((name) => loopOf(name, acceptedSize, seconds)), loopOf(kafkaName, elementsMax, seconds)];
+  const results = [
+    ...names.map((name) => loopOf(name, elementsMax, seconds)),
+    ...names.slice(0, 2).map((name) => loopOf(name, acceptedSize, seconds)),
+  ];
   const exempt = loopOf(kafkaName, exemptSize, seconds / 10);
   const usual: number[][] = [];
   for (let run = 0; run < runCountOf(context); run++) {
