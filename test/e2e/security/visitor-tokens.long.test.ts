@@ -43,7 +43,6 @@ beforeAll(async () => {
   await root.admin.createAcls([
     { principal, resourceType: 'topic', resourceName: '*', operation: 'all' },
     { principal, resourceType: 'transactional-id', resourceName: '*', operation: 'all' },
-    { principal, resourceType: 'cluster', operation: 'create-tokens' },
   ]);
   backend = await connect(urlOf(1), { auth: userAuth('alice') });
 });
@@ -214,6 +213,27 @@ test('a visitor that uses up max_connections locks out neither other visitors no
   await eventually(async () => expect(await reasonOf(await tokenOf('cat'))).toBe('quota-exceeded'));
   expect([await reasonOf(dan), await reasonOf(userAuth('alice'))]).toEqual([undefined, undefined]);
   await root.admin.setQuotas({ user: 'alice' }, { max_connections: null });
+});
+
+test('a user to which an ACL denies create-tokens can neither name nor revoke a subject', async () => {
+  const denial = { principal: 'User:alice', resourceType: 'cluster', operation: 'create-tokens', permission: 'deny' } as const;
+  const issue = () =>
+    backend.admin.issueToken({ subject: 'ann', readTopics: [] }).then(
+      () => 'issued',
+      ({ code }) => code,
+    );
+  await root.admin.createAcls([denial]);
+  await expect.poll(issue).toBe('cluster-authorization-failed');
+  await expect(backend.admin.revokeSubject('ann')).rejects.toMatchObject({ code: 'cluster-authorization-failed' });
+  await root.admin.deleteAcls(denial);
+  await expect.poll(issue).toBe('issued');
+});
+
+test('a scoped token cannot revoke a subject', async () => {
+  const { token } = await backend.admin.issueToken({ subject: 'eve', readTopics: [] });
+  const visitor = await connect(urlOf(1), { auth: { token } });
+  await expect(visitor.admin.revokeSubject('ann')).rejects.toMatchObject({ code: 'cluster-authorization-failed' });
+  await visitor.close();
 });
 
 test("a connection cannot change its subject, and a subject's token issues no other", async () => {

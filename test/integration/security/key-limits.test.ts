@@ -147,15 +147,16 @@ test('revocations are limited, and are deleted once their tokens have expired', 
   valueIn(await revoke('ann'));
   const [stored = ''] = fixture.image.security.revocations.values();
   const revocations = new Map(
-    Array.from({ length: revocationsMax }, (_, index) => [revocationKey('User:alice', `${index}`), stored]),
+    Array.from({ length: revocationsMax / 2 }, (_, index) => [revocationKey('User:alice', `${index}`), stored]),
   );
   fixture.image = { ...fixture.image, security: { ...fixture.image.security, revocations } };
   fixture.clock.advance(86_400_000);
   expect(errorIn(await revoke('bob'))).toBe('policy-violation');
+  valueIn(await fixture.users.revokeSubject(admin, 'User:alice2', 'bob'));
   valueIn(await revoke('0'));
   fixture.clock.advance(86_400_000);
   valueIn(await revoke('bob'));
-  expect(fixture.image.security.revocations.size).toBeLessThan(revocationsMax);
+  expect(fixture.image.security.revocations.size).toBeLessThan(revocationsMax / 2);
   expect(fixture.image.security.revocations.has(revocationKey('User:alice', '0'))).toBe(true);
 });
 

@@ -55,8 +55,8 @@ export function webSocketCases(resources: Resources): readonly WebCase[] {
     needing({ ping: {} }),
     needing({ refreshLogin: { token: 'invalid' } }),
     needing({ issueToken: {} }),
-    needing({ issueToken: { subject: 'ann', scope: {} } }, onCluster('create-tokens')),
-    needing({ revokeSubject: { subject: 'ann' } }, onCluster('create-tokens')),
+    needing({ issueToken: { subject: 'ann', scope: {} } }),
+    needing({ revokeSubject: { subject: 'ann' } }),
     needing({ revokeSubject: { subject: 'ann', user: 'bob' } }, onCluster('alter')),
     needing({ produce: { entries: entriesFor(topic) } }, write),
     needing({ produce: { entries: entriesFor(topic), transactionalId } }, transact, write),
@@ -166,8 +166,8 @@ export function httpCases(resources: Resources): readonly WebCase[] {
   return [
     ...publicRoutes.map((request) => needing(request)),
     posting('POST /api/v1/tokens', {}),
-    posting('POST /api/v1/tokens', { subject: 'ann', scope: [] }, onCluster('create-tokens')),
-    posting('POST /api/v1/tokens/revocations', { subject: 'ann' }, onCluster('create-tokens')),
+    posting('POST /api/v1/tokens', { subject: 'ann', scope: [] }),
+    posting('POST /api/v1/tokens/revocations', { subject: 'ann' }),
     posting('POST /api/v1/tokens/revocations', { subject: 'ann', user: 'bob' }, onCluster('alter')),
     posting('POST /api/v1/connect/workers/tickets', { request: '' }, aclOf('topic', 'workers-control', 'write')),
     ...['key', 'logins', 'checks', 'changes'].map((step) =>

@@ -22,10 +22,15 @@ export function revokeSubject(image: Image, { name, subject, atMs, untilMs }: Su
   const key = revocationKey(name, subject);
   const untilMsOf = (stored: string | undefined) => (stored === undefined ? 0 : (JSON.parse(stored) as Revocation).untilMs);
   const expired = [...revocations.keys()].filter((each) => each !== key && untilMsOf(revocations.get(each)) < atMs);
-  if (!revocations.has(key) && revocations.size - expired.length >= revocationsMax)
+  const expiredKeys = new Set(expired);
+  const current = [...revocations.keys()].filter((each) => !expiredKeys.has(each));
+  const ownPrefix = revocationKey(name, '').slice(0, -2);
+  const ownCount = current.filter((each) => each.startsWith(ownPrefix)).length;
+  // One user may have half of the table, so that it cannot keep others from revoking.
+  if (!revocations.has(key) && (current.length >= revocationsMax || ownCount >= revocationsMax / 2))
     return failed({
       error: 'policy-violation',
-      message: `${revocationsMax} subjects were revoked within token.max.lifetime.ms, which is the limit; revoke all tokens instead, and lower that setting`,
+      message: `too many subjects were revoked within token.max.lifetime.ms (the limits are ${revocationsMax / 2} for a user and ${revocationsMax} in total); revoke all tokens instead, and lower that setting`,
     });
   const revocation: Revocation = {
     atMs: Math.max(atMs, revokedAtMs(image.security, name, subject) + 1),

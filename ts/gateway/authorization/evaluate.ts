@@ -7,7 +7,8 @@
 //   4. An ACL denies the operation: denied, however specific an allowing ACL is.
 //   5. An ACL allows the operation, or one that implies it: allowed.
 //   6. No ACL at all covers the resource, and `allow.everyone.if.no.acl.found` is set: allowed.
-//   7. Otherwise: denied.
+//   7. A user wants `create-tokens` on the cluster: allowed, so that any backend can give tokens to its visitors.
+//   8. Otherwise: denied.
 //
 // An action with an alternative is allowed if either is. All functions here are pure.
 
@@ -25,7 +26,13 @@ import {
 } from '../../model/security/acl.js';
 import type { Action } from '../../model/security/actions.js';
 import { canonicalHost } from '../../model/security/host.js';
-import { isKeyLimited, nodePrincipalName, type Principal, type ScopeEntry } from '../../model/security/principal.js';
+import {
+  anonymousName,
+  isKeyLimited,
+  nodePrincipalName,
+  type Principal,
+  type ScopeEntry,
+} from '../../model/security/principal.js';
 import type { AuthorizationSettings } from '../settings.js';
 import type { AclIndex, IndexedAcl } from './acl-index.js';
 
@@ -37,12 +44,18 @@ const outsideScope: Verdict = { isAllowed: false, reason: 'outside-scope' };
 const superUser: Verdict = { isAllowed: true, reason: 'super-user' };
 const serviceTopic: Verdict = { isAllowed: false, reason: 'service-topic' };
 const unprotected: Verdict = { isAllowed: true, reason: 'unprotected-resource' };
+const openToUsers: Verdict = { isAllowed: true, reason: 'no-denying-acl' };
 const notAllowed: Verdict = { isAllowed: false, reason: 'no-allowing-acl' };
 
 export function evaluate(policy: AccessPolicy, principal: Principal, action: Action): Verdict {
   if (principal.scope !== undefined && !isInScope(principal.scope, action)) return outsideScope;
   if (principal.name === nodePrincipalName || policy.superUsers.includes(principal.name)) return superUser;
-  return needsSuperUser(action) ? serviceTopic : byAcls(policy, principal, action);
+  const verdict = needsSuperUser(action) ? serviceTopic : byAcls(policy, principal, action);
+  return verdict === notAllowed && isOpenToUsers(action) && principal.name !== anonymousName ? openToUsers : verdict;
+}
+
+function isOpenToUsers({ operation, resourceType, resourceName }: Action): boolean {
+  return operation === 'create-tokens' && resourceType === 'cluster' && resourceName !== undefined;
 }
 
 /** Service topics hold credentials, and state that has ACLs of its own, so an ACL on all topics must not reach them. */

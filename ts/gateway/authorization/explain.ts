@@ -18,7 +18,7 @@ function reasonOf({ reason, acl }: Verdict): string {
   if (reason === 'service-topic') return 'only super users have access to the state of a node service';
   if (reason === 'outside-scope') return "its token's scope does not cover that";
   if (reason === 'unprotected-resource') return 'no ACL covers the resource and allow.everyone.if.no.acl.found is set';
-  return 'no ACL allows it';
+  return reason === 'no-denying-acl' ? 'every user has it unless an ACL denies it' : 'no ACL allows it';
 }
 
 function describeAcl({ permission, operation, principal, host, patternType, resourceType, resourceName }: Acl): string {

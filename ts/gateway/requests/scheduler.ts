@@ -70,6 +70,10 @@ export function senderOf({ name, host, scope, subject }: Principal): string {
   return scope === undefined ? name : `tokens of ${name}`;
 }
 
+function withoutSubject(sender: string): string {
+  return sender.split('\n', 1)[0] ?? sender;
+}
+
 /** Shares one data thread among the senders of requests. Each connection uses it through a `RequestQueue`. */
 export class RequestScheduler {
   readonly settings: RequestSettings;
@@ -177,10 +181,10 @@ export class RequestScheduler {
     return (this.settings.elementRate * throttleMsMax) / 1000;
   }
 
-  /** The token bucket that enforces `quota.request.element.rate` for one sender. */
+  /** The token bucket that enforces `quota.request.element.rate` for one sender. The subjects of a user share theirs. */
   elementQuotaOf(sender: string): TokenBucket {
     const shape = { perSecond: this.settings.elementRate, burstMs, debtMsMax: throttleMsMax };
-    return new TokenBucket(this.#elementQuotas, `elements of ${sender}`, shape, this.ports.clock);
+    return new TokenBucket(this.#elementQuotas, `elements of ${withoutSubject(sender)}`, shape, this.ports.clock);
   }
 }
 
@@ -197,7 +201,7 @@ class SenderBudget {
   /** Returns the function that releases the memory, or `undefined` if there is not enough. */
   reserve(sender: string, size: number): (() => void) | undefined {
     // A subject may use a sixteenth, within the half that all tokens of its user share.
-    const [shared = sender] = sender.split('\n', 1);
+    const shared = withoutSubject(sender);
     const fits = (key: string, share: number) => (this.#bySender.get(key) ?? 0) + size <= this.#sizeMax * share;
     if (!fits(shared, 1 / 2) || (shared !== sender && !fits(sender, 1 / 16)) || this.#size + size > this.#sizeMax)
       return undefined;

@@ -90,6 +90,7 @@ export interface Verdict {
     | 'denying-acl'
     | 'allowing-acl'
     | 'unprotected-resource'
+    | 'no-denying-acl'
     | 'no-allowing-acl';
   /** The ACL that decided, if one did. */
   readonly acl?: Acl;

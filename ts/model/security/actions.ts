@@ -99,7 +99,7 @@ export const actions = {
   /** Node settings, topic defaults, the log level and quotas. */
   describeClusterConfigs: onCluster('describe-configs'),
   alterClusterConfigs: onCluster('alter-configs'),
-  /** Issuing and revoking the tokens of one's own subjects. Each subject has its own quotas, so a user could otherwise multiply its own. */
+  /** Issuing and revoking the tokens of one's own subjects. Every user may, unless an ACL denies it. */
   manageSubjects: onCluster('create-tokens'),
   /** What only brokers do in Apache Kafka. */
   actAsBroker: onCluster('cluster-action'),

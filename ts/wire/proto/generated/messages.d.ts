@@ -1236,7 +1236,7 @@ export interface IssueTokenRequest {
   readonly scope: TokenScope | null;
   /** A token with a scope works only on the gateway, unless this also lets it log in on Kafka listeners. */
   readonly allowKafka: boolean;
-  /** Names the token's holder, in 1 to 255 characters. Quotas, audit events and revocation then apply to that subject. It needs a scope, and the create-tokens permission on the cluster. */
+  /** Names the token's holder, in 1 to 255 characters. Quotas, audit events and revocation then apply to that subject. It needs a scope, and fails if an ACL denies the user create-tokens on the cluster. */
   readonly subject: string | null;
 }
 
@@ -1466,7 +1466,7 @@ export interface ExplainAccessRequest {
 
 export interface ExplainAccessResponse {
   readonly isAllowed: boolean;
-  /** "super-user", "service-topic", "denying-acl", "allowing-acl", "unprotected-resource" or "no-allowing-acl". */
+  /** "super-user", "service-topic", "denying-acl", "allowing-acl", "unprotected-resource", "no-denying-acl" or "no-allowing-acl". */
   readonly reason: string;
   /** The ACL that decided, if one did. */
   readonly acl: AclFields | null;
