@@ -9,6 +9,11 @@ export function median(values: readonly number[]): number {
   return low === undefined || high === undefined ? Number.NaN : (low + high) / 2;
 }
 
+/** Returns the smallest value that at least this share of the values does not exceed, or NaN if the list is empty. */
+export function percentile(values: readonly number[], share: number): number {
+  return Float64Array.from(values).sort()[Math.ceil(values.length * share) - 1] ?? Number.NaN;
+}
+
 /** Returns the largest deviation from the median as a share of it, or `undefined` for fewer than two values. */
 export function spreadOf(values: readonly number[]): number | undefined {
   if (values.length < 2) return undefined;

@@ -12,7 +12,7 @@ export interface CentrifugoServer extends Server {
 
 export const centrifugoVersion = 'v6.9.1';
 
-/** Starts Centrifugo in its default mode: in memory and without history. */
+/** Starts Centrifugo in its default mode: in memory, and without history except in channels that start with `history:`. */
 export async function startCentrifugo(cache: string, directory: string): Promise<Peer<CentrifugoServer>> {
   const module = 'github.com/centrifugal/centrifugo/v6';
   const program = buildGoProgram(cache, { folder: 'centrifugo', module, version: centrifugoVersion });
@@ -32,6 +32,7 @@ function settingsOf(port: number) {
     http_server: { address: '127.0.0.1', port },
     http_api: { insecure: true },
     client: { insecure: true, ping_interval: '1h', queue_max_size: 1 << 30 },
+    channel: { namespaces: [{ name: 'history', history_size: 100, history_ttl: '300s', force_recovery: true }] },
     websocket: { write_timeout: '1m' },
     usage_stats: { disabled: true },
   };

@@ -3,6 +3,7 @@ import { clusterScenarios } from './cluster-scenarios.js';
 import { connectScenarios } from './connect-scenarios.js';
 import type { Scenario } from './definition.js';
 import { kafkaScenarios } from './kafka-scenarios.js';
+import { liveDataScenarios } from './live-data-scenarios.js';
 import { mirrorScenarios } from './mirror-scenarios.js';
 import { nodeScenarios } from './node-scenarios.js';
 import { produceScenarios } from './produce-scenarios.js';
@@ -12,6 +13,7 @@ import { tieredScenarios } from './tiered-scenarios.js';
 /** All scenarios, in the order in which they run. */
 export const scenarios: readonly Scenario[] = [
   ...nodeScenarios,
+  ...liveDataScenarios,
   ...produceScenarios,
   ...kafkaScenarios,
   ...mirrorScenarios,

@@ -1,0 +1,163 @@
+// Writers and subscribers for the live data scenarios, built on each system's official JavaScript client. Every subscriber has
+// a connection of its own, as a browser tab does.
+
+import { DeliverPolicy, jetstream, jetstreamManager } from '@nats-io/jetstream';
+import { Kvm } from '@nats-io/kv';
+import { connect as connectToNats } from '@nats-io/transport-node';
+import { Centrifuge } from 'centrifuge/build/protobuf';
+import { WebSocket } from 'ws';
+import { sdk } from '../../harness/product.js';
+
+export const topic = 'live';
+
+interface Writer {
+  /** Resolves when the update is acknowledged. All clients send the updates of one task together. */
+  write(key: string, value: Uint8Array): Promise<unknown>;
+}
+
+export interface Subscription {
+  /** A table holds the keys with this prefix, or all keys. A consumer reads exactly this key. */
+  readonly selection: string | undefined;
+  /** Only Millrace's tables have an interval and a status. */
+  readonly intervalMs?: number | undefined;
+  onStatus?(table: object, status: string, nodeId: number | undefined): void;
+  onValue(key: string, value: Uint8Array): void;
+}
+
+export interface Subscriber {
+  /** Resolves when a table has loaded, or when a consumer will receive all later records. */
+  subscribe(subscription: Subscription): Promise<unknown>;
+  close(): unknown;
+}
+
+interface LiveClient {
+  /** Also creates a peer's bucket or stream. */
+  connectWriter(address: string): Promise<Writer>;
+  connectSubscriber(address: string): Promise<Subscriber>;
+}
+
+/** A saturated server or client must make a run slow, and not make it fail. */
+const timeout = 120_000;
+
+const connectToMillrace = (address: string) => sdk.connect(address, { directConnections: false });
+
+async function connectMillraceWriter(address: string): Promise<Writer> {
+  const producer = (await sdk.connect(address)).producer({ lingerMs: 0 });
+  return { write: (key, value) => producer.send({ topic, key, value }) };
+}
+
+const table: LiveClient = {
+  connectWriter: connectMillraceWriter,
+  async connectSubscriber(address) {
+    const client = await connectToMillrace(address);
+    const subscribe = ({ selection, intervalMs, onValue, onStatus }: Subscription) => {
+      const rows = client.table(topic, {
+        filter: selection === undefined ? undefined : { keyPrefixes: [selection] },
+        intervalMs,
+      });
+      rows.on('change', ({ key, value }) => onValue(key, value ?? new Uint8Array()));
+      rows.on('status', (status) => onStatus?.(rows, status, client.nodeId));
+      return rows.ready();
+    };
+    return { subscribe, close: () => client.destroy() };
+  },
+};
+
+const consumer: LiveClient = {
+  connectWriter: connectMillraceWriter,
+  async connectSubscriber(address) {
+    const client = await connectToMillrace(address);
+    const subscribe = ({ selection = '', onValue }: Subscription) => {
+      const filter = { keys: [selection] };
+      const reader = client.consumer({ topics: [topic], from: 'end', filter, keyDeserializer: sdk.text.deserialize });
+      void (async () => {
+        for await (const { key, value } of reader) onValue(key ?? '', value ?? new Uint8Array());
+      })();
+      return reader.ready();
+    };
+    return { subscribe, close: () => client.destroy() };
+  },
+};
+
+/** The bucket has the default settings: it is stored in files and keeps one value per key. */
+const watch: LiveClient = {
+  async connectWriter(servers) {
+    const bucket = await new Kvm(jetstream(await connectToNats({ servers }), { timeout })).create(topic, { timeout });
+    return { write: (key, value) => bucket.put(key, value) };
+  },
+  async connectSubscriber(servers) {
+    const connection = await connectToNats({ servers });
+    const bucket = await new Kvm(jetstream(connection, { timeout })).open(topic);
+    const subscribe = async ({ selection = '', onValue }: Subscription) => {
+      const entries = await bucket.watch({ key: `${selection}>` });
+      return new Promise<void>((resolve) => {
+        void (async () => {
+          for await (const { key, value, delta } of entries) {
+            onValue(key, value);
+            if (delta === 0) resolve();
+          }
+        })();
+      });
+    };
+    return { subscribe, close: () => connection.close() };
+  },
+};
+
+/** Push consumers without acknowledgements and with their state in memory, which is the cheapest kind. */
+const filteredConsumer: LiveClient = {
+  async connectWriter(servers) {
+    const manager = await jetstreamManager(await connectToNats({ servers }), { timeout });
+    await manager.streams.add({ name: topic, subjects: [`${topic}.>`], max_consumers: 10_000 });
+    const stream = manager.jetstream();
+    return { write: (key, value) => stream.publish(`${topic}.${key}`, value) };
+  },
+  async connectSubscriber(servers) {
+    const connection = await connectToNats({ servers });
+    const subscribe = async ({ selection, onValue }: Subscription) => {
+      const options = { filter_subjects: `${topic}.${selection}`, deliver_policy: DeliverPolicy.New, mem_storage: true };
+      const reader = await jetstream(connection, { timeout }).consumers.getPushConsumer(topic, options);
+      await reader.consume({ callback: ({ subject, data }) => onValue(subject.slice(topic.length + 1), data) });
+      await connection.flush();
+    };
+    return { subscribe, close: () => connection.close() };
+  },
+};
+
+async function connectToCentrifugo(address: string): Promise<Centrifuge> {
+  const client = new Centrifuge(`ws://${address}/connection/websocket`, { websocket: WebSocket, timeout });
+  client.connect();
+  await client.ready(timeout);
+  return client;
+}
+
+const channel: LiveClient = {
+  async connectWriter(address) {
+    const client = await connectToCentrifugo(address);
+    let batchEnd: NodeJS.Immediate | undefined;
+    const write = (key: string, value: Uint8Array) => {
+      client.startBatching();
+      batchEnd ??= setImmediate(() => {
+        batchEnd = undefined;
+        client.stopBatching();
+      });
+      return client.publish(`history:${key}`, value);
+    };
+    return { write };
+  },
+  async connectSubscriber(address) {
+    const client = await connectToCentrifugo(address);
+    const subscribe = ({ selection = '', onValue }: Subscription) => {
+      const subscription = client.newSubscription(`history:${selection}`);
+      subscription.on('publication', ({ data, offset }) => {
+        if (offset === undefined) throw new Error('the Centrifugo channel has no history');
+        onValue(selection, data);
+      });
+      subscription.subscribe();
+      return subscription.ready(timeout);
+    };
+    return { subscribe, close: () => client.disconnect() };
+  },
+};
+
+export const clients = { table, consumer, watch, filteredConsumer, channel } as const;
+export type ClientName = keyof typeof clients;
