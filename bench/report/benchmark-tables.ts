@@ -178,6 +178,68 @@ export const changeDataCapture: Table = {
   rows: { 'cdc/drain': 'One million inserts, updates and deletes, 100 per transaction' },
 };
 
+/** Shown for any baseline that has their cases. */
+export const liveDataTables: readonly Table[] = [
+  {
+    title: 'Live data: loading a table, against a NATS key-value watch',
+    description:
+      'A table of 1000 keys with values of 100 B, after 500,000 updates that were written in bulk, with default settings. Time is in ms, on an open connection. Millrace keeps every update, and scans them for the first table. NATS keeps only the latest value of each key. All live data cases use each system’s official JavaScript client, and check every value that arrives. NATS uses its own protocol, which is cheaper for it than WebSocket.',
+    columns: {
+      ...{ 'Time ratio': 'time_ratio', 'Bytes ratio': 'bytes_ratio', Time: 'ours_p50_ms', 'NATS: time': 'nats_p50_ms' },
+      ...{ KiB: 'ours_kib', 'NATS: KiB': 'nats_kib', 'CPU µs': 'ours_cpu_us', 'NATS: CPU µs': 'nats_cpu_us' },
+    },
+    rows: { 'live-data/first table': 'The first table after a restart', 'live-data/later tables': 'Later tables' },
+  },
+  {
+    title: 'Live data: one key per subscriber, against JetStream and Centrifugo',
+    description:
+      'Each subscriber has its own connection. JetStream has a filtered push consumer for each, without acknowledgements. Centrifugo has a channel for each, with its history in memory. CPU is in seconds per million records written and delivered. A p99 of seconds means that the server did not keep up.',
+    columns: {
+      ...{
+        'CPU ratio to JetStream': 'cpu_ratio',
+        'CPU ratio to Centrifugo': 'centrifugo_cpu_ratio',
+        CPU: 'ours_cpu_per_million',
+      },
+      ...{ 'JetStream: CPU': 'jetstream_cpu_per_million', 'Centrifugo: CPU': 'centrifugo_cpu_per_million' },
+      ...{ 'p99 ms': 'ours_p99_ms', 'JetStream: p99 ms': 'jetstream_p99_ms', 'Centrifugo: p99 ms': 'centrifugo_p99_ms' },
+    },
+    rows: { 'live-data/one key each': '5000 subscribers, 5000 records/s' },
+  },
+  {
+    title: 'Live data: tables of 100 keys, against NATS key-value watches',
+    description:
+      'The topic gets 10,000 updates/s. Each table has its own connection and `intervalMs: 100`; NATS has no interval. CPU is in seconds per million updates, until all tables have the final values. Both systems skip replaced values for a client that falls behind, so † also means that CPU is understated. Deliveries are in thousands of values per second.',
+    columns: {
+      ...{ 'CPU ratio': 'cpu_ratio', CPU: 'ours_cpu_per_million', 'NATS: CPU': 'nats_cpu_per_million' },
+      ...{ Deliveries: 'ours_krecords_per_s', 'NATS: deliveries': 'nats_krecords_per_s' },
+      ...{ 'p99 ms': 'ours_p99_ms', 'NATS: p99 ms': 'nats_p99_ms' },
+    },
+    rows: {
+      'live-data/1000 tables': '1000 tables, each with its own key prefix',
+      'live-data/100 equal tables': '100 tables with the same keys',
+    },
+  },
+  {
+    title: 'Live data: a table on a link of 400 kbit/s',
+    description:
+      '200 keys get 1000 updates/s for 12 s, which is more than twice what the link carries. The age of a value in the table is the time in ms since it was written. Even an unlimited link would show up to 200 ms. The proxy that slows the link queues without limit, so neither server sees TCP back-pressure.',
+    columns: {
+      Oldest: 'ours_age_max_ms',
+      Median: 'ours_p50_ms',
+      'NATS: oldest': 'nats_age_max_ms',
+      'NATS: median': 'nats_p50_ms',
+    },
+    rows: { 'live-data/slow link': '1 partition', 'live-data/slow link with 8 partitions': '8 partitions' },
+  },
+  {
+    title: 'Live data: tables reconnect after their node is killed',
+    description:
+      'Time in ms from `kill -9` of one of three nodes until its tables are live on the others. Each table has 10 keys and its own connection. The node also leads one of three partitions, which get 200 updates/s together. CPU is that of the other two nodes.',
+    columns: { 'All live': 'ours_resume_ms', 'Half live': 'ours_p50_ms', 'CPU µs per table': 'ours_cpu_us' },
+    rows: { 'live-data/reconnect': '2000 tables' },
+  },
+];
+
 /** Three nodes of each system on one machine, with three replicas, `min.insync.replicas=2` and `acks=all`. */
 export const clusterTables: readonly Table[] = [
   {

@@ -12,6 +12,7 @@ import {
   changeDataCapture,
   clusterTables,
   consume,
+  liveDataTables,
   mirroring,
   produce,
   shardCounts,
@@ -56,7 +57,7 @@ export function committedBaselines(): readonly Baseline[] {
   return baselines.toSorted((a, b) => b.measurements.length - a.measurements.length);
 }
 
-/** Shows every table for the first baseline, and only produce, consume, shard counts, the cluster and Streams for the others. */
+/** Shows every table for the first baseline, and only produce, consume, shard counts, live data, the cluster and Streams for the others. */
 export function benchmarksPage(
   baselines = committedBaselines(),
   notes = readFileSync(join(benchFolder, 'baselines/notes.md'), 'utf8'),
@@ -64,7 +65,7 @@ export function benchmarksPage(
   const [first = [], ...others] = baselines.map((baseline, index) => [
     ...machineHeading(baseline),
     ...(index === 0 ? tables : [produce, consume]).flatMap((table) => sectionOf(table, baseline, index === 0)),
-    ...[shardCounts, ...clusterTables, streams, changeDataCapture, mirroring].flatMap((table) =>
+    ...[shardCounts, ...liveDataTables, ...clusterTables, streams, changeDataCapture, mirroring].flatMap((table) =>
       sectionOf(table, baseline, true),
     ),
     ...unmetGoals(baseline),

@@ -25,7 +25,7 @@ export const liveDataScenarios: readonly Scenario[] = [
   },
   {
     ...common,
-    cases: cases('tables with the same keys', 'tables with their own keys'),
+    cases: cases('1000 tables', '100 equal tables'),
     headline: { ours: 'ours_cpu_per_million', peer: 'nats_cpu_per_million', unit: 'CPU-s per million updates' },
     goals: [atMost('cpu_ratio', 0.2)],
     remarks: [

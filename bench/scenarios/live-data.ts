@@ -173,10 +173,17 @@ interface SteadyRun extends MeteredRun {
   readonly busyShare: number;
 }
 
-/** Server CPU for writing updates at a fixed rate and delivering them. */
-function measureSteady(systems: readonly System[], keys: Keys, subscribersCount: number, rate: number): Promise<Fields> {
+interface SteadyLoad extends Keys {
+  readonly subscribersCount: number;
+  readonly rate: number;
+  readonly seconds: number;
+}
+
+/** Server CPU for writing updates at a fixed rate and delivering them. A first run is a warm-up. */
+function measureSteady(systems: readonly System[], { subscribersCount, rate, seconds, ...keys }: SteadyLoad): Promise<Fields> {
+  const count = rate * (isQuick ? 1 : seconds);
   const hasTables = systems[0]?.client === 'table';
-  const deliver = async (load: LiveLoad, count: number) => {
+  const deliver = async (load: LiveLoad) => {
     [load.deliveredCount, load.latenciesMs] = [0, []];
     const sendDelayMs = percentile(await load.write(count, rate), 0.99);
     await load.verify();
@@ -188,9 +195,9 @@ function measureSteady(systems: readonly System[], keys: Keys, subscribersCount:
     async prepare({ load }) {
       await load.write(hasTables ? countKeys(keys) : 0);
       await load.subscribe({ count: subscribersCount, intervalMs: 100 });
-      await deliver(load, rate * (isQuick ? 1 : 4));
+      await deliver(load);
     },
-    run: ({ load, server }) => meterWork(server.pid, () => deliver(load, rate * (isQuick ? 2 : 5))),
+    run: ({ load, server }) => meterWork(server.pid, () => deliver(load)),
     metrics: {
       cpu_per_million: (run) => cpuPerUnit(run) * 1e6,
       krecords_per_s: ({ deliveredCount, client }) => deliveredCount / 1000 / client.wallSeconds,
@@ -207,13 +214,13 @@ async function measureKeySubscribers(): Promise<Fields> {
   return {
     ack: guarantees.buffered,
     peer: `NATS JetStream ${natsVersion} over its own protocol: page cache; Centrifugo ${centrifugoVersion} over WebSocket: history in memory`,
-    ...(await measureSteady(systems, { groupsCount: count, keysPerGroup: 1 }, count, count)),
+    ...(await measureSteady(systems, { groupsCount: count, keysPerGroup: 1, subscribersCount: count, rate: count, seconds: 5 })),
   };
 }
 
-async function measureTables(groupsCount: number): Promise<Fields> {
+async function measureTables(shape: Omit<SteadyLoad, 'keysPerGroup' | 'rate'>): Promise<Fields> {
   const systems = [millrace('table', 'buffered'), nats];
-  const fields = await measureSteady(systems, { groupsCount, keysPerGroup: 100 }, scaled(1000), scaled(10_000));
+  const fields = await measureSteady(systems, { ...shape, keysPerGroup: 100, rate: scaled(10_000) });
   return { ack: guarantees.buffered, peer: natsWatches, ...fields };
 }
 
@@ -311,8 +318,9 @@ const cases: Readonly<Record<string, () => Promise<Fields>>> = {
   'first table': () => measureLoading(true),
   'later tables': () => measureLoading(false),
   'one key each': measureKeySubscribers,
-  'tables with the same keys': () => measureTables(1),
-  'tables with their own keys': () => measureTables(scaled(1000)),
+  '1000 tables': () => measureTables({ groupsCount: scaled(1000), subscribersCount: scaled(1000), seconds: 5 }),
+  // With 1000 watches of the same keys, NATS on two cores needs minutes to acknowledge the updates of a few seconds.
+  '100 equal tables': () => measureTables({ groupsCount: 1, subscribersCount: scaled(100), seconds: 2 }),
   'slow link': () => measureSlowLink(1),
   'slow link with 8 partitions': () => measureSlowLink(8),
   reconnect: measureReconnect,

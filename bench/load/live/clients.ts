@@ -133,13 +133,9 @@ async function connectToCentrifugo(address: string): Promise<Centrifuge> {
 const channel: LiveClient = {
   async connectWriter(address) {
     const client = await connectToCentrifugo(address);
-    let batchEnd: NodeJS.Immediate | undefined;
     const write = (key: string, value: Uint8Array) => {
       client.startBatching();
-      batchEnd ??= setImmediate(() => {
-        batchEnd = undefined;
-        client.stopBatching();
-      });
+      setImmediate(() => client.stopBatching());
       return client.publish(`history:${key}`, value);
     };
     return { write };

@@ -4,8 +4,8 @@ import { type ClientName, clients, type Subscriber, type Subscription } from './
 import { type Keys, keyOfUpdate, nowMs, Received } from './updates.js';
 import type { WriteJob } from './writer.js';
 
-/** Listen queues overflow if thousands of subscribers connect at once. */
-const connectingMax = 100;
+/** Connection attempts time out if thousands of subscribers start at once. */
+const connectingMax = 20;
 const catchUpSecondsMax = 120;
 /** The latency of one in this many deliveries is recorded. A prime number samples all keys and subscribers. */
 const latencySampleInterval = 7;

@@ -24,10 +24,10 @@ export async function write({ client, address, keys, from, count, rate }: WriteJ
   const connecting = writers.get(address) ?? clients[client].connectWriter(address);
   writers.set(address, connecting);
   const writer = await connecting;
-  const step = rate === undefined ? bulkCount : (rate * tickMs) / 1000;
+  const step = rate === undefined ? bulkCount : Math.ceil((rate * tickMs) / 1000);
   const [startMs, delaysMs, acks] = [nowMs(), [] as number[], [] as Promise<unknown>[]];
   for (let done = 0; done < count; done += step) {
-    const dueMs = startMs + (done / step) * tickMs;
+    const dueMs = rate === undefined ? nowMs() : startMs + (done / rate) * 1000;
     if (rate === undefined) await acks.pop();
     else if (dueMs > nowMs()) await sleep(Math.ceil(dueMs - nowMs()));
     delaysMs.push(nowMs() - dueMs);

@@ -8,7 +8,7 @@ import { promisify } from 'node:util';
 import { benchFolder } from '../../harness/bench-folder.js';
 import type { Fields } from '../../harness/measurement.js';
 import { runCountOf } from '../../harness/scenario.js';
-import { interleave, median, perRun, ratiosPerRun } from '../../harness/statistics.js';
+import { interleave, median, percentile, perRun, ratiosPerRun } from '../../harness/statistics.js';
 import { timeSdkJoins } from '../../load/cluster/sdk-rebalances.js';
 import { PersistentTool } from '../../load/kafka/java.js';
 import { createTopic, deleteTopic } from '../../load/kafka/topics.js';
@@ -19,7 +19,7 @@ type TimesMs = readonly number[];
 
 const [topic, partitions, intervalMs] = ['rebalance', 6, 5];
 
-const p99 = (times: TimesMs) => times.toSorted((a, b) => a - b)[Math.ceil(times.length * 0.99) - 1] ?? Number.NaN;
+const p99 = (times: TimesMs) => percentile(times, 0.99);
 
 export async function measureRebalance(clusters: Clusters): Promise<Fields> {
   const { context, jars } = clusters;
