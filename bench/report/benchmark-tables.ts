@@ -183,7 +183,7 @@ export const liveDataTables: readonly Table[] = [
   {
     title: 'Live data: loading a table, against a NATS key-value watch',
     description:
-      'A table of 1000 keys with values of 100 B, after 500,000 updates that were written in bulk, with default settings. Time is in ms, on an open connection. Millrace keeps every update, and scans them for the first table. NATS keeps only the latest value of each key. All live data cases use each system’s official JavaScript client, and check every value that arrives. NATS uses its own protocol, which is cheaper for it than WebSocket.',
+      'A table of 1000 keys with values of 100 B, after 500,000 updates that were written in bulk, with default settings. Time is in ms, on an open connection. Millrace keeps every update, and scans them for the first table. NATS keeps only the latest value of each key. All live data cases use each system’s official JavaScript client, and check every value that arrives. NATS uses its own protocol instead of WebSocket, and its watches keep their state in memory instead of files. Both make it cheaper.',
     columns: {
       ...{ 'Time ratio': 'time_ratio', 'Bytes ratio': 'bytes_ratio', Time: 'ours_p50_ms', 'NATS: time': 'nats_p50_ms' },
       ...{ KiB: 'ours_kib', 'NATS: KiB': 'nats_kib', 'CPU µs': 'ours_cpu_us', 'NATS: CPU µs': 'nats_cpu_us' },

@@ -121,7 +121,7 @@ async function meterWork<Result>(pid: Pids, work: () => Promise<Result>) {
 const cpuPerUnit = (run: MeteredRun) => serverSeconds(run) / run.count;
 
 /**
- * The time from `table()` or `watch()` on an open connection until all keys have arrived. A first table follows a restart of its
+ * The time from subscribing on an open connection until all keys have arrived. A first table follows a restart of its
  * server, so Millrace has to scan the log. Bytes are counted in a separate load through a proxy, and include the handshake.
  */
 async function measureLoading(isFirst: boolean): Promise<Fields> {
@@ -179,7 +179,7 @@ interface SteadyLoad extends Keys {
   readonly seconds: number;
 }
 
-/** Server CPU for writing updates at a fixed rate and delivering them. A first run is a warm-up. */
+/** Server CPU for writing updates at a fixed rate and delivering them. */
 function measureSteady(systems: readonly System[], { subscribersCount, rate, seconds, ...keys }: SteadyLoad): Promise<Fields> {
   const count = rate * (isQuick ? 1 : seconds);
   const hasTables = systems[0]?.client === 'table';
@@ -192,10 +192,11 @@ function measureSteady(systems: readonly System[], { subscribersCount, rate, sec
   return compare<SteadyRun>('million', {
     systems,
     keys,
-    async prepare({ load }) {
+    async prepare({ name, load }) {
       await load.write(hasTables ? countKeys(keys) : 0);
       await load.subscribe({ count: subscribersCount, intervalMs: 100 });
-      await deliver(load);
+      // V8 is still compiling the node's code after one warm-up. The peers are compiled ahead of time.
+      for (let left = name === 'ours' ? runsCount : 1; left > 0; left--) await deliver(load);
     },
     run: ({ load, server }) => meterWork(server.pid, () => deliver(load)),
     metrics: {
@@ -318,7 +319,7 @@ const cases: Readonly<Record<string, () => Promise<Fields>>> = {
   'first table': () => measureLoading(true),
   'later tables': () => measureLoading(false),
   'one key each': measureKeySubscribers,
-  '1000 tables': () => measureTables({ groupsCount: scaled(1000), subscribersCount: scaled(1000), seconds: 5 }),
+  '1000 tables': () => measureTables({ groupsCount: scaled(1000), subscribersCount: scaled(1000), seconds: 3 }),
   // With 1000 watches of the same keys, NATS on two cores needs minutes to acknowledge the updates of a few seconds.
   '100 equal tables': () => measureTables({ groupsCount: 1, subscribersCount: scaled(100), seconds: 2 }),
   'slow link': () => measureSlowLink(1),

@@ -3,7 +3,7 @@
 
 import { DeliverPolicy, jetstream, jetstreamManager } from '@nats-io/jetstream';
 import { Kvm } from '@nats-io/kv';
-import { connect as connectToNats } from '@nats-io/transport-node';
+import { connect as connectToNats, deferred } from '@nats-io/transport-node';
 import { Centrifuge } from 'centrifuge/build/protobuf';
 import { WebSocket } from 'ws';
 import { sdk } from '../../harness/product.js';
@@ -79,31 +79,43 @@ const consumer: LiveClient = {
   },
 };
 
+/**
+ * Reads with an ordered push consumer, which needs no acknowledgements. That is also what `watch()` of the key-value client creates,
+ * but it stores the consumer's state in a file, which takes about half of the server's CPU time. This one is in memory.
+ */
+async function connectNatsSubscriber(servers: string, stream: string, prefix: string, isWatch: boolean): Promise<Subscriber> {
+  const connection = await connectToNats({ servers });
+  const subscribe = async ({ selection = '', onValue }: Subscription) => {
+    const options = {
+      filter_subjects: `${prefix}${selection}${isWatch ? '>' : ''}`,
+      deliver_policy: isWatch ? DeliverPolicy.LastPerSubject : DeliverPolicy.New,
+      mem_storage: true,
+    };
+    const reader = await jetstream(connection, { timeout }).consumers.getPushConsumer(stream, options);
+    let isLoading = isWatch;
+    const loaded = deferred<void>();
+    await reader.consume({
+      callback: (message) => {
+        onValue(message.subject.slice(prefix.length), message.data);
+        if (!isLoading || message.info.pending > 0) return;
+        isLoading = false;
+        loaded.resolve();
+      },
+    });
+    await (isWatch ? loaded : connection.flush());
+  };
+  return { subscribe, close: () => connection.close() };
+}
+
 /** The bucket has the default settings: it is stored in files and keeps one value per key. */
 const watch: LiveClient = {
   async connectWriter(servers) {
     const bucket = await new Kvm(jetstream(await connectToNats({ servers }), { timeout })).create(topic, { timeout });
     return { write: (key, value) => bucket.put(key, value) };
   },
-  async connectSubscriber(servers) {
-    const connection = await connectToNats({ servers });
-    const bucket = await new Kvm(jetstream(connection, { timeout })).open(topic);
-    const subscribe = async ({ selection = '', onValue }: Subscription) => {
-      const entries = await bucket.watch({ key: `${selection}>` });
-      return new Promise<void>((resolve) => {
-        void (async () => {
-          for await (const { key, value, delta } of entries) {
-            onValue(key, value);
-            if (delta === 0) resolve();
-          }
-        })();
-      });
-    };
-    return { subscribe, close: () => connection.close() };
-  },
+  connectSubscriber: (servers) => connectNatsSubscriber(servers, `KV_${topic}`, `$KV.${topic}.`, true),
 };
 
-/** Push consumers without acknowledgements and with their state in memory, which is the cheapest kind. */
 const filteredConsumer: LiveClient = {
   async connectWriter(servers) {
     const manager = await jetstreamManager(await connectToNats({ servers }), { timeout });
@@ -111,16 +123,7 @@ const filteredConsumer: LiveClient = {
     const stream = manager.jetstream();
     return { write: (key, value) => stream.publish(`${topic}.${key}`, value) };
   },
-  async connectSubscriber(servers) {
-    const connection = await connectToNats({ servers });
-    const subscribe = async ({ selection, onValue }: Subscription) => {
-      const options = { filter_subjects: `${topic}.${selection}`, deliver_policy: DeliverPolicy.New, mem_storage: true };
-      const reader = await jetstream(connection, { timeout }).consumers.getPushConsumer(topic, options);
-      await reader.consume({ callback: ({ subject, data }) => onValue(subject.slice(topic.length + 1), data) });
-      await connection.flush();
-    };
-    return { subscribe, close: () => connection.close() };
-  },
+  connectSubscriber: (servers) => connectNatsSubscriber(servers, topic, `${topic}.`, false),
 };
 
 async function connectToCentrifugo(address: string): Promise<Centrifuge> {
