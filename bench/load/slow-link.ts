@@ -5,7 +5,7 @@ const tickMs = 5;
 
 /**
  * A TCP proxy that slows down the direction from `target` (host:port) to its clients. It reads without limit and queues, as the
- * buffers of a real network do, so the node sees no back-pressure. The tests' own traffic bounds that queue.
+ * buffers of a real network do, so the node sees no back-pressure. The caller's own traffic bounds that queue.
  */
 export async function startSlowLink(target: string) {
   const { hostname: host, port } = new URL(`tcp://${target}`);
@@ -25,7 +25,6 @@ export async function startSlowLink(target: string) {
       if (head.bytes.length === 0) queue.shift();
     }
   };
-  const timer = setInterval(deliver, tickMs);
   const server = createServer({ noDelay: true }, (near) => {
     const far = connect({ host, port: Number(port), noDelay: true });
     link.connectionsCount++;
@@ -54,5 +53,6 @@ export async function startSlowLink(target: string) {
       link.dropConnections();
     },
   };
+  const timer = setInterval(deliver, tickMs);
   return link;
 }

@@ -2,10 +2,10 @@ import { readdirSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Browser, Page } from 'playwright-core';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { startSlowLink } from '../../../bench/load/slow-link.js';
 import { allSymbols } from '../../../examples/market/model.mjs';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { startExample } from '../../support/example.js';
-import { startSlowLink } from '../../support/slow-link.js';
 import { launch } from './chromium.js';
 
 // Runs what `npm run example` runs. SCREENSHOT_FILE names a file for a picture of the page.
