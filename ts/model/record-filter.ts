@@ -39,6 +39,8 @@ export const filterLimits = {
   headerSizeMax: 1024,
   /** A filter is compared with only this many headers of a record, which can have millions. */
   recordHeadersMax: 1024,
+  /** Selected records are sent uncompressed, and 2 KB of compressed data can hold a record of 64 MiB. */
+  recordSizeMax: 8 << 20,
 } as const;
 
 /** Text stands for its UTF-8 encoding. */

@@ -31,6 +31,7 @@ export class ModelPartition {
   leaderEpoch = 1;
   /** Pushes of latest values claim to stop short of the end. */
   isBehind = false;
+  lagMs = 0;
   readonly #producers = new Map<string, ProducerBatch[]>();
 
   get end(): number {

@@ -149,6 +149,20 @@ test('pushes that stay behind do not resolve ready, and make the table stale unt
   expect(statuses).toEqual(['live', 'stale', 'live']);
 });
 
+test('a table is stale while its node reports that it is behind the partition', async () => {
+  const { partition, append, open } = await setUp();
+  const { table, statuses } = open();
+  await table.ready();
+  partition().lagMs = 3_000;
+  append('a', '1');
+  await until(() => table.has('a'));
+  expect([table.status, table.lagMs >= 3_000]).toEqual(['stale', true]);
+  partition().lagMs = 0;
+  append('b', '2');
+  await until(() => table.status === 'live');
+  expect(statuses).toEqual(['live', 'stale', 'live']);
+});
+
 test('a table becomes stale when a push is late, but not when its next node has another clock', async () => {
   const { server, append, open } = await setUp();
   const { table, statuses } = open();

@@ -4,13 +4,17 @@ import { expect, test, vi } from 'vitest';
 import { auditRecord } from '../../../ts/gateway/audit/audit-record.js';
 import { Access } from '../../../ts/gateway/authorization/access.js';
 import { AclAuthorizer } from '../../../ts/gateway/authorization/acl-authorizer.js';
+import { keyCheckOf } from '../../../ts/gateway/authorization/key-limited-writes.js';
 import { RequestScheduler, type SchedulerPorts, senderOf } from '../../../ts/gateway/requests/scheduler.js';
 import { defaultSettings } from '../../../ts/gateway/settings.js';
-import { type KeyList, matchAll, parseFilter } from '../../../ts/model/record-filter.js';
+import { filterLimits, type KeyList, matchAll, parseFilter } from '../../../ts/model/record-filter.js';
 import { actions } from '../../../ts/model/security/actions.js';
 import { noAuditLog } from '../../../ts/model/security/audit.js';
 import { revocationKey, revocationsMax } from '../../../ts/model/security/revocations.js';
 import { parseTokenLimits } from '../../../ts/model/security/token-limits.js';
+import { BatchWriter, stampBatch } from '../../../ts/wire/records/batch-writer.js';
+import { crc32c } from '../../../ts/wire/records/crc32c.js';
+import { BatchHeader } from '../../../ts/wire/records/header.js';
 import { admin, client, errorIn, LoginFixture, origin, valueIn } from './login-fixture.js';
 
 const browser = { ...client, protocol: 'websocket' } as const;
@@ -191,4 +195,17 @@ test('a session ends even if the change that deferred its end fails with an exce
   await setImmediate();
   fixture.clock.advance(1000);
   expect(onEnd).toHaveBeenCalledOnce();
+});
+
+test("a key-limited token cannot write a record that is too large for the backend's tables", async () => {
+  const access = await accessWith({ writeTopics: [{ topic: 'carts', keys: ['ann'] }] });
+  const check = (size: number) => {
+    const writer = new BatchWriter();
+    writer.append(0, Buffer.from('ann'), Buffer.alloc(size));
+    const [records, batch] = [writer.records(), writer.finish()];
+    stampBatch(batch, crc32c);
+    const header = BatchHeader.parse(batch);
+    return header.ok ? keyCheckOf({} as never, access, 'carts')?.(header.value, records)?.error : expect.fail();
+  };
+  expect([filterLimits.recordSizeMax - 20, filterLimits.recordSizeMax].map(check)).toEqual([undefined, 'batch-too-large']);
 });

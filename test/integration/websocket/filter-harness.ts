@@ -61,6 +61,7 @@ export class Subscriber implements SocketWriter {
   readonly subscriptions: ConnectionSubscriptions;
   readonly received: ModelRecord[] = [];
   readonly events: SubscriberEvent['detail'][] = [];
+  readonly lagsMs: number[] = [];
   readonly #harness: FilterHarness;
   readonly #wanted: Wanted;
   #start = 0;
@@ -118,7 +119,8 @@ export class Subscriber implements SocketWriter {
   send({ parts }: Frame): void {
     const message = unwrap(decodeServerMessage(concatBytes(parts)));
     if (message.body !== 'push') throw new Error('not a push');
-    const { subscriptionId, batches, nextOffset, isBehind } = message.push;
+    const { subscriptionId, batches, nextOffset, isBehind, lagMs } = message.push;
+    this.lagsMs.push(lagMs);
     const isSelected = this.#wanted.keys !== undefined || this.#wanted.intervalMs !== undefined;
     expect(subscriptionId).toBe(7);
     expect(nextOffset).toBeGreaterThan(this.position);

@@ -1,8 +1,12 @@
 import * as fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import type { Access } from '../../../ts/gateway/authorization/access.js';
-import { lookUpKey } from '../../../ts/gateway/subscriptions/lookup.js';
+import { nodeQueue } from '../../../ts/gateway/requests/queue.js';
+import { SelectedRecords } from '../../../ts/gateway/subscriptions/filtered/selection.js';
+import { type LookupRequest, lookUpKey, RequestFlow } from '../../../ts/gateway/subscriptions/lookup.js';
 import { ok } from '../../../ts/model/result.js';
+import { MemoryCluster } from '../../support/gateway/memory-cluster.js';
+import { quietScheduler } from '../../support/gateway/quiet-scheduler.js';
 import { FilterHarness, type Wanted, type Written } from './filter-harness.js';
 
 const aKey = fc.constantFrom('a', 'a1', 'a12', 'b', 'b1', 'é', '');
@@ -168,17 +172,77 @@ test('a damaged batch is reported to the subscribers and is not sent with a new 
   expect(subscriber.events).toMatchObject([{ kind: 'failed', failure: { error: 'corrupt-log' } }]);
 });
 
+function lookUp(harness: FilterHarness, changes: Partial<LookupRequest> = {}) {
+  const access = { checkFiltered: (_, filter) => ok(filter) } as Access;
+  const request = { topic: 't', key: 'k', access, flow: new RequestFlow(), ...changes };
+  return new Promise((resolve) => lookUpKey(harness.subscriptions, request, resolve));
+}
+
 test('a lookup finds a record whose tail has not arrived yet, and leaves nothing charged to the send budget', async () => {
   const harness = new FilterHarness();
   harness.subscribe({ intervalMs: 0 });
   await harness.settle();
   harness.write([{ key: 'k' }]);
   const tails = harness.shard.pending.splice(0);
-  const access = { checkFiltered: (_, filter) => ok(filter) } as Access;
-  const found = new Promise((resolve) => lookUpKey(harness.subscriptions, { topic: 't', key: 'k', access }, resolve));
+  const found = lookUp(harness);
   await harness.settle();
   harness.shard.pending.push(...tails);
   await harness.settle();
   expect(await found).toMatchObject({ value: { partition: 0 } });
   expect(harness.sendBudget.used).toBe(0);
+});
+
+test('a lookup that reads the history of its key reserves memory for one record, and counts the bytes that it scans', async () => {
+  const harness = new FilterHarness({ latestValuesSizeMax: 1, readSizeMax: 1, pushSizeMax: 60 });
+  for (let count = 0; count < 10; count++) harness.write([{ key: 'k', size: 5000 }]);
+  const [queue, flow] = [nodeQueue(quietScheduler({ cluster: new MemoryCluster(), clock: harness.clock })), new RequestFlow()];
+  const reserved = { count: 0, countMax: 0 };
+  vi.spyOn(queue, 'reserveResult').mockImplementation(() => {
+    reserved.countMax = Math.max(reserved.countMax, ++reserved.count);
+    return () => void reserved.count--;
+  });
+  const found = new Promise((resolve) => queue.run(() => resolve(lookUp(harness, { flow }))));
+  await harness.settle();
+  expect(await found).toMatchObject({ value: { partition: 0 } });
+  expect(reserved).toEqual({ count: 0, countMax: 1 });
+  expect(flow.scannedSize).toBeGreaterThan(50_000);
+});
+
+test('a lookup ends when its client has stopped waiting', async () => {
+  const harness = new FilterHarness();
+  harness.write([{ key: 'k' }]);
+  const found = lookUp(harness, { isAbandoned: () => true });
+  harness.clock.advance(200);
+  await harness.settle();
+  expect(await found).toMatchObject({ ok: false });
+  expect(harness.subscriptions.count).toBe(0);
+});
+
+test('a record is not encoded for live subscribers that lack the credit for it', async () => {
+  const harness = new FilterHarness();
+  const subscriber = harness.subscribe({ keys: { keys: ['k'], prefixes: [] }, credit: 1 });
+  await harness.settle();
+  const encode = vi.spyOn(SelectedRecords.prototype, 'encode');
+  harness.write([{ key: 'k', size: 5000 }]);
+  await harness.settle();
+  subscriber.expectComplete();
+  // The subscriber's own catch-up read encodes it, and is charged to its client.
+  expect(encode).toHaveBeenCalledOnce();
+  encode.mockRestore();
+});
+
+test('pushes report how far the feed is behind the partition', async () => {
+  const harness = new FilterHarness({ readSizeMax: 1 });
+  const table = harness.subscribe({ intervalMs: 0 });
+  await harness.settle();
+  harness.partition.tailHasBatches = false;
+  for (const key of ['a', 'b', 'c']) harness.write([{ key }]);
+  while (table.lagsMs.length < 3) {
+    harness.shard.runOne(0);
+    harness.clock.advance(100);
+    await undefined;
+  }
+  const [first = 0] = table.lagsMs;
+  expect(first).toBeGreaterThan(0);
+  expect(table.lagsMs).toEqual([first, first + 100, 0]);
 });

@@ -10,7 +10,7 @@
 import { createHmac } from 'node:crypto';
 import type { Failure } from '../../model/errors.js';
 import type { ClusterCommands } from '../../model/ports.js';
-import { type ByteString, byteString, hasKey, type KeySet } from '../../model/record-filter.js';
+import { type ByteString, byteString, filterLimits, hasKey, type KeySet } from '../../model/record-filter.js';
 import { failed, ok } from '../../model/result.js';
 import { isKeyLimited, type Principal } from '../../model/security/principal.js';
 import type { SecurityView } from '../../model/security/tables.js';
@@ -35,6 +35,12 @@ const secretIsMissing: Failure = {
 const foreignProducer: Failure = {
   error: 'unknown-producer',
   message: 'a token that is limited to keys can use only the producer IDs that were allocated for its subject',
+};
+
+/** Such a record would end every table and filtered subscription that selects it, including those of the backend. */
+const recordTooLarge: Failure = {
+  error: 'batch-too-large',
+  message: `a token that is limited to keys may write records of at most ${filterLimits.recordSizeMax} bytes, uncompressed`,
 };
 
 function signedId(secret: string, { name, subject, scope }: Principal, id: number): number {
@@ -75,6 +81,7 @@ function checkKeys(
   for (let recordIndex = 0; scan.next(); recordIndex++) {
     const key = scan.keyEnd === absent ? null : (bytes.toString('latin1', scan.keyFrom, scan.keyEnd) as ByteString);
     if (!hasKey(allowed, key)) return { ...access.denyKey('write', topic, key), recordIndex };
+    if (scan.recordEnd - scan.bodyFrom > filterLimits.recordSizeMax) return { ...recordTooLarge, recordIndex };
   }
   return scan.problem && { error: 'invalid-batch', message: `the records cannot be read: ${scan.problem}` };
 }

@@ -10,6 +10,8 @@ export interface HttpRequest {
   header(name: string): string;
   readonly body: Uint8Array;
   readonly transport: ClientTransport;
+  /** Whether the connection has closed, so that no response can be sent. */
+  readonly isAbandoned?: () => boolean;
 }
 
 export interface HttpResponse {

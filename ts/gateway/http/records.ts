@@ -12,7 +12,7 @@ import { listOffsets } from '../operations/list-offsets.js';
 import { fetchPartition } from '../operations/partition-fetch.js';
 import type { ProduceResult } from '../operations/produce.js';
 import type { Start } from '../operations/start.js';
-import { type FoundRecord, lookUpKey } from '../subscriptions/lookup.js';
+import { type FoundRecord, lookUpKey, RequestFlow } from '../subscriptions/lookup.js';
 import { isNonNegativeInteger, jsonBody, unknownField } from './body.js';
 import type { HttpRequest, HttpResponse } from './message.js';
 import { assignPartitions, type ParsedRecord, parseRecord } from './new-records.js';
@@ -398,15 +398,19 @@ export const getLatestRecord: Route = {
     if (key === undefined || others.length > 0) return badRequest('give exactly one key, as in ?key=my-key');
     const decoder = decoderOf(request);
     if (!decoder.ok) return failure(decoder.error);
+    const flow = new RequestFlow();
     const found = await new Promise<Result<FoundRecord | undefined, Failure>>((resolve) =>
-      lookUpKey(subscriptions, { topic, key: decoder.value(key), access }, resolve),
+      lookUpKey(subscriptions, { topic, key: decoder.value(key), access, flow, isAbandoned: request.isAbandoned }, resolve),
     );
-    if (!found.ok || found.value === undefined) return failure(found.ok ? { error: 'unknown-key' } : found.error);
+    const { scannedSize } = flow;
+    if (!found.ok || found.value === undefined)
+      return { ...failure(found.ok ? { error: 'unknown-key' } : found.error), scannedSize };
     const { partition, batch } = found.value;
     const decoded = await records.decode(new Uint8Array(batch), 0 as Offset, { countMax: 1, sizeMax });
     if (!decoded.ok) return failure(decoded.error);
     // The JSON is an array of one object. The partition replaces its opening `[{`.
     const fields = decoded.value.json.subarray(2, -1);
-    return encodedJson(200, Buffer.concat([Buffer.from(`{"partition":${partition},`), fields, Buffer.from('\n')]));
+    const body = Buffer.concat([Buffer.from(`{"partition":${partition},`), fields, Buffer.from('\n')]);
+    return { ...encodedJson(200, body), scannedSize };
   },
 };

@@ -215,7 +215,7 @@ export class HttpDispatcher {
 
   async #serve(request: InFlightRequest, body: Uint8Array): Promise<void> {
     try {
-      this.#respond(request, await this.#ports.serve({ ...request.head, body }));
+      this.#respond(request, await this.#ports.serve({ ...request.head, body, isAbandoned: () => request.hasResponded }));
     } catch (error) {
       this.#fail(request, error);
     }

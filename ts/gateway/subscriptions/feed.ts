@@ -40,6 +40,8 @@ export interface FeedMember extends LiveReader {
   sendLive(frame: Frame): void;
   /** Sends batches that a grant covers, in a push of the reader's own. */
   sendTagged(batches: Batches, ends: PartitionOffsets): void;
+  /** Whether the reader's credit, quota and socket allow a push of selected records of this size. */
+  canAccept(size: number): boolean;
   /** Sends selected records to a live reader. Returns false if its credit, quota or socket does not allow that. */
   pushSelected(pushes: readonly Batches[]): boolean;
   advance(): void;
@@ -61,6 +63,8 @@ export interface ReaderFeed extends TailFollower {
   readonly next: Offset;
   readonly leaderEpoch: number;
   readonly failure: Failure | undefined;
+  /** How long the feed has been behind the end of the partition. Only a filtered feed measures that. */
+  readonly lagMs?: number;
   readonly hasTransactions: boolean;
   readonly isInUse: boolean;
   readonly isClosed: boolean;

@@ -12,6 +12,7 @@ export interface PushTag {
   readonly subscriptionId: number;
   readonly sentAtMs?: number;
   readonly isBehind?: boolean;
+  readonly lagMs?: number;
 }
 
 /** Builds Push messages by prepending a header to stored batches, without copying the batches. */

@@ -29,8 +29,10 @@ export interface LookupRequest {
   readonly topic: string;
   readonly key: Uint8Array | string;
   readonly access: Access;
-  /** The connection that the reads are charged to. Without one, the lookup takes its own turns. */
-  readonly flow?: Flow;
+  /** The connection that the reads are charged to, or a `RequestFlow`. */
+  readonly flow: Flow;
+  /** Whether the client has stopped waiting for the result. */
+  readonly isAbandoned?: (() => boolean) | undefined;
 }
 
 type Done = (result: Result<FoundRecord | undefined, Failure>) => void;
@@ -45,7 +47,8 @@ const timedOut: Failure = {
 const logChanged: Failure = { error: 'overloaded', message: 'the topic changed while the key was looked up; retry' };
 
 /** The result is `undefined` if the key has no record, or its latest record is a tombstone. */
-export function lookUpKey(all: Subscriptions, { topic, key, access, flow }: LookupRequest, done: Done): void {
+export function lookUpKey(all: Subscriptions, request: LookupRequest, done: Done): void {
+  const { topic, key, access } = request;
   const requested = parseFilter({ keys: { keys: [key], prefixes: [] }, headers: [] });
   const filter = requested.ok ? access.checkFiltered(topic, requested.value) : requested;
   if (!filter.ok) done(filter);
@@ -55,7 +58,7 @@ export function lookUpKey(all: Subscriptions, { topic, key, access, flow }: Look
       const allowed = access.checkFiltered(topic, filter.value);
       done(allowed.ok ? result : allowed);
     };
-    new Lookup(all, flow ?? new Flow(noSocket, { onWritable: nothing, onStalled: nothing }), recheck).start(topic, filter.value);
+    new Lookup(all, request, recheck).start(topic, filter.value);
   }
 }
 
@@ -69,21 +72,37 @@ const noSocket: SocketWriter = {
   terminate: nothing,
 };
 
+/** The flow of a REST request, which has no socket for pushes. It counts the bytes that the read quota is charged with afterwards. */
+export class RequestFlow extends Flow {
+  scannedSize = 0;
+
+  constructor() {
+    super(noSocket, { onWritable: nothing, onStalled: nothing });
+    const chargeSent = (size: number) => {
+      this.scannedSize += size;
+    };
+    this.quota = { pushSizeMax: Number.POSITIVE_INFINITY, mayPush: () => true, chargeSent };
+  }
+}
+
 class Lookup implements SubscriptionOwner, Deadline {
   readonly flow: Flow;
   readonly ports: Subscriptions;
   readonly creditMax = Number.MAX_SAFE_INTEGER;
+  readonly #isAbandoned: LookupRequest['isAbandoned'];
   #done: Done | undefined;
   #subscription: Subscription | undefined;
   readonly #queue = runningQueue();
-  readonly #releases: (() => void)[] = [];
+  /** By partition: releases the memory that is reserved for its record. */
+  readonly #releases = new Map<number, (() => void) | undefined>();
   readonly #startedMs: number;
   #tick: number;
   /** The partitions that have not been read to their end. */
   readonly #unread = new Set<number>();
   readonly #latest = new Map<number, SparseRecord & { readonly isTombstone: boolean; readonly leaderEpoch: number }>();
 
-  constructor(all: Subscriptions, flow: Flow, done: Done) {
+  constructor(all: Subscriptions, { flow, isAbandoned }: LookupRequest, done: Done) {
+    this.#isAbandoned = isAbandoned;
     this.ports = all;
     this.flow = flow;
     this.#done = done;
@@ -120,10 +139,12 @@ class Lookup implements SubscriptionOwner, Deadline {
     // Nothing goes to the socket, so the bytes that were granted for this push are free again.
     this.ports.sendBudget.refresh(this.flow);
     if (this.#done === undefined) return;
-    // A large value is held until the other partitions have been read.
-    const release = batches.size > 4096 ? this.#queue?.reserveResult(batches.size) : undefined;
-    if (release !== undefined) this.#releases.push(release);
     this.#keepLast(partition, batches);
+    // A large value is held until the other partitions have been read, or until a later record replaces it.
+    const size = this.#latest.get(partition)?.body.length ?? 0;
+    this.#releases.get(partition)?.();
+    this.#releases.delete(partition);
+    if (size > 4096) this.#releases.set(partition, this.#queue?.reserveResult(size));
     if (!isBehind && this.#unread.delete(partition) && this.#unread.size === 0) this.#finish(ok(this.#newest()));
   }
 
@@ -159,7 +180,7 @@ class Lookup implements SubscriptionOwner, Deadline {
   onDeadline(): void {
     const isLate = this.ports.leaders.clock.monotonicMs() - this.#startedMs >= timeoutMs;
     this.#tick = this.ports.deadlines.add(pollMs, this);
-    if (isLate || this.flow.isClosed) this.#finish(failed(timedOut));
+    if (isLate || this.flow.isClosed || this.#isAbandoned?.() === true) this.#finish(failed(timedOut));
     else this.#subscription?.advance();
   }
 
@@ -168,7 +189,7 @@ class Lookup implements SubscriptionOwner, Deadline {
     this.#done = undefined;
     if (done === undefined) return;
     this.ports.deadlines.remove(this.#tick, this);
-    for (const release of this.#releases) release();
+    for (const release of this.#releases.values()) release?.();
     // A push or the subscribe response is still being delivered.
     queueMicrotask(() => {
       subscription?.close();

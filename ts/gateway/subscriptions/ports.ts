@@ -32,6 +32,8 @@ export interface Push {
   readonly ends: PartitionOffsets;
   /** Whether the batches stop short of the end of the partition. Known only for selected records. */
   readonly isBehind: boolean;
+  /** See `ReaderFeed.lagMs`. */
+  readonly lagMs?: number | undefined;
 }
 
 /** A change that a subscriber must be notified of, apart from new batches. */

@@ -344,10 +344,14 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     if (this.#state === 'live') this.subscription.push({ routed: this.#feed.routed, batches, ends, isBehind: false });
   }
 
+  canAccept(size: number): boolean {
+    const hasCredit = this.subscription.credit >= (this.selection?.isLatest === true ? 1 : size);
+    return hasCredit && !this.flow.isBlocked && this.flow.quota?.mayPush() !== false;
+  }
+
   pushSelected(pushes: readonly Batches[]): boolean {
     const size = sizeOf(pushes);
-    const hasCredit = this.subscription.credit >= (this.selection?.isLatest === true ? 1 : size);
-    if (!hasCredit || this.flow.quota?.mayPush() === false || !this.#grant(size + pushes.length * frameOverhead)) return false;
+    if (!this.canAccept(size) || !this.#grant(size + pushes.length * frameOverhead)) return false;
     if (this.#state === 'live') this.#send(pushes, this.#feed.ends as PartitionOffsets, false, size);
     return true;
   }
@@ -357,13 +361,14 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   }
 
   #send(pushes: readonly Batches[], ends: PartitionOffsets, isBehind: boolean, chargedSize: number): void {
-    const { routed } = this.#feed;
+    const { routed, lagMs } = this.#feed;
     const last = pushes.at(-1) as Batches;
     this.subscription.credit -= sizeOf(pushes);
     this.#next = last.next;
     this.pushedNext = last.next;
     this.flow.quota?.chargeSent(chargedSize);
-    for (const batches of pushes) this.subscription.push({ routed, batches, ends, isBehind: isBehind || batches !== last });
+    for (const batches of pushes)
+      this.subscription.push({ routed, batches, ends, isBehind: isBehind || batches !== last, lagMs });
   }
 
   returnAdvanceCredit(): void {

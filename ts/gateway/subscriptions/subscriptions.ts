@@ -105,9 +105,9 @@ export class Subscriptions implements SubscriptionsPorts {
     return this.#options.feeds.frameSizeMax;
   }
 
-  frame({ id: subscriptionId, isTagged, selection }: Subscription, { routed, batches, ends, isBehind }: Push): Frame {
+  frame({ id: subscriptionId, isTagged, selection }: Subscription, { routed, batches, ends, isBehind, lagMs = 0 }: Push): Frame {
     const tag =
-      selection?.isLatest === true ? { subscriptionId, isBehind, sentAtMs: this.#options.wallMs() } : { subscriptionId };
+      selection?.isLatest === true ? { subscriptionId, isBehind, lagMs, sentAtMs: this.#options.wallMs() } : { subscriptionId };
     return this.#options.feeds.frame(routed, batches, ends, isTagged ? tag : undefined);
   }
 

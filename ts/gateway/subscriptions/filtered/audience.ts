@@ -23,6 +23,11 @@ export interface AudienceFeed {
   onEmpty(audience: Audience): void;
 }
 
+interface Selected {
+  readonly records: SelectedRecords;
+  pushes?: readonly Batches[];
+}
+
 /** Beyond this many pending latest values for each reader, the readers select them again when they are due. */
 const pendingPerReaderMax = 256;
 
@@ -87,23 +92,26 @@ export class Audience implements Deadline {
     if (from === undefined) return;
     const { next, latestBase, shared } = this.#feed;
     const isComplete = pending !== undefined && (!this.selection.isLatest || from >= latestBase);
-    const encode = (start: Offset) => {
+    const select = (start: Offset): Selected | undefined => {
       const records = new SelectedRecords(shared.pushSizeMax);
       const fits = isComplete && pending.every((record) => !isPresent(record) || record.offset < start || records.add(record));
-      return fits ? this.#feed.encode(records, next) : undefined;
+      return fits ? { records } : undefined;
     };
     const starts = this.#starts();
     [this.#pending, this.#pendingFrom] = [[], undefined];
-    const common = encode(from);
+    const common = select(from);
     const leaving: (readonly [FeedMember, Offset])[] = [];
     let deliveriesCount = 0;
     for (const [reader, start] of starts) {
       if (start >= next || !this.readers.has(reader)) continue;
-      const pushes = start === from ? common : encode(start);
-      if (pushes !== undefined && reader.pushSelected(pushes)) deliveriesCount += 1;
+      const selected = start === from ? common : select(start);
+      // Encoding delays all subscribers of the partition, so it is not done for a reader that cannot accept the result.
+      const isWanted = selected !== undefined && reader.canAccept(selected.records.size);
+      if (isWanted) selected.pushes ??= this.#feed.encode(selected.records, next);
+      if (isWanted && reader.pushSelected(selected.pushes ?? [])) deliveriesCount += 1;
       else leaving.push([reader, start]);
     }
-    if (common !== undefined && deliveriesCount > 0) shared.countPushed(common, deliveriesCount);
+    if (common?.pushes !== undefined && deliveriesCount > 0) shared.countPushed(common.pushes, deliveriesCount);
     for (const [reader, start] of leaving) if (this.remove(reader)) reader.onLeftLive(start);
   }
 

@@ -58,6 +58,8 @@ export class FilteredFeed implements ReaderFeed, TailFollower, AudienceFeed {
   #batchEpoch = -1;
   #ends: PartitionOffsets | undefined;
   #isFollowing = false;
+  /** While following: everything that was readable before this time has been handed out. */
+  #currentAtMs = 0;
   #pendingCost = 0;
   #isBackfilling = false;
   #backfillPausedUntilMs = Number.NEGATIVE_INFINITY;
@@ -81,6 +83,11 @@ export class FilteredFeed implements ReaderFeed, TailFollower, AudienceFeed {
 
   get leaderEpoch(): number {
     return Math.max(this.routed.route.leaderEpoch, this.#batchEpoch);
+  }
+
+  /** An estimate that may be up to twice too high. */
+  get lagMs(): number {
+    return this.#isFollowing && this.#next < this.#end ? Math.floor(this.#nowMs - this.#currentAtMs) : 0;
   }
 
   get latestBase(): Offset {
@@ -179,6 +186,8 @@ export class FilteredFeed implements ReaderFeed, TailFollower, AudienceFeed {
   /** The tail's batches are valid only until the first step ends. */
   *#follow(first: Tail): Steps {
     this.#isFollowing = true;
+    this.#currentAtMs = this.#nowMs;
+    let goal = { end: this.#end, atMs: this.#currentAtMs };
     for (let tail: Tail | undefined = first; this.#isRunning && this.#next < this.#end; tail = undefined) {
       const from = this.#next;
       if (this.#audiences.size === 0 && this.#latest === undefined) this.#skipTo(this.#end);
@@ -192,6 +201,7 @@ export class FilteredFeed implements ReaderFeed, TailFollower, AudienceFeed {
         if (!isReadable || !(yield* this.#handOut(chunk))) this.#skipWithoutReaders();
         yield* this.#pushDue();
       }
+      if (this.#next >= goal.end) [this.#currentAtMs, goal] = [goal.atMs, { end: this.#end, atMs: this.#nowMs }];
       this.#wake();
     }
     this.#isFollowing = false;

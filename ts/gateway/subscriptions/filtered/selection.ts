@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import type { Offset } from '../../../model/offset.js';
 import type { Batches, Failure } from '../../../model/ports.js';
-import type { ByteString, RecordFilter } from '../../../model/record-filter.js';
+import { type ByteString, filterLimits, type RecordFilter } from '../../../model/record-filter.js';
 import { failed, ok, type Result } from '../../../model/result.js';
 import type { Crc32c } from '../../../wire/records/crc32c.js';
 import { offsetSpanMax, recordOverheadMax, type SparseRecord, sparseBatch } from '../../../wire/records/sparse.js';
@@ -42,8 +42,7 @@ export function filterSize({ keys, headers }: RecordFilter): number {
   return own + terms.length * headers.length * 256;
 }
 
-/** Selected records are sent uncompressed, and 2 KB of compressed data can hold a record of 64 MiB. */
-const recordSizeMax = 8 << 20;
+const { recordSizeMax } = filterLimits;
 /** The body of a record that is too large to send. No real body is empty. */
 const tooLarge = '' as ByteString;
 
@@ -65,6 +64,11 @@ export class SelectedRecords {
   /** The first record is accepted whatever its size. */
   constructor(sizeMax: number) {
     this.#sizeMax = sizeMax;
+  }
+
+  /** About the size of the encoded records. */
+  get size(): number {
+    return this.#size;
   }
 
   get isEmpty(): boolean {

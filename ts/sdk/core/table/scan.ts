@@ -106,7 +106,8 @@ export class TopicScan {
       },
       {
         table: {
-          onPushStart: ({ partition }, delayMs) => this.#updateLag(() => this.lag.handlePushStart(partition, delayMs)),
+          onPushStart: ({ partition, lagMs }, delayMs) =>
+            this.#updateLag(() => this.lag.handlePushStart(partition, delayMs + lagMs)),
           onSilence: (sinceMs) => this.#updateLag(() => this.lag.handleSilence(sinceMs)),
           onPushEnd: (push) => this.#handlePushEnd(push),
           onConnectionLost: () => this.#handleConnectionLost(),

@@ -837,6 +837,8 @@ export interface Push {
   readonly sentAtMs: number;
   /** For latest values: this push stops short of the end of the partition. See LatestValues. */
   readonly isBehind: boolean;
+  /** For latest values: about how far the server itself was behind the partition when it sent this, in milliseconds. */
+  readonly lagMs: number;
   readonly batches: Uint8Array;
 }
 

@@ -8408,6 +8408,7 @@ export const millrace = $root.millrace = (() => {
             Push.prototype.subscriptionId = 0;
             Push.prototype.sentAtMs = 0;
             Push.prototype.isBehind = false;
+            Push.prototype.lagMs = 0;
             Push.prototype.batches = $util.newBuffer([]);
 
             Push.encode = function (message, writer, _depth) {
@@ -8435,6 +8436,8 @@ export const millrace = $root.millrace = (() => {
                     writer.uint32(64).uint64(message.sentAtMs);
                 if (message.isBehind != null && $Object.hasOwnProperty.call(message, "isBehind") && message.isBehind !== false)
                     writer.uint32(72).bool(message.isBehind);
+                if (message.lagMs != null && $Object.hasOwnProperty.call(message, "lagMs") && (typeof message.lagMs === "object" ? message.lagMs.low || message.lagMs.high : message.lagMs !== 0))
+                    writer.uint32(80).uint64(message.lagMs);
                 if (message.batches != null && $Object.hasOwnProperty.call(message, "batches") && message.batches.length)
                     writer.uint32(122).bytes(message.batches);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
@@ -8549,6 +8552,15 @@ export const millrace = $root.millrace = (() => {
                                 message.isBehind = value;
                             else
                                 delete message.isBehind;
+                            continue;
+                        }
+                    case 10: {
+                            if (wireType !== 0)
+                                break;
+                            if (typeof (value = reader.uint64()) === "object" ? value.low || value.high : value !== 0)
+                                message.lagMs = value;
+                            else
+                                delete message.lagMs;
                             continue;
                         }
                     case 15: {
