@@ -71,7 +71,7 @@ export class ExampleRun {
 
   /** Bundles a page's script with React and the SDK. `NAME.tsx` becomes `NAME.js` in the working directory. */
   async bundle(file: string): Promise<void> {
-    const { build } = await import('esbuild');
+    const { build, stop } = await import('esbuild');
     await build({
       entryPoints: [join(this.#folder, file)],
       outfile: join(this.directory, `${parse(file).name}.js`),
@@ -86,6 +86,7 @@ export class ExampleRun {
       bundle: true,
       minify: true,
     });
+    await stop();
   }
 
   /** Starts a node on free ports, and returns its gateway as HOST:PORT. */
