@@ -125,7 +125,7 @@ const cpuPerUnit = (run: MeteredRun) => serverSeconds(run) / run.count;
  * server, so Millrace has to scan the log. Bytes are counted in a separate load through a proxy, and include the handshake.
  */
 async function measureLoading(isFirst: boolean): Promise<Fields> {
-  const count = isFirst ? 1 : 50;
+  const count = isFirst ? 1 : scaled(50);
   const loadOnce = async (load: LiveLoad, address: string) => {
     const ms = await load.subscribe({ address });
     await load.verify(0);
@@ -145,7 +145,7 @@ async function measureLoading(isFirst: boolean): Promise<Fields> {
     keys: { groupsCount: 1, keysPerGroup: 1000 },
     async prepare({ load, server }) {
       await load.write(scaled(500_000));
-      for (let index = 0; index < 20; index++) await loadOnce(load, addressOf(server));
+      for (let index = 0; index < scaled(20); index++) await loadOnce(load, addressOf(server));
     },
     async run(variant) {
       if (isFirst) await restart(variant);
