@@ -77,6 +77,9 @@ export function prepareThreads(count: number, workerData: DataThreadData): reado
   // Applies to heaps created after this call. V8 treats a thread that allocates little as idle, which is true of ours even
   // under load, and pauses it for 20 ms to free a few MiB. See decision 0046.
   setFlagsFromString('--no-memory-reducer');
+  // By default, V8 lets a heap grow to four times what the last full collection kept. If that ran during a large request, the
+  // garbage of the next ones would exceed the memory bound in docs/SECURITY.md.
+  setFlagsFromString('--heap-growing-percent=50');
   return Array.from({ length: count }, () => {
     const worker = new Worker(new URL('./data-worker.js', import.meta.url), {
       workerData,
