@@ -139,7 +139,7 @@ class Builder {
 
   /** Of fields that exclude each other, takes the one that leads to the target, or else the first. */
   #chosenFields({ fields, alternatives = [] }: Extract<Shape, { kind: 'struct' }>, path: string) {
-    const leadsToTarget = (name: string) => this.#target.startsWith(`${path}.${name}`);
+    const leadsToTarget = (name: string) => ['.', '['].some((next) => `${this.#target}.`.startsWith(`${path}.${name}${next}`));
     const omitted = alternatives.flatMap((names) => names.filter((name) => name !== (names.find(leadsToTarget) ?? names[0])));
     return Object.entries(fields).filter(([name]) => !omitted.includes(name));
   }
