@@ -7,6 +7,7 @@ import { BatchWriter, type ProducerSequence, stampBatch } from '../../../ts/wire
 import { crc32c } from '../../../ts/wire/records/crc32c.js';
 import { layout } from '../../../ts/wire/records/layout.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
+import { eagerCleaner, eagerCompaction, patience } from '../../support/compacted-topic.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { eventually } from '../../support/kafka/cluster.js';
 import { connectWith } from '../../support/kafka/sasl.js';
@@ -14,6 +15,7 @@ import { killAll } from '../../support/node-process.mjs';
 import { errorsIn } from '../../support/security/kafka-acls.js';
 import { securityOptions } from '../../support/security/secured-node.js';
 import { errorNamesIn, logIn, rest, type StaticAuth, userAuth } from '../../support/security/web-clients.js';
+import { startSlowLink } from '../../support/slow-link.js';
 
 // The backend `alice` gives tokens to its visitors, on two nodes with two shards each. The tests run in order.
 
@@ -33,7 +35,7 @@ afterAll(async () => {
 });
 beforeAll(async () => {
   const options = [...(await securityOptions()), '--connection-failed-authentication-delay-ms', '0'];
-  const small = ['--transaction-state-log-num-partitions', '1'];
+  const small = [...eagerCleaner, '--transaction-state-log-num-partitions', '1'];
   const optionsOf = (nodeId: number) => ['--kafka', `SASL_PLAINTEXT://${cluster.addressesOf(nodeId).kafka}`];
   const settings = { size: 2, votersCount: 1, options: [...options, ...small], optionsOf };
   cluster = await ProcessCluster.plan(await newDirectory(), settings);
@@ -234,6 +236,31 @@ test('a scoped token cannot revoke a subject', async () => {
   const visitor = await connect(urlOf(1), { auth: { token } });
   await expect(visitor.admin.revokeSubject('ann')).rejects.toMatchObject({ code: 'cluster-authorization-failed' });
   await visitor.close();
+});
+
+test("a visitor's table drops a key whose tombstone was compacted away while it was offline", async () => {
+  const topic = 'expiring';
+  await root.admin.createTopic(topic, { replicationFactor: 1, configs: { ...eagerCompaction, 'delete.retention.ms': '100' } });
+  const producer = root.producer();
+  await producer.send({ topic, key: 'ann/gone', value: 'v' });
+  const link = await startSlowLink(cluster.addressesOf(1).gateway);
+  const visitor = await connect(link.address, {
+    auth: await tokenOf('ann', topic, { readTopics: [{ topic, keyPrefixes: ['ann/'] }] }),
+  });
+  onTestFinished(() => visitor.destroy().then(link.close));
+  const table = visitor.table(topic);
+  await table.ready();
+  // Without a node that has the tombstone in memory, the table must notice by itself that it was away for too long.
+  link.bytesPerSecond = 0;
+  link.dropConnections();
+  await producer.send({ topic, key: 'ann/gone', value: null });
+  const storedAfterWrite = async () => producer.send({ topic, key: 'other', value: 'v' }).then(() => keysIn(topic));
+  await expect.poll(storedAfterWrite, patience).not.toContain('ann/gone');
+  await cluster.node(1).kill('SIGTERM');
+  await cluster.start(1);
+  link.bytesPerSecond = Number.POSITIVE_INFINITY;
+  await table.ready();
+  expect([...table.keys()]).toEqual([]);
 });
 
 test("a connection cannot change its subject, and a subject's token issues no other", async () => {

@@ -4,7 +4,7 @@ import type { IssuedToken } from '../../model/security/login.js';
 import type { QuotaEntity, QuotaEntry, QuotaName } from '../../model/security/quotas.js';
 import type { UserDescription } from '../../model/security/users.js';
 import type { HangingTransaction, TransactionStatus } from '../../model/transaction-status.js';
-import type { ClientMessage } from '../../wire/proto/generated/messages.js';
+import type { ClientMessage, ListOffsetsRequest, ListOffsetsResponse } from '../../wire/proto/generated/messages.js';
 import type { Draft } from '../../wire/proto/messages.js';
 import { quotasOfWire, wireQuotas } from '../../wire/proto/quotas.js';
 import {
@@ -286,21 +286,25 @@ export class Admin {
     checkTopicName('listOffsets', topic);
     checkArgument('listOffsets', 'partitions', partitions, partitionNumbers);
     checkOptions('listOffsets', options, isolationShape);
-    const body = { listOffsets: { topic, partitions, at: startAt(from), isolation: wireIsolation(options) } };
-    const { connection } = this.#context;
-    const { offsets } = await this.#queryTopic(topic, async (ms) => {
-      const reply = await connection.call(body, 'listOffsets', ms);
-      // A node that is shutting down does not wait for leaders. The next one will.
-      if (connection.welcome === undefined && reply.offsets.some(({ error }) => error))
-        throw connectionLost(connection.lastFailure);
-      return reply;
-    });
+    const { offsets } = await this.requestOffsets({ topic, partitions, at: startAt(from), isolation: wireIsolation(options) });
     return offsets.map(({ partition, offset, timestampMs, error }) => ({
       partition,
       offset,
       timestamp: timestampMs ?? undefined,
       error: error === null ? undefined : fromWireError(error),
     }));
+  }
+
+  /** @internal */
+  requestOffsets(listOffsets: Draft<ListOffsetsRequest> & { readonly topic: string }): Promise<ListOffsetsResponse> {
+    const { connection } = this.#context;
+    return this.#queryTopic(listOffsets.topic, async (ms) => {
+      const reply = await connection.call({ listOffsets }, 'listOffsets', ms);
+      // A node that is shutting down does not wait for leaders. The next one will.
+      if (connection.welcome === undefined && reply.offsets.some(({ error }) => error))
+        throw connectionLost(connection.lastFailure);
+      return reply;
+    });
   }
 
   /** Returns a consumer group's committed offsets. Waits for any open transaction that has offsets of the group. */

@@ -1,4 +1,5 @@
 import { topicIdBytes } from '../../../model/ids.js';
+import { effectiveConfig } from '../../../model/topic-config.js';
 import { listOffsets as listOffsetsOperation } from '../../operations/list-offsets.js';
 import { wireError } from './failure.js';
 import type { MessageHandler } from './handler.js';
@@ -13,6 +14,9 @@ export const listOffsets: MessageHandler<'listOffsets'> = (context, requestId, {
     const offsets = result.value.offsets.map(({ partition, result: each }) =>
       each.ok ? { partition, ...each.value } : { partition, error: wireError(each.error) },
     );
-    context.respond(requestId, { listOffsets: { topicId: topicIdBytes(result.value.topicId), offsets } });
+    const { view } = context.operations.routing;
+    const retention = effectiveConfig(view.configsOf(topic) ?? {}, 'delete.retention.ms', view.topicDefaults);
+    const deleteRetentionMs = Math.min(Number(retention), Number.MAX_SAFE_INTEGER);
+    context.respond(requestId, { listOffsets: { topicId: topicIdBytes(result.value.topicId), offsets, deleteRetentionMs } });
   });
 };

@@ -1,4 +1,6 @@
+import { topicIdOf } from '../../../model/ids.js';
 import type { Admin } from '../admin.js';
+import { fromWireError } from '../errors.js';
 
 export interface TopicEnds {
   readonly topicId: string;
@@ -37,12 +39,18 @@ export class EndLookups {
   }
 
   async #request(topic: string): Promise<TopicEnds> {
-    const [{ topicId, configs }, ends] = await Promise.all([
-      this.#admin.describeTopic(topic),
-      this.#admin.listOffsets(topic, 'end'),
-    ]);
-    for (const { error } of ends) if (error !== undefined) throw error;
-    const retentionMs = Number(configs.find(({ name }) => name === 'delete.retention.ms')?.value ?? Number.POSITIVE_INFINITY);
-    return { topicId, retentionMs, offsets: new Map(ends.map(({ partition, offset }) => [partition, offset])) };
+    const { topicId, offsets, deleteRetentionMs } = await this.#admin.requestOffsets({ topic });
+    for (const { error } of offsets) if (error !== null) throw fromWireError(error);
+    return {
+      topicId: topicIdOf(topicId) ?? '',
+      retentionMs: deleteRetentionMs ?? (await this.#retentionInConfigs(topic)),
+      offsets: new Map(offsets.map(({ partition, offset }) => [partition, offset])),
+    };
+  }
+
+  /** For an older node, which shows the value only to a client that may see the topic's configs. */
+  async #retentionInConfigs(topic: string): Promise<number> {
+    const { configs } = await this.#admin.describeTopic(topic);
+    return Number(configs.find(({ name }) => name === 'delete.retention.ms')?.value ?? Number.POSITIVE_INFINITY);
   }
 }

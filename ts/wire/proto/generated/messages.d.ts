@@ -941,6 +941,8 @@ export interface ListOffsetsRequest {
 export interface ListOffsetsResponse {
   readonly topicId: Uint8Array;
   readonly offsets: readonly ListedOffset[];
+  /** The topic's `delete.retention.ms`. A table needs it to tell whether it may have missed a tombstone, even if its client may not see the topic's configs. An older server leaves it out. */
+  readonly deleteRetentionMs: number | null;
 }
 
 export interface ListedOffset {

@@ -9976,6 +9976,17 @@ export const millrace = $root.millrace = (() => {
 
             ListOffsetsResponse.prototype.topicId = $util.newBuffer([]);
             ListOffsetsResponse.prototype.offsets = $util.emptyArray;
+            ListOffsetsResponse.prototype.deleteRetentionMs = null;
+
+            // Virtual OneOf for proto3 optional field
+            $Object.defineProperty(ListOffsetsResponse.prototype, "_deleteRetentionMs", {
+                get: function () { return this.$_deleteRetentionMs; },
+                set: function (member) {
+                    if (this.$_deleteRetentionMs !== $undefined && this.$_deleteRetentionMs !== member)
+                        delete this[this.$_deleteRetentionMs];
+                    this.$_deleteRetentionMs = member;
+                }
+            });
 
             ListOffsetsResponse.encode = function (message, writer, _depth) {
                 if (!writer)
@@ -9989,6 +10000,8 @@ export const millrace = $root.millrace = (() => {
                 if (message.offsets != null && message.offsets.length)
                     for (let i = 0; i < message.offsets.length; ++i)
                         $root.millrace.v1.ListedOffset.encode(message.offsets[i], writer.uint32(18).fork(), _depth + 1).ldelim();
+                if (message.deleteRetentionMs != null && $Object.hasOwnProperty.call(message, "deleteRetentionMs"))
+                    writer.uint32(24).uint64(message.deleteRetentionMs);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -10037,6 +10050,13 @@ export const millrace = $root.millrace = (() => {
                             if (!(message.offsets && message.offsets.length))
                                 message.offsets = [];
                             message.offsets.push($root.millrace.v1.ListedOffset.decode(reader, reader.size(), $undefined, _depth + 1));
+                            continue;
+                        }
+                    case 3: {
+                            if (wireType !== 0)
+                                break;
+                            message.deleteRetentionMs = reader.uint64();
+                            message._deleteRetentionMs = "deleteRetentionMs";
                             continue;
                         }
                     }
