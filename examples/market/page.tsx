@@ -11,13 +11,14 @@ const query = new URLSearchParams(location.search);
 const visitor = query.get('visitor') ?? 'ann';
 const firstSymbols = query.get('watch')?.split(',') ?? ['BOLX', 'DATQ', 'LUMX', 'TORQ', 'ZENX'];
 
-async function get(path: string): Promise<string> {
+async function fetchText(path: string): Promise<string> {
   const response = await fetch(path);
   if (!response.ok) throw new Error(await response.text());
   return response.text();
 }
 
-const logIn = async () => connect(await get('/gateways'), { auth: { token: () => get(`/token?visitor=${visitor}`) } });
+const logIn = async () =>
+  connect(await fetchText('/gateways'), { auth: { token: () => fetchText(`/token?visitor=${visitor}`) } });
 
 function Market() {
   const [symbols, setSymbols] = useState(firstSymbols);

@@ -1,5 +1,6 @@
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { startSlowLink } from '../../../bench/load/slow-link.js';
 import { type Client, connect, type TokenOptions } from '../../../ts/sdk/node/index.js';
 import { produce } from '../../../ts/wire/kafka/schema/00-produce.js';
 import { initProducerId } from '../../../ts/wire/kafka/schema/22-init-producer-id.js';
@@ -15,7 +16,6 @@ import { killAll } from '../../support/node-process.mjs';
 import { errorsIn } from '../../support/security/kafka-acls.js';
 import { securityOptions } from '../../support/security/secured-node.js';
 import { errorNamesIn, logIn, rest, type StaticAuth, userAuth } from '../../support/security/web-clients.js';
-import { startSlowLink } from '../../support/slow-link.js';
 
 // The backend `alice` gives tokens to its visitors, on two nodes with two shards each. The tests run in order.
 

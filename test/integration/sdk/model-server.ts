@@ -210,7 +210,7 @@ export class ModelServer {
           partition,
           offset: at?.where === 'beginning' ? logStart : end,
         }));
-        return { listOffsets: { offsets } };
+        return { listOffsets: { topicId: this.topic(name).topicIdBytes, offsets } };
       }
       default:
         return { error: wireError('invalid-request') };

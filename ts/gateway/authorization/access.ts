@@ -79,10 +79,14 @@ export class Access {
   denyKey(operation: 'read' | 'write', topic: string, key: ByteString | null): Failure {
     // The token lacks the permission on the whole topic, so this records a denial.
     this.check(operation === 'read' ? actions.consume(topic) : actions.produce(topic));
-    const shown = key === null ? 'a record without a key' : JSON.stringify(Buffer.from(key.slice(0, 100), 'latin1').toString());
+    const quoted = (text: string) => JSON.stringify(Buffer.from(text.slice(0, 100), 'latin1').toString());
+    const { keys = [], prefixes = [] } = allowedKeys(this.requester.principal.scope, operation, topic) ?? {};
+    const allowed = [...prefixes.slice(0, 4).map((each) => `the prefix ${quoted(each)}`), ...keys.slice(0, 4).map(quoted)];
+    const examples = `${allowed.slice(0, 3).join(', ')}${allowed.length > 3 ? ', …' : ''}` || 'none';
+    const shown = key === null ? 'a record without a key' : quoted(key);
     return {
       error: 'topic-authorization-failed',
-      message: `not authorized: the token may ${operation} only some keys of the topic, and ${shown} is outside them`,
+      message: `not authorized: the token may ${operation} only some keys of the topic '${topic}' (${examples}), and ${shown} is outside them`,
     };
   }
 
