@@ -197,7 +197,7 @@ test('a lookup that reads the history of its key reserves memory for one record,
   for (let count = 0; count < 10; count++) harness.write([{ key: 'k', size: 5000 }]);
   const [queue, flow] = [nodeQueue(quietScheduler({ cluster: new MemoryCluster(), clock: harness.clock })), new RequestFlow()];
   const reserved = { count: 0, countMax: 0 };
-  vi.spyOn(queue, 'reserveResult').mockImplementation(() => {
+  vi.spyOn(queue, 'tryReserveResult').mockImplementation(() => {
     reserved.countMax = Math.max(reserved.countMax, ++reserved.count);
     return () => void reserved.count--;
   });
@@ -207,6 +207,18 @@ test('a lookup that reads the history of its key reserves memory for one record,
   expect(reserved).toEqual({ count: 0, countMax: 1 });
   expect(flow.scannedSize).toBeGreaterThan(50_000);
 });
+
+test.each([{ waitingSizeMax: 1 }, { elementsMax: 1 }])(
+  'a lookup that finds no memory with %o can be retried',
+  async (settings) => {
+    const harness = new FilterHarness({ latestValuesSizeMax: 1, readSizeMax: 1, pushSizeMax: 60 });
+    for (let count = 0; count < 2; count++) harness.write([{ key: 'k', size: 5000 }]);
+    const queue = nodeQueue(quietScheduler({ cluster: new MemoryCluster(), clock: harness.clock }, settings));
+    const found = new Promise((resolve) => queue.run(() => resolve(lookUp(harness))));
+    await harness.settle();
+    expect(await found).toMatchObject({ error: { error: 'overloaded' } });
+  },
+);
 
 test('a lookup ends when its client has stopped waiting', async () => {
   const harness = new FilterHarness();

@@ -264,9 +264,14 @@ export class RequestQueue {
 
   /** Reserves memory for a part of a response. If there is not enough, it closes the connection and returns `undefined`. */
   reserveResult(size: number): (() => void) | undefined {
-    const release = this.#scheduler.gathered.reserve(this.#sender, size);
+    const release = this.tryReserveResult(size);
     if (release === undefined) this.#abortOverloaded(resultsTooLarge);
     return release;
+  }
+
+  /** Like `reserveResult`, but leaves the connection open. */
+  tryReserveResult(size: number): (() => void) | undefined {
+    return this.#scheduler.gathered.reserve(this.#sender, size);
   }
 
   reserveSubscribed(partitionsCount: number, filterSize = 0): Result<() => void, Failure> {

@@ -44,6 +44,10 @@ const timedOut: Failure = {
   error: 'overloaded',
   message: `the key was not looked up within ${timeoutMs} ms, because the topic is large or a partition has no leader; retry`,
 };
+const tooManyValues: Failure = {
+  error: 'overloaded',
+  message: "the values of this client's lookups take too much memory; retry",
+};
 const logChanged: Failure = { error: 'overloaded', message: 'the topic changed while the key was looked up; retry' };
 
 /** The result is `undefined` if the key has no record, or its latest record is a tombstone. */
@@ -94,7 +98,7 @@ class Lookup implements SubscriptionOwner, Deadline {
   #subscription: Subscription | undefined;
   readonly #queue = runningQueue();
   /** By partition: releases the memory that is reserved for its record. */
-  readonly #releases = new Map<number, (() => void) | undefined>();
+  readonly #releases = new Map<number, () => void>();
   readonly #startedMs: number;
   #tick: number;
   /** The partitions that have not been read to their end. */
@@ -125,6 +129,9 @@ class Lookup implements SubscriptionOwner, Deadline {
         this.#subscription = subscription;
       },
       (result) => {
+        // The client's other lookups release their memory when they end, so a retry can succeed.
+        if (!result.ok && result.error.error === 'limit-exceeded')
+          return this.#finish(failed({ ...result.error, error: 'overloaded' }));
         if (!result.ok) return this.#finish(result);
         // The response's offsets may come from the last tail. A reader's are from the leader, and include every acknowledged write.
         for (const { partition, next, startEnd } of this.#subscription?.readers ?? [])
@@ -140,12 +147,19 @@ class Lookup implements SubscriptionOwner, Deadline {
     this.ports.sendBudget.refresh(this.flow);
     if (this.#done === undefined) return;
     this.#keepLast(partition, batches);
-    // A large value is held until the other partitions have been read, or until a later record replaces it.
+    if (!isBehind && this.#unread.delete(partition) && this.#unread.size === 0) this.#finish(ok(this.#newest()));
+    else if (!this.#reserveFor(partition)) this.#finish(failed(tooManyValues));
+  }
+
+  /** A large value is held until the other partitions have been read, or until a later record replaces it. */
+  #reserveFor(partition: number): boolean {
     const size = this.#latest.get(partition)?.body.length ?? 0;
     this.#releases.get(partition)?.();
     this.#releases.delete(partition);
-    if (size > 4096) this.#releases.set(partition, this.#queue?.reserveResult(size));
-    if (!isBehind && this.#unread.delete(partition) && this.#unread.size === 0) this.#finish(ok(this.#newest()));
+    if (size <= 4096 || this.#queue === undefined) return true;
+    const release = this.#queue.tryReserveResult(size);
+    if (release !== undefined) this.#releases.set(partition, release);
+    return release !== undefined;
   }
 
   #newest(): FoundRecord | undefined {
@@ -189,7 +203,7 @@ class Lookup implements SubscriptionOwner, Deadline {
     this.#done = undefined;
     if (done === undefined) return;
     this.ports.deadlines.remove(this.#tick, this);
-    for (const release of this.#releases.values()) release?.();
+    for (const release of this.#releases.values()) release();
     // A push or the subscribe response is still being delivered.
     queueMicrotask(() => {
       subscription?.close();
