@@ -70,7 +70,8 @@ export const getRecord: MessageHandler<'getRecord'> = (context, requestId, { top
   const { ports, flow } = context.subscriptions;
   lookUpKey(ports, { topic, key, access, flow }, (result) => {
     if (!result.ok) context.fail(requestId, result.error);
-    else if (context.canSend(result.value?.batch.length ?? 0)) context.respond(requestId, { getRecord: result.value ?? {} });
+    else if (context.canSend(result.value?.batch.length ?? 0))
+      context.respondImmediately(requestId, { getRecord: result.value ?? {} });
     else
       context.fail(requestId, {
         error: 'overloaded',
