@@ -42,7 +42,7 @@ test('a REST read returns only the records that match its filter, and moves past
   expect(await offsetsOf('header=n==1')).toEqual([1, 3, 5]);
   expect(await offsetsOf('keyPrefix=&header=n==1&from=2')).toEqual([5]);
   expect(await offsetsOf(`encoding=base64&key=${btoa('cy')}`)).toEqual([4]);
-  for (const query of ['keys=cy', 'header=n', 'encoding=hex', `keyPrefix=${'p'.repeat(257)}`])
+  for (const query of ['keys=cy', 'header=n', 'encoding=hex', 'encoding=base64&key=++8B', `keyPrefix=${'p'.repeat(257)}`])
     expect((await get(`rest/partitions/0/records?${query}`)).status, query).toBe(400);
 });
 

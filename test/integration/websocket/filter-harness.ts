@@ -38,6 +38,7 @@ export interface Wanted {
   readonly isolation?: Isolation;
   readonly start?: Start;
   readonly credit?: number;
+  readonly subject?: string;
 }
 
 interface ModelRecord extends Written {
@@ -101,7 +102,7 @@ export class Subscriber implements SocketWriter {
       selection,
       isTagged: true,
     };
-    this.subscriptions.subscribe(request, (result) => {
+    this.subscriptions.subscribe({ ...request, subject: wanted.subject }, (result) => {
       this.#start = result.ok ? (result.value.partitions[0]?.offset ?? 0) : 0;
       this.position = this.#start;
     });

@@ -258,3 +258,18 @@ test('pushes report how far the feed is behind the partition', async () => {
   expect(first).toBeGreaterThan(0);
   expect(table.lagsMs).toEqual([first, first + 100, 0]);
 });
+
+test.each([undefined, 0, 100])(
+  "beyond 32 overlapping filters of one subject, records are selected in that client's own turns (interval %s)",
+  async (intervalMs) => {
+    const harness = new FilterHarness();
+    const subscribe = (subject: string, index: number) =>
+      harness.subscribe({ subject, intervalMs, keys: { keys: [`own-${subject}-${index}`], prefixes: ['k'] } });
+    const subscribers = Array.from({ length: 100 }, (_, index) => [subscribe('eve', index), subscribe(`${index}`, 0)]).flat();
+    await harness.settle();
+    harness.write(updates(50, 5));
+    await harness.passTime(150);
+    expect(harness.encodedCount).toBe(100 + 32);
+    for (const subscriber of subscribers) subscriber.expectComplete();
+  },
+);

@@ -196,6 +196,13 @@ const encodingParameter: Parameter = {
 /** Returns the function that turns a key, prefix or header value of the query into bytes. */
 function decoderOf({ query }: HttpRequest): Result<(text: string) => Uint8Array, Failure> {
   const encoding = query.get('encoding') ?? 'text';
+  const given = [
+    ...query.getAll('key'),
+    ...query.getAll('keyPrefix'),
+    ...query.getAll('header').map((pair) => pair.slice(pair.indexOf('=') + 1)),
+  ];
+  if (encoding === 'base64' && given.some((each) => /[^\w+/=-]/.test(each)))
+    return failed({ error: 'invalid-request', message: 'a key, prefix or header value is not base64; in a URL, write + as %2B' });
   if (encoding === 'text' || encoding === 'base64')
     return ok((text) => Buffer.from(text, encoding === 'text' ? 'utf8' : encoding));
   return failed({ error: 'invalid-request', message: 'encoding must be text or base64' });

@@ -27,6 +27,8 @@ export interface FeedMember extends LiveReader {
   readonly selection: Selection | undefined;
   /** Whether its pushes carry the subscription id, and can therefore not be published to a channel. */
   readonly isTagged: boolean;
+  /** Equal for the readers of one subject of a token, and otherwise of one connection. */
+  readonly client: string | Flow;
   /** The request queue of the reader's client. */
   readonly turns: Turns | undefined;
   /** Called when the feed has opened and knows the partition's offsets. */

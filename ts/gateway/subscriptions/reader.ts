@@ -61,6 +61,7 @@ export interface ReaderOwner {
   readonly isolation: Isolation;
   readonly selection: Selection | undefined;
   readonly isTagged: boolean;
+  readonly client: FeedMember['client'];
   readonly turns: Turns | undefined;
   /** Bytes of credit not yet granted to a reader. Negative after a batch larger than the remaining credit. */
   credit: number;
@@ -154,6 +155,10 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
 
   get isTagged(): boolean {
     return this.subscription.isTagged;
+  }
+
+  get client(): FeedMember['client'] {
+    return this.subscription.client;
   }
 
   get turns(): Turns | undefined {

@@ -36,6 +36,8 @@ export interface SubscribeRequest {
   readonly selection?: Selection | undefined;
   /** Whether pushes carry the subscription id. A selection implies it. */
   readonly isTagged?: boolean;
+  /** Identifies the subject of the client's token, if it has one. */
+  readonly subject?: string | undefined;
 }
 
 export interface Subscribed {
@@ -82,6 +84,7 @@ export class Subscription implements ReaderOwner, Deadline {
   readonly isolation: Isolation;
   readonly selection: Selection | undefined;
   readonly isTagged: boolean;
+  readonly client: string | Flow;
   readonly turns: Turns | undefined;
   credit: number;
   isStarted = false;
@@ -116,6 +119,7 @@ export class Subscription implements ReaderOwner, Deadline {
     this.isolation = request.isolation ?? 'read_uncommitted';
     this.selection = request.selection;
     this.isTagged = isTagged(request);
+    this.client = request.subject ?? owner.flow;
     this.turns = runningQueue();
     this.credit = Math.min(request.credit, owner.creditMax);
     this.#owner = owner;

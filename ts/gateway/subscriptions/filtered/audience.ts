@@ -20,6 +20,8 @@ export interface AudienceFeed {
   encode(records: SelectedRecords, next: Offset): readonly Batches[];
   /** The feed must call the audience's `push` soon. */
   onDue(audience: Audience): void;
+  /** The audience needs no further records. Called once, before `onEmpty`. */
+  stopMatching(audience: Audience): void;
   onEmpty(audience: Audience): void;
 }
 
@@ -37,8 +39,10 @@ const isPresent = (record: SparseRecord | Entry): record is SparseRecord => reco
 export class Audience implements Deadline {
   readonly selection: Selection;
   readonly readers = new Set<FeedMember>();
+  /** The client of the first reader. */
+  readonly client: FeedMember['client'];
   readonly #feed: AudienceFeed;
-  /** The matching records that have not been pushed. `undefined` if there were too many to keep. */
+  /** The matching records that have not been pushed. `undefined` after `stopCollecting`. */
   #pending: (SparseRecord | Entry)[] | undefined = [];
   /** The offset of the first of them. */
   #pendingFrom: Offset | undefined;
@@ -46,8 +50,9 @@ export class Audience implements Deadline {
   #dueMs: number;
   #tick: number | undefined;
 
-  constructor(feed: AudienceFeed, selection: Selection) {
+  constructor(feed: AudienceFeed, selection: Selection, client: FeedMember['client']) {
     this.#feed = feed;
+    this.client = client;
     this.selection = selection;
     this.#dueMs = feed.shared.clock.monotonicMs() + selection.intervalMs;
   }
@@ -65,7 +70,17 @@ export class Audience implements Deadline {
     const countMax = pendingPerReaderMax * this.readers.size;
     if (this.#pending === undefined || this.#pending.push(record) < 2 * countMax || !this.selection.isLatest) return;
     const present = this.#pending.filter(isPresent);
-    this.#pending = present.length > countMax ? undefined : present;
+    if (present.length > countMax) this.stopCollecting();
+    else this.#pending = present;
+  }
+
+  /**
+   * Stops the work for each record. When the push is due, the readers leave and select their records themselves, in their clients'
+   * own turns. Call it only while a record is pending, or when the last reader has left.
+   */
+  stopCollecting(): void {
+    if (this.#pending !== undefined) this.#feed.stopMatching(this);
+    this.#pending = undefined;
   }
 
   #schedule(): void {
@@ -90,8 +105,12 @@ export class Audience implements Deadline {
   push(): void {
     const [pending, from] = [this.#pending, this.#pendingFrom];
     if (from === undefined) return;
+    if (pending === undefined) {
+      for (const [reader, start] of this.disband()) reader.onLeftLive(start);
+      return;
+    }
     const { next, latestBase, shared } = this.#feed;
-    const isComplete = pending !== undefined && (!this.selection.isLatest || from >= latestBase);
+    const isComplete = !this.selection.isLatest || from >= latestBase;
     const select = (start: Offset): Selected | undefined => {
       const records = new SelectedRecords(shared.pushSizeMax);
       const fits = isComplete && pending.every((record) => !isPresent(record) || record.offset < start || records.add(record));
@@ -127,6 +146,7 @@ export class Audience implements Deadline {
     if (this.readers.size > 0) return true;
     if (this.#tick !== undefined) this.#feed.shared.deadlines.remove(this.#tick, this);
     this.#pendingFrom = undefined;
+    this.stopCollecting();
     this.#feed.onEmpty(this);
     return true;
   }

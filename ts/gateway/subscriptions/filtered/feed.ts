@@ -28,6 +28,11 @@ const idleMsMax = 5 * 60_000;
 /** How long no older records are loaded into the latest values after they did not fit, or after a failed read. */
 const backfillPauseMs = { full: 60_000, failed: 1000 };
 
+/** The feed's work is charged to no client, so it hands a record to at most this many audiences of one client. */
+const overlapsMax = 32;
+/** Counting them costs as much as matching, so it is done for one in this many records. */
+const overlapCheckEvery = 16;
+
 const internal: Failure = { error: 'internal' };
 
 const selectionFor = ({ selection }: FeedMember) => selection as Selection;
@@ -61,6 +66,8 @@ export class FilteredFeed implements ReaderFeed, TailFollower, AudienceFeed {
   /** While following: everything that was readable before this time has been handed out. */
   #currentAtMs = 0;
   #pendingCost = 0;
+  /** The records so far that matched more than `overlapsMax` audiences. */
+  #wideMatchesCount = 0;
   #isBackfilling = false;
   #backfillPausedUntilMs = Number.NEGATIVE_INFINITY;
   failure: Failure | undefined;
@@ -229,6 +236,7 @@ export class FilteredFeed implements ReaderFeed, TailFollower, AudienceFeed {
       const entry: Entry = { ...record, key };
       latest?.put(entry);
       for (const audience of matches) audience.add(audience.selection.isLatest ? entry : record);
+      if (matches.length > overlapsMax && this.#wideMatchesCount++ % overlapCheckEvery === 0) limitOverlaps(matches);
       const recordCost = 1 + record.body.length / bytesPerCost;
       this.#pendingCost += matches.length * recordCost;
       cost += recordCost + matches.length;
@@ -267,7 +275,7 @@ export class FilteredFeed implements ReaderFeed, TailFollower, AudienceFeed {
     const selection = selectionFor(reader);
     let audience = this.#audiences.get(selection.id);
     if (audience === undefined) {
-      audience = new Audience(this, selection);
+      audience = new Audience(this, selection, reader.client);
       this.#audiences.set(selection.id, audience);
       this.shared.addAudience(this, audience);
     }
@@ -283,6 +291,9 @@ export class FilteredFeed implements ReaderFeed, TailFollower, AudienceFeed {
   onEmpty(audience: Audience): void {
     this.#audiences.delete(audience.selection.id);
     this.#due.delete(audience);
+  }
+
+  stopMatching(audience: Audience): void {
     this.shared.removeAudience(this, audience);
   }
 
@@ -436,6 +447,15 @@ export class FilteredFeed implements ReaderFeed, TailFollower, AudienceFeed {
     const ends = { ...(this.#ends as PartitionOffsets), logStart: start };
     if (from === start) return failed({ error: 'overloaded' });
     return ok({ ...ends, pushes: this.encode(records, from, leaderEpoch), scannedSize });
+  }
+}
+
+function limitOverlaps(matches: readonly Audience[]): void {
+  const counts = new Map<Audience['client'], number>();
+  for (const audience of matches) {
+    const count = (counts.get(audience.client) ?? 0) + 1;
+    counts.set(audience.client, count);
+    if (count > overlapsMax) audience.stopCollecting();
   }
 }
 

@@ -5,6 +5,7 @@ import { failed, ok, type Result } from '../../../model/result.js';
 import type { SubscribeResponse, SubscribeRequest as WireRequest } from '../../../wire/proto/generated/messages.js';
 import type { Draft } from '../../../wire/proto/messages.js';
 import type { Access } from '../../authorization/access.js';
+import { senderOf } from '../../requests/scheduler.js';
 import { type Selection, selectionOf } from '../../subscriptions/filtered/selection.js';
 import type { Subscribed, SubscribeRequest } from '../../subscriptions/subscription.js';
 import type { MessageHandler } from './handler.js';
@@ -14,7 +15,9 @@ export const subscribe: MessageHandler<'subscribe'> = (context, requestId, body,
   const selection = authorizedSelection(body, access);
   const request = selection.ok ? requestOf(body, selection.value) : selection;
   if (!request.ok) return context.fail(requestId, request.error);
-  context.subscriptions.subscribe(request.value, (result) => {
+  const { principal } = access.requester;
+  const subject = principal.subject === undefined ? undefined : senderOf(principal);
+  context.subscriptions.subscribe({ ...request.value, subject }, (result) => {
     if (result.ok) context.respondImmediately(requestId, { subscribe: wireReply(body.subscriptionId, result.value) });
     else context.fail(requestId, result.error);
   });
