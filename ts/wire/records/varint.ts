@@ -74,6 +74,16 @@ function decodeZigzag(low: number, high: number): number | undefined {
  */
 export function takeVarint(cursor: Cursor): number | undefined {
   const from = cursor.position;
+  // Most lengths and deltas take one or two bytes.
+  if (from + 1 < cursor.end) {
+    const first = cursor.bytes[from] as number;
+    const second = cursor.bytes[from + 1] as number;
+    if (first < 0x80 || second < 0x80) {
+      const zigzag = first < 0x80 ? first : (first & 0x7f) | (second << 7);
+      cursor.position = from + (first < 0x80 ? 1 : 2);
+      return (zigzag >>> 1) ^ -(zigzag & 1);
+    }
+  }
   const value = takeVarlong(cursor);
   if (value !== undefined && value === (value | 0) && cursor.position - from <= varintSizeMax) return value;
   cursor.position = from;
