@@ -32,6 +32,7 @@ export class ModelPartition {
   /** Pushes of latest values claim to stop short of the end. */
   isBehind = false;
   lagMs = 0;
+  isCompacted = false;
   readonly #producers = new Map<string, ProducerBatch[]>();
 
   get end(): number {

@@ -140,6 +140,7 @@ export class ModelSession {
           sentAtMs: this.#server.nowMs(),
           isBehind: partition.isBehind,
           lagMs: partition.lagMs,
+          isCompacted: partition.isCompacted,
         }),
       };
       this.#send(Uint8Array.from([...pushFrame(push, size), ...selected.flatMap(({ bytes }) => [...bytes])]));

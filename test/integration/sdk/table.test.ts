@@ -153,24 +153,36 @@ test('a table is stale while its node reports that it is behind the partition', 
   const { partition, append, open } = await setUp();
   const { table, statuses } = open();
   await table.ready();
+  // A check follows at once and may find that the table has caught up, so the lag is read when the change is reported.
+  const seen = new Promise((resolve) => table.on('change', () => resolve([table.status, table.lagMs >= 3_000])));
   partition().lagMs = 3_000;
   append('a', '1');
-  await until(() => table.has('a'));
-  expect([table.status, table.lagMs >= 3_000]).toEqual(['stale', true]);
+  expect(await seen).toEqual(['stale', true]);
   partition().lagMs = 0;
   append('b', '2');
   await until(() => table.status === 'live');
   expect(statuses).toEqual(['live', 'stale', 'live']);
 });
 
+test('with a retention of tombstones below the time between checks, a table rebuilds when its node reports compaction', async () => {
+  const { server, partition, append, open } = await setUp();
+  server.topic('t').configs.splice(0, 1, { name: 'delete.retention.ms', value: '0' });
+  append('gone', '1');
+  const { table } = open();
+  await table.ready();
+  append('kept', '2');
+  partition().batches.shift();
+  partition().isCompacted = true;
+  await until(() => table.has('kept') && !table.has('gone'));
+});
+
 test('a table becomes stale when a push is late, but not when its next node has another clock', async () => {
   const { server, append, open } = await setUp();
   const { table, statuses } = open();
-  const writeAt = async (key: string, offsetMs: number) => {
+  const writeAt = (key: string, offsetMs: number) => {
     server.nowMs = () => Date.now() + offsetMs;
     append(key, 'v');
-    await until(() => table.has(key));
-    return table.status;
+    return new Promise((resolve) => table.on('change', () => resolve(table.status)));
   };
   await table.ready();
   expect(await writeAt('first node', hourMs)).toBe('live');

@@ -69,8 +69,9 @@ export class Subscriber implements SocketWriter {
   position = 0;
   pushesCount = 0;
   credit: number;
-  /** Set if compaction removed a tombstone while this subscriber was running, which it then need not get. */
+  /** Set if compaction removed a tombstone while this subscriber was running, which it need not get if it is told of that. */
   mayMissDeletions = false;
+  #wasToldOfCompaction = false;
 
   constructor(harness: FilterHarness, wanted: Wanted) {
     const {
@@ -120,7 +121,8 @@ export class Subscriber implements SocketWriter {
   send({ parts }: Frame): void {
     const message = unwrap(decodeServerMessage(concatBytes(parts)));
     if (message.body !== 'push') throw new Error('not a push');
-    const { subscriptionId, batches, nextOffset, isBehind, lagMs } = message.push;
+    const { subscriptionId, batches, nextOffset, isBehind, lagMs, isCompacted } = message.push;
+    this.#wasToldOfCompaction ||= isCompacted;
     this.lagsMs.push(lagMs);
     const isSelected = this.#wanted.keys !== undefined || this.#wanted.intervalMs !== undefined;
     expect(subscriptionId).toBe(7);
@@ -151,7 +153,7 @@ export class Subscriber implements SocketWriter {
   }
 
   #expectState(): void {
-    if (!this.mayMissDeletions) expect(this.state).toEqual(stateOf(this.#due));
+    if (!(this.mayMissDeletions && this.#wasToldOfCompaction)) expect(this.state).toEqual(stateOf(this.#due));
   }
 
   /** Call when nothing is pending. */

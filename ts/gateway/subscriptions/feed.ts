@@ -67,6 +67,8 @@ export interface ReaderFeed extends TailFollower {
   readonly failure: Failure | undefined;
   /** How long the feed has been behind the end of the partition. Only a filtered feed measures that. */
   readonly lagMs?: number;
+  /** Below this offset, latest values may come from a log that was already compacted when the feed read it. */
+  readonly compactedBelow?: number;
   readonly hasTransactions: boolean;
   readonly isInUse: boolean;
   readonly isClosed: boolean;

@@ -13,6 +13,7 @@ export interface PushTag {
   readonly sentAtMs?: number;
   readonly isBehind?: boolean;
   readonly lagMs?: number;
+  readonly isCompacted?: boolean;
 }
 
 /** Builds Push messages by prepending a header to stored batches, without copying the batches. */

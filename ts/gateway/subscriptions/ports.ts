@@ -34,6 +34,8 @@ export interface Push {
   readonly isBehind: boolean;
   /** See `ReaderFeed.lagMs`. */
   readonly lagMs?: number | undefined;
+  /** Whether the push continues from below `ReaderFeed.compactedBelow`. */
+  readonly isCompacted?: boolean;
 }
 
 /** A change that a subscriber must be notified of, apart from new batches. */

@@ -366,14 +366,15 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   }
 
   #send(pushes: readonly Batches[], ends: PartitionOffsets, isBehind: boolean, chargedSize: number): void {
-    const { routed, lagMs } = this.#feed;
+    const { routed, lagMs, compactedBelow = 0 } = this.#feed;
+    const isCompacted = this.pushedNext < compactedBelow;
     const last = pushes.at(-1) as Batches;
     this.subscription.credit -= sizeOf(pushes);
     this.#next = last.next;
     this.pushedNext = last.next;
     this.flow.quota?.chargeSent(chargedSize);
     for (const batches of pushes)
-      this.subscription.push({ routed, batches, ends, isBehind: isBehind || batches !== last, lagMs });
+      this.subscription.push({ routed, batches, ends, isBehind: isBehind || batches !== last, lagMs, isCompacted });
   }
 
   returnAdvanceCredit(): void {

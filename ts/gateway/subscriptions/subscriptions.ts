@@ -105,9 +105,12 @@ export class Subscriptions implements SubscriptionsPorts {
     return this.#options.feeds.frameSizeMax;
   }
 
-  frame({ id: subscriptionId, isTagged, selection }: Subscription, { routed, batches, ends, isBehind, lagMs = 0 }: Push): Frame {
+  frame({ id: subscriptionId, isTagged, selection }: Subscription, push: Push): Frame {
+    const { routed, batches, ends, isBehind, lagMs = 0, isCompacted = false } = push;
     const tag =
-      selection?.isLatest === true ? { subscriptionId, isBehind, lagMs, sentAtMs: this.#options.wallMs() } : { subscriptionId };
+      selection?.isLatest === true
+        ? { subscriptionId, isBehind, lagMs, isCompacted, sentAtMs: this.#options.wallMs() }
+        : { subscriptionId };
     return this.#options.feeds.frame(routed, batches, ends, isTagged ? tag : undefined);
   }
 

@@ -61,6 +61,7 @@ export class FilteredFeed implements ReaderFeed, TailFollower, AudienceFeed {
   #idleSinceMs = 0;
   #next = 0 as Offset;
   #batchEpoch = -1;
+  #compactedBelow = 0;
   #ends: PartitionOffsets | undefined;
   #isFollowing = false;
   /** While following: everything that was readable before this time has been handed out. */
@@ -95,6 +96,14 @@ export class FilteredFeed implements ReaderFeed, TailFollower, AudienceFeed {
   /** An estimate that may be up to twice too high. */
   get lagMs(): number {
     return this.#isFollowing && this.#next < this.#end ? Math.floor(this.#nowMs - this.#currentAtMs) : 0;
+  }
+
+  get compactedBelow(): number {
+    return this.#compactedBelow;
+  }
+
+  #noteCompacted(until: number): void {
+    this.#compactedBelow = Math.max(this.#compactedBelow, until);
   }
 
   get latestBase(): Offset {
@@ -217,7 +226,10 @@ export class FilteredFeed implements ReaderFeed, TailFollower, AudienceFeed {
   *#handOut(chunk: Chunk): Steps<boolean> {
     this.#batchEpoch = chunk.leaderEpoch;
     // Compaction got here first, and may have removed a tombstone for a value that the latest values still have.
-    if (chunk.hasGaps) this.#latest?.restart(this.#next);
+    if (chunk.hasGaps) {
+      this.#latest?.restart(this.#next);
+      this.#noteCompacted(chunk.next);
+    }
     const scanned = yield* this.shared.scanner.scan(chunk, { from: this.#next, visit: this.#visit, pause: this.#pushIfMany });
     if (scanned.ok) this.#next = scanned.value.next;
     return scanned.ok;
@@ -371,6 +383,7 @@ export class FilteredFeed implements ReaderFeed, TailFollower, AudienceFeed {
       if (!read.ok || chunk === undefined || read.value.logStart > from) return 'failed';
       return Math.min(until - chunk.next, 0.8 * (chunk.next - from));
     }
+    if (chunk.hasGaps) this.#noteCompacted(until);
     const older = new LatestValues(this.shared.budget, Math.min(from, chunk.base) as Offset);
     try {
       const visit = (record: ScannedRecord) => {
@@ -434,9 +447,11 @@ export class FilteredFeed implements ReaderFeed, TailFollower, AudienceFeed {
         chunk?.release();
         // What was selected so far is sent first. The reader meets the problem again with its next read.
         if (from > start) break;
+        if (wantsLatest && read.ok) this.#noteCompacted(visibleEndOf(read.value, this.isolation));
         return read.ok ? ok({ ...offsetsOf(read.value), pushes: [], scannedSize }) : read;
       }
       const until = wantsLatest && this.latestBase > from ? (Math.min(this.latestBase, chunk.next) as Offset) : chunk.next;
+      if (wantsLatest && chunk.hasGaps) this.#noteCompacted(until);
       const scanned = yield* this.shared.scanner.scan(chunk, { from, until, visit, sizeMax: catchUpScanSizeMax });
       if (!scanned.ok) return scanned;
       [from, leaderEpoch] = [scanned.value.next, chunk.leaderEpoch];

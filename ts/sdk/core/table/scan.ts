@@ -186,7 +186,12 @@ export class TopicScan {
     this.#listener.onBehind();
   }
 
-  #handlePushEnd({ partition, isBehind }: Push): void {
+  #handlePushEnd({ partition, isBehind, isCompacted }: Push): void {
+    // Checks are too far apart for a short retention, so the node's report of compaction counts at once.
+    if (isCompacted && this.#hasCaughtUp && this.#ports.context.clock.wallMs() - this.#verifiedMs >= this.#retentionMs) {
+      this.#listener.onInvalid();
+      return;
+    }
     if (!isBehind) this.lag.handlePartitionComplete(partition);
     this.#advance();
   }

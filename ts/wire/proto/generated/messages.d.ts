@@ -839,6 +839,8 @@ export interface Push {
   readonly isBehind: boolean;
   /** For latest values: about how far the server itself was behind the partition when it sent this, in milliseconds. */
   readonly lagMs: number;
+  /** For latest values: compaction may have removed records since the previous push before the server read them. A subscriber that is further behind than `delete.retention.ms` may then have missed a tombstone. */
+  readonly isCompacted: boolean;
   readonly batches: Uint8Array;
 }
 

@@ -8409,6 +8409,7 @@ export const millrace = $root.millrace = (() => {
             Push.prototype.sentAtMs = 0;
             Push.prototype.isBehind = false;
             Push.prototype.lagMs = 0;
+            Push.prototype.isCompacted = false;
             Push.prototype.batches = $util.newBuffer([]);
 
             Push.encode = function (message, writer, _depth) {
@@ -8438,6 +8439,8 @@ export const millrace = $root.millrace = (() => {
                     writer.uint32(72).bool(message.isBehind);
                 if (message.lagMs != null && $Object.hasOwnProperty.call(message, "lagMs") && (typeof message.lagMs === "object" ? message.lagMs.low || message.lagMs.high : message.lagMs !== 0))
                     writer.uint32(80).uint64(message.lagMs);
+                if (message.isCompacted != null && $Object.hasOwnProperty.call(message, "isCompacted") && message.isCompacted !== false)
+                    writer.uint32(88).bool(message.isCompacted);
                 if (message.batches != null && $Object.hasOwnProperty.call(message, "batches") && message.batches.length)
                     writer.uint32(122).bytes(message.batches);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
@@ -8561,6 +8564,15 @@ export const millrace = $root.millrace = (() => {
                                 message.lagMs = value;
                             else
                                 delete message.lagMs;
+                            continue;
+                        }
+                    case 11: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.bool())
+                                message.isCompacted = value;
+                            else
+                                delete message.isCompacted;
                             continue;
                         }
                     case 15: {
