@@ -86,7 +86,7 @@ export class Access {
     const shown = key === null ? 'a record without a key' : quoted(key);
     return {
       error: 'topic-authorization-failed',
-      message: `not authorized: the token may ${operation} only some keys of the topic '${topic}' (${examples}), and ${shown} is outside them`,
+      message: `not authorized: the token may ${operation} only some keys of the topic (${examples}), and ${shown} is outside them`,
     };
   }
 
