@@ -238,6 +238,13 @@ export const liveDataTables: readonly Table[] = [
     columns: { 'All live': 'ours_resume_ms', 'Half live': 'ours_p50_ms', 'CPU µs per table': 'ours_cpu_us' },
     rows: { 'live-data/reconnect': '2000 tables' },
   },
+  {
+    title: 'An honest producer while a hostile client sends its worst requests',
+    description:
+      'The p99 of the producer, divided by its usual value. The hostile client sends requests that are throttled or rejected, and then the largest that are exempt from the element quota. Memory is a share of the documented bound.',
+    columns: { Throttled: 'p99_ratio', Exempt: 'exempt_p99_ratio', Memory: 'memory_share' },
+    rows: { 'hostile-client/empty token': 'A token that permits nothing', 'hostile-client/user': 'A user' },
+  },
 ];
 
 /** Three nodes of each system on one machine, with three replicas, `min.insync.replicas=2` and `acks=all`. */

@@ -112,7 +112,7 @@ export const nodeScenarios: readonly Scenario[] = [
     cases: cases('empty token', 'user'),
     coresAwake: ['none'],
     headline: { ours: 'attacked_p99_ms', peer: 'usual_p99_ms', unit: 'ms p99' },
-    goals: [atMost('p99_ratio', 2), atMost('memory_share', 1)],
+    goals: [atMost('p99_ratio', 2), atMost('exempt_p99_ratio', 2), atMost('memory_share', 1)],
     remarks: [
       remark('worst_request', 'was the worst request'),
       remark('attacked_max_ms', 'ms at most'),
