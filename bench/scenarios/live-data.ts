@@ -76,9 +76,9 @@ interface Comparison<Run> {
   readonly keys: Keys;
   prepare(variant: Variant<Run>): Promise<unknown>;
   run(variant: Variant<Run>): Promise<Run>;
-  /** Metrics by the name that follows the variant's prefix. */
+  /** The metrics to report for each system. For example, `p50_ms` is reported as `ours_p50_ms` and `nats_p50_ms`. */
   readonly metrics: Readonly<Record<string, (run: Run) => number>>;
-  /** Ratios by the name that precedes `_ratio`. Those to a second peer start with its name. */
+  /** The ratios of Millrace to each peer. `cpu` is reported as `cpu_ratio`, and for a second peer as `centrifugo_cpu_ratio`. */
   readonly ratios: Readonly<Record<string, (run: Run) => number>>;
 }
 

@@ -98,7 +98,7 @@ const symbolList = (
   </datalist>
 );
 
-/** A price, with a chart of the last 60 that this page has shown. An unchanged row keeps its object, so `memo` skips it. */
+/** One watchlist row: a symbol's price, and a chart of its last 60 prices. React renders it again only when its props change. */
 const Quote = memo(({ price: latest }: { price: Price | undefined }) => {
   const [history, setHistory] = useState<Price[]>([]);
   if (latest === undefined) return <td colSpan={3} />;

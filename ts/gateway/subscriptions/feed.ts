@@ -27,7 +27,7 @@ export interface FeedMember extends LiveReader {
   readonly selection: Selection | undefined;
   /** Whether its pushes carry the subscription id, and can therefore not be published to a channel. */
   readonly isTagged: boolean;
-  /** Equal for the readers of one subject of a token, and otherwise of one connection. */
+  /** Identifies the reader's client for limits: the subject of its token, or else its connection. */
   readonly client: string | Flow;
   /** The request queue of the reader's client. */
   readonly turns: Turns | undefined;

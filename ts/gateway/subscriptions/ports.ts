@@ -32,7 +32,7 @@ export interface Push {
   readonly ends: PartitionOffsets;
   /** Whether the batches stop short of the end of the partition. Known only for selected records. */
   readonly isBehind: boolean;
-  /** See `ReaderFeed.lagMs`. */
+  /** How long the feed has been behind the end of the partition. */
   readonly lagMs?: number | undefined;
   /** Whether the push continues from below `ReaderFeed.compactedBelow`. */
   readonly isCompacted?: boolean;

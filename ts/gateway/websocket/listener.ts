@@ -68,7 +68,7 @@ export interface SocketEvents {
   readonly principalName?: string | undefined;
   /** The subject of the client's token, if it has one. */
   readonly subject?: string | undefined;
-  /** See `RequestQueue.submit` for how long `bytes` stays valid. */
+  /** `bytes` stays valid until `buffer` is released, or only during this call if there is no `buffer`. */
   onMessage(bytes: Uint8Array, isBinary: boolean, buffer?: ReceiveBuffer): void;
   /** Calls back once the messages so far have been handled. */
   afterMessages(callback: () => void): void;

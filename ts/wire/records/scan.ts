@@ -19,7 +19,7 @@ export class RecordScan {
   readonly bytes: Uint8Array;
   offset = -1;
   timestamp = -1;
-  /** The record's body is everything after its offset delta. */
+  /** The position in `bytes` where the record's encoded key, value and headers begin. They end at `recordEnd`. */
   bodyFrom = 0;
   recordEnd = 0;
   keyFrom = 0;

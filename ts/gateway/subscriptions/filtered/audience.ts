@@ -44,7 +44,7 @@ export class Audience implements Deadline {
   readonly #feed: AudienceFeed;
   /** The matching records that have not been pushed. `undefined` after `stopCollecting`. */
   #pending: (SparseRecord | Entry)[] | undefined = [];
-  /** The offset of the first of them. */
+  /** The offset of the first pending record. */
   #pendingFrom: Offset | undefined;
   /** The earliest time for the next push. The first reader has just been sent what it had missed. */
   #dueMs: number;

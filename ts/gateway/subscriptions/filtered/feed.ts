@@ -28,9 +28,9 @@ const idleMsMax = 5 * 60_000;
 /** How long no older records are loaded into the latest values after they did not fit, or after a failed read. */
 const backfillPauseMs = { full: 60_000, failed: 1000 };
 
-/** The feed's work is charged to no client, so it hands a record to at most this many audiences of one client. */
+/** The most filters of one client that the feed matches a record against. Its further filters are evaluated under its own quota. */
 const overlapsMax = 32;
-/** Counting them costs as much as matching, so it is done for one in this many records. */
+/** `overlapsMax` is checked for one in this many records, because the check costs as much as matching. */
 const overlapCheckEvery = 16;
 
 const internal: Failure = { error: 'internal' };
@@ -93,7 +93,7 @@ export class FilteredFeed implements ReaderFeed, TailFollower, AudienceFeed {
     return Math.max(this.routed.route.leaderEpoch, this.#batchEpoch);
   }
 
-  /** An estimate that may be up to twice too high. */
+  /** How long the feed has been behind the end of the partition. The estimate can be up to twice the real value. */
   get lagMs(): number {
     return this.#isFollowing && this.#next < this.#end ? Math.floor(this.#nowMs - this.#currentAtMs) : 0;
   }
@@ -199,7 +199,7 @@ export class FilteredFeed implements ReaderFeed, TailFollower, AudienceFeed {
     this.shared.release(this);
   }
 
-  /** The tail's batches are valid only until the first step ends. */
+  /** Reads new batches up to the end of the partition. Those in `first` are in the shard's memory, so it copies them before it yields. */
   *#follow(first: Tail): Steps {
     this.#isFollowing = true;
     this.#currentAtMs = this.#nowMs;
@@ -417,7 +417,7 @@ export class FilteredFeed implements ReaderFeed, TailFollower, AudienceFeed {
     runSteps(reader.turns ?? this.shared.turns, steps(), () => respondOnce(failed(internal)));
   }
 
-  /** Goes on until it has reached `next` or a limit. It then ends without a pause, so that the reader can become live. */
+  /** Selects records for a lagging reader, up to `next` or a limit. It does not yield at the end, so the reader can become live at once. */
   *#catchUp(reader: FeedMember, records: SelectedRecords): Steps<Result<CatchUpRead, Failure>> {
     const { filter, isLatest: wantsLatest } = selectionFor(reader);
     const start = reader.next;

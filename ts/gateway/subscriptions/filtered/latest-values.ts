@@ -59,7 +59,7 @@ export class LatestValues {
     return this.#size;
   }
 
-  /** Changes whenever `base` has risen. */
+  /** The number of evictions so far. A caller compares it to detect that entries were dropped while it waited. */
   get evictionsCount(): number {
     return this.#evictionsCount;
   }
@@ -68,7 +68,7 @@ export class LatestValues {
     return this.#byKey.has(key);
   }
 
-  /** Whether `select` is complete for these arguments. */
+  /** Whether the map holds the latest record of every wanted key from `from` on, so that the log need not be read. */
   covers(from: Offset, keys: KeySet | undefined): boolean {
     return from >= this.#base || (keys?.prefixes.length === 0 && keys.keys.every((key) => this.#byKey.has(key)));
   }
@@ -129,7 +129,7 @@ export class LatestValues {
     this.#evictionsCount += 1;
   }
 
-  /** Forgets everything, and goes on at `base`. */
+  /** Removes all entries. The map then holds only the records that are added from `base` on. */
   restart(base: Offset): void {
     this.evict(this.#size);
     this.#entries = [];

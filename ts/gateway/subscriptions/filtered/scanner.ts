@@ -55,7 +55,7 @@ const inlineSizeMax = 256 << 10;
 const pooledSizesMax = [4 << 20, 192 << 20];
 const chunksSizeMax = 8 << 20;
 
-/** The record at which a scan is. */
+/** A `RecordScan` that can also return parts of its current record as strings. */
 export class ScannedRecord extends RecordScan {
   readonly #buffer: Buffer;
 
@@ -190,7 +190,7 @@ export class Scanner {
 }
 
 interface Progress {
-  /** Since the last pause. */
+  /** The work done since the scan last yielded, in the units of `stepCost`. */
   cost: number;
   size: number;
   stoppedAt: Offset | undefined;

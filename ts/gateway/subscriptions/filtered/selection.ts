@@ -13,7 +13,7 @@ export interface Selection {
   /** Whether a record is sent only while it is the latest of its key. */
   readonly isLatest: boolean;
   readonly intervalMs: number;
-  /** Equal for equal selections. */
+  /** A hash of the filter and the interval. Subscribers with the same id share their pushes. */
   readonly id: string;
 }
 

@@ -3,10 +3,10 @@
 
 import type { RequestQueue } from '../../requests/queue.js';
 
-/** Starts something that takes time, and calls `resume` once when it has ended. */
+/** Starts an asynchronous operation, such as a read, and calls `resume` when it completes. */
 type Wait = (resume: () => void) => void;
 
-/** A bare `yield` allows a pause until the next turn of the event loop. */
+/** Work that can be interrupted. At a `yield` without a value, it may continue in a later turn of the event loop. */
 export type Steps<T = void> = Generator<Wait | undefined, T, void>;
 
 /** The request queue that work is part of. It charges the time, gives out turns and contains exceptions. */

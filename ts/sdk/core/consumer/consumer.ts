@@ -44,7 +44,7 @@ interface TableHooks {
   onPushStart(push: Push, delayMs: number): void;
   /** Called when the loop has finished with the last batch of the push. */
   onPushEnd(push: Push): void;
-  /** See `Listener.onSilence`. */
+  /** Called when a ping goes unanswered. Nothing has arrived from the node since `sinceMs`. */
   onSilence(sinceMs: number): void;
   onConnectionLost(): void;
 }

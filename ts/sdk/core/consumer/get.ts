@@ -14,7 +14,7 @@ const getShape: Shape<GetOptions<unknown, unknown>> = {
   signal: aSignal,
 };
 
-/** Looks up the latest committed record of a key, retrying on retriable errors. */
+/** Asks the node for the latest committed record with this key. Retries temporary errors until the timeout. */
 export async function getRecord<Key, Value>(
   context: Context,
   timeoutMs: number,
