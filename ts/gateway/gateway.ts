@@ -64,7 +64,7 @@ import { RequestScheduler } from './requests/scheduler.js';
 import { Routing } from './routing.js';
 import type { GatewaySettings } from './settings.js';
 import { ShardCalls } from './shard-calls.js';
-import { SharePartitions } from './share/share-partitions.js';
+import { hostLimitsWithin, SharePartitions } from './share/share-partitions.js';
 import { Shares } from './share/shares.js';
 import { ClientAddresses } from './sockets/client-addresses.js';
 import { SendBudget } from './subscriptions/backpressure.js';
@@ -226,6 +226,7 @@ export class Gateway implements Deadline {
       onException,
       routing,
       shard: gateway,
+      limits: hostLimitsWithin(settings.sharePartitionsSizeMax),
       store: { forward: (operation, request, done) => this.operations.groupRouting.forward(operation, request, done) },
       tails: this.#tails,
       count: this.#metrics.shareRecords,

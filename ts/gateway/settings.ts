@@ -119,6 +119,8 @@ export interface GatewaySettings {
   readonly readsMax: number;
   /** Memory budget for the latest record of each key, in the partitions that tables and lookups use. */
   readonly latestValuesSizeMax: number;
+  /** Memory budget for the share partitions of this thread's shard. */
+  readonly sharePartitionsSizeMax: number;
   /** Maximum number of fetches waiting for data. */
   readonly waitingFetchesMax: number;
   readonly partitionsPerConnectionMax: number;
@@ -169,6 +171,7 @@ export const defaultSettings: GatewaySettings = {
   hasFollowerReads: true,
   readsMax: 32,
   latestValuesSizeMax: 32 * mebibyte,
+  sharePartitionsSizeMax: 128 * mebibyte,
   waitingFetchesMax: 20_000,
   partitionsPerConnectionMax: 10_000,
   membersMax: 20_000,

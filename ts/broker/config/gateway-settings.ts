@@ -113,6 +113,7 @@ export function gatewaySettings(
     waitingSizeMax: memory.receiveSizeMax,
     largeReadSizeMax: memory.readSizeMax,
     latestValuesSizeMax: Math.floor((config['latest-values-memory'] ?? memory.latestValuesSize) / gatewaysCount),
+    sharePartitionsSizeMax: memory.sharePartitionsSizeMax,
     fetchMemoryMax: memory.fetchSizeMax,
     sendsFiles: config['fetch-strategy'] !== 'buffer',
   };

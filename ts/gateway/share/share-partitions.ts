@@ -1,4 +1,4 @@
-import type { Failure } from '../../model/ports.js';
+import type { DebugLog, Failure } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import {
   countOf,
@@ -21,11 +21,13 @@ export interface SharePartitionsPorts extends SharePartitionPorts {
   readonly routing: Routing;
   /** The shard on this thread. */
   readonly shard: number;
-  readonly limits?: HostLimits;
+  readonly limits: HostLimits;
+  readonly log: Pick<DebugLog, 'info'>;
 }
 
 /** Beyond these limits, fetches that would add to them get no records and keep retrying. */
 export interface HostLimits {
+  /** In units of `costOfPartition`. This also limits the share partitions that wait to load their state. */
   readonly partitionsMax: number;
   /** Members, counted once for each share partition that they use. */
   readonly membersMax: number;
@@ -36,7 +38,12 @@ export interface HostLimits {
 type Done<T> = (result: Result<T, Failure>) => void;
 type Request<V extends keyof ShareCalls> = ShareCalls[V]['request'];
 
-const defaultLimits: HostLimits = { partitionsMax: 100_000, membersMax: 250_000, waitsCostMax: 500_000 };
+/** Returns the limits that keep a shard's share partitions within `sizeMax` bytes. Each takes 5 KiB, with its members and waits. */
+export function hostLimitsWithin(sizeMax: number): HostLimits {
+  const partitionsMax = Math.min(Math.floor(sizeMax / (5 << 10)), 100_000);
+  return { partitionsMax, membersMax: 2.5 * partitionsMax, waitsCostMax: 5 * partitionsMax };
+}
+
 const overloaded = failed<Failure>({ error: 'overloaded' });
 /** The most failures in one response. The next one reports others, because every fetch starts at another partition. */
 const failuresMax = 100;
@@ -61,12 +68,14 @@ export class SharePartitions implements ShareHost {
   readonly #waits = new Map<string, (isReady: boolean) => void>();
   readonly #loads = new SerialTasks(Number.POSITIVE_INFINITY);
   #count = 0;
+  #partitionsCost = 0;
+  #hasLoggedLimit = false;
   #waitsCost = 0;
   #isClosed = false;
 
   constructor(ports: SharePartitionsPorts) {
     this.#ports = ports;
-    this.#limits = ports.limits ?? defaultLimits;
+    this.#limits = ports.limits;
   }
 
   get count(): number {
@@ -173,7 +182,7 @@ export class SharePartitions implements ShareHost {
 
   #open({ groupId, memberId }: ShareMember, shared: SharedPartition): Result<SharePartition, Failure> {
     const existing = this.#find(groupId, shared);
-    if (this.#members.count >= this.#limits.membersMax && existing?.knows(memberId) !== true) return overloaded;
+    if (this.#members.count >= this.#limits.membersMax && existing?.knows(memberId) !== true) return this.#reject();
     if (existing !== undefined) return ok(existing);
     const { routing, shard } = this.#ports;
     const topic = routing.view.topicById(shared.topicId);
@@ -181,13 +190,24 @@ export class SharePartitions implements ShareHost {
     // The caller's view may be ahead of this thread's.
     if (found === undefined || (found.ok && found.value.route.shard !== shard)) return failed({ error: 'leader-not-available' });
     if (!found.ok) return found;
-    return this.#count < this.#limits.partitionsMax ? ok(this.#add(groupId, partitionKeyOf(shared), found.value)) : overloaded;
+    if (this.#partitionsCost + costOfPartition(groupId) > this.#limits.partitionsMax) return this.#reject();
+    return ok(this.#add(groupId, partitionKeyOf(shared), found.value));
+  }
+
+  #reject(): typeof overloaded {
+    const text =
+      'a shard has no memory for more share partitions or members, so some queues get no records; raise --memory or add nodes';
+    if (!this.#hasLoggedLimit) this.#ports.log.info({ shard: this.#ports.shard, ...this.#limits }, text, text);
+    this.#hasLoggedLimit = true;
+    return overloaded;
   }
 
   #add(groupId: string, key: string, routed: RoutedPartition): SharePartition {
     const group = this.#groups.get(groupId) ?? new Map<string, SharePartition>();
     const remove = () => {
       this.#count -= 1;
+      this.#partitionsCost -= costOfPartition(groupId);
+      this.#hasLoggedLimit = false;
       group.delete(key);
       if (group.size === 0) this.#groups.delete(groupId);
     };
@@ -196,10 +216,16 @@ export class SharePartitions implements ShareHost {
       else this.#ports.deadlines.add(reopenDelayMs, { onDeadline: remove });
     });
     this.#count += 1;
+    this.#partitionsCost += costOfPartition(groupId);
     this.#groups.set(groupId, group.set(key, partition));
     this.#loads.add(`${group.size % loadingMax} ${groupId}`, (next) => partition.start(next));
     return partition;
   }
+}
+
+/** Each share partition may hold its own copy of the group ID, so one with a long ID counts several times. */
+function costOfPartition(groupId: string): number {
+  return 1 + Math.floor(groupId.length / 1024);
 }
 
 /** One unit is about 100 bytes. */

@@ -1,5 +1,6 @@
 import { describe, expect, test, vi } from 'vitest';
 import { reviewIntervalMs } from '../../../../ts/gateway/share/share-partition.js';
+import { hostLimitsWithin } from '../../../../ts/gateway/share/share-partitions.js';
 import { offset } from '../../../../ts/model/offset.js';
 import { storeMarker, storeValues } from '../../../support/gateway/transactional-batches.js';
 import { deliveriesIn, groupId, World } from './world.js';
@@ -250,10 +251,22 @@ describe('limits', () => {
     await world.ask('alterShareOffsets', { groupId: 'other', offsets: [] });
     expect(await world.fetch('one', { recordsMax: 1 })).toEqual(['a/1']);
     expect(await world.fetch('two', newcomer)).toEqual([]);
+    expect(world.leader.logged).toEqual([expect.stringContaining('raise --memory')]);
     expect(await world.fetch('one', { recordsMax: 1 })).toEqual(['b/1']);
     await world.acknowledge('one', 0, 1, 'accept');
     await world.advance(3 * reviewIntervalMs, 1000);
     expect(await world.fetch('two', newcomer)).toContain('c/1');
+  });
+
+  test('share partitions stay within their memory budget, and fewer fit if the group ID is long', async () => {
+    const world = await worldWith([], {}, 100, { host: hostLimitsWithin(200 << 10) });
+    world.isDiskHeld = true;
+    const longId = 'g'.repeat(4000);
+    await world.fetch('one', { groupId: longId });
+    expect(world.leader.host.count).toBe(10);
+    await world.advance(1000, 100);
+    await world.fetch('one');
+    expect(world.leader.host.count).toBe(40);
   });
 
   test('a fetch of many partitions loads a few of them at a time, and reaches the last', async () => {

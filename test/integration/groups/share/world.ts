@@ -3,7 +3,7 @@ import { Deadlines } from '../../../../ts/gateway/deadlines.js';
 import { Routing } from '../../../../ts/gateway/routing.js';
 import { ShardCalls } from '../../../../ts/gateway/shard-calls.js';
 import type { StateStore } from '../../../../ts/gateway/share/durable-state.js';
-import { type HostLimits, SharePartitions } from '../../../../ts/gateway/share/share-partitions.js';
+import { type HostLimits, hostLimitsWithin, SharePartitions } from '../../../../ts/gateway/share/share-partitions.js';
 import { Shares } from '../../../../ts/gateway/share/shares.js';
 import { Tails } from '../../../../ts/gateway/tails.js';
 import { defaultGroupConfig, type GroupConfig } from '../../../../ts/model/group-config.js';
@@ -37,8 +37,9 @@ export class Leader {
   readonly host: SharePartitions;
   readonly shares: Shares;
   readonly topicId: TopicId;
+  readonly logged: string[] = [];
 
-  constructor(world: World, leaderEpoch: number, limits?: HostLimits) {
+  constructor(world: World, leaderEpoch: number, limits = hostLimitsWithin(64 << 20)) {
     const { clock } = world.coordinator;
     this.topicId = this.cluster.add('t', world.partitionsCount).topicId;
     for (let partition = 0; partition < world.partitionsCount; partition++) {
@@ -60,7 +61,8 @@ export class Leader {
       count: (event) => world.onRecords(event),
       onException: (fields, error) => world.onException(fields, error),
       configOf: () => world.config,
-      ...(limits && { limits }),
+      limits,
+      log: { info: (_, text) => this.logged.push(text) },
     });
     this.shares = new Shares({ leaders, deadlines, hosts: [this.host] }, false);
   }
