@@ -179,9 +179,9 @@ test('the hooks follow changes of their options, and report errors and outages',
   // A record that a deserializer rejects is reported and left out. A tombstone deletes its key.
   await Promise.all([send('b', 'not JSON'), send('c', null)]);
   await expectShown({
-    table: ['live', {}, 'CorruptDataError'],
+    table: ['live', {}, 'RecordError'],
     key: shown('live', undefined),
-    stream: ['live', [2, 3, null], 'CorruptDataError'],
+    stream: ['live', [2, 3, null], 'RecordError'],
   });
 
   // The node rejects the first filter and the SDK the second. The hooks recover with the third.

@@ -7,6 +7,7 @@ import type { ConsumerEvent } from '../../../ts/sdk/core/consumer/events.js';
 import type { ConsumerOptions } from '../../../ts/sdk/core/consumer/options.js';
 import type { Position } from '../../../ts/sdk/core/consumer/positions.js';
 import type { StartPosition } from '../../../ts/sdk/core/consumer/start.js';
+import type { RecordError } from '../../../ts/sdk/core/errors.js';
 import { json, text } from '../../../ts/sdk/core/serde.js';
 import { BatchWriter, stampBatch } from '../../../ts/wire/records/batch-writer.js';
 import { crc32c } from '../../../ts/wire/records/crc32c.js';
@@ -461,11 +462,35 @@ test('throws on a corrupt batch and can read the following ones', async () => {
   expect(await take(consumer, 1)).toEqual(['good again']);
 });
 
-test('throws corrupt-data for a value that cannot be deserialized', async () => {
+test.each(['key', 'value'] as const)('a %s that cannot be deserialized gives an error with the record', async (part) => {
   const { client, produce } = await setUp();
-  await produce(['not json']);
-  const consumer = client.consumer({ topics: ['t'], from: 'beginning', valueDeserializer: json.deserialize });
-  await expect(consumer[Symbol.asyncIterator]().next()).rejects.toMatchObject({ code: 'corrupt-data' });
+  await produce(['skipped']);
+  await client.producer().send({ topic: 't', partition: 0, key: 'k', value: 'v', headers: { h: 'x' } });
+  const cause = new Error('no such field');
+  const deserializer = {
+    [`${part}Deserializer`]: () => {
+      throw cause;
+    },
+  };
+  const bytes = (value: string) => new TextEncoder().encode(value);
+  const expectRecordError = async (read: () => Promise<unknown>) => {
+    const error = (await read().catch((thrown: unknown) => thrown)) as RecordError;
+    expect(error).toMatchObject({ name: 'RecordError', code: 'corrupt-data', topic: 't', partition: 0, offset: 1, cause });
+    expect(error.reason).toBe(`t-0 at offset 1: the ${part} could not be deserialized: no such field`);
+    const { key, value, headers } = error;
+    expect([key, value, headers[0]?.value].map((field) => Uint8Array.from(field ?? []))).toEqual(['k', 'v', 'x'].map(bytes));
+  };
+  const [from, source] = [{ offset: 1 }, { topic: 't', partition: 0, ...deserializer }];
+  const consume = () => client.consumer({ topics: [{ topic: 't', partitions: [0] }], from, ...deserializer });
+  await expectRecordError(() => consume()[Symbol.asyncIterator]().next());
+  await expectRecordError(async () => [...(await consume().batches().next()).value.records]);
+  await expectRecordError(async () => [...(await client.fetch({ ...source, offset: 1 })).records]);
+  await expectRecordError(() =>
+    client
+      .read({ ...source, from })
+      [Symbol.asyncIterator]()
+      .next(),
+  );
 });
 
 test('skips only the record that cannot be deserialized', async () => {

@@ -38,7 +38,7 @@ describe('commit points (anomaly 30)', () => {
     await append(0, 'abc');
     group.assign(0);
     await next();
-    await expect(next()).rejects.toThrow(SyntaxError);
+    await expect(next()).rejects.toMatchObject({ name: 'RecordError', offset: 1, cause: expect.any(SyntaxError) });
     await consumer.close();
     expect(group.committed.get(0)).toBe(1);
   });
@@ -389,7 +389,7 @@ describe('concurrent processing', () => {
     setup.group.assign(0);
     const handlers = new Map<number, (outcome: Promise<void>) => void>();
     const eachMessage = ({ offset }: { offset: number }) => new Promise<void>((resolve) => handlers.set(offset, resolve));
-    const outcome = setup.consumer.run({ eachMessage, concurrency }).catch((error: Error) => error.message);
+    const outcome = setup.consumer.run({ eachMessage, concurrency }).catch((error: unknown) => error);
     /** Ends a handler, and returns the offsets that are then being processed. */
     const end = async (offset?: number, error?: Error) => {
       handlers.get(offset ?? -1)?.(error ? Promise.reject(error) : Promise.resolve());
@@ -433,7 +433,13 @@ describe('concurrent processing', () => {
     expect(await end(1, new Error('failed'))).toEqual([0, 3]);
     await end(0);
     expect(await end(3)).toEqual([]);
-    expect(await outcome).toBe('failed');
+    expect(await outcome).toMatchObject({
+      code: 'handler-failed',
+      message: 't-0 at offset 1: the handler failed: failed',
+      offset: 1,
+      key: { 0: 'b'.charCodeAt(0) },
+      cause: { message: 'failed' },
+    });
     expect(group.log).toEqual(['revoked 0', 'commit 0@1', 'leave 1']);
   });
 

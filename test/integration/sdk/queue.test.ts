@@ -52,12 +52,12 @@ async function setUp(options: Partial<QueueOptions<unknown, unknown>> = {}) {
 }
 
 test.each([
-  ['a handler', {}, fail],
-  ['a deserializer', { valueDeserializer: fail }, (): unknown => undefined],
-])('without onError, the error of %s rejects run after the queue has left its group', async (_, options, eachMessage) => {
+  ['a handler', {}, fail, failure],
+  ['a deserializer', { valueDeserializer: fail }, (): unknown => undefined, { offset: 0, cause: failure }],
+])('without onError, the error of %s rejects run after the queue has left its group', async (_, options, eachMessage, error) => {
   const { queue, log, offer } = await setUp(options);
   offer(1);
-  await expect(queue.run({ concurrency: 2, eachMessage })).rejects.toBe(failure);
+  await expect(queue.run({ concurrency: 2, eachMessage })).rejects.toMatchObject(error);
   expect(log).toEqual(['leave']);
 });
 

@@ -284,7 +284,7 @@ test('a value that cannot be deserialized is reported and removes its key, and t
   table.on('error', (error) => errors.push(error));
   await table.ready();
   expect([...table]).toEqual([['b', 2]]);
-  expect(errors).toMatchObject([{ code: 'corrupt-data' }]);
+  expect(errors).toMatchObject([{ code: 'corrupt-data', topic: 't', partition: 0, offset: 1, value: { 0: '{'.charCodeAt(0) } }]);
 });
 
 test('ready rejects if the topic is missing, is deleted, or the table is closed', async () => {

@@ -14,6 +14,7 @@ type LocalCode =
   | 'connection-rejected'
   | 'corrupt-data'
   | 'delivery-uncertain'
+  | 'handler-failed'
   | 'invalid-argument'
   | 'registry-error'
   | 'topic-deleted'
@@ -139,9 +140,52 @@ export class OffsetOutOfRangeError extends MillraceError {
   override readonly name = 'OffsetOutOfRangeError';
 }
 
-/** Data is corrupt: a checksum does not match, or a batch or value cannot be decoded. */
+/** Data is corrupt: a checksum does not match, or a batch cannot be decoded. */
 export class CorruptDataError extends MillraceError {
   override readonly name = 'CorruptDataError';
+}
+
+export interface ConsumerHeader {
+  readonly name: string;
+  readonly value: Uint8Array | null;
+}
+
+/** A record as it is stored in the log, before any deserializer has run. */
+export type RawRecord = Pick<RecordError, 'topic' | 'partition' | 'offset' | 'timestamp' | 'key' | 'value' | 'headers'>;
+
+/**
+ * An error about one record, with the record's position and bytes. The code is `corrupt-data` if a deserializer threw and
+ * `handler-failed` if a handler threw. `cause` is what they threw.
+ */
+export class RecordError extends MillraceError {
+  override readonly name = 'RecordError';
+  readonly topic: string;
+  readonly partition: number;
+  readonly offset: number;
+  readonly timestamp: number;
+  readonly key: Uint8Array | null;
+  readonly value: Uint8Array | null;
+  readonly headers: readonly ConsumerHeader[];
+
+  /** The message reads "orders-0 at offset 7: `problem`", followed by the message of `cause`. */
+  constructor(code: ErrorCode, record: RawRecord, problem: string, { cause, retriable, hint }: RecordErrorOptions = {}) {
+    const details = cause === undefined ? '' : `: ${reasonOf(cause)}`;
+    super(code, `${record.topic}-${record.partition} at offset ${record.offset}: ${problem}${details}`, retriable, hint);
+    this.topic = record.topic;
+    this.partition = record.partition;
+    this.offset = record.offset;
+    this.timestamp = record.timestamp;
+    this.key = record.key;
+    this.value = record.value;
+    this.headers = record.headers;
+    this.cause = cause;
+  }
+}
+
+interface RecordErrorOptions {
+  readonly cause?: unknown;
+  readonly retriable?: boolean;
+  readonly hint?: string;
 }
 
 /** Every address now leads to a different cluster, where this client's offsets, positions and producer ids are not valid. */
@@ -366,9 +410,18 @@ export function moreSevere(first: MillraceError | undefined, second: MillraceErr
 
 export const commitFailed = (why: string) => new CommitFailedError('commit-failed', `the commit failed: ${why}`);
 
+export const handlerFailed = (record: RawRecord, cause: unknown) =>
+  new RecordError('handler-failed', record, 'the handler failed', { cause });
+
 export const closedError = (what: string) => new ClosedError('closed', `${what} is closed`);
 
 export const invalidArgument = (message: string) => new InvalidArgumentError('invalid-argument', message);
+
+/** The message of any thrown value, without a hint. */
+export function reasonOf(thrown: unknown): string {
+  if (thrown instanceof MillraceError) return thrown.reason;
+  return thrown instanceof Error ? thrown.message : String(thrown);
+}
 
 /** Converts any thrown value to a `MillraceError`. */
 export function toMillraceError(thrown: unknown): MillraceError {

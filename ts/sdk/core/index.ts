@@ -68,6 +68,7 @@ export {
   ProducerFencedError,
   ProducerStateError,
   ProtocolError,
+  RecordError,
   ServerError,
   StorageError,
   TimeoutError,

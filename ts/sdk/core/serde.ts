@@ -1,4 +1,6 @@
-import { CorruptDataError, invalidArgument } from './errors.js';
+import { type ConsumerHeader, CorruptDataError, invalidArgument, type RawRecord, RecordError } from './errors.js';
+
+export type { ConsumerHeader };
 
 // Serializers and deserializers for record keys and values. Both are plain functions, so an application can plug in a schema
 // registry or any other encoding.
@@ -11,11 +13,6 @@ export interface Deserializer<T> {
 }
 
 export type RecordPart = 'key' | 'value';
-
-export interface ConsumerHeader {
-  readonly name: string;
-  readonly value: Uint8Array | null;
-}
 
 export interface SerializedRecord {
   readonly topic: string;
@@ -64,6 +61,16 @@ export function deserializersOf(options: {
   return { key: options.keyDeserializer ?? defaultDeserializer, value: options.valueDeserializer ?? defaultDeserializer };
 }
 
+/** Deserializes a record's key or value. Whatever the deserializer throws becomes the cause of a `RecordError`. */
+export function deserializePart<T>(record: RawRecord, part: RecordPart, deserialize: Deserializer<T>): T {
+  try {
+    return deserialize(record[part], record.topic, record.headers, part);
+  } catch (cause) {
+    const hint = "the record's bytes are in this error's key and value";
+    throw new RecordError('corrupt-data', record, `the ${part} could not be deserialized`, { cause, hint });
+  }
+}
+
 /** Returns a deserializer that leaves bytes as they are, for a reader that applies the real deserializer later. */
 export function prepareOnly(prepare: Prepare | undefined): Deserializer<Uint8Array | null> {
   return Object.assign((bytes: Uint8Array | null) => bytes, { prepare });
@@ -98,7 +105,7 @@ function decodeUtf8(value: Uint8Array): string {
   try {
     return decoder.decode(value);
   } catch {
-    throw new CorruptDataError('corrupt-data', 'key or value is not valid UTF-8', false, 'read it as bytes');
+    throw new CorruptDataError('corrupt-data', 'the data is not valid UTF-8', false, 'read it as bytes');
   }
 }
 
@@ -106,7 +113,7 @@ function parseJson(value: string): unknown {
   try {
     return JSON.parse(value);
   } catch {
-    throw new CorruptDataError('corrupt-data', 'key or value is not valid JSON', false, 'read it as bytes');
+    throw new CorruptDataError('corrupt-data', 'the data is not valid JSON', false, 'read it as bytes');
   }
 }
 

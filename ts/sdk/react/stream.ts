@@ -1,5 +1,5 @@
 import { checkRange } from '../core/arguments.js';
-import type { Client, ConsumerOptions, ConsumerRecord, Deserializer, MillraceError } from '../core/index.js';
+import type { Client, ConsumerOptions, ConsumerRecord, MillraceError } from '../core/index.js';
 import { type Source, type SubscriptionOptions, type SubscriptionState, toError, useSubscription } from './subscription.js';
 
 export interface StreamOptions<Key, Value>
@@ -17,8 +17,6 @@ export interface StreamResult<Key, Value> extends SubscriptionState {
 const loading: StreamResult<never, never> = { records: [], status: 'loading', error: undefined };
 const limitMax = 1_000_000;
 const retryMs = 1000;
-/** Stands for a key or value that its deserializer rejected. */
-const rejected = Symbol();
 
 /**
  * The most recent records of a topic. The status is `live` once the hook has subscribed, and `stale` while the client reconnects.
@@ -72,11 +70,8 @@ class StreamSource<Key, Value> implements Source<StreamResult<Key, Value>> {
 
   async #consume(topic: string, { limit = 100, ...options }: StreamOptions<Key, Value>): Promise<void> {
     this.#limit = checkRange('limit', limit, 1, limitMax);
-    const { keyDeserializer, valueDeserializer } = options;
     const consumer = this.#client.consumer({
       ...options,
-      ...(keyDeserializer && { keyDeserializer: this.#guarded(keyDeserializer) }),
-      ...(valueDeserializer && { valueDeserializer: this.#guarded(valueDeserializer) }),
       topics: [topic],
       signal: this.#closing.signal,
       onEvent: ({ type }) => type === 'topic-deleted' && this.#report(new Error(`topic '${topic}' was deleted`)),
@@ -97,25 +92,19 @@ class StreamSource<Key, Value> implements Source<StreamResult<Key, Value>> {
   }
 
   #append(records: Iterable<ConsumerRecord<Key, Value>>): void {
-    for (const record of records) {
-      if (record.key === rejected || record.value === rejected) continue;
-      if (this.#records.push(record) > 2 * this.#limit) this.#records = this.#records.slice(-this.#limit);
-      this.#copy = undefined;
+    for (const iterator = records[Symbol.iterator](); ; ) {
+      try {
+        const { done, value } = iterator.next();
+        if (done) break;
+        if (this.#records.push(value) > 2 * this.#limit) this.#records = this.#records.slice(-this.#limit);
+        this.#copy = undefined;
+      } catch (error) {
+        // A record that cannot be deserialized is reported and left out. The iterator continues after it.
+        if ((error as Error).name !== 'RecordError') throw error;
+        this.#report(error);
+      }
     }
     this.#onChange();
-  }
-
-  /** One bad record must not end the stream, so it is reported and left out. */
-  #guarded<T>(deserialize: Deserializer<T>): Deserializer<T> {
-    const guarded: Deserializer<T> = (...args) => {
-      try {
-        return deserialize(...args);
-      } catch (error) {
-        this.#report(error);
-        return rejected as T;
-      }
-    };
-    return Object.assign(guarded, { prepare: deserialize.prepare });
   }
 
   #report(error: unknown): void {

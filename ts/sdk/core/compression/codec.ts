@@ -1,5 +1,5 @@
 import type { CompressionName } from '../../../wire/records/header.js';
-import { CorruptDataError, MillraceError } from '../errors.js';
+import { CorruptDataError, MillraceError, reasonOf } from '../errors.js';
 
 export interface Codec {
   compress(bytes: Uint8Array): Uint8Array | Promise<Uint8Array>;
@@ -51,8 +51,6 @@ export class Codecs {
     return loading;
   }
 }
-
-const reasonOf = (error: unknown) => (error instanceof Error ? error.message : String(error));
 
 export function codecUnavailable(name: CompressionName, cause: unknown): MillraceError {
   const hint = "check that the codec's files can be loaded";

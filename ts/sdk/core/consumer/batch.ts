@@ -3,8 +3,8 @@ import { type BatchRecord, type RecordHeader, recordAt } from '../../../wire/rec
 import { RecordScan } from '../../../wire/records/scan.js';
 import type { Context } from '../context.js';
 import { unlessAborted } from '../deferred.js';
-import { CorruptDataError } from '../errors.js';
-import { type ConsumerHeader, type Deserializers, deserializersOf } from '../serde.js';
+import { CorruptDataError, type RawRecord } from '../errors.js';
+import { type ConsumerHeader, type Deserializers, deserializePart, deserializersOf } from '../serde.js';
 
 export interface ConsumerRecord<Key = Uint8Array | null, Value = Uint8Array | null> {
   readonly topic: string;
@@ -99,7 +99,9 @@ export function decompressRecords(
   const { compression } = header;
   if (compression === 'none') return recordsOf(batch, header);
   if (compression === undefined) throw corruptBatchError(topicPartition, header.baseOffset, 'unknown compression codec');
-  return context.codecs.decompress(compression, recordsOf(batch, header));
+  return context.codecs.decompress(compression, recordsOf(batch, header)).catch((error: unknown) => {
+    throw error instanceof CorruptDataError ? corruptBatchError(topicPartition, header.baseOffset, error.reason) : error;
+  });
 }
 
 /** The decompressed records of a stored batch, restricted to offsets from `from` (inclusive) to `limit` (exclusive). */
@@ -179,23 +181,22 @@ export class StoredRecords {
   }
 }
 
-/** Deserializes a record for the application. Errors thrown by a deserializer propagate. */
+/** Deserializes a record for the application. Throws a `RecordError` if a deserializer throws. */
 export function deserializeRecord(
-  record: BatchRecord,
-  { topic, partition }: TopicPartition,
-  { key, value }: Deserializers,
+  stored: BatchRecord,
+  topicPartition: TopicPartition,
+  deserializers: Deserializers,
 ): ConsumerRecord<unknown, unknown> {
-  const { offset, timestamp } = record;
-  const headers = headersOf(record);
-  return {
-    topic,
-    partition,
-    offset,
-    timestamp,
-    key: key(record.key, topic, headers, 'key'),
-    value: value(record.value, topic, headers, 'value'),
-    headers,
-  };
+  const record = rawRecord(stored, topicPartition);
+  const { topic, partition, offset, timestamp, headers } = record;
+  const key = deserializePart(record, 'key', deserializers.key);
+  const value = deserializePart(record, 'value', deserializers.value);
+  return { topic, partition, offset, timestamp, key, value, headers };
+}
+
+export function rawRecord(stored: BatchRecord, { topic, partition }: TopicPartition): RawRecord {
+  const { offset, timestamp, key, value } = stored;
+  return { topic, partition, offset, timestamp, key, value, headers: headersOf(stored) };
 }
 
 function headersOf({ headers }: BatchRecord): readonly ConsumerHeader[] {

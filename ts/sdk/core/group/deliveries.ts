@@ -1,6 +1,8 @@
 import type { BatchRecord } from '../../../wire/records/iterate.js';
 import { murmur2 } from '../../../wire/records/murmur2.js';
+import { rawRecord } from '../consumer/batch.js';
 import { type Context, sleep } from '../context.js';
+import { handlerFailed } from '../errors.js';
 import { Lanes } from './lanes.js';
 import { keyOf, type OwnedPartition, type Work } from './owned-partition.js';
 
@@ -62,17 +64,18 @@ export class Deliveries {
       const { done, value } = await this.#read(records);
       if (done) return;
       const work = this.current as unknown as Work;
-      const { key, value: bytes } = this.#record as BatchRecord;
+      const record = this.#record as BatchRecord;
+      const { key, value: bytes } = record;
       // Keys whose hashes collide merely share a lane.
       await lanes.add(key === null ? work : `${keyOf(work.partition)} ${murmur2(key)}`, {
         size: (key?.length ?? 0) + (bytes?.length ?? 0),
-        run: () => this.#process(work, (signal) => handle(value, { signal })),
+        run: () => this.#process(work, record, (signal) => handle(value, { signal })),
         cancel: () => work.partition.settle(work, false),
       });
     }
   }
 
-  async #process(work: Work, handle: (signal: AbortSignal) => unknown): Promise<boolean> {
+  async #process(work: Work, record: BatchRecord, handle: (signal: AbortSignal) => unknown): Promise<boolean> {
     const { partition } = work;
     await this.#yieldIfDue();
     this.#host.checkLease();
@@ -84,7 +87,7 @@ export class Deliveries {
     } catch (error) {
       // A handler may well fail because of its signal. The next owner processes the record.
       const isExpected = partition.signal.aborted;
-      if (!isExpected) this.#host.onFailed(error);
+      if (!isExpected) this.#host.onFailed(handlerFailed(rawRecord(record, partition), error));
       partition.settle(work, false);
       return isExpected;
     }

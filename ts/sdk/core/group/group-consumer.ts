@@ -133,7 +133,7 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
 
   /**
    * Calls `eachMessage` for every record, and resolves when the consumer has closed. If a handler throws, the consumer commits what
-   * has finished before that record, leaves the group, and rejects with the error.
+   * has finished before that record, leaves the group, and rejects with a `RecordError`.
    */
   async run(options: RunOptions<Key, Value>): Promise<void> {
     checkOptions('run', options, runShape);

@@ -3,7 +3,7 @@ import { invokeCallback, throwUncaught } from '../callbacks.js';
 import type { ConsumerRecord } from '../consumer/batch.js';
 import type { KeyFilter } from '../consumer/filter.js';
 import { closedError, invalidArgument } from '../errors.js';
-import { type Deserializer, type RecordPart, text } from '../serde.js';
+import { type Deserializer, deserializePart, type RecordPart, text } from '../serde.js';
 import { changesBetween, type Entries, supersedes, type TableChange, type TableEntry } from './entries.js';
 import { copyKeyFilter, type TableKey, type TableOptions, tableShape } from './options.js';
 import { type ScanPorts, TopicScan } from './scan.js';
@@ -19,8 +19,8 @@ export interface TableEvents<Key, Value> {
   readonly change: TableChange<Key, Value>;
   readonly status: TableStatus;
   /**
-   * A deserializer threw and its record was left out, or the table failed and is now closed. Without a listener, the error rejects
-   * the pending `ready` calls. If there are none either, it is thrown as an uncaught exception.
+   * A `RecordError` if a deserializer threw and its record was left out. Any other error means that the table is now closed. Without
+   * a listener, the error rejects the pending `ready` calls. If there are none either, it is an uncaught exception.
    */
   readonly error: unknown;
 }
@@ -233,7 +233,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
 
   #decode<T>(record: ConsumerRecord, part: RecordPart, deserialize: Deserializer<T>): T | undefined {
     try {
-      return record[part] === null ? undefined : deserialize(record[part], this.topic, record.headers, part);
+      return record[part] === null ? undefined : deserializePart(record, part, deserialize);
     } catch (error) {
       this.#report(error);
       return undefined;
