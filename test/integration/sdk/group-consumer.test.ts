@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { deferred } from '../../../ts/sdk/core/deferred.js';
 import { CommitFailedError, TransactionAbortedError } from '../../../ts/sdk/core/index.js';
 import { until } from './model-client.js';
@@ -464,6 +464,113 @@ describe('concurrent processing', () => {
     await end();
     expect(consumer.position('t', 0)?.offset).toBe(1000);
     await client.destroy();
+  });
+});
+
+describe('maxPollIntervalMs', () => {
+  const maxPollIntervalMs = 123_000;
+  const exceeded = 'max-poll-interval-exceeded';
+
+  async function setUp(options: Parameters<typeof joinModelGroup>[0] = {}) {
+    const reported: unknown[] = [];
+    const setup = await joinModelGroup({ maxPollIntervalMs, onError: (error) => reported.push(error), ...options });
+    await setup.append(0, 'a');
+    await setup.append(0, 'bc');
+    setup.group.assign(0);
+    /** Lets tenths of the interval pass. The first of them does not count, because work may start just before it ends. */
+    const pass = (tenths: number) => {
+      setup.fireTimers(maxPollIntervalMs / 10, tenths);
+      return setup.settle();
+    };
+    return { ...setup, reported, pass };
+  }
+
+  type Member = Awaited<ReturnType<typeof setUp>>['consumer'];
+  type Handle = (offset: number) => Promise<void>;
+  const loopOver = async <T>(items: AsyncIterable<T>, handle: (item: T) => Promise<void>) => {
+    for await (const item of items) await handle(item);
+  };
+  const ways: Record<string, (consumer: Member, handle: Handle) => Promise<void>> = {
+    'a handler': (consumer, handle) => consumer.run({ eachMessage: ({ offset }) => handle(offset) }),
+    'a concurrent handler': (consumer, handle) => consumer.run({ concurrency: 4, eachMessage: ({ offset }) => handle(offset) }),
+    'a record loop': (consumer, handle) => loopOver(consumer, ({ offset }) => handle(offset)),
+    'a batch loop': (consumer, handle) => loopOver(consumer.batches(), ({ nextOffset }) => handle(nextOffset - 2)),
+    'a raw batch loop': (consumer, handle) => loopOver(consumer.rawBatches(), ({ nextOffset }) => handle(nextOffset - 2)),
+  };
+
+  test.each(Object.entries(ways))(
+    '%s that is stuck leaves the group, cannot commit, and joins when it returns',
+    async (_, read) => {
+      const { group, consumer, reported, pass, joined } = await setUp();
+      const returned = deferred();
+      let callsCount = 0;
+      void read(consumer, async (offset) => {
+        if (offset === 1 && ++callsCount === 1) await returned.promise;
+      });
+      await until(() => callsCount === 1);
+      const signal = consumer.signal('t', 0);
+      await pass(10);
+      expect([group.log, reported]).toEqual([[], []]);
+      await pass(1);
+      await until(() => group.log.includes('leave 1'));
+      await pass(30);
+      expect(group.log.slice(0, 3)).toEqual(['revoked 0', 'commit 0@1', 'leave 1']);
+      expect(reported).toMatchObject([{ code: exceeded, topic: 't', partition: 0, offset: 1, value: { 0: 'b'.charCodeAt(0) } }]);
+      expect(signal.reason).toBe(reported[0]);
+      await expect(consumer.commit()).rejects.toMatchObject({
+        code: 'commit-failed',
+        message: expect.stringContaining('t-0 at offset 1'),
+      });
+      expect([group.joins.length, consumer.memberId]).toEqual([1, undefined]);
+
+      returned.resolve();
+      await joined(2);
+      expect(group.committed.get(0)).toBe(1);
+      group.assign(0);
+      await until(() => callsCount === 2);
+    },
+  );
+
+  test('a loop that has ended leaves the group until the next loop, and warns if there is no onError', async () => {
+    const warn = vi.spyOn(console, 'warn').mockImplementation(() => undefined);
+    const { group, consumer, next, pass, joined } = await setUp({ onError: undefined as never });
+    for await (const _ of consumer) break;
+    await pass(11);
+    await until(() => group.log.includes('leave 1'));
+    expect(warn.mock.calls).toEqual([[expect.stringContaining('t-0 at offset 0: the record was not processed')]]);
+    warn.mockRestore();
+    void next();
+    await joined(2);
+  });
+
+  test('a consumer can close while it is out of the group', async () => {
+    const { group, consumer, next, pass } = await setUp();
+    await next();
+    await pass(11);
+    await until(() => group.log.includes('leave 1'));
+    await consumer.close();
+    expect([await next(), group.joins.length]).toEqual(['done', 1]);
+  });
+
+  test('time does not add up across records, and does not count during a pause, a suspend or a wait for records', async () => {
+    const { group, consumer, reported, pass, next, skipped, settle } = await setUp();
+    // Without a new lease, the member would end for that reason.
+    group.leaseMs = 100 * maxPollIntervalMs;
+    group.askForHeartbeat();
+    await settle();
+    await next();
+    await pass(10);
+    await next();
+    skipped.monotonicMs = skipped.wallMs = 10 * maxPollIntervalMs;
+    await pass(10);
+    await next();
+    consumer.pause('t');
+    await pass(30);
+    consumer.resume('t');
+    await pass(10);
+    void next();
+    await pass(30);
+    expect([group.log, reported]).toEqual([[], []]);
   });
 });
 

@@ -106,8 +106,22 @@ export async function joinModelGroup(options: Options = {}, connectOptions: Conn
   const group = new ModelGroup(server);
   /** Time that passed without any timer firing, as it does for a frozen process. */
   const skipped = { monotonicMs: 0, wallMs: 0 };
+  /** The callbacks of the pending timers, by their delay, so that a test can fire them early. */
+  const timers = new Map<() => void, number>();
   const clock = {
-    ...systemClock,
+    after: (delayMs: number, callback: () => void) => {
+      const cancel = () => {
+        timers.delete(fire);
+        cancelTimer();
+      };
+      const fire = () => {
+        cancel();
+        callback();
+      };
+      const cancelTimer = systemClock.after(delayMs, fire);
+      timers.set(fire, delayMs);
+      return cancel;
+    },
     monotonicMs: () => systemClock.monotonicMs() + skipped.monotonicMs,
     wallMs: () => systemClock.wallMs() + skipped.wallMs,
   };
@@ -144,5 +158,9 @@ export async function joinModelGroup(options: Options = {}, connectOptions: Conn
   const settle = async () => {
     for (let round = 0; round < 6; round++) await client.admin.ping();
   };
-  return { server, group, client, consumer, append, errors, skipped, joined, next, settle };
+  /** Fires the timers that have this delay, `count` times in a row. */
+  const fireTimers = (delayMs: number, count: number) => {
+    for (let round = 0; round < count; round++) for (const [fire, ms] of [...timers]) if (ms === delayMs) fire();
+  };
+  return { server, group, client, consumer, append, errors, skipped, joined, next, settle, fireTimers };
 }

@@ -47,6 +47,8 @@ export class SinkInput {
       topics,
       from: 'beginning',
       autoCommit: false,
+      // Reading stops while the sink retries a write. Another task would wait for the same destination.
+      maxPollIntervalMs: Number.POSITIVE_INFINITY,
       signal: context.signal,
       onPartitionsAssigned: (partitions) => this.#assign(partitions, hooks),
       onPartitionsRevoked: async (partitions) => {

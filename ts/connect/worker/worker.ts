@@ -111,6 +111,8 @@ export class ConnectWorker {
       from: 'beginning',
       // Repeating a request, such as a deletion, could undo a later one.
       delivery: 'at-most-once',
+      // The partitions also decide which tasks run here, so one slow request must not stop them all.
+      maxPollIntervalMs: Number.POSITIVE_INFINITY,
       onPartitionsAssigned: (partitions) => {
         if (!this.#isClosing) this.#tasks.assign(numbersOf(partitions), this.#member.memberId);
         this.#publish();

@@ -107,7 +107,6 @@ const counterparts: ReadonlyMap<string, readonly string[]> = new Map([
   ['consumerGroupId', ['groupId']],
   ['groupId', ['group']],
   ['enableAutoCommit', ['autoCommit']],
-  ['maxPollIntervalMs', ['rebalanceTimeoutMs']],
   ['partitionAssigners', ['assignor']],
   ['groupRemoteAssignor', ['assignor']],
   ['partitionsConsumedConcurrently', ['concurrency']],

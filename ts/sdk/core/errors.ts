@@ -16,6 +16,7 @@ type LocalCode =
   | 'delivery-uncertain'
   | 'handler-failed'
   | 'invalid-argument'
+  | 'max-poll-interval-exceeded'
   | 'registry-error'
   | 'topic-deleted'
   | 'transaction-aborted'

@@ -47,6 +47,8 @@ export class Assignment {
       topics: context.plan.subtopologies.flatMap(({ sourceTopics }) => sourceTopics),
       from: 'beginning',
       autoCommit: false,
+      // The next batch is read only when the tasks have run out of records, and they may take any time to work through them.
+      maxPollIntervalMs: Number.POSITIVE_INFINITY,
       keyDeserializer: prepareOnly(context.plan.prepare),
       valueDeserializer: prepareOnly(context.plan.prepare),
       assignor: 'copartitioned',

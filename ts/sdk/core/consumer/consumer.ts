@@ -56,7 +56,7 @@ export interface GroupHooks {
   /** Awaited before a batch is returned, whole or record by record. If it removes the partition, the batch is dropped. */
   admit(batch: DecodedBatch): Promise<void>;
   /** Called just before the partition's position moves past a returned record, or past a batch. */
-  onDelivery(partition: PartitionReader, record?: BatchRecord): void;
+  onDelivery(partition: PartitionReader, content: BatchRecord | StoredRecords): void;
   /** Receives the retriable errors that would otherwise be thrown from the loop. */
   onError(error: MillraceError): void;
 }
@@ -290,7 +290,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
         current = await this.#nextBatch();
         if (current === undefined) return { done: true, value: undefined };
       }
-      this.#owner.group?.onDelivery(current.partition);
+      this.#owner.group?.onDelivery(current.partition, current.records);
       current.partition.delivered = current.end;
       return { done: false, value: read(current) };
     });

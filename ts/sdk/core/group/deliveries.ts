@@ -1,13 +1,15 @@
 import type { BatchRecord } from '../../../wire/records/iterate.js';
 import { murmur2 } from '../../../wire/records/murmur2.js';
-import { rawRecord } from '../consumer/batch.js';
+import { rawRecord, type StoredRecords } from '../consumer/batch.js';
 import { type Context, sleep } from '../context.js';
 import { handlerFailed } from '../errors.js';
 import { Lanes } from './lanes.js';
 import { keyOf, type OwnedPartition, type Work } from './owned-partition.js';
+import type { StuckHandlers } from './stuck-handlers.js';
 
 export interface DeliveriesHost {
   readonly context: Context;
+  readonly stuckHandlers: StuckHandlers;
   /** Ends the membership if its lease is over, which drops its partitions. */
   checkLease(): void;
   onFailed(error: unknown): void;
@@ -22,7 +24,6 @@ export class Deliveries {
   /** Set by `run`. */
   concurrency: number | undefined;
   readonly #host: DeliveriesHost;
-  #record: BatchRecord | undefined;
   #yieldedAt = 0;
   #yielding: Promise<void> | undefined;
 
@@ -31,12 +32,13 @@ export class Deliveries {
   }
 
   /** Registers the record or batch that the underlying iterator is about to return. */
-  add(partition: OwnedPartition, record: BatchRecord | undefined): void {
+  add(partition: OwnedPartition, content: BatchRecord | StoredRecords): void {
     const isLoop = this.concurrency === undefined;
     if (isLoop) this.#finish();
-    this.current = partition.deliver();
-    this.#record = record;
-    if (isLoop) partition.start(this.current);
+    this.current = partition.deliver(content);
+    if (!isLoop) return;
+    partition.start(this.current);
+    this.#host.stuckHandlers.start(this.current);
   }
 
   /** The next item for a loop. Asking for it shows that the previous one is finished. */
@@ -45,7 +47,10 @@ export class Deliveries {
     return this.#read(items);
   }
 
-  /** The loop has ended, and may have thrown. A handover does not wait for its last item, and does not commit it. */
+  /**
+   * The loop has ended, and may have thrown. A handover does not wait for its last item, and does not commit it. The item still
+   * counts towards `maxPollIntervalMs` until another loop starts, because nothing reads the partitions meanwhile.
+   */
   interrupt(): void {
     this.current?.partition.settle(this.current, false);
   }
@@ -64,22 +69,22 @@ export class Deliveries {
       const { done, value } = await this.#read(records);
       if (done) return;
       const work = this.current as unknown as Work;
-      const record = this.#record as BatchRecord;
-      const { key, value: bytes } = record;
+      const { key, value: bytes } = work.content as BatchRecord;
       // Keys whose hashes collide merely share a lane.
       await lanes.add(key === null ? work : `${keyOf(work.partition)} ${murmur2(key)}`, {
         size: (key?.length ?? 0) + (bytes?.length ?? 0),
-        run: () => this.#process(work, record, (signal) => handle(value, { signal })),
+        run: () => this.#process(work, (signal) => handle(value, { signal })),
         cancel: () => work.partition.settle(work, false),
       });
     }
   }
 
-  async #process(work: Work, record: BatchRecord, handle: (signal: AbortSignal) => unknown): Promise<boolean> {
+  async #process(work: Work, handle: (signal: AbortSignal) => unknown): Promise<boolean> {
     const { partition } = work;
     await this.#yieldIfDue();
     this.#host.checkLease();
     if (!partition.start(work)) return true;
+    this.#host.stuckHandlers.start(work);
     try {
       await handle(partition.signal);
       partition.settle(work, true);
@@ -87,9 +92,11 @@ export class Deliveries {
     } catch (error) {
       // A handler may well fail because of its signal. The next owner processes the record.
       const isExpected = partition.signal.aborted;
-      if (!isExpected) this.#host.onFailed(handlerFailed(rawRecord(record, partition), error));
+      if (!isExpected) this.#host.onFailed(handlerFailed(rawRecord(work.content as BatchRecord, partition), error));
       partition.settle(work, false);
       return isExpected;
+    } finally {
+      this.#host.stuckHandlers.end(work);
     }
   }
 
@@ -107,7 +114,9 @@ export class Deliveries {
   }
 
   #finish(): void {
-    this.current?.partition.settle(this.current, true);
+    if (this.current === undefined) return;
+    this.current.partition.settle(this.current, true);
+    this.#host.stuckHandlers.end(this.current);
     this.current = undefined;
   }
 

@@ -21,6 +21,7 @@ import { byTopic, OffsetLookup } from './offset-lookup.js';
 import { type GroupConsumerOptions, type GroupSettings, type RunOptions, runShape, splitGroupOptions } from './options.js';
 import { type Commit, keyOf, type OwnedPartition } from './owned-partition.js';
 import { nameOf } from './ownership.js';
+import { StuckHandlers } from './stuck-handlers.js';
 
 export interface PartitionLag extends TopicPartition {
   /** The next offset to read. */
@@ -49,6 +50,7 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   readonly #offsets: OffsetLookup;
   readonly #deliveries: Deliveries;
   readonly #membership: Membership;
+  readonly #stuckHandlers: StuckHandlers;
   readonly #maxBufferedBytes: number;
   readonly #reading = new Map<PartitionReader, OwnedPartition>();
   /** By topic. Pauses outlast rebalances. */
@@ -71,12 +73,28 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     this.#settings = settings;
     this.#maxBufferedBytes = consumerSettings(reading).maxBufferedBytes;
     this.#offsets = new OffsetLookup(context, admin, settings.group, { isolation: options.isolation });
-    this.#deliveries = new Deliveries({ context, checkLease: () => this.#membership.current?.member.checkLease(), onFailed });
+    this.#stuckHandlers = new StuckHandlers({
+      clock: context.clock,
+      settings,
+      isPaused: () => this.#owned.length > 0 && this.#owned.every((owned) => this.#isPaused(owned)),
+      onStuck: (error) => {
+        this.#membership.suspend(error);
+        // The application would otherwise notice only that its records have stopped.
+        invokeCallback(settings.onError ?? warn, error);
+      },
+      onUnstuck: () => this.#membership.resume(),
+    });
+    this.#deliveries = new Deliveries({
+      context,
+      stuckHandlers: this.#stuckHandlers,
+      checkLease: () => this.#membership.current?.member.checkLease(),
+      onFailed,
+    });
     this.#consumer = new Consumer(context, reading, {
       group: {
         topics: settings.pattern === '' ? settings.topics : undefined,
         admit: (batch) => this.#admit(batch),
-        onDelivery: (reader, record) => this.#deliveries.add(this.#reading.get(reader) as OwnedPartition, record),
+        onDelivery: (reader, content) => this.#deliveries.add(this.#reading.get(reader) as OwnedPartition, content),
         onError,
       },
     });
@@ -156,6 +174,8 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     if (this.#settings.isAtMostOnce)
       throw invalidArgument("commit: with delivery 'at-most-once', the consumer commits by itself");
     if (this.#isClosing && this.#owned.length === 0) throw closedError('nothing was committed: the consumer');
+    const { error: stuck } = this.#stuckHandlers;
+    if (stuck !== undefined && this.#owned.length === 0) throw commitFailed(stuck.reason);
     const { current, concurrency = 1 } = this.#deliveries;
     const commits = offsets === undefined ? this.#prepareCommits(this.#owned) : this.#commitsAt('commit', offsets);
     const isCurrentLost = concurrency === 1 && current?.partition.phase === 'released' && current.partition.isPending(current);
@@ -262,6 +282,7 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     if (!this.#isClosing) {
       this.#isClosing = true;
       this.#cancelTopicCheck();
+      this.#stuckHandlers.close();
       const left = this.#membership.close(this.#context.closeTimeoutMs);
       this.#closed.resolve(left.then(() => this.#consumer.close()));
     }
@@ -334,7 +355,7 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   #startReading(owned: OwnedPartition): void {
     const { topic, partition, at } = owned;
     owned.phase = 'reading';
-    owned.reader = this.#consumer.addPartition(topic, partition, at, this.#pauses.get(topic)?.has(partition) ?? false);
+    owned.reader = this.#consumer.addPartition(topic, partition, at, this.#isPaused(owned));
     this.#reading.set(owned.reader, owned);
   }
 
@@ -348,6 +369,10 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
 
   #followSeek({ reader, topic, partition, at }: OwnedPartition): void {
     if (reader !== undefined) this.#consumer.seek(topic, partition, at);
+  }
+
+  #isPaused({ topic, partition }: TopicPartition): boolean {
+    return this.#pauses.get(topic)?.has(partition) ?? false;
   }
 
   #setPaused(method: 'pause' | 'resume', topic: string, partitions: readonly number[] | undefined): void {
@@ -375,6 +400,8 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
 
 /** The application learns of a partition once its position has been looked up. */
 const isKnown = ({ phase, checkpoint }: OwnedPartition) => phase !== 'loading' && checkpoint !== undefined;
+
+const warn = ({ message }: Error) => console.warn(`millrace: ${message}`);
 
 const notOwned = (partition: TopicPartition) => commitFailed(`${keyOf(partition)} is no longer assigned to this consumer`);
 

@@ -1,6 +1,7 @@
 import { timerMsMax } from '../arguments.js';
 import { backoffMs } from '../backoff.js';
 import { withRetries } from '../context.js';
+import { deferred } from '../deferred.js';
 import { type MillraceError, toMillraceError } from '../errors.js';
 import { Ownership, type OwnershipHost } from './ownership.js';
 
@@ -13,6 +14,8 @@ export class Membership {
   current: Ownership | undefined;
   readonly #host: OwnershipHost;
   #isClosed = false;
+  /** Set while the consumer must stay out of the group. */
+  #suspension: ReturnType<typeof deferred<void>> | undefined;
   /** Failures since the last membership that lasted for a while. They set the backoff. */
   #failuresCount = 0;
   /** The time since which every join has failed because another process holds this `groupInstanceId`. */
@@ -28,7 +31,19 @@ export class Membership {
   async close(timeoutMs: number): Promise<void> {
     this.#isClosed = true;
     this.#cancelWait();
+    this.resume();
     await this.current?.leave(timeoutMs);
+  }
+
+  /** Leaves the group without waiting for handlers, and does not join again until `resume` is called. */
+  suspend(reason: MillraceError): void {
+    this.#suspension ??= deferred();
+    void this.current?.leave(0, reason);
+  }
+
+  resume(): void {
+    this.#suspension?.resolve();
+    this.#suspension = undefined;
   }
 
   async #run(): Promise<void> {
@@ -39,6 +54,7 @@ export class Membership {
       await connection.opened(timerMsMax);
       // The group may still count the previous member, which would keep its partitions until its session expires.
       const leaveFailure = await this.current?.member.leave().then(() => undefined, toMillraceError);
+      if (leaveFailure === undefined && this.#suspension !== undefined) await this.#suspension.promise;
       if (this.#isClosed && leaveFailure === undefined) return;
       this.#handleFailure(leaveFailure ?? (await this.#joinAndAwaitEnd()));
     }
@@ -83,5 +99,5 @@ export class Membership {
   }
 }
 
-/** A member ends with `closed` when it leaves because its node shuts down. If the client is closed, the next attempt fails. */
+/** A member ends with `closed` when it leaves because its node shuts down or a handler is stuck. If the client is closed, the next attempt fails. */
 const isFinal = ({ retriable, code }: MillraceError) => !retriable && code !== 'unknown-member-id' && code !== 'closed';

@@ -11,6 +11,7 @@ import {
   required,
   rule,
   type Shape,
+  timerMsMax,
 } from '../arguments.js';
 import type { ConsumerRecord, TopicPartition } from '../consumer/batch.js';
 import { type ConsumerOptions, consumerShape } from '../consumer/options.js';
@@ -39,6 +40,11 @@ interface GroupOptions {
   readonly assignor?: 'uniform' | 'range' | 'copartitioned';
   /** How long a revoked partition waits for records that are being processed. Default: 30 s. */
   readonly rebalanceTimeoutMs?: number;
+  /**
+   * How long one record or batch may be processed. After that, the consumer leaves the group until the handler returns or the loop
+   * continues. `Infinity` turns the limit off. Default: 5 minutes.
+   */
+  readonly maxPollIntervalMs?: number;
   /** Receives the added partitions. Their records wait until it has finished, so it can `seek`. */
   readonly onPartitionsAssigned?: RebalanceListener;
   /** Receives partitions that are about to move, once their records have been processed. It can still `commit`. */
@@ -74,6 +80,7 @@ const memberShape: Shape<Omit<GroupOptions, 'topics' | 'from'>> = {
   groupInstanceId: aName,
   assignor: aName,
   rebalanceTimeoutMs: aNumber,
+  maxPollIntervalMs: aNumber,
   onPartitionsAssigned: aFunction,
   onPartitionsRevoked: aFunction,
   onPartitionsLost: aFunction,
@@ -91,6 +98,7 @@ export interface GroupSettings extends Omit<GroupOptions, 'topics' | 'delivery'>
   readonly autoCommitIntervalMs: number;
   readonly isAtMostOnce: boolean;
   readonly rebalanceTimeoutMs: number;
+  readonly maxPollIntervalMs: number;
 }
 
 /** Whether the options ask for a group. Kafka's `groupId` counts, so that its error can name the right option. */
@@ -116,6 +124,8 @@ export function splitGroupOptions<Key, Value>(
     topics: required(arrayOf('names or regular expressions', aTopic)),
   });
   const { topics, from = 'end', autoCommit = true, autoCommitIntervalMs = 5_000, rebalanceTimeoutMs = 30_000 } = options;
+  const { maxPollIntervalMs = 300_000 } = options;
+  if (maxPollIntervalMs !== Number.POSITIVE_INFINITY) checkRange('maxPollIntervalMs', maxPollIntervalMs, 1, timerMsMax);
   const isAtMostOnce = options.delivery === 'at-most-once';
   if (topics.length === 0) throw invalidArgument('a consumer needs at least one topic');
   if (isAtMostOnce && !autoCommit) throw invalidArgument("consumer: delivery 'at-most-once' needs autoCommit");
@@ -129,6 +139,7 @@ export function splitGroupOptions<Key, Value>(
     autoCommitIntervalMs: checkRange('autoCommitIntervalMs', autoCommitIntervalMs, 1, requestTimeoutMsMax),
     isAtMostOnce,
     rebalanceTimeoutMs: checkRange('rebalanceTimeoutMs', rebalanceTimeoutMs, 0, requestTimeoutMsMax),
+    maxPollIntervalMs,
   };
   const reading = Object.entries(options).filter(([name]) => name in shared && name !== 'signal');
   return [settings, { ...Object.fromEntries(reading), topics: [] }];

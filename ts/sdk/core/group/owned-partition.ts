@@ -1,4 +1,6 @@
 import type { TopicId } from '../../../model/ids.js';
+import type { BatchRecord } from '../../../wire/records/iterate.js';
+import type { StoredRecords } from '../consumer/batch.js';
 import type { PartitionReader } from '../consumer/partition-reader.js';
 import { isPosition, type Position } from '../consumer/positions.js';
 import type { StartPosition } from '../consumer/start.js';
@@ -10,6 +12,8 @@ export interface Work {
   readonly sequence: number;
   /** The partition's position before it. */
   readonly start: Position | undefined;
+  /** The record or batch itself. Undefined for a callback; see `hold`. */
+  readonly content: BatchRecord | StoredRecords | undefined;
   isStarted: boolean;
 }
 
@@ -116,8 +120,8 @@ export class OwnedPartition {
   }
 
   /** Registers the record or batch at the current position. */
-  deliver(): Work {
-    const work = { partition: this, sequence: ++this.#deliveriesCount, start: this.position, isStarted: false };
+  deliver(content: BatchRecord | StoredRecords): Work {
+    const work = { partition: this, sequence: ++this.#deliveriesCount, start: this.position, content, isStarted: false };
     this.#unfinished.add(work);
     this.#pending.add(work);
     return work;
@@ -125,7 +129,7 @@ export class OwnedPartition {
 
   /** Makes a handover wait for a callback. End it with `settle`. */
   hold(): Work {
-    const work = { partition: this, sequence: 0, start: undefined, isStarted: true };
+    const work = { partition: this, sequence: 0, start: undefined, content: undefined, isStarted: true };
     this.#pending.add(work);
     return work;
   }

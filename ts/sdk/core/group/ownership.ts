@@ -57,12 +57,15 @@ export class Ownership {
     if (settings.autoCommit && !settings.isAtMostOnce) this.#scheduleAutoCommit();
   }
 
-  /** Hands all partitions over and leaves the group. It waits up to `timeoutMs` for handlers, and never throws. */
-  async leave(timeoutMs: number): Promise<void> {
+  /**
+   * Hands all partitions over and leaves the group. It waits up to `timeoutMs` for handlers, and then aborts their signals with
+   * `reason` or a timeout error. It never throws.
+   */
+  async leave(timeoutMs: number, reason?: MillraceError): Promise<void> {
     const { member } = this;
     if (member.hasEnded) return;
     this.#isLeaving = true;
-    const cancel = this.#stop([...this.partitions.values()], timeoutMs);
+    const cancel = this.#stop([...this.partitions.values()], timeoutMs, reason);
     void member.handOver(timeoutMs, async () => {
       await this.#enqueue(() => this.#release([...this.partitions.values()]));
       await member.withRetries(() => member.leave());
@@ -105,10 +108,10 @@ export class Ownership {
   }
 
   /** Stops delivering, and aborts the partitions' signals after `timeoutMs` unless the returned function is called. */
-  #stop(partitions: readonly OwnedPartition[], timeoutMs: number): () => void {
+  #stop(partitions: readonly OwnedPartition[], timeoutMs: number, reason?: MillraceError): () => void {
     for (const owned of partitions) this.#host.stopReading(owned);
     return this.#host.context.clock.after(timeoutMs, () => {
-      for (const owned of partitions) owned.abort(timedOut(`the handover of ${keyOf(owned)}`, timeoutMs));
+      for (const owned of partitions) owned.abort(reason ?? timedOut(`the handover of ${keyOf(owned)}`, timeoutMs));
     });
   }
 
