@@ -1,3 +1,7 @@
+import { once } from 'node:events';
+import { type AddressInfo, createConnection, createServer } from 'node:net';
+import { pipeline } from 'node:stream';
+import { setTimeout } from 'node:timers/promises';
 import { afterAll, expect, test } from 'vitest';
 import { connect, text } from '../../../ts/sdk/node/index.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
@@ -9,18 +13,18 @@ afterAll(killAll);
 
 const patience = { timeout: 90_000, interval: 200 };
 const asText = { keyDeserializer: text.deserialize, valueDeserializer: text.deserialize };
+const options = [...smallInternalTopics, '--log-cleaner-backoff-ms', '100'];
+const configs = {
+  'cleanup.policy': 'compact',
+  'segment.ms': '100',
+  'max.compaction.lag.ms': '100',
+  'delete.retention.ms': '100',
+};
 
 test('a table that was away while compaction removed a tombstone drops that key', { timeout: 200_000 }, async () => {
   const data = await newDirectory();
-  const options = [...smallInternalTopics, '--log-cleaner-backoff-ms', '100'];
   const first = await startNode(data, options);
   const reader = await connect(first.gateway, { reconnect: { maxMs: 100 } });
-  const configs = {
-    'cleanup.policy': 'compact',
-    'segment.ms': '100',
-    'max.compaction.lag.ms': '100',
-    'delete.retention.ms': '100',
-  };
   await reader.admin.createTopic('t', { partitions: 1, configs });
   const producer = reader.producer({ compression: 'gzip' });
   await Promise.all(['gone', 'kept', 'changed'].map((key) => producer.send({ topic: 't', key, value: 'old', timestamp: 1000 })));
@@ -60,4 +64,49 @@ test('a table that was away while compaction removed a tombstone drops that key'
     ['gone', undefined],
   ]);
   await reader.close();
+});
+
+test('a table too large for the node drops a key whose tombstone is removed during its first load', {
+  timeout: 200_000,
+}, async () => {
+  const node = await startNode(await newDirectory(), [...options, '--latest-values-memory', '1MiB']);
+  const writer = await connect(node.gateway);
+  await writer.admin.createTopic('t', { partitions: 1, configs });
+  const producer = writer.producer({ compression: 'none' });
+  await producer.send({ topic: 't', key: 'gone', value: 'old' });
+  const fill = (prefix: string, length: number) =>
+    Promise.all(Array.from({ length }, (_, key) => producer.send({ topic: 't', key: prefix + key, value: 'v'.repeat(1000) })));
+  await fill('before', 8000);
+
+  // The link slows down to a crawl once the table has its first row.
+  let isSlow = false;
+  async function* delay(chunks: AsyncIterable<Buffer>) {
+    for await (const chunk of chunks) yield isSlow ? await setTimeout(1000, chunk) : chunk;
+  }
+  const link = createServer((client) => {
+    const server = createConnection(Number(node.gateway.split(':')[1]), '127.0.0.1');
+    pipeline(client, server, () => undefined);
+    pipeline(server, delay, client, () => undefined);
+  }).listen(0, '127.0.0.1');
+  await once(link, 'listening');
+  const reader = await connect(`127.0.0.1:${(link.address() as AddressInfo).port}`);
+  let hasFirstRow = false;
+  const valueDeserializer = () => {
+    isSlow ||= !hasFirstRow;
+    hasFirstRow = true;
+    return true;
+  };
+  const table = reader.table('t', { valueDeserializer });
+  await expect.poll(() => hasFirstRow).toBe(true);
+  const { offset } = await producer.send({ topic: 't', key: 'gone', value: null });
+  // These push the tombstone out of the node's memory.
+  await fill('after', 2000);
+  const keyAtTombstone = async () => [...(await writer.fetch({ topic: 't', partition: 0, offset, ...asText })).records][0]?.key;
+  await expect.poll(keyAtTombstone, patience).toBe('after0');
+  expect(table.status).toBe('loading');
+  isSlow = false;
+  await table.ready();
+  expect([table.has('gone'), table.size]).toEqual([false, 10_000]);
+  await Promise.all([reader.close(), writer.close()]);
+  link.close();
 });

@@ -36,3 +36,34 @@ export function* changesBetween<Key, Value>(
     if (!isSame) yield { key, value, previous: old?.value };
   }
 }
+
+/** The rows of a table that a second pass over its topic has not found yet. See `TopicScan`. */
+export class UnconfirmedRows {
+  readonly #entries: Entries<unknown, unknown>;
+  readonly #keysByPosition = new Map<string, unknown>();
+
+  constructor(entries: Entries<unknown, unknown>) {
+    this.#entries = entries;
+    for (const [key, entry] of entries) this.#keysByPosition.set(positionOf(entry), key);
+  }
+
+  get isEmpty(): boolean {
+    return this.#keysByPosition.size === 0;
+  }
+
+  confirm(record: Position): void {
+    this.#keysByPosition.delete(positionOf(record));
+  }
+
+  /** Deletes them from the table, except those that have got a newer value since. */
+  deleteUnconfirmed(): void {
+    for (const [position, key] of this.#keysByPosition) {
+      const entry = this.#entries.get(key);
+      if (entry !== undefined && positionOf(entry) === position) this.#entries.delete(key);
+    }
+  }
+}
+
+type Position = Pick<ConsumerRecord, 'partition' | 'offset'>;
+
+const positionOf = ({ partition, offset }: Position) => `${partition}:${offset}`;

@@ -7,6 +7,7 @@ import { type Context, sleep } from '../context.js';
 import { MillraceError, UnknownTopicError } from '../errors.js';
 import { type Deserializers, prepareOnly } from '../serde.js';
 import type { EndLookups } from './ends.js';
+import type { UnconfirmedRows } from './entries.js';
 import { Lag } from './lag.js';
 
 export interface ScanPorts {
@@ -33,6 +34,11 @@ export interface ScanListener {
   onCheckStarted(): void;
   /** Everything that was readable at the last `onCheckStarted` has been read. */
   onCaughtUp(): void;
+  /**
+   * Returns the rows loaded so far, so that a second pass can confirm them. The listener of a second pass lacks this, because a
+   * second pass needs no third.
+   */
+  rowsToConfirm?(): UnconfirmedRows;
   /** `lag.isBehind` has become true. The scan runs checks until it is false again. */
   onBehind(): void;
   onConnectionLost(): void;
@@ -66,15 +72,22 @@ const invalidatingEvents: readonly ConsumerEvent['type'][] = [
  * began, so compaction keeps it until at least `delete.retention.ms` after that. No tombstone is missed, therefore, if each check
  * completes within that time of the start of the one before. Checks run after a reconnect, and also periodically, because a
  * suspended process or a partition without a leader stops the records without breaking the connection.
+ *
+ * The first pass can take longer than that, and starting again would be no faster. Such a pass is followed by a second one, while
+ * the first subscription stays at the end of the topic and receives new tombstones in time. Compaction removes a record no later
+ * than its tombstone, so a row whose tombstone the first pass missed is a row that the second pass does not find.
  */
 export class TopicScan {
   readonly lag: Lag;
   readonly #topic: string;
   readonly #ports: ScanPorts;
+  readonly #options: ScanOptions;
   readonly #listener: ScanListener;
   readonly #consumer: Consumer;
+  #secondPass: TopicScan | undefined;
   #isClosed = false;
-  #disconnectsCount = 0;
+  /** Counts the calls of `restartCheck`, so that a lookup that was in flight during one is repeated. */
+  #restartsCount = 0;
   /** Whether `check` was called after the current check began. */
   #needsAnotherCheck = false;
   #isLookingUp = false;
@@ -87,7 +100,9 @@ export class TopicScan {
   #cancelTimer: () => void = () => undefined;
   #cancelProgressTimer: () => void = () => undefined;
 
-  constructor(topic: string, ports: ScanPorts, { key, value, filter, intervalMs }: ScanOptions, listener: ScanListener) {
+  constructor(topic: string, ports: ScanPorts, options: ScanOptions, listener: ScanListener) {
+    const { key, value, filter, intervalMs } = options;
+    this.#options = options;
     this.#topic = topic;
     this.#ports = ports;
     this.#listener = listener;
@@ -125,11 +140,17 @@ export class TopicScan {
     if (!this.#isLookingUp && this.#pending === undefined) void this.#lookUpEnds();
   }
 
-  close(): Promise<void> {
+  #restartCheck(): void {
+    this.#restartsCount++;
+    this.#endCheck();
+    this.check();
+  }
+
+  async close(): Promise<void> {
     this.#isClosed = true;
     this.#endCheck();
     this.#cancelTimer();
-    return this.#consumer.close();
+    await Promise.all([this.#consumer.close(), this.#secondPass?.close()]);
   }
 
   async #lookUpEnds(): Promise<void> {
@@ -138,7 +159,7 @@ export class TopicScan {
     // Calls in the same task share a check.
     await Promise.resolve();
     while (!this.#isClosed && this.#pending === undefined) {
-      const [disconnectsCount, startedMs] = [this.#disconnectsCount, context.clock.wallMs()];
+      const [restartsCount, startedMs] = [this.#restartsCount, context.clock.wallMs()];
       const startedMonotonicMs = context.clock.monotonicMs();
       this.#needsAnotherCheck = false;
       this.#listener.onCheckStarted();
@@ -146,7 +167,7 @@ export class TopicScan {
         const { topicId, retentionMs, offsets } = await endLookups.lookUp(this.#topic);
         await this.#consumer.ready();
         this.#retentionMs = retentionMs;
-        if (disconnectsCount === this.#disconnectsCount && !this.#isClosed)
+        if (restartsCount === this.#restartsCount && !this.#isClosed)
           this.#pending = { startedMs, startedMonotonicMs, topicId, ends: new Map(offsets) };
       } catch (error) {
         await this.#pauseOrFail(error);
@@ -231,12 +252,13 @@ export class TopicScan {
     this.#endCheck();
     const { clock } = this.#ports.context;
     const connectedMs = Math.max(this.#retentionMs, connectedRetentionMsMin);
-    // A first pass that is merely slow is accepted, because a second one would be no faster.
+    const elapsedMs = clock.wallMs() - this.#verifiedMs;
     const undisturbedMs = this.#hasCaughtUp ? connectedMs : Number.POSITIVE_INFINITY;
-    if (clock.wallMs() - this.#verifiedMs >= (this.#wasDisconnected ? this.#retentionMs : undisturbedMs)) {
+    if (elapsedMs >= (this.#wasDisconnected ? this.#retentionMs : undisturbedMs)) {
       this.#listener.onInvalid();
       return;
     }
+    if (!this.#hasCaughtUp && elapsedMs >= this.#retentionMs) this.#startSecondPass();
     // After a slow first pass, the next check must not fail for the same reason.
     this.#verifiedMs = this.#hasCaughtUp ? startedMs : Math.max(startedMs, clock.wallMs() - connectedMs / 3);
     this.#hasCaughtUp = true;
@@ -245,14 +267,33 @@ export class TopicScan {
     const nextCheckMs = this.lag.isBehind ? retryMs : Math.min(connectedMs / 3, checkIntervalMsMax);
     this.#cancelTimer = clock.after(nextCheckMs, () => this.check());
     if (this.#needsAnotherCheck) this.check();
-    this.#listener.onCaughtUp();
+    if (this.#secondPass === undefined) this.#listener.onCaughtUp();
+  }
+
+  #startSecondPass(): void {
+    const rows = this.#listener.rowsToConfirm?.();
+    if (rows === undefined || rows.isEmpty) return;
+    const ignore = () => undefined;
+    this.#secondPass = new TopicScan(this.#topic, this.#ports, this.#options, {
+      onRecord: (record) => rows.confirm(record),
+      onCaughtUp: () => {
+        void this.#secondPass?.close();
+        this.#secondPass = undefined;
+        rows.deleteUnconfirmed();
+        // The second pass also skips rows that were replaced meanwhile. Their new values arrive before this check completes.
+        this.#restartCheck();
+      },
+      onCheckStarted: ignore,
+      onBehind: ignore,
+      onConnectionLost: ignore,
+      onInvalid: this.#listener.onInvalid,
+      onFailed: this.#listener.onFailed,
+    });
   }
 
   #handleConnectionLost(): void {
     this.#wasDisconnected = true;
-    this.#disconnectsCount++;
-    this.#endCheck();
-    this.check();
+    this.#restartCheck();
     this.#listener.onConnectionLost();
   }
 

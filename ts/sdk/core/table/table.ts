@@ -4,7 +4,7 @@ import type { ConsumerRecord } from '../consumer/batch.js';
 import type { KeyFilter } from '../consumer/filter.js';
 import { closedError, invalidArgument } from '../errors.js';
 import { type Deserializer, deserializePart, type RecordPart, text } from '../serde.js';
-import { changesBetween, type Entries, supersedes, type TableChange, type TableEntry } from './entries.js';
+import { changesBetween, type Entries, supersedes, type TableChange, type TableEntry, UnconfirmedRows } from './entries.js';
 import { copyKeyFilter, type TableKey, type TableOptions, tableShape } from './options.js';
 import { type ScanPorts, TopicScan } from './scan.js';
 
@@ -176,7 +176,8 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
   }
 
   #startScan(): void {
-    this.#building = new Map();
+    const building: Entries<Key, Value> = new Map();
+    this.#building = building;
     this.#tombstones.clear();
     this.#scan = new TopicScan(
       this.topic,
@@ -189,6 +190,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
           this.#checkNumber++;
         },
         onCaughtUp: () => this.#handleCaughtUp(),
+        rowsToConfirm: () => new UnconfirmedRows(building),
         onBehind: () => this.#markStale(),
         onConnectionLost: () => this.#markInterrupted(),
         onInvalid: () => void this.#rebuild().catch((error: unknown) => this.#fail(error)),
