@@ -14,6 +14,7 @@ const someHeaders = fc.dictionary(fc.constantFrom('h', 'hx'), fc.constantFrom(''
 const aRecord = fc.record({
   key: fc.option(aKey, { freq: 10 }),
   isTombstone: fc.integer({ min: 0, max: 3 }).map((number) => number === 0),
+  size: fc.constantFrom(0, 0, 0, 800),
   headers: someHeaders,
 });
 const common = {
@@ -112,6 +113,18 @@ test('a new table gets one record for each key, and the log is scanned only for 
   await harness.settle();
   expect([first.received.length, second.received.length, harness.scannedSize]).toEqual([20, 20, scannedSize]);
   second.expectComplete();
+});
+
+test('a value that is evicted and loaded again within an interval still reaches the table', async () => {
+  const harness = new FilterHarness({ latestValuesSizeMax: 1000 });
+  const waiting = harness.subscribe({ intervalMs: 1000 });
+  await harness.settle();
+  harness.write([{ key: 'evicted' }, { key: 'large', size: 2000 }, { key: 'large' }]);
+  await harness.settle();
+  harness.subscribe({ intervalMs: 0 });
+  await harness.settle();
+  await harness.passTime(1100);
+  waiting.expectComplete();
 });
 
 test('a table of recently written keys does not wait for the rest of the log', async () => {

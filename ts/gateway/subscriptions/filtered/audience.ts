@@ -15,8 +15,8 @@ export interface AudienceFeed {
     countPushed(pushes: readonly Batches[], deliveries: number): void;
   };
   readonly next: Offset;
-  /** Entries below this offset may have been evicted from the latest values. */
-  readonly latestBase: Offset;
+  /** Entries below this offset may have been evicted from the latest values, which leaves them without a body. */
+  readonly evictedBelow: Offset;
   encode(records: SelectedRecords, next: Offset): readonly Batches[];
   /** The feed must call the audience's `push` soon. */
   onDue(audience: Audience): void;
@@ -109,8 +109,8 @@ export class Audience implements Deadline {
       for (const [reader, start] of this.disband()) reader.onLeftLive(start);
       return;
     }
-    const { next, latestBase, shared } = this.#feed;
-    const isComplete = !this.selection.isLatest || from >= latestBase;
+    const { next, evictedBelow, shared } = this.#feed;
+    const isComplete = !this.selection.isLatest || from >= evictedBelow;
     const select = (start: Offset): Selected | undefined => {
       const records = new SelectedRecords(shared.pushSizeMax);
       const fits = isComplete && pending.every((record) => !isPresent(record) || record.offset < start || records.add(record));

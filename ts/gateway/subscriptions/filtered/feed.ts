@@ -106,7 +106,11 @@ export class FilteredFeed implements ReaderFeed, TailFollower, AudienceFeed {
     this.#compactedBelow = Math.max(this.#compactedBelow, until);
   }
 
-  get latestBase(): Offset {
+  get evictedBelow(): Offset {
+    return this.#latest?.evictedBelow ?? this.#next;
+  }
+
+  get #latestBase(): Offset {
     return this.#latest?.base ?? this.#next;
   }
 
@@ -427,7 +431,7 @@ export class FilteredFeed implements ReaderFeed, TailFollower, AudienceFeed {
       const key = shortKey(record.key);
       if (!this.#members.has(reader)) return 'stop';
       const headersCost = filter.headers.length > 0 ? 4 * Math.min(record.headersCount, filterLimits.recordHeadersMax) : 0;
-      const isReplaced = wantsLatest && record.offset < this.latestBase && this.#latest?.has(key) === true;
+      const isReplaced = wantsLatest && record.offset < this.#latestBase && this.#latest?.has(key) === true;
       if (isReplaced || !matchesFilter(filter, key, record)) return 1 + headersCost;
       const body = bodyOf(record);
       isFull = !records.add({ offset: record.offset as Offset, timestamp: record.timestamp, body });
@@ -450,7 +454,7 @@ export class FilteredFeed implements ReaderFeed, TailFollower, AudienceFeed {
         if (wantsLatest && read.ok) this.#noteCompacted(visibleEndOf(read.value, this.isolation));
         return read.ok ? ok({ ...offsetsOf(read.value), pushes: [], scannedSize }) : read;
       }
-      const until = wantsLatest && this.latestBase > from ? (Math.min(this.latestBase, chunk.next) as Offset) : chunk.next;
+      const until = wantsLatest && this.#latestBase > from ? (Math.min(this.#latestBase, chunk.next) as Offset) : chunk.next;
       if (wantsLatest && chunk.hasGaps) this.#noteCompacted(until);
       const scanned = yield* this.shared.scanner.scan(chunk, { from, until, visit, sizeMax: catchUpScanSizeMax });
       if (!scanned.ok) return scanned;

@@ -40,6 +40,7 @@ export class LatestValues {
   /** In offset order. Includes entries that were replaced, until they outnumber the others. */
   #entries: Entry[] = [];
   #base: Offset;
+  #evictedBelow = 0 as Offset;
   #size = 0;
   #evictionsCount = 0;
   /** Whether no subscriber uses it now. Such maps are evicted first. */
@@ -53,6 +54,11 @@ export class LatestValues {
 
   get base(): Offset {
     return this.#base;
+  }
+
+  /** No entry at or after this offset has ever been evicted. Unlike `base`, it does not fall when older records are loaded. */
+  get evictedBelow(): Offset {
+    return this.#evictedBelow;
   }
 
   get size(): number {
@@ -126,6 +132,7 @@ export class LatestValues {
       this.#clear(entry);
     }
     this.#entries = this.#entries.slice(count);
+    this.#evictedBelow = Math.max(this.#evictedBelow, this.#base) as Offset;
     this.#evictionsCount += 1;
   }
 
