@@ -71,6 +71,28 @@ describe.each(['native', 'library'])('with --websocket-implementation %s', (sock
     alice.destroy();
   });
 
+  test('every SDK call that is denied a topic rejects, and names the topic', async () => {
+    const writeElsewhere = aclOf('topic', 'other', 'write');
+    await setAcls(acls, [aclOf('topic', 'prices', 'describe'), writeElsewhere, aclOf('group', '*', 'read')]);
+    const alice = await connect(node.gateway, { auth: userAuth('alice') });
+    const outcomes = await Promise.allSettled(
+      ['prices', 'hidden'].flatMap((topic) =>
+        [
+          alice.consumer({ topics: [topic] }).ready(),
+          alice.consumer({ group: `group-${topic}`, topics: [topic] }).ready(),
+          alice.queue({ group: `queue-${topic}`, topics: [topic] }).ready(),
+          alice.fetch({ topic, partition: 0, offset: 0 }),
+          alice.producer().send({ topic, value: 'x' }),
+          alice.admin.deleteTopic(topic),
+        ].map((call) =>
+          expect(call).rejects.toMatchObject({ name: 'AuthorizationError', reason: expect.stringContaining(topic) }),
+        ),
+      ),
+    );
+    expect(outcomes.filter(({ status }) => status === 'rejected')).toEqual([]);
+    alice.destroy();
+  });
+
   test('revoking access ends a live subscription and a waiting fetch, and stops writes on the fast path', async () => {
     await setAcls(acls, [aclOf('topic', 'prices', 'all')]);
     const [reader, writer] = await Promise.all([logIn(node.gateway, userAuth('alice')), logIn(node.gateway, userAuth('alice'))]);

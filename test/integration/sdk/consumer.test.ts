@@ -300,6 +300,23 @@ test('a seek right after assign takes effect', async () => {
   expect(await take(consumer, 1)).toEqual(['5']);
 });
 
+test('ready rejects with the name of a missing topic, and succeeds on a later call once the topic exists', async () => {
+  const { server, produce } = await setUp();
+  // Every attempt seems to take 16 s, which ends the wait for the topic.
+  let aheadMs = 0;
+  server.intercept = ({ body }) => {
+    if (body === 'subscribe') aheadMs += 16_000;
+    return undefined;
+  };
+  const { client } = await connectToModel(server, {}, { ...systemClock, monotonicMs: () => systemClock.monotonicMs() + aheadMs });
+  const consumer = client.consumer({ ...asText, topics: ['t', 'late'] });
+  await expect(consumer.ready()).rejects.toMatchObject({ code: 'unknown-topic', message: expect.stringContaining("'late'") });
+  server.create('late', 1);
+  await consumer.ready();
+  await produce(['x'], 'late');
+  expect(await take(consumer, 1)).toEqual(['x']);
+});
+
 test('resubscribes when the application keeps reading after a subscription error', async () => {
   const { server, produce } = await setUp();
   let aheadMs = 0;

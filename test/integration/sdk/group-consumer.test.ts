@@ -343,13 +343,15 @@ describe('the end of a membership', () => {
     expect(group.joins.length).toBe(1);
   });
 
-  test('a topic that is still missing after 15 s ends the loop, unlike one that was created meanwhile', async () => {
+  test('a topic that is still missing after 15 s rejects ready and ends the loop, unlike one that was created meanwhile', async () => {
     const { server, group, consumer, next, skipped, settle } = await joinModelGroup({ topics: ['t', 'late', 'typo', /other/] });
     group.assign();
     await settle();
     expect(consumer.memberId).toBeDefined();
+    const ready = consumer.ready();
     server.create('late', 1);
     skipped.monotonicMs += 15_000;
+    await expect(ready).rejects.toMatchObject({ reason: "topic 'typo' does not exist" });
     await expect(next()).rejects.toMatchObject({ name: 'UnknownTopicError', reason: "topic 'typo' does not exist" });
     expect(group.log).toEqual(['leave 1']);
   });

@@ -107,11 +107,11 @@ test('a record cannot be settled or renewed after the queue has closed', async (
   expect(log).toEqual(['leave']);
 });
 
-test('a topic that is still missing after 15 s rejects run, also with onError', async () => {
+test('a topic that is still missing after 15 s rejects ready and run, also with onError', async () => {
   const { queue, skipped } = await setUp({ topics: ['t', 'typo'], onError: () => undefined });
   skipped.ms += 15_000;
   const missing = { name: 'UnknownTopicError', reason: "topic 'typo' does not exist" };
-  await expect(queue.run({ eachMessage: fail })).rejects.toMatchObject(missing);
+  await Promise.all([queue.ready(), queue.run({ eachMessage: fail })].map((call) => expect(call).rejects.toMatchObject(missing)));
   await expect(queue[Symbol.asyncIterator]().next()).rejects.toMatchObject(missing);
 });
 

@@ -39,7 +39,7 @@ import {
   topicOf,
   transactionOf,
 } from './descriptions.js';
-import { connectionLost, fromWireError, invalidArgument, MillraceError } from './errors.js';
+import { connectionLost, fromTopicError, invalidArgument, MillraceError } from './errors.js';
 import { groupStatusOf, groupSummaryOf, resetRequest } from './group-admin.js';
 import { aclOf, aclShape, passwordRequest, questionShape } from './security-admin.js';
 import {
@@ -165,7 +165,11 @@ export class Admin {
     // In the request, an empty list would mean all partitions.
     if (partitions?.length === 0) return [];
     const { results } = await this.#change({ electLeaders: { isUnclean: type === 'unclean', partitions } }, 'electLeaders');
-    return results.map(({ topic, partition, error }) => ({ topic, partition, error: error ? fromWireError(error) : undefined }));
+    return results.map(({ topic, partition, error }) => ({
+      topic,
+      partition,
+      error: error ? fromTopicError(error, topic, partition) : undefined,
+    }));
   }
 
   /** Describes the named topics, omitting those that do not exist. Lists all topics if `names` is empty. */
@@ -291,7 +295,7 @@ export class Admin {
       partition,
       offset,
       timestamp: timestampMs ?? undefined,
-      error: error === null ? undefined : fromWireError(error),
+      error: error === null ? undefined : fromTopicError(error, topic, partition),
     }));
   }
 

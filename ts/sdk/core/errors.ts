@@ -317,6 +317,7 @@ const checkNodes = 'check that enough nodes are running: millrace cluster status
 
 /** Specific hint for errors where the generic hint of the retry class is not enough. */
 const hintByError: Readonly<Partial<Record<ErrorName, string>>> = {
+  'unknown-topic': '',
   'no-controller': checkNodes,
   'leader-not-available': checkNodes,
   'not-enough-replicas': checkNodes,
@@ -349,6 +350,16 @@ export function fromWireError(wire: WireError, resource?: string): MillraceError
   const error = new errorClasses[name](name, text, retry !== 'never', hintFor(name, retry));
   error.retryAfterMs = wire.retryAfterMs;
   return error;
+}
+
+/** The server's messages for these errors may leave the topic out, because a request can also identify a topic by its id. */
+const topicErrors: readonly (ErrorName | undefined)[] = ['unknown-topic', 'unknown-partition', 'topic-authorization-failed'];
+
+/** Like `fromWireError`, for a request about one topic or partition. An error that is caused by the topic always names it. */
+export function fromTopicError(wire: WireError, topic: string | undefined, partition?: number): MillraceError {
+  if (topic === undefined || !topicErrors.includes(errorNameOf(wire.code)) || wire.text.includes(`'${topic}'`))
+    return fromWireError(wire);
+  return fromWireError(wire, partition === undefined ? `topic '${topic}'` : `${topic}-${partition}`);
 }
 
 export function errorForName(name: ErrorName, message = defaultMessage(name)): MillraceError {

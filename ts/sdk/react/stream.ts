@@ -76,11 +76,11 @@ class StreamSource<Key, Value> implements Source<StreamResult<Key, Value>> {
       signal: this.#closing.signal,
       onEvent: ({ type }) => type === 'topic-deleted' && this.#report(new Error(`topic '${topic}' was deleted`)),
     });
-    await consumer.ready();
-    this.#status = 'live';
-    this.#onChange();
     for (;;) {
       try {
+        await consumer.ready();
+        this.#status = 'live';
+        this.#onChange();
         for await (const { records } of consumer.batches()) this.#append(records);
         return;
       } catch (error) {

@@ -17,6 +17,7 @@ import {
   ConnectionError,
   closedError,
   connectionLost,
+  fromTopicError,
   fromWireError,
   LimitExceededError,
   ProtocolError,
@@ -329,7 +330,7 @@ export class Connection {
       const id = this.#pending.add({
         settle: (outcome) => {
           if ('error' in outcome) return end(outcome.error);
-          const response = extractResponse(outcome.message, responseType);
+          const response = extractResponse(outcome.message, responseType, body);
           if (response instanceof Error) return end(response);
           end();
           onReply?.(response);
@@ -625,8 +626,15 @@ function featureUsedBy(body: Draft<ClientMessage>): string | undefined {
   return body.subscribe?.tagPushes ? 'several consumers of one topic on a client' : undefined;
 }
 
-function extractResponse(message: ServerMessage, responseType: Body): unknown {
-  if (message.body === 'error') return fromWireError(message.error);
+/** The topic that a request is about, if it names exactly one. */
+function topicNamedBy(body: Draft<ClientMessage>): string | undefined {
+  const { topic, name, topics } = Object(Object.values(body)[0]);
+  const named: unknown = topic ?? name ?? (topics?.length === 1 ? topics[0] : undefined);
+  return typeof named === 'string' ? named : undefined;
+}
+
+function extractResponse(message: ServerMessage, responseType: Body, request: Draft<ClientMessage>): unknown {
+  if (message.body === 'error') return fromTopicError(message.error, topicNamedBy(request));
   if (message.body === responseType) return (message as unknown as Record<string, unknown>)[responseType];
   return new ProtocolError(
     'unexpected-reply',

@@ -108,10 +108,11 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
 
   /**
    * Resolves once every topic has been subscribed for the first time. From then on, a start position of `end` refers to a
-   * fixed offset.
+   * fixed offset. Rejects if a topic may not be read, or has not appeared after 15 s. Another call then tries again.
    */
   async ready(): Promise<void> {
-    await Promise.all(this.#readers.map(({ ready }) => ready));
+    await Promise.all(this.#readers.map((reader) => reader.ready()));
+    if (this.#connectionError !== undefined) throw this.#connectionError;
   }
 
   /**
@@ -364,7 +365,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
       const pushReader = this.#pushReader;
       // Wait for all subscriptions before the first record, so that positions taken after it cover all partitions.
       if (!this.#isStarted) {
-        await this.ready();
+        await Promise.all(this.#readers.map(({ started }) => started));
         this.#isStarted = true;
       } else if (pushReader === undefined) {
         if (!(await this.#advance())) return undefined;

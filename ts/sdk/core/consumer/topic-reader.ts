@@ -2,6 +2,7 @@ import { type TopicId, topicIdOf } from '../../../model/ids.js';
 import type { Push, SubscribeResponse, SubscriptionEvent, Error as WireError } from '../../../wire/proto/generated/messages.js';
 import { backoffMs } from '../backoff.js';
 import { type Context, retryDelayMs, sleep } from '../context.js';
+import { deferred } from '../deferred.js';
 import { fromWireError, type MillraceError, toMillraceError } from '../errors.js';
 import type { ConsumerEvent } from './events.js';
 import type { EncodedFilter } from './filter.js';
@@ -35,9 +36,10 @@ export class TopicReader {
   #creditMax = Number.POSITIVE_INFINITY;
   readonly #context: Context;
   readonly #inbox: Inbox;
-  /** Resolves once every partition has a position, except for partitions with a seek pending while they are paused. */
-  readonly ready: Promise<void>;
-  #resolveReady: () => void = () => undefined;
+  /** Resolves when the first subscription has succeeded or failed, or the reader is finished. */
+  #started = deferred();
+  /** Why the first subscription failed. It is cleared when a later one succeeds. */
+  #startError: MillraceError | undefined;
   /** The id of the active subscription in the current session. */
   #subscriptionId: number | undefined;
   #filter: EncodedFilter | undefined;
@@ -72,9 +74,6 @@ export class TopicReader {
     this.#context = context;
     this.#inbox = inbox;
     this.#filter = selection.filter;
-    this.ready = new Promise((resolve) => {
-      this.#resolveReady = resolve;
-    });
     this.#closing = new Promise((resolve) => {
       this.#resolveClosing = resolve;
     });
@@ -84,6 +83,26 @@ export class TopicReader {
       const at = selection.positions.get(partition) ?? starts.get(partition) ?? selection.from;
       this.partitions.set(partition, new PartitionReader(selection.topic, partition, at));
     }
+  }
+
+  /** Like `ready`, but a failure is only queued in the inbox. */
+  get started(): Promise<void> {
+    return this.#started.promise;
+  }
+
+  /**
+   * Resolves once every partition has a position, except for partitions with a seek pending while they are paused. Rejects if the
+   * topic cannot be subscribed to, and then tries again on the next call.
+   */
+  async ready(): Promise<void> {
+    if (this.#startError !== undefined && !this.#isClosed) {
+      this.#startError = undefined;
+      this.#started = deferred();
+      this.#inbox.removeOwnedBy(this);
+      this.sync();
+    }
+    await this.#started.promise;
+    if (this.#startError !== undefined) throw this.#startError;
   }
 
   /** Whether no more records will arrive for this topic. */
@@ -194,7 +213,7 @@ export class TopicReader {
     if (event.what === 'deleted') {
       this.#isDeleted = true;
       this.#forgetSubscription();
-      this.#resolveReady();
+      this.#started.resolve();
       this.#queueEvent({ type: 'topic-deleted', topic, partition: number }, () => true);
       return;
     }
@@ -237,7 +256,7 @@ export class TopicReader {
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#resolveReady();
+    this.#started.resolve();
     this.#resolveClosing();
     this.#inbox.removeOwnedBy(this);
     // Wait for a subscribe in flight so that it can be ended too.
@@ -261,7 +280,7 @@ export class TopicReader {
         });
         this.#attempts = 0;
         this.#failingSince = undefined;
-        if (this.#hasPositions && !this.#needsSync) this.#resolveReady();
+        if (this.#hasPositions && !this.#needsSync) this.#started.resolve();
       } catch (error) {
         await this.#handleSubscribeError(error);
       }
@@ -360,6 +379,7 @@ export class TopicReader {
     this.#subscriptionId = subscriptionId;
     const hadPositions = this.#hasPositions;
     this.#hasPositions = true;
+    this.#startError = undefined;
     this.#addTopicId(topicId);
     for (const { partition: number, offset } of partitions) {
       // The partition may have been added while there was no subscription.
@@ -387,9 +407,11 @@ export class TopicReader {
     const now = clock.monotonicMs();
     this.#failingSince ??= now;
     if (!failure.retriable || now - this.#failingSince > retryTimeoutMs) {
-      this.#queueError(failure, () => true);
+      const isFirst = !this.#hasPositions;
+      if (isFirst) this.#startError = failure;
+      this.#queueError(failure, () => !isFirst || this.#startError === failure);
       this.#failingSince = undefined;
-      this.#resolveReady();
+      this.#started.resolve();
       return;
     }
     this.#needsSync = true;

@@ -11,8 +11,8 @@ import type { DecodedBatch } from '../consumer/push-reader.js';
 import type { StartPosition } from '../consumer/start.js';
 import type { Context } from '../context.js';
 import { deferred } from '../deferred.js';
-import { closedError, commitFailed, errorForName, invalidArgument, toMillraceError } from '../errors.js';
-import { expectTopics } from '../missing-topics.js';
+import { closedError, commitFailed, errorForName, invalidArgument, type MillraceError, toMillraceError } from '../errors.js';
+import { expectTopics, type TopicCheck } from '../missing-topics.js';
 import { type GroupOffset, offsetList, type PendingOffsets } from '../transaction/offsets.js';
 import { wireOffset } from './committer.js';
 import { Deliveries } from './deliveries.js';
@@ -57,7 +57,7 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   readonly #pauses = new Map<string, PausedPartitions>();
   /** Partitions that were given up with records delivered but not committed. A transaction must not commit their output. */
   readonly #abandoned = new Map<string, OwnedPartition>();
-  readonly #cancelTopicCheck: () => void;
+  readonly #topicCheck: TopicCheck;
   readonly #started = deferred();
   readonly #closed = deferred();
   #isClosing = false;
@@ -109,7 +109,7 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
       onError,
       onFailed,
     });
-    this.#cancelTopicCheck = expectTopics(context, settings.topics, onFailed);
+    this.#topicCheck = expectTopics(context, settings.topics, onFailed);
     const { signal } = options;
     const close = () => void this.close();
     signal?.addEventListener('abort', close);
@@ -128,10 +128,12 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
 
   /**
    * Resolves once the consumer has joined and started on its first assignment, which is empty while other members still hold the
-   * partitions. Rejects if it cannot join.
+   * partitions. Rejects if it cannot join, if a named topic has not appeared after 15 s, or if it may not read its partitions.
    */
   async ready(): Promise<void> {
-    await Promise.race([this.#started.promise, this.#closed.promise]);
+    await Promise.race([Promise.all([this.#started.promise, this.#topicCheck.done]), this.#closed.promise]);
+    // The consumer recovers from retriable errors by itself.
+    await this.#consumer.ready().catch((error: MillraceError) => error.retriable || this.#isClosing || this.#fail(error));
     this.#throwIfFailed();
   }
 
@@ -281,7 +283,7 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   close(): Promise<void> {
     if (!this.#isClosing) {
       this.#isClosing = true;
-      this.#cancelTopicCheck();
+      this.#topicCheck.cancel();
       this.#stuckHandlers.close();
       const left = this.#membership.close(this.#context.closeTimeoutMs);
       this.#closed.resolve(left.then(() => this.#consumer.close()));

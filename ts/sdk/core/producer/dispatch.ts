@@ -232,7 +232,11 @@ export class ProduceDispatcher {
       destination.connection.reset(`the produce response has ${results.length} results for ${sent.length} batches`);
       return;
     }
-    this.#applyOutcomes(destination, sent, results.map(outcomeOf));
+    this.#applyOutcomes(
+      destination,
+      sent,
+      results.map((result, index) => outcomeOf(result, sent[index]?.queue)),
+    );
   }
 
   #handleFailure(destination: Destination, sent: readonly RequestBatch[], error: unknown): void {

@@ -1,6 +1,7 @@
 import type { ErrorName } from '../../../model/errors.js';
 import type { ProduceResult } from '../../../wire/proto/generated/messages.js';
-import { fromWireError, type MillraceError } from '../errors.js';
+import type { TopicPartition } from '../consumer/batch.js';
+import { fromTopicError, type MillraceError } from '../errors.js';
 
 /** The result of one attempt to send a batch, classified for the sender. */
 export type Outcome =
@@ -107,9 +108,9 @@ const storageEffects: Readonly<Record<ErrorName, StorageEffect>> = {
   'unacceptable-credential': 'not-stored',
 };
 
-export function outcomeOf(result: ProduceResult): Outcome {
+export function outcomeOf(result: ProduceResult, source?: TopicPartition): Outcome {
   if (result.error === null) return { kind: 'stored', result };
-  const outcome = outcomeOfError(fromWireError(result.error));
+  const outcome = outcomeOfError(fromTopicError(result.error, source?.topic, source?.partition));
   return outcome.kind === 'sequence-gap' ? { ...outcome, leaderEpoch: result.leaderEpoch } : outcome;
 }
 

@@ -1,6 +1,7 @@
 import type { TopicDescription } from '../../../wire/proto/generated/messages.js';
 import { type Context, withRetries } from '../context.js';
 import { errorForName, UnknownTopicError } from '../errors.js';
+import { topicNotFound } from '../recent-topics.js';
 import type { ProducerSettings } from './options.js';
 import { PartitionQueue } from './partition-queue.js';
 import type { RecordMetadata } from './record.js';
@@ -78,7 +79,7 @@ export class TopicQueues {
         const now = this.#context.clock.monotonicMs();
         missingSince ??= now;
         if (now - missingSince < unknownTopicTimeoutMs) throw error;
-        throw new UnknownTopicError('unknown-topic', error.message);
+        throw topicNotFound(this.name);
       }
     });
     for (let partition = this.queues.length; partition < partitions.length; partition++) {

@@ -9,7 +9,7 @@ import { type Context, sleep } from '../context.js';
 import { deferred } from '../deferred.js';
 import { CorruptDataError, closedError, fromWireError, invalidArgument, MillraceError } from '../errors.js';
 import { runShape } from '../group/options.js';
-import { expectTopics } from '../missing-topics.js';
+import { expectTopics, type TopicCheck } from '../missing-topics.js';
 import { deserializersOf } from '../serde.js';
 import { Acknowledgements, type Lock } from './acknowledgements.js';
 import { type AcquiredRecords, readAcquired } from './acquired.js';
@@ -43,6 +43,7 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
   readonly #retries: Retries;
   readonly #onClosed: () => void;
   readonly #stopListening: () => void;
+  readonly #topicCheck: TopicCheck;
   #buffered: Buffered[] = [];
   /** The calls that wait for a record, oldest first. They get undefined when the queue closes. */
   readonly #takers: ((record: QueueRecord<Key, Value> | undefined | Promise<never>) => void)[] = [];
@@ -71,22 +72,27 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
     this.#onClosed = onClosed;
     const close = () => void this.close();
     const stopListening = context.connection.listen({ onLost });
-    const cancelTopicCheck = expectTopics(context, topics, (error) => {
+    this.#topicCheck = expectTopics(context, topics, (error) => {
       this.#failure = error;
       close();
     });
     signal?.addEventListener('abort', close);
     this.#stopListening = () => {
       stopListening();
-      cancelTopicCheck();
+      this.#topicCheck.cancel();
       signal?.removeEventListener('abort', close);
     };
     if (signal?.aborted) queueMicrotask(close);
-    else this.ready().catch(() => undefined);
+    else this.#membership.join().catch(() => undefined);
   }
 
-  /** Resolves once this member is in the group. Records that are produced from then on are not skipped by a start at the end. */
+  /**
+   * Resolves once this member is in the group. Records that are produced from then on are not skipped by a start at the end. Rejects
+   * if a topic has not appeared after 15 s.
+   */
   async ready(): Promise<void> {
+    await this.#topicCheck.done;
+    if (this.#failure !== undefined) throw this.#failure;
     await this.#membership.join();
   }
 

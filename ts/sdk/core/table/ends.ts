@@ -1,6 +1,6 @@
 import { topicIdOf } from '../../../model/ids.js';
 import type { Admin } from '../admin.js';
-import { fromWireError } from '../errors.js';
+import { fromTopicError } from '../errors.js';
 
 export interface TopicEnds {
   readonly topicId: string;
@@ -40,7 +40,7 @@ export class EndLookups {
 
   async #request(topic: string): Promise<TopicEnds> {
     const { topicId, offsets, deleteRetentionMs } = await this.#admin.requestOffsets({ topic });
-    for (const { error } of offsets) if (error !== null) throw fromWireError(error);
+    for (const { partition, error } of offsets) if (error !== null) throw fromTopicError(error, topic, partition);
     return {
       topicId: topicIdOf(topicId) ?? '',
       retentionMs: deleteRetentionMs ?? (await this.#retentionInConfigs(topic)),
