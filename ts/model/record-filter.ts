@@ -53,12 +53,15 @@ export interface KeyList {
 
 export interface FilterRequest {
   readonly keys: KeyList | undefined;
-  readonly headers: readonly { readonly name: Bytes; readonly value: Bytes }[];
+  readonly headers: readonly { readonly name: Bytes; readonly value: Bytes; readonly isFirstSegment?: boolean }[];
 }
 
-/** One string for a header's name and value. The length keeps "a" = "bc" apart from "ab" = "c". */
-export function headerTerm(name: ByteString, value: ByteString): string {
-  return `${name.length}:${name}${value}`;
+/**
+ * One string for a header's name and value. The length keeps "a" = "bc" apart from "ab" = "c". With `isFirstSegment`, `value` is the
+ * part of the header's value before its first "/".
+ */
+export function headerTerm(name: ByteString, value: ByteString, isFirstSegment = false): string {
+  return `${name.length}${isFirstSegment ? '/' : ':'}${name}${value}`;
 }
 
 const invalid = (message: string) => failed<Failure>({ error: 'invalid-request', message });
@@ -92,7 +95,8 @@ export function parseFilter({ keys: list, headers }: FilterRequest): Result<Reco
   const pairs = headers.map(({ name, value }) => [byteString(name), byteString(value)] as const);
   if (pairs.flat().some(({ length }) => length > headerSizeMax))
     return invalid(`the name and the value of a header in a filter may each have at most ${headerSizeMax} bytes`);
-  return ok({ keys: keys.value, headers: [...new Set(pairs.map(([name, value]) => headerTerm(name, value)))].sort() });
+  const terms = pairs.map(([name, value], index) => headerTerm(name, value, headers[index]?.isFirstSegment));
+  return ok({ keys: keys.value, headers: [...new Set(terms)].sort() });
 }
 
 /** Whether the set has this key. A record without a key is in no set. */

@@ -46,10 +46,10 @@ test.each<readonly [string, Call]>([
   ['headers must be', send({ topic: 't', value: 'x', headers: [{ key: 'a', value: 'b' }] })],
   ['headers must be', send({ topic: 't', value: 'x', headers: ['ab'] })],
   [
-    'keys must be strings or bytes, but got number; for other types, create the producer with keySerializer',
+    'keys must be strings or bytes, but got number; for other types, set the option keySerializer',
     send({ topic: 't', key: 1, value: 'x' }),
   ],
-  ['create the producer with valueSerializer', send({ topic: 't', value: {} })],
+  ['set the option valueSerializer', send({ topic: 't', value: {} })],
   ['headers must be strings or bytes, but got number', send({ topic: 't', value: 'x', headers: { a: 1 } })],
   ['invalid timestamp null', send({ topic: 't', value: 'x', timestamp: null })],
   [

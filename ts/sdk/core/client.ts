@@ -50,6 +50,8 @@ import { Producer } from './producer/producer.js';
 import type { QueueOptions } from './queue/options.js';
 import { Queue } from './queue/queue.js';
 import { RecentTopics } from './recent-topics.js';
+import { Caller, type RequestOptions, type RequestRecord } from './request/caller.js';
+import { type RequestHandler, RequestServer, type ServeOptions } from './request/server.js';
 import type { Bytes } from './serde.js';
 import { EndLookups } from './table/ends.js';
 import type { TableKey, TableOptions } from './table/options.js';
@@ -146,6 +148,7 @@ export class Client {
   readonly #producers = new Set<{ close(): Promise<void>; destroy(): void }>();
   readonly #consumers = new Set<{ close(): Promise<void> }>();
   readonly #groupConsumers = new Set<{ close(): Promise<void> }>();
+  #caller: Caller | undefined;
   #isClosed = false;
 
   /** Internal. Use `connect` to create a client. */
@@ -275,6 +278,37 @@ export class Client {
     const queue: Queue<Key, Value> = new Queue(this.#context, options, () => this.#groupConsumers.delete(queue));
     this.#groupConsumers.add(queue);
     return queue;
+  }
+
+  /**
+   * Sends a request to the servers of its topic, and resolves with the reply. Rejects with a `RequestFailedError` if the handler
+   * threw, and with a `TimeoutError` if no reply arrived in time.
+   */
+  async request<Key = Bytes, Value = Bytes, ReplyKey = Uint8Array | null, Reply = Uint8Array | null>(
+    record: RequestRecord<NoInfer<Key>, NoInfer<Value>>,
+    options: RequestOptions<Key, Value, ReplyKey, Reply> = {},
+  ): Promise<ConsumerRecord<ReplyKey, Reply>> {
+    this.#checkOpen();
+    this.#caller ??= new Caller(this.#context);
+    this.#consumers.add(this.#caller);
+    return await this.#caller.request(record, options);
+  }
+
+  /** Answers the requests of a topic with what `handler` returns, until the server or the client is closed. */
+  serve<Key = Uint8Array | null, Value = Uint8Array | null, Reply = Bytes>(
+    options: ServeOptions<Key, Value, Reply>,
+    handler: RequestHandler<NoInfer<Key>, NoInfer<Value>, NoInfer<Reply>>,
+  ): RequestServer {
+    this.#checkOpen();
+    const ports = { context: this.#context, admin: this.admin };
+    const server: RequestServer = new RequestServer(
+      options as ServeOptions<unknown, unknown, unknown>,
+      handler as RequestHandler<unknown, unknown, unknown>,
+      ports,
+      () => this.#groupConsumers.delete(server),
+    );
+    this.#groupConsumers.add(server);
+    return server;
   }
 
   /** Opens a live view of the latest value of each key of a topic. Await its `ready()` before reading it. */

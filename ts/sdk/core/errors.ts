@@ -18,6 +18,7 @@ type LocalCode =
   | 'invalid-argument'
   | 'max-poll-interval-exceeded'
   | 'registry-error'
+  | 'request-failed'
   | 'topic-deleted'
   | 'transaction-aborted'
   | 'transaction-outcome-unknown'
@@ -187,6 +188,21 @@ interface RecordErrorOptions {
   readonly cause?: unknown;
   readonly retriable?: boolean;
   readonly hint?: string;
+}
+
+/** A server replied to a request with an error, for example because its handler threw. */
+export class RequestFailedError extends MillraceError {
+  override readonly name = 'RequestFailedError';
+  /** The `name` of the error on the server. */
+  readonly remoteName: string;
+  /** The first 1,000 characters of its message. */
+  readonly remoteMessage: string;
+
+  constructor(topic: string, remoteName: string, remoteMessage: string) {
+    super('request-failed', `the server of '${topic}' replied with ${remoteName}: ${remoteMessage}`);
+    this.remoteName = remoteName;
+    this.remoteMessage = remoteMessage;
+  }
 }
 
 /** Every address now leads to a different cluster, where this client's offsets, positions and producer ids are not valid. */

@@ -69,6 +69,7 @@ export {
   ProducerStateError,
   ProtocolError,
   RecordError,
+  RequestFailedError,
   ServerError,
   StorageError,
   TimeoutError,
@@ -87,6 +88,8 @@ export type { Producer } from './producer/producer.js';
 export type { ProducerRecord, RecordMetadata } from './producer/record.js';
 export type { QueueOptions, QueueRecord, QueueRunOptions } from './queue/options.js';
 export type { Queue } from './queue/queue.js';
+export type { RequestOptions, RequestRecord } from './request/caller.js';
+export type { RequestHandler, RequestServer, ServeOptions } from './request/server.js';
 export {
   type Bytes,
   type ConsumerHeader,

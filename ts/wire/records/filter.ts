@@ -6,9 +6,12 @@ import type { RecordScan } from './scan.js';
 export function headerTermsAt(scan: RecordScan): ReadonlySet<string> {
   const { recordHeadersMax, headerSizeMax } = filterLimits;
   const terms = new Set<string>();
-  for (const { name, value } of headersAt(scan, recordHeadersMax)) {
-    if (value !== null && Math.max(name.length, value.length) <= headerSizeMax)
-      terms.add(headerTerm(byteString(name), byteString(value)));
+  for (const header of headersAt(scan, recordHeadersMax)) {
+    if (header.value === null || Math.max(header.name.length, header.value.length) > headerSizeMax) continue;
+    const [name, value] = [byteString(header.name), byteString(header.value)];
+    terms.add(headerTerm(name, value));
+    const slashAt = value.indexOf('/');
+    if (slashAt >= 0) terms.add(headerTerm(name, value.slice(0, slashAt) as ByteString, true));
   }
   return terms;
 }

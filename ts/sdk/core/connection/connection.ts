@@ -167,6 +167,11 @@ export class Connection {
     return nodeMs === 0 ? this.#now() : this.#nodeClock.localTimeOf(nodeMs, this.#now());
   }
 
+  /** The cluster's time in milliseconds since the Unix epoch, which does not depend on the local wall clock being right. */
+  get clusterTimeMs(): number {
+    return this.#nodeClock.nodeTimeAt(this.#now()) ?? this.#runtime.clock.wallMs();
+  }
+
   /** Incremented each time the connection opens. State from an earlier session is no longer valid. */
   get session(): number {
     return this.#session;

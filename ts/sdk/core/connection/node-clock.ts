@@ -12,6 +12,11 @@ export class NodeClock {
     return nodeMs + this.#offsetMs;
   }
 
+  /** The node's time at the local monotonic time `nowMs`. Undefined until a message has carried the node's time. */
+  nodeTimeAt(nowMs: number): number | undefined {
+    return Number.isFinite(this.#offsetMs) ? nowMs - this.#offsetMs : undefined;
+  }
+
   /**
    * Corrects the estimate if the clocks have drifted apart, or the node's was set back. A response was not sent before its
    * request, however long it then waited behind other messages.

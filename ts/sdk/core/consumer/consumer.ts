@@ -35,6 +35,8 @@ const windowMin = 64 * 1024;
 interface ConsumerOwner {
   readonly group?: GroupHooks;
   readonly table?: TableHooks;
+  /** Replaces the option `filter`, for conditions that the option cannot express. */
+  readonly filter?: EncodedFilter;
   onClosed?(): void;
 }
 
@@ -57,6 +59,8 @@ export interface GroupHooks {
   admit(batch: DecodedBatch): Promise<void>;
   /** Called just before the partition's position moves past a returned record, or past a batch. */
   onDelivery(partition: PartitionReader, content: BatchRecord | StoredRecords): void;
+  /** Called when the consumer has had to wait for the node, which has let the event loop run. */
+  onWaited(): void;
   /** Receives the retriable errors that would otherwise be thrown from the loop. */
   onError(error: MillraceError): void;
 }
@@ -92,7 +96,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     this.#context = context;
     this.#owner = owner;
     this.#settings = consumerSettings(options);
-    this.#filter = encodeFilter('consumer', options.filter);
+    this.#filter = owner.filter ?? encodeFilter('consumer', options.filter);
     const selections = owner.group ? [] : selectionsOf(options.topics, options, this.#filter);
     this.#createReaders(selections);
     this.#stopListening = this.#listen();
@@ -403,6 +407,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
       if (this.#connectionError !== undefined) throw this.#connectionError;
       if (!group && this.#readers.every(({ isFinished }) => isFinished)) return false;
       await this.#inbox.waitForItem();
+      group?.onWaited();
     } else if (item.kind === 'push') {
       this.#pushReader = new PushReader(item, this.#context);
       this.#owner.table?.onPushStart(item.push, this.#context.clock.monotonicMs() - item.sentMs);

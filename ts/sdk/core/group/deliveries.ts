@@ -2,7 +2,7 @@ import type { BatchRecord } from '../../../wire/records/iterate.js';
 import { murmur2 } from '../../../wire/records/murmur2.js';
 import { rawRecord, type StoredRecords } from '../consumer/batch.js';
 import { type Context, sleep } from '../context.js';
-import { handlerFailed } from '../errors.js';
+import { CorruptDataError, handlerFailed } from '../errors.js';
 import { Lanes } from './lanes.js';
 import { keyOf, type OwnedPartition, type Work } from './owned-partition.js';
 import type { StuckHandlers } from './stuck-handlers.js';
@@ -13,6 +13,13 @@ export interface DeliveriesHost {
   /** Ends the membership if its lease is over, which drops its partitions. */
   checkLease(): void;
   onFailed(error: unknown): void;
+}
+
+export interface RunMode {
+  /** Records with the same key may be processed at the same time. */
+  readonly isUnordered?: boolean;
+  /** If set, a batch that cannot be decoded is reported and skipped. */
+  readonly onCorruptBatch?: (error: CorruptDataError) => void;
 }
 
 const yieldIntervalMs = 100;
@@ -55,23 +62,34 @@ export class Deliveries {
     this.current?.partition.settle(this.current, false);
   }
 
+  /** The event loop has just run, so the next records need not wait for it. */
+  noteYield(): void {
+    this.#yieldedAt = this.#host.context.clock.monotonicMs();
+  }
+
   /** Runs `handle` for every record until `records` ends. */
   async run<T>(
     records: AsyncIterator<T>,
     concurrency: number,
     sizeMax: number,
     handle: (record: T, context: { readonly signal: AbortSignal }) => unknown,
+    { isUnordered, onCorruptBatch }: RunMode,
   ): Promise<void> {
     this.concurrency = concurrency;
     const lanes = new Lanes(concurrency, sizeMax);
     for (;;) {
       this.current = undefined;
-      const { done, value } = await this.#read(records);
+      const next = await this.#read(records).catch((error: unknown) => {
+        if (onCorruptBatch === undefined || !(error instanceof CorruptDataError)) throw error;
+        onCorruptBatch(error);
+      });
+      if (next === undefined) continue;
+      const { done, value } = next;
       if (done) return;
       const work = this.current as unknown as Work;
       const { key, value: bytes } = work.content as BatchRecord;
       // Keys whose hashes collide merely share a lane.
-      await lanes.add(key === null ? work : `${keyOf(work.partition)} ${murmur2(key)}`, {
+      await lanes.add(key === null || isUnordered ? work : `${keyOf(work.partition)} ${murmur2(key)}`, {
         size: (key?.length ?? 0) + (bytes?.length ?? 0),
         run: () => this.#process(work, (signal) => handle(value, { signal })),
         cancel: () => work.partition.settle(work, false),
@@ -129,7 +147,7 @@ export class Deliveries {
     if (clock.monotonicMs() - this.#yieldedAt < yieldIntervalMs) return undefined;
     this.#yielding ??= Promise.race([connection.request({ ping: {} }, 'pong').catch(() => undefined), sleep(clock, 0)]).then(
       () => {
-        this.#yieldedAt = clock.monotonicMs();
+        this.noteYield();
         this.#yielding = undefined;
       },
     );

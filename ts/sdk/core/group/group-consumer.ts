@@ -15,10 +15,17 @@ import { closedError, commitFailed, errorForName, invalidArgument, type Millrace
 import { expectTopics, type TopicCheck } from '../missing-topics.js';
 import { type GroupOffset, offsetList, type PendingOffsets } from '../transaction/offsets.js';
 import { wireOffset } from './committer.js';
-import { Deliveries } from './deliveries.js';
+import { Deliveries, type RunMode } from './deliveries.js';
 import { Membership } from './membership.js';
 import { byTopic, OffsetLookup } from './offset-lookup.js';
-import { type GroupConsumerOptions, type GroupSettings, type RunOptions, runShape, splitGroupOptions } from './options.js';
+import {
+  concurrencyMax,
+  type GroupConsumerOptions,
+  type GroupSettings,
+  type RunOptions,
+  runShape,
+  splitGroupOptions,
+} from './options.js';
 import { type Commit, keyOf, type OwnedPartition } from './owned-partition.js';
 import { nameOf } from './ownership.js';
 import { StuckHandlers } from './stuck-handlers.js';
@@ -32,7 +39,7 @@ export interface PartitionLag extends TopicPartition {
   readonly lag: number;
 }
 
-interface GroupPorts {
+export interface GroupPorts {
   readonly context: Context;
   readonly admin: Admin;
 }
@@ -95,6 +102,7 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
         topics: settings.pattern === '' ? settings.topics : undefined,
         admit: (batch) => this.#admit(batch),
         onDelivery: (reader, content) => this.#deliveries.add(this.#reading.get(reader) as OwnedPartition, content),
+        onWaited: () => this.#deliveries.noteYield(),
         onError,
       },
     });
@@ -155,12 +163,17 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
    * Calls `eachMessage` for every record, and resolves when the consumer has closed. If a handler throws, the consumer commits what
    * has finished before that record, leaves the group, and rejects with a `RecordError`.
    */
-  async run(options: RunOptions<Key, Value>): Promise<void> {
+  run(options: RunOptions<Key, Value>): Promise<void> {
+    return this.runWith({}, options);
+  }
+
+  /** @internal Like `run`, with the rules of a request server. */
+  async runWith(mode: RunMode, options: RunOptions<Key, Value>): Promise<void> {
     checkOptions('run', options, runShape);
-    const concurrency = checkRange('concurrency', options.concurrency ?? 1, 1, 1_000);
+    const concurrency = checkRange('concurrency', options.concurrency ?? 1, 1, concurrencyMax);
     if (this.#isIterated || this.#deliveries.concurrency) throw invalidArgument('run: the consumer is already being read');
     this.#deliveries
-      .run(this.#consumer[Symbol.asyncIterator](), Math.floor(concurrency), this.#maxBufferedBytes, options.eachMessage)
+      .run(this.#consumer[Symbol.asyncIterator](), Math.floor(concurrency), this.#maxBufferedBytes, options.eachMessage, mode)
       .catch((error: unknown) => this.#isClosing || this.#fail(error));
     await this.#closed.promise;
     this.#throwIfFailed();

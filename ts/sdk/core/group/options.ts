@@ -69,6 +69,8 @@ export interface RunOptions<Key, Value> {
   readonly concurrency?: number;
 }
 
+export const concurrencyMax = 1_000;
+
 export const runShape: Shape<RunOptions<unknown, unknown>> = { eachMessage: required(aFunction), concurrency: aNumber };
 
 /** The options that only a member of a group has. */

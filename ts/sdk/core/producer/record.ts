@@ -65,10 +65,14 @@ export function serialize(serializer: Serializer<unknown>, value: unknown, topic
 
 export function headersOf(headers: ProducerRecord['headers']): readonly RecordHeader[] {
   if (headers === undefined) return noHeaders;
+  return headerPairs(headers).map(([name, value]) => ({ name: encoder.encode(name), value: serializeHeader(value, '') }));
+}
+
+export function headerPairs(headers: NonNullable<ProducerRecord['headers']> = []): readonly (readonly [string, Bytes])[] {
   const rows: unknown = isPlainObject(headers) ? Object.entries(headers) : headers;
   if (!Array.isArray(rows) || !rows.every(isHeaderPair))
     throw invalidArgument('headers must be an object such as { name: value }, or an array of [name, value] pairs');
-  return rows.map(([name, value]) => ({ name: encoder.encode(name), value: serializeHeader(value, '') }));
+  return rows;
 }
 
 function isHeaderPair(row: unknown): row is readonly [string, Bytes] {

@@ -776,6 +776,8 @@ export interface HeaderMatch {
   /** At most 1,024 bytes, as is the value. */
   readonly name: Uint8Array;
   readonly value: Uint8Array;
+  /** If set, `value` is compared with the part of the header's value before its first "/". A value without "/" does not match. */
+  readonly isFirstSegment: boolean;
 }
 
 /** The server sends the records after the subscription's offset that are still the latest of their key, in offset order. From the beginning, that is a snapshot. A subscriber without credit skips the values that are replaced meanwhile. Tombstones are sent like other records, and records without a key count as one key. The server may also send a replaced record before its successor.  A subscriber has a consistent state of a partition only after a push without `is_behind`. Until then, a key is missing if its latest record lies further on. So that this cannot starve a busy key, the server sends all that is due for a partition, up to `fetch_size_max`, as soon as any credit remains.  The isolation level must be READ_COMMITTED, and the filter must have no headers. */

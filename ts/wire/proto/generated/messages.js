@@ -7643,6 +7643,7 @@ export const millrace = $root.millrace = (() => {
 
             HeaderMatch.prototype.name = $util.newBuffer([]);
             HeaderMatch.prototype.value = $util.newBuffer([]);
+            HeaderMatch.prototype.isFirstSegment = false;
 
             HeaderMatch.encode = function (message, writer, _depth) {
                 if (!writer)
@@ -7655,6 +7656,8 @@ export const millrace = $root.millrace = (() => {
                     writer.uint32(10).bytes(message.name);
                 if (message.value != null && $Object.hasOwnProperty.call(message, "value") && message.value.length)
                     writer.uint32(18).bytes(message.value);
+                if (message.isFirstSegment != null && $Object.hasOwnProperty.call(message, "isFirstSegment") && message.isFirstSegment !== false)
+                    writer.uint32(24).bool(message.isFirstSegment);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -7704,6 +7707,15 @@ export const millrace = $root.millrace = (() => {
                                 message.value = value;
                             else
                                 delete message.value;
+                            continue;
+                        }
+                    case 3: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.bool())
+                                message.isFirstSegment = value;
+                            else
+                                delete message.isFirstSegment;
                             continue;
                         }
                     }

@@ -1,0 +1,211 @@
+import { aFunction, aNumber, aSignal, checkOptions, checkRange, type Shape, timerMsMax } from '../arguments.js';
+import type { ConsumerRecord } from '../consumer/batch.js';
+import { Consumer } from '../consumer/consumer.js';
+import { bytesOf } from '../consumer/filter.js';
+import { type Context, withRetries } from '../context.js';
+import { closedError, LimitExceededError, RequestFailedError, TimeoutError, toMillraceError } from '../errors.js';
+import { Producer } from '../producer/producer.js';
+import { checkRecord, headerPairs, type ProducerRecord, serialize } from '../producer/record.js';
+import { type Deserializer, defaultSerializer, deserializersOf, type Serializer } from '../serde.js';
+import { aName } from '../transaction/options.js';
+import { decode, defaultReplyTopic, defaultTimeoutMs, headerNames, headerText, sendWithRetries } from './protocol.js';
+
+export type RequestRecord<Key, Value> = Omit<ProducerRecord<Key, Value>, 'timestamp'>;
+
+/** The serializers apply to the request, and the deserializers to the reply. */
+export interface RequestOptions<Key, Value, ReplyKey, Reply> {
+  /** How long to wait for the reply. A server does not start on the request after that. Default: 30 s. */
+  readonly timeoutMs?: number;
+  /** Aborting rejects the call with the signal's reason. A request that has been sent may still be handled. */
+  readonly signal?: AbortSignal | undefined;
+  /** Default: the request's topic followed by `.replies`. */
+  readonly replyTopic?: string;
+  readonly keySerializer?: Serializer<Key>;
+  readonly valueSerializer?: Serializer<Value>;
+  readonly keyDeserializer?: Deserializer<ReplyKey>;
+  readonly valueDeserializer?: Deserializer<Reply>;
+}
+
+const requestShape: Shape<RequestOptions<unknown, unknown, unknown, unknown>> = {
+  timeoutMs: aNumber,
+  signal: aSignal,
+  replyTopic: aName,
+  keySerializer: aFunction,
+  valueSerializer: aFunction,
+  keyDeserializer: aFunction,
+  valueDeserializer: aFunction,
+};
+
+/** A request that waits for its reply. */
+interface Call {
+  readonly replyTopic: string;
+  stage: 'subscribing' | 'sending' | 'sent';
+  onReply(reply: ConsumerRecord): void;
+  fail(error: unknown): void;
+}
+
+const callsMax = 10_000;
+
+/**
+ * Sends a client's requests and matches the replies to them.
+ *
+ * A correlation id is "CALLER/REQUEST", with two random parts. The client has one subscription per reply topic, for the records whose
+ * correlation id starts with its own part. The second part is not a counter, because anyone who can read one reply could then
+ * predict the next id, and have the server reply to it.
+ */
+export class Caller {
+  readonly #context: Context;
+  readonly #id = randomId();
+  readonly #producer: Producer;
+  /** By correlation id. */
+  readonly #calls = new Map<string, Call>();
+  /** By reply topic. Each resolves once the subscription has its start offsets. */
+  readonly #subscriptions = new Map<string, Promise<void>>();
+  readonly #closing = new AbortController();
+
+  constructor(context: Context) {
+    this.#context = context;
+    this.#producer = new Producer(context, { lingerMs: 0 }, () => undefined);
+  }
+
+  async request<Key, Value, ReplyKey, Reply>(
+    record: RequestRecord<Key, Value>,
+    options: RequestOptions<Key, Value, ReplyKey, Reply>,
+  ): Promise<ConsumerRecord<ReplyKey, Reply>> {
+    checkRecord('request', record);
+    checkOptions('request', options, requestShape);
+    const { topic } = record;
+    const { signal, replyTopic = defaultReplyTopic(topic) } = options;
+    const timeoutMs = checkRange('timeoutMs', options.timeoutMs ?? defaultTimeoutMs, 1, timerMsMax);
+    const { keySerializer = defaultSerializer('key'), valueSerializer = defaultSerializer('value') } = options;
+    const key = serialize(keySerializer as Serializer<unknown>, record.key, topic);
+    const value = serialize(valueSerializer as Serializer<unknown>, record.value, topic);
+    signal?.throwIfAborted();
+    if (this.#calls.size >= callsMax) {
+      const message = `${callsMax} requests are already waiting for replies`;
+      throw new LimitExceededError('buffer-full', message, true, 'await some of them before sending more');
+    }
+    const reply = await this.#call({ ...record, key, value }, replyTopic, timeoutMs, signal);
+    const errorMessage = headerText(reply, headerNames.errorMessage);
+    if (errorMessage !== undefined)
+      throw new RequestFailedError(topic, headerText(reply, headerNames.errorName) ?? 'Error', errorMessage);
+    return (await decode(reply, deserializersOf(options), signal)) as ConsumerRecord<ReplyKey, Reply>;
+  }
+
+  /** Rejects the calls that are waiting. */
+  async close(): Promise<void> {
+    for (const call of this.#calls.values()) call.fail(closedError('the client'));
+    this.#closing.abort();
+    this.#producer.destroy();
+  }
+
+  #call(record: ProducerRecord, replyTopic: string, timeoutMs: number, signal: AbortSignal | undefined): Promise<ConsumerRecord> {
+    const { clock, connection } = this.#context;
+    const id = `${this.#id}/${randomId()}`;
+    const endMs = clock.monotonicMs() + timeoutMs;
+    const isWaiting = () => this.#calls.has(id);
+    const send = async (call: Call) => {
+      await this.#subscription(replyTopic);
+      call.stage = 'sending';
+      // The estimate of the cluster's time is wrong after the machine has slept, until the client has reconnected.
+      if (connection.welcome === undefined) await connection.opened(timerMsMax);
+      if (!isWaiting()) return;
+      const remainingMs = endMs - clock.monotonicMs();
+      const headers = [
+        ...headerPairs(record.headers),
+        [headerNames.correlationId, id],
+        [headerNames.replyTopic, replyTopic],
+        [headerNames.deadline, String(Math.ceil(connection.clusterTimeMs + remainingMs))],
+      ] as const;
+      await sendWithRetries(this.#context, this.#producer, { ...record, headers }, remainingMs, isWaiting);
+      call.stage = 'sent';
+    };
+    return new Promise((resolve, reject) => {
+      const end =
+        <T>(settle: (outcome: T) => void) =>
+        (outcome: T) => {
+          this.#calls.delete(id);
+          cancelTimer();
+          signal?.removeEventListener('abort', onAbort);
+          settle(outcome);
+        };
+      const call: Call = { replyTopic, stage: 'subscribing', onReply: end(resolve), fail: end(reject) };
+      const onAbort = () => call.fail(signal?.reason);
+      const cancelTimer = clock.after(timeoutMs, () => call.fail(noReply(record.topic, call, timeoutMs)));
+      signal?.addEventListener('abort', onAbort);
+      this.#calls.set(id, call);
+      send(call).catch(call.fail);
+    });
+  }
+
+  #subscription(topic: string): Promise<void> {
+    const known = this.#subscriptions.get(topic);
+    if (known !== undefined) return known;
+    const subscribed = new Promise<void>((resolve, reject) => {
+      this.#readReplies(topic, resolve).catch((error: unknown) => {
+        // The next request subscribes again.
+        this.#subscriptions.delete(topic);
+        for (const call of this.#calls.values()) if (call.replyTopic === topic) call.fail(error);
+        reject(error);
+      });
+    });
+    this.#subscriptions.set(topic, subscribed);
+    return subscribed;
+  }
+
+  /** Hands the replies to their calls, and rejects when the subscription ends. */
+  async #readReplies(topic: string, onSubscribed: () => void): Promise<never> {
+    const consumer = await withRetries(this.#context, timerMsMax, () => this.#subscribe(topic));
+    onSubscribed();
+    try {
+      for (;;) {
+        try {
+          // A reply without a call is a duplicate, or has come too late.
+          for await (const reply of consumer) this.#calls.get(headerText(reply, headerNames.correlationId) ?? '')?.onReply(reply);
+          throw closedError(`the subscription to '${topic}'`);
+        } catch (error) {
+          // The consumer continues from its position, so the calls lose no reply.
+          if (!toMillraceError(error).retriable || this.#context.connection.isClosed) throw error;
+        }
+      }
+    } finally {
+      void consumer.close();
+    }
+  }
+
+  async #subscribe(topic: string): Promise<Consumer> {
+    // This creates the topic if the node allows it.
+    await this.#producer.partitionCount(topic);
+    const filter = { headers: [{ name: bytesOf(headerNames.correlationId), value: bytesOf(this.#id), isFirstSegment: true }] };
+    const consumer = new Consumer(this.#context, { topics: [topic], signal: this.#closing.signal }, { filter });
+    await consumer.ready().catch((error: unknown) => {
+      void consumer.close();
+      throw error;
+    });
+    return consumer;
+  }
+}
+
+function noReply(topic: string, { stage, replyTopic }: Call, timeoutMs: number): TimeoutError {
+  const hint = {
+    subscribing: `the request was not sent; check that the topic '${replyTopic}' exists and is available`,
+    sending: `the request was not acknowledged; check that the topic '${topic}' exists and is available`,
+    sent: `the request may or may not have been handled; check that a server reads '${topic}' and replies to '${replyTopic}'`,
+  }[stage];
+  return new TimeoutError('timed-out', `request to '${topic}': no reply within ${timeoutMs} ms`, true, hint);
+}
+
+/** One call of `getRandomValues` costs about as much for 256 ids as for one. */
+const randomWords = new Uint32Array(3 * 256);
+let usedWordsCount = randomWords.length;
+
+/** 96 unpredictable bits as text. */
+function randomId(): string {
+  if (usedWordsCount === randomWords.length) {
+    crypto.getRandomValues(randomWords);
+    usedWordsCount = 0;
+  }
+  let id = '';
+  while (id.length < 24) id += (randomWords[usedWordsCount++] as number).toString(16).padStart(8, '0');
+  return id;
+}

@@ -1,0 +1,59 @@
+// What callers and servers agree on. Requests and replies are ordinary records with Spring Kafka's headers, and a reply has the key
+// of its request. See docs/decisions/0144-request-and-reply.md.
+
+import type { ConsumerRecord } from '../consumer/batch.js';
+import { type Context, withRetries } from '../context.js';
+import { DeliveryUncertainError, type MillraceError } from '../errors.js';
+import type { Producer } from '../producer/producer.js';
+import type { ProducerRecord } from '../producer/record.js';
+import { type Deserializers, deserializePart } from '../serde.js';
+
+export const headerNames = {
+  correlationId: 'kafka_correlationId',
+  replyTopic: 'kafka_replyTopic',
+  /** A big-endian 32-bit integer. Only Spring's callers set it. */
+  replyPartition: 'kafka_replyPartition',
+  /** Decimal milliseconds since the Unix epoch, on the cluster's clock. Spring has no such header. */
+  deadline: 'millrace_deadline',
+  errorName: 'kafka_exception-fqcn',
+  errorMessage: 'kafka_exception-message',
+} as const;
+
+export const defaultTimeoutMs = 30_000;
+
+export const defaultReplyTopic = (topic: string) => `${topic}.replies`;
+
+const decoder = new TextDecoder();
+
+/** The last header of a name counts, as with Kafka's `lastHeader`. */
+export function headerBytes({ headers }: ConsumerRecord, name: string): Uint8Array | undefined {
+  return headers.filter((header) => header.name === name).at(-1)?.value ?? undefined;
+}
+
+export function headerText(record: ConsumerRecord, name: string): string | undefined {
+  const bytes = headerBytes(record, name);
+  return bytes && decoder.decode(bytes);
+}
+
+/** Deserializes one record. Unlike a consumer, it prepares each record separately, so that a bad schema id fails only that one. */
+export async function decode(record: ConsumerRecord, { key, value }: Deserializers, signal: AbortSignal | undefined) {
+  if (key.prepare) await key.prepare([record], 'key', signal);
+  if (value.prepare) await value.prepare([record], 'value', signal);
+  return { ...record, key: deserializePart(record, 'key', key), value: deserializePart(record, 'value', value) };
+}
+
+/** Whether a failed send may succeed if it is repeated. A duplicate request or reply is better than a lost one. */
+const isTransient = (error: MillraceError) => error.retriable || error instanceof DeliveryUncertainError;
+
+/** Sends a record, and repeats that after transient errors for `timeoutMs`, while `isWanted` returns true. */
+export function sendWithRetries(
+  context: Context,
+  producer: Producer,
+  record: ProducerRecord,
+  timeoutMs: number,
+  isWanted: () => boolean,
+): Promise<unknown> {
+  // The node rejects timestamps that are far ahead, which a wrong local clock would give.
+  const send = () => producer.send({ ...record, timestamp: context.connection.clusterTimeMs });
+  return withRetries(context, timeoutMs, send, (error) => isTransient(error) && isWanted());
+}
