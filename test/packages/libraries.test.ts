@@ -60,7 +60,21 @@ test('a program that uses both libraries counts the words that it has produced t
   expect(run(process.execPath, 'program.js', node.url.replace('http://', ''))).toBe('2\n');
 });
 
-test("that program type-checks, and so do the libraries' declarations", () => {
+test('startBroker runs the millrace command of the released tarball, from the PATH or as an option', () => {
+  run('tar', '--extract', '--file', releaseFile(/linux.*\.tar\.gz$/), '--one-top-level=broker', '--strip-components=1');
+  const script = `
+    import { connect } from '@millrace/client';
+    import { startBroker } from '@millrace/client/testing';
+    const first = await startBroker({ command: 'broker/bin/millrace' });
+    await first.stop();
+    process.env.PATH = 'broker/bin:' + process.env.PATH;
+    const client = await connect((await startBroker({ topics: ['orders'] })).gateway);
+    console.log((await client.admin.describeTopic('orders')).name);
+    await client.close();`;
+  expect(run(process.execPath, '--input-type=module', '-e', script)).toBe('orders\n');
+});
+
+test("the word count type-checks, and so do the libraries' declarations", () => {
   writeFileSync(join(project, 'program.ts'), program);
   const options = ['--noEmit', '--strict', '--target', 'es2023', '--module', 'nodenext', '--types', 'node'];
   const args = [

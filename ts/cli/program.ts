@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 
 export const commandFile = new URL('../../dist/cli/main.js', import.meta.url);
 
-export function programFile(name: 'sink' | 'end-with-parent'): URL {
+export function programFile(name: 'sink'): URL {
   return new URL(`../../dist/program/${name}.js`, import.meta.url);
 }
 

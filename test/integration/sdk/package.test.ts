@@ -23,6 +23,8 @@ const program = `
 import { connect, json, text, MillraceError, type RecordMetadata, version } from '@millrace/client';
 import { schemaRegistry } from '@millrace/client/registry';
 import { useKey, useStream, useTable } from '@millrace/client/react';
+import { startBroker } from '@millrace/client/testing';
+export const dispose = async () => (await startBroker({ topics: ['t', { topic: 'u', partitions: 2 }] }))[Symbol.asyncDispose]();
 export const useNumbers = (): (number | undefined)[] => [
   useTable('t', { filter: { keys: ['k'] }, valueDeserializer: json.deserialize<number> }).data.get('k'),
   useKey('t', 'k', { valueDeserializer: (bytes) => bytes?.length ?? 0 }).value,
@@ -89,6 +91,14 @@ test('npm installs the package by folder path outside the clone, and the SDK and
     schemaRegistry().deserializer();
     console.log(await connect('127.0.0.1:1', { connectTimeoutMs: 1 }).catch(({ code }) => code));`;
   expect(run(process.execPath, ['--input-type=module', '-e', script], project)).toBe('connection-failed\n');
+});
+
+test('startBroker in an installed package says what to install if there is no broker', () => {
+  const script = `
+    import { startBroker } from '@millrace/client/testing';
+    process.env.PATH = '';
+    await startBroker().catch(({ message }) => console.log(message));`;
+  expect(run(process.execPath, ['--input-type=module', '-e', script], packageDirectory)).toMatch(/not on the PATH.*\.deb/);
 });
 
 test('the package is not laid out over a folder that holds something else', () => {

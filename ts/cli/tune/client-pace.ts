@@ -3,8 +3,8 @@ import { fileURLToPath } from 'node:url';
 import type { Transport } from '../../sdk/core/connection/transport.js';
 import { BatchWriter } from '../../sdk/node/index.js';
 import { dial } from '../../sdk/node/websocket.js';
+import { firstLine } from '../../sdk/testing/first-line.js';
 import { programFile } from '../program.js';
-import { firstLine } from './first-line.js';
 import { latenciesAtRate, makeBatch, steadyValue } from './workloads.js';
 
 const sink = fileURLToPath(programFile('sink'));

@@ -1,15 +1,9 @@
-import { type ChildProcess, spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { createInterface } from 'node:readline';
+import { mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { HardwareProfile } from '../../model/hardware-profile.js';
-import { commandFile, programFile } from '../program.js';
-import { firstLine } from './first-line.js';
-
-const main = fileURLToPath(commandFile);
-const endWithParent = programFile('end-with-parent').href;
+import { startTemporaryNode, type TemporaryNode } from '../../sdk/testing/temporary-node.js';
+import { commandFile } from '../program.js';
 
 /** The clock tick of /proc (USER_HZ), which is 10 ms on Linux. */
 const tickMs = 10;
@@ -23,59 +17,30 @@ export interface CpuTimes {
 /** An ordinary node process, started with a given profile and a temporary data directory. */
 export class TrialNode {
   readonly gateway: string;
-  readonly #child: ChildProcess;
-  readonly #folder: string;
+  readonly #node: TemporaryNode;
 
-  private constructor(child: ChildProcess, folder: string, gateway: string) {
-    this.#child = child;
-    this.#folder = folder;
-    this.gateway = gateway;
+  private constructor(node: TemporaryNode) {
+    this.#node = node;
+    this.gateway = node.gateway;
   }
 
   /** Starts the node. If it does not become ready, throws an error containing its stderr. */
   static async start(directory: string, profile: HardwareProfile): Promise<TrialNode> {
-    const folder = mkdtempSync(join(directory, '.millrace-tune-'));
+    const folder = mkdtempSync(resolve(directory, '.millrace-tune-'));
     const file = join(folder, 'profile.json');
     writeFileSync(file, JSON.stringify(profile));
-    const settings = {
-      data: join(folder, 'data'),
-      profile: file,
-      gateway: '127.0.0.1:0',
-      kafka: '127.0.0.1:0',
-      'log-level': 'warn',
-    };
-    const options = Object.entries(settings).flatMap(([name, value]) => [`--${name}`, value]);
-    const args = ['--import', endWithParent, main, 'start', ...options];
-    // Ignore this machine's environment settings and config file, so that only the profile is tested.
-    const environment = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('MILLRACE_')));
-    // Detach it so that Ctrl-C does not reach it. It exits and cleans up when this process ends.
-    const spawnOptions = { cwd: folder, env: environment, stdio: 'pipe', detached: true } as const;
-    const child = spawn(process.execPath, args, spawnOptions);
-    const stderrLines: string[] = [];
-    createInterface({ input: child.stderr }).on('line', (line) => stderrLines.push(line));
-    const ready = await firstLine(child);
-    if (ready === undefined) {
-      rmSync(folder, { recursive: true, force: true });
-      throw new Error(`the node did not start: ${stderrLines.join('\n')}`);
-    }
-    const { gateway } = JSON.parse(ready) as { readonly gateway: string };
-    return new TrialNode(child, folder, gateway.replace('http://', ''));
+    return new TrialNode(await startTemporaryNode([process.execPath, fileURLToPath(commandFile)], folder, { profile: file }));
   }
 
   cpu(): CpuTimes {
-    const tasks = `/proc/${this.#child.pid}/task`;
+    const { pid } = this.#node;
+    const tasks = `/proc/${pid}/task`;
     const threads = readdirSync(tasks).map((task) => [task, readCpuMs(join(tasks, task, 'stat'))] as const);
-    return { processMs: readCpuMs(`/proc/${this.#child.pid}/stat`), threadsMs: new Map(threads) };
+    return { processMs: readCpuMs(`/proc/${pid}/stat`), threadsMs: new Map(threads) };
   }
 
-  async stop(): Promise<void> {
-    if (this.#child.exitCode === null && this.#child.signalCode === null) {
-      const closed = once(this.#child, 'close');
-      // Its data is discarded, so there is no need to wait for a checkpoint.
-      this.#child.kill('SIGKILL');
-      await closed;
-    }
-    rmSync(this.#folder, { recursive: true, force: true });
+  stop(): Promise<void> {
+    return this.#node.stop();
   }
 }
 

@@ -1,4 +1,4 @@
-import { chmodSync, copyFileSync, existsSync, mkdirSync, rmSync, symlinkSync } from 'node:fs';
+import { chmodSync, copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { buildAddon, isAddonFresh } from './addon.mjs';
 import { buildBundle, isBundleFresh } from './bundle.mjs';
@@ -23,6 +23,8 @@ const packages = [join(dist, 'conformance', '/'), join(dist, 'client', '/')];
 
 const typescriptStamp = join(dist, '.typescript-stamp');
 const commandLink = join(nodeModules, '.bin', 'millrace');
+const clientManifest = join(root, 'ts/sdk/package.json');
+const clientLink = join(nodeModules, '@millrace/client');
 
 /**
  * The chains are built in parallel, and the products of one chain in order. Cargo ends with one large crate that cannot keep
@@ -36,6 +38,7 @@ const chains = [
     { isFresh: isBundleFresh, make: buildBundle },
     { isFresh: isConsoleFresh, make: buildConsole },
     { isFresh: () => existsSync(commandLink), make: linkCommand },
+    { isFresh: isClientLinked, make: linkClient },
   ],
 ];
 
@@ -139,6 +142,19 @@ async function buildTypescript(lock) {
   removeStale(dist, new Set([...outputs, cliMain]), [consoleOutput, ...packages, programFolder]);
   chmodSync(cliMain, 0o755);
   writeStamp(typescriptStamp, inputs);
+}
+
+function isClientLinked() {
+  const copy = join(clientLink, 'package.json');
+  return existsSync(copy) && readFileSync(copy).equals(readFileSync(clientManifest));
+}
+
+/** Lets scripts and tests in the clone import `@millrace/client` by name. The package's `lib` has the same layout as dist/. */
+async function linkClient() {
+  rmSync(clientLink, { recursive: true, force: true });
+  mkdirSync(clientLink, { recursive: true });
+  symlinkSync(relative(clientLink, dist), join(clientLink, 'lib'));
+  copyFileSync(clientManifest, join(clientLink, 'package.json'));
 }
 
 async function linkCommand() {

@@ -17,7 +17,6 @@ const entryPoints = {
   'record-worker': 'ts/broker/record-worker.ts',
   'cleaner-worker': 'ts/broker/cleaner/cleaner-worker.ts',
   sink: 'ts/cli/tune/sink.ts',
-  'end-with-parent': 'ts/cli/tune/end-with-parent.ts',
 };
 const command = 'ts/cli/main.ts';
 /** Split into chunks, so that each service's thread loads only its own code. */

@@ -1,0 +1,82 @@
+/// <reference lib="esnext.disposable" preserve="true" />
+
+// `@millrace/client/testing`: a real node for an application's tests.
+
+import { existsSync, mkdtempSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { delimiter, join, resolve } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { anArray, aString, checkOptions, objectOf, rule, type Shape } from '../core/arguments.js';
+import { invalidArgument } from '../core/errors.js';
+import { connect, type NewTopic } from '../node/index.js';
+import { type BrokerSettings, startTemporaryNode, type TemporaryNode } from './temporary-node.js';
+
+export interface BrokerOptions {
+  /** Topics that exist when `startBroker` resolves: names, or a name with the options of `admin.createTopic`. */
+  readonly topics?: readonly (string | (NewTopic & { readonly topic: string }))[];
+  /** For example, `{ 'auto.create.topics.enable': false }`. */
+  readonly settings?: BrokerSettings;
+  /** The path of the `millrace` command. Default: that of the clone which built this package, or else the one on the PATH. */
+  readonly command?: string;
+}
+
+export interface Broker extends TemporaryNode, AsyncDisposable {}
+
+const brokerShape: Shape<BrokerOptions> = {
+  topics: anArray,
+  settings: objectOf(rule('a string, number or boolean', (value) => ['string', 'number', 'boolean'].includes(typeof value))),
+  command: aString,
+};
+
+/** Several test files run their nodes at once, and a Kafka consumer should not wait 3 s for its first assignment. */
+const defaultSettings: BrokerSettings = { shards: 1, memory: '256MiB', 'group-initial-rebalance-delay-ms': 0 };
+
+/** The command of a clone, relative to this file in ts/ or dist/, and in the package that is assembled in dist/client. */
+const commandsInClone = ['../../../dist/cli/main.js', '../../../../cli/main.js'];
+
+/**
+ * Starts a node on free ports, with an empty temporary directory. The node and its directory are removed by `stop`, or when this
+ * process ends in any way.
+ */
+export async function startBroker(options: BrokerOptions = {}): Promise<Broker> {
+  checkOptions('startBroker', options, brokerShape);
+  const command = findCommand(options.command);
+  const directory = mkdtempSync(join(resolve(tmpdir()), 'millrace-test-'));
+  const node = await startTemporaryNode(command, directory, { ...defaultSettings, ...options.settings });
+  try {
+    await createTopics(node.gateway, options.topics ?? []);
+  } catch (error) {
+    await node.stop();
+    throw error;
+  }
+  return { ...node, [Symbol.asyncDispose]: node.stop };
+}
+
+async function createTopics(gateway: string, topics: NonNullable<BrokerOptions['topics']>): Promise<void> {
+  if (topics.length === 0) return;
+  const client = await connect(gateway);
+  try {
+    for (const entry of topics) {
+      const { topic, ...options } = typeof entry === 'string' ? { topic: entry } : entry;
+      await client.admin.createTopic(topic, options);
+    }
+  } finally {
+    await client.close();
+  }
+}
+
+function findCommand(requested: string | undefined): readonly string[] {
+  if (requested !== undefined) {
+    if (!existsSync(requested)) throw invalidArgument(`startBroker: the command ${requested} does not exist`);
+    return [resolve(requested)];
+  }
+  const inClone = commandsInClone.map((path) => fileURLToPath(new URL(path, import.meta.url))).find(existsSync);
+  if (inClone !== undefined) return [process.execPath, inClone];
+  const folders = process.env['PATH']?.split(delimiter) ?? [];
+  const installed = folders.map((folder) => resolve(folder, 'millrace')).find(existsSync);
+  if (installed !== undefined) return [installed];
+  throw new Error(
+    'startBroker: the millrace command is not on the PATH, and @millrace/client does not include the broker, which runs on Linux. ' +
+      "Install Millrace's .deb, or unpack its tarball and pass the path of bin/millrace as the option command.",
+  );
+}
