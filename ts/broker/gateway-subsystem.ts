@@ -4,6 +4,7 @@ import { coordinatorMetrics } from '../coordinator/metrics.js';
 import { Gateway } from '../gateway/gateway.js';
 import type { Operations } from '../gateway/operations/operations.js';
 import type { GatewaySettings } from '../gateway/settings.js';
+import type { SkippedTotal } from '../gateway/share/queue-events.js';
 import { type MetricsBuffer, valuesIn } from '../metrics/buffer.js';
 import { MetricsRegistry } from '../metrics/registry.js';
 import { type Failure, withFailover } from '../model/errors.js';
@@ -198,6 +199,10 @@ export class GatewaySubsystem {
 
   get sharePartitions(): ShareHost {
     return this.#gateway.sharePartitions;
+  }
+
+  get skippedRecords(): readonly SkippedTotal[] {
+    return this.#gateway.queueEvents.skippedTotals;
   }
 
   #registry(wiring: GatewayWiring, metricsBuffers: readonly MetricsBuffer[]): MetricsRegistry {

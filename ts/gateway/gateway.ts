@@ -64,10 +64,13 @@ import { RequestScheduler } from './requests/scheduler.js';
 import { Routing } from './routing.js';
 import type { GatewaySettings } from './settings.js';
 import { ShardCalls } from './shard-calls.js';
+import { DeadLetterWriter } from './share/dead-letters.js';
+import { QueueEvents } from './share/queue-events.js';
 import { hostLimitsWithin, SharePartitions } from './share/share-partitions.js';
 import { Shares } from './share/shares.js';
 import { ClientAddresses } from './sockets/client-addresses.js';
 import { SendBudget } from './subscriptions/backpressure.js';
+import { Scanner } from './subscriptions/filtered/scanner.js';
 import { Framer } from './subscriptions/framer.js';
 import { Subscriptions } from './subscriptions/subscriptions.js';
 import { Tails } from './tails.js';
@@ -150,6 +153,8 @@ export class Gateway implements Deadline {
   readonly operations: Operations;
   /** The share partitions of this thread's shard, exposed for the gateways of other threads. */
   readonly sharePartitions: SharePartitions;
+  readonly queueEvents: QueueEvents;
+  readonly #deadLetters: DeadLetterWriter;
   readonly #settings: GatewaySettings;
   readonly #ports: GatewayPorts;
   readonly #deadlines: Deadlines;
@@ -221,6 +226,7 @@ export class Gateway implements Deadline {
       );
       this.#metrics.exceptions.add();
     };
+    this.queueEvents = new QueueEvents({ clock, log, countWriteFailure: () => this.#metrics.deadLetterFailures.add() });
     this.sharePartitions = new SharePartitions({
       ...proxy,
       onException,
@@ -230,6 +236,8 @@ export class Gateway implements Deadline {
       store: { forward: (operation, request, done) => this.operations.groupRouting.forward(operation, request, done) },
       tails: this.#tails,
       count: this.#metrics.shareRecords,
+      events: this.queueEvents,
+      deadLetters: { write: (request, done) => this.#deadLetters.write(request, done) },
       configOf: (groupId) => routing.view.groupConfigOf(groupId),
     });
     const operations = this.#createOperations(routing);
@@ -238,6 +246,13 @@ export class Gateway implements Deadline {
       ...ports,
       authorizer: operations.authorizer,
       count: this.#metrics.requestCosts,
+    });
+    this.#deadLetters = new DeadLetterWriter({
+      ...operations,
+      clock,
+      scanner: new Scanner(ports.recordWork, () => undefined),
+      turns: nodeQueue(this.#scheduler),
+      events: this.queueEvents,
     });
     this.#subscriptions = this.#createSubscriptions(
       new Framer((routed, batches, done) => this.#fetch.reread(routed, batches, done)),

@@ -262,8 +262,13 @@ export const gatewayMetricDefinitions = {
   shareRecords: counter(
     'gateway_share_records',
     'none',
-    'Records of share groups, by event: acquired, accepted, rejected, released, expired (the lock timed out) and discarded (released or expired at the delivery limit).',
+    'Records of share groups, by event: acquired, accepted, rejected, released, expired (the lock timed out), discarded (released or expired at the delivery limit) and dead-lettered (written to a dead-letter topic).',
     valuesOf('event', recordEvents),
+  ),
+  deadLetterFailures: counter(
+    'gateway_dead_letter_write_failures',
+    'none',
+    'Failed attempts to write dead letters. They are retried, and their records stay unfinished meanwhile. The node log names the group and the reason.',
   ),
   kafkaRejected: counter(
     'gateway_kafka_connections_rejected',

@@ -69,6 +69,7 @@ export class GatewayMetrics implements ConnectionCounts {
   readonly proxy: ProxyCounts;
   readonly followerReads: FollowerReadCounts;
   readonly shareRecords: CountRecords;
+  readonly deadLetterFailures: Counter;
   readonly exceptions: Counter;
   /** Bytes of fast-path messages already added to the `received` counter. */
   #messagesSize = 0;
@@ -103,6 +104,7 @@ export class GatewayMetrics implements ConnectionCounts {
       redirected: labeledCounter(writer, 'fetchRedirects', redirectTargets),
       fetched: (size) => followerFetched.add(size),
     };
+    this.deadLetterFailures = writer.counter('deadLetterFailures');
     this.exceptions = writer.counter('exceptions');
     const shareRecords = recordEvents.map((_, index) => writer.counter('shareRecords', index));
     this.shareRecords = (event, count) => shareRecords[recordEvents.indexOf(event)]?.add(count);

@@ -6,7 +6,7 @@ import type { Failure } from './errors.js';
 export const noNode = 0;
 
 /** The versions of the metadata records that this release can read and write. See metadata-features.ts. */
-export const metadataVersions = { min: 1, max: 6 } as const;
+export const metadataVersions = { min: 1, max: 7 } as const;
 
 /**
  * `active` nodes may lead partitions and join in-sync replica sets. A `stopping` node has handed over what it could and

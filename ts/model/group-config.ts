@@ -3,6 +3,7 @@
 
 import { suggestion } from './nearest.js';
 import { failed, ok, type Result } from './result.js';
+import { topicNameLengthMax } from './topic-name.js';
 
 /** The configs set explicitly on a group, keyed by Kafka's names. */
 export type GroupConfigs = Readonly<Record<string, string>>;
@@ -24,6 +25,11 @@ export interface GroupConfig {
   readonly shareRenewAcknowledgeEnable: boolean;
   readonly shareIsolationLevel: 'read_uncommitted' | 'read_committed';
   readonly shareAutoOffsetReset: ShareOffsetReset;
+  readonly deadLetterTopic: string | undefined;
+  readonly deadLettersCopyRecords: boolean;
+  /** These two come from broker settings, which a group cannot override. */
+  readonly deadLetterTopicPrefix: string;
+  readonly createsDeadLetterTopic: boolean;
 }
 
 /** A number whose default, minimum and maximum are the defaults of three broker settings. */
@@ -75,7 +81,7 @@ const numbers = {
     default: 2_000,
     min: 100,
     max: 4_000,
-    doc: 'Maximum number of records of one partition that a share group may have in flight.',
+    doc: 'Maximum number of records of one partition that the members of a share group may hold at a time.',
   },
 } as const satisfies Readonly<Record<string, NumberRow>>;
 
@@ -110,7 +116,35 @@ const texts = {
     expected: 'true or false',
     isValid: (value) => value === 'true' || value === 'false',
   },
+  'errors.deadletterqueue.topic.name': {
+    type: 'string',
+    default: '',
+    doc: 'The topic that gets a dead letter for each record of a share group that is rejected or reaches the delivery limit. Its name must start with errors.deadletterqueue.topic.name.prefix, and it needs errors.deadletterqueue.group.enable=true. If empty, such records are skipped.',
+    expected: `a topic name of at most ${topicNameLengthMax} characters; a DLQ topic name must not start with '__'`,
+    isValid: (value) => !value.startsWith('__'),
+  },
+  'errors.deadletterqueue.copy.record.enable': {
+    type: 'boolean',
+    default: 'false',
+    doc: 'Whether a dead letter has the key and value of its record. Otherwise it has only the headers that identify the record.',
+    expected: 'true or false',
+    isValid: (value) => value === 'true' || value === 'false',
+  },
 } as const satisfies Readonly<Record<string, TextRow>>;
+
+const deadLetterSettings = {
+  'errors.deadletterqueue.topic.name.prefix': {
+    kind: 'text',
+    value: 'PREFIX',
+    default: 'dlq.',
+    help: 'Prefix that the name of every dead-letter topic must have.',
+  },
+  'errors.deadletterqueue.auto.create.topics.enable': {
+    kind: 'flag',
+    default: false,
+    help: "Create a share group's dead-letter topic if it is missing when a dead letter is written.",
+  },
+} as const;
 
 type NumberName = keyof typeof numbers;
 type TextName = keyof typeof texts;
@@ -119,7 +153,10 @@ type BoundName<N> = N extends `${infer Type}.${infer Rest}` ? `group.${Type}.${B
 type GroupSettingName = `group.${NumberName}` | BoundName<NumberName>;
 
 /** The values of the broker settings in `groupConfigSettings`. */
-export type GroupConfigSettings = { readonly [Name in GroupSettingName]: number };
+export type GroupConfigSettings = { readonly [Name in GroupSettingName]: number } & {
+  readonly 'errors.deadletterqueue.topic.name.prefix': string;
+  readonly 'errors.deadletterqueue.auto.create.topics.enable': boolean;
+};
 
 const numberNames = Object.keys(numbers) as readonly NumberName[];
 const textNames = Object.keys(texts) as readonly TextName[];
@@ -133,8 +170,7 @@ function settingRow(value: number, help: string) {
   return { kind: 'count', value: 'N', default: value, min: 1, max: intMax, help } as const;
 }
 
-/** Rows for the table of broker settings. */
-export const groupConfigSettings = Object.fromEntries(
+const numberSettings = Object.fromEntries(
   numberNames.flatMap((name) => {
     const row = numbers[name];
     return [
@@ -145,11 +181,14 @@ export const groupConfigSettings = Object.fromEntries(
   }),
 ) as Readonly<Record<GroupSettingName, ReturnType<typeof settingRow>>>;
 
+/** Rows for the table of broker settings. */
+export const groupConfigSettings = { ...numberSettings, ...deadLetterSettings };
+
 /** Picks the group settings from a broker's settings. Missing ones get their defaults. */
 export function groupConfigSettingsOf(config: Partial<GroupConfigSettings>): GroupConfigSettings {
   const rows = Object.entries(groupConfigSettings);
   return Object.fromEntries(
-    rows.map(([name, row]) => [name, config[name as GroupSettingName] ?? row.default]),
+    rows.map(([name, row]) => [name, config[name as keyof GroupConfigSettings] ?? row.default]),
   ) as GroupConfigSettings;
 }
 
@@ -191,6 +230,10 @@ export function effectiveGroupConfig(configs: GroupConfigs, settings: GroupConfi
     shareRenewAcknowledgeEnable: textOf(configs, 'share.renew.acknowledge.enable') === 'true',
     shareIsolationLevel: textOf(configs, 'share.isolation.level') as GroupConfig['shareIsolationLevel'],
     shareAutoOffsetReset: offsetResetOf(textOf(configs, 'share.auto.offset.reset')) ?? { kind: 'latest' },
+    deadLetterTopic: textOf(configs, 'errors.deadletterqueue.topic.name') || undefined,
+    deadLettersCopyRecords: textOf(configs, 'errors.deadletterqueue.copy.record.enable') === 'true',
+    deadLetterTopicPrefix: settings['errors.deadletterqueue.topic.name.prefix'],
+    createsDeadLetterTopic: settings['errors.deadletterqueue.auto.create.topics.enable'],
   };
 }
 
@@ -211,7 +254,7 @@ export function checkGroupConfig(name: string, text: string, settings: GroupConf
   if (Object.hasOwn(texts, name)) {
     const row: TextRow = texts[name as TextName];
     const normalized = row.type === 'boolean' ? value.toLowerCase() : value;
-    return value.length <= 100 && row.isValid(normalized) ? ok(normalized) : invalid(`must be ${row.expected}`);
+    return value.length <= topicNameLengthMax && row.isValid(normalized) ? ok(normalized) : invalid(`must be ${row.expected}`);
   }
   if (!/^[+-]?\d{1,20}$/.test(value)) return invalid('must be an integer');
   const [min, max] = [boundName(name as NumberName, 'min'), boundName(name as NumberName, 'max')];

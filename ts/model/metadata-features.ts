@@ -21,6 +21,8 @@ export const metadataFeatures = {
   'keeping idle replicas eligible': 5,
   'keeping full replicas in sync': 5,
   'a token with a subject or keys': 6,
+  'a dead-letter topic': 7,
+  'postponing a record': 7,
 } as const;
 
 export type MetadataFeature = keyof typeof metadataFeatures;

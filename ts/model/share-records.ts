@@ -24,6 +24,8 @@ export interface Acknowledgement {
   readonly first: Offset;
   readonly last: Offset;
   readonly type: AcknowledgeType;
+  /** Postpones released records: they are not delivered again for this long. Kafka's protocol has no such field. */
+  readonly delayMs?: number | undefined;
 }
 
 export interface PartitionAcknowledgements extends SharedPartition {
@@ -99,12 +101,13 @@ export const shareLimits = {
   recordsMax: 5_000,
   sizeMax: 1 << 20,
   waitMsMax: 30_000,
+  delayMsMax: 86_400_000,
 } as const;
 
 export function partitionKeyOf({ topicId, partition }: SharedPartition): string {
   return `${topicId}${partition}`;
 }
 
-export function countOf(ranges: readonly Pick<DeliveredRange, 'first' | 'last'>[]): number {
+export function countOf(ranges: readonly { readonly first: number; readonly last: number }[]): number {
   return ranges.reduce((count, { first, last }) => count + last - first + 1, 0);
 }

@@ -10,15 +10,29 @@ export interface SharePartitionKey extends SharedPartition {
   readonly groupId: string;
 }
 
+/** Why a record will not be delivered again, although it was not accepted. A stored state holds the index. */
+export const archiveCauses = ['rejected', 'delivery-limit'] as const;
+export type ArchiveCause = (typeof archiveCauses)[number];
+
+/** At most one of the optional fields is set. Without either, the records are available. */
+export interface UnfinishedRange extends DeliveredRange {
+  /** The records are postponed until this long after the state's `writtenAtMs`. */
+  readonly delayMs?: number | undefined;
+  /** The records are archiving: their dead letters have yet to be written. */
+  readonly archiveCause?: ArchiveCause | undefined;
+}
+
 /**
- * The durable state of a share partition. A record is finished once it has been accepted or rejected, or has reached the
- * delivery limit.
+ * The durable state of a share partition. A record is finished once it has been accepted. A record that is rejected or reaches
+ * the delivery limit is finished once its dead letter is written, or at once if the group has no dead-letter topic.
  */
 export interface ShareState {
   /** No record from this offset on has been delivered. */
   readonly nextOffset: Offset;
   /** The records below `nextOffset` that are not finished, in order of offset. */
-  readonly unfinished: readonly DeliveredRange[];
+  readonly unfinished: readonly UnfinishedRange[];
+  /** The wall-clock time from which the delays count. Absent if no record is postponed. */
+  readonly writtenAtMs?: number | undefined;
   /** The leader epoch of the log that the offsets refer to. Absent after a reset. */
   readonly leaderEpoch?: number | undefined;
 }
@@ -26,6 +40,11 @@ export interface ShareState {
 /** Kafka's share-partition start offset: every record below it is finished. */
 export function startOffsetOf({ nextOffset, unfinished }: ShareState): Offset {
   return unfinished[0]?.first ?? nextOffset;
+}
+
+/** How much of a range's delay is left. A clock that is behind the writer's cannot make the delay longer than the stored one. */
+export function remainingDelayMs({ writtenAtMs = 0 }: ShareState, { delayMs = 0 }: UnfinishedRange, wallMs: number): number {
+  return Math.max(0, delayMs - Math.max(0, wallMs - writtenAtMs));
 }
 
 /** Makes the caller the only writer of the state. It fails if a leader with a later epoch has opened the state. */
@@ -59,6 +78,9 @@ export interface DescribedShareOffset extends ShareOffset {
   readonly leaderEpoch: number;
   /** The number of finished offsets above the start offset. The lag is the end offset minus both. */
   readonly finishedCount: number;
+  /** The numbers of unfinished records that are postponed and archiving. A coordinator of an older release omits them. */
+  readonly postponedCount?: number;
+  readonly archivingCount?: number;
 }
 
 export interface ShareOperations {

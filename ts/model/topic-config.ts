@@ -1,6 +1,7 @@
 // The table of Kafka topic configs. Each row has the key, type, default, bounds and description, the component that uses the
 // config, and the broker setting that supplies its default. Names, types and bounds match Kafka 4.3, except that
 // record.validation and read.only exist only in Millrace, and confluent.* come from Confluent Server.
+// errors.deadletterqueue.group.enable is from Kafka 4.4.
 // docs/generated/topic-configs.md, the config descriptions sent to clients and the broker-level topic defaults
 // (topic-defaults.ts) are all derived from this table.
 //
@@ -128,6 +129,12 @@ export const topicConfigs = {
     reader: 'log',
     synonym: 'log.cleaner.delete.retention.ms',
     doc: 'How long tombstones and transaction markers stay after they were first compacted. They also stay until every replica has them.',
+  },
+  'errors.deadletterqueue.group.enable': {
+    type: 'boolean',
+    default: 'false',
+    reader: 'produce',
+    doc: 'Whether share groups may use this topic as their dead-letter topic. The broker then writes to it for every group that names it, without checking ACLs.',
   },
   'file.delete.delay.ms': {
     type: 'long',

@@ -197,6 +197,7 @@ export class HealthMonitor {
       reasons,
       usage: [...this.#usage.values()].flatMap(({ topics }) => topics),
       groups: this.#groups,
+      skipped: [...this.#usage.values()].flatMap(({ skipped }) => skipped),
       ...this.diskUsage,
       logLevel: this.#logLevel,
       ...(this.#clocks && { clocks: this.#clocks }),

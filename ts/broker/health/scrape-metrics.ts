@@ -1,5 +1,6 @@
+import { type SkippedTotal, skippedKeyOf } from '../../gateway/share/queue-events.js';
 import { counter, gauge, valuesOf } from '../../metrics/definitions.js';
-import type { Collected } from '../../metrics/registry.js';
+import type { Collected, Sample } from '../../metrics/registry.js';
 import type { ClockStatus } from '../../model/clocks.js';
 import type { TopicId } from '../../model/ids.js';
 import type { ClusterView } from '../../model/ports.js';
@@ -25,6 +26,11 @@ export const collectedMetrics = {
     'group_lag_records',
     'none',
     'Consumer group lag in records, summed over the partitions of a topic for which the group has committed offsets. For a share group, the records that are not finished. Reported by the node that coordinates the group, and only if it has an in-sync replica of each of those partitions. Updated every few seconds. Limited to 1000 series, with priority for groups that have members.',
+  ),
+  skippedRecords: counter(
+    'share_group_skipped_records',
+    'none',
+    'Records that a share group skipped although no member accepted them, by group, topic and reason: rejected or delivery-limit in a group without a dead-letter topic, or deleted from the log first. Reported by the leader of the partition. Updated every few seconds. Beyond 1000 series per thread, the group and topic are empty.',
   ),
   offlinePartitions: gauge(
     'offline_partitions',
@@ -138,6 +144,7 @@ export function healthMetrics(health: NodeHealth): readonly Collected[] {
       metric: collectedMetrics.groupLag,
       samples: groups.lags.map(({ group, topic, lag }) => ({ labels: { group, topic }, value: lag })),
     },
+    skippedMetric(health.skipped ?? []),
     { metric: collectedMetrics.diskHeadroom, samples: [{ labels: {}, value: diskHeadroom }] },
     { metric: collectedMetrics.diskStalled, samples: [{ labels: {}, value: Number(health.isDiskStalled === true) }] },
     { metric: collectedMetrics.produceRejected, samples: rejectionSamples },
@@ -146,6 +153,13 @@ export function healthMetrics(health: NodeHealth): readonly Collected[] {
     ...(health.clocks === undefined ? [] : clockMetrics(health.clocks)),
     ...tlsMetrics(health),
   ];
+}
+
+function skippedMetric(totals: readonly SkippedTotal[]): Collected {
+  const samples = new Map<string, Sample>();
+  for (const { count, ...labels } of totals)
+    samples.set(skippedKeyOf(labels), { labels, value: count + (samples.get(skippedKeyOf(labels))?.value ?? 0) });
+  return { metric: collectedMetrics.skippedRecords, samples: [...samples.values()] };
 }
 
 function clockMetrics({ nodeId, isConfirmed, skewMs, skewed }: ClockStatus): readonly Collected[] {

@@ -270,6 +270,7 @@ export class DataThread {
       topics: shards.flatMap(({ shard }) => shard.metricsSampler.usage),
       commits: shards.flatMap(({ groups }) => groups.commits()),
       ends: shards.flatMap(({ shard }) => shard.endsOf(this.#lagTopics)),
+      skipped: this.gateways.flatMap(({ skippedRecords }) => skippedRecords),
     };
     this.#send({ kind: 'usage', usage });
   }

@@ -1,5 +1,6 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { ViewChange } from '../../cluster/view.js';
+import type { SkippedTotal } from '../../gateway/share/queue-events.js';
 import type { HostResult, PartitionName, ShardAssignment } from '../../model/assignment.js';
 import type { ClockStatus } from '../../model/clocks.js';
 import type { LogLevel } from '../../model/log-level.js';
@@ -34,6 +35,8 @@ export interface NodeHealth {
   readonly diskHeadroom: number;
   readonly logLevel: LogLevel;
   readonly groups: GroupLagReport;
+  /** The records that share groups have skipped. Several threads may each have a total with the same labels. */
+  readonly skipped?: readonly SkippedTotal[];
   readonly balance?: BalanceCounts;
   readonly controllerExceptionsCount?: number;
   readonly clocks?: ClockStatus | undefined;
@@ -58,6 +61,7 @@ export interface TlsStatus {
 /** The usage report that a data thread sends every few seconds. */
 export interface ThreadUsage extends GroupLagInput {
   readonly topics: readonly TopicUsage[];
+  readonly skipped: readonly SkippedTotal[];
 }
 
 export type CommandName = keyof ClusterCommands | keyof NodeCommands | 'decodeRecords' | 'requireService';

@@ -30,6 +30,9 @@ export function alterGroupConfigs(
   const changed = changedConfigs(before ?? {}, change, settings);
   if (!changed.ok) return failed({ error: 'invalid-config', message: changed.error });
   const configs = changed.value;
+  const hasDeadLetters = Object.keys(configs).some((name) => name.startsWith('errors.deadletterqueue.'));
+  const tooNew = hasDeadLetters ? checkFeature({ metadataVersion }, 'a dead-letter topic') : undefined;
+  if (tooNew !== undefined) return failed(tooNew);
   if (areSameValues(configs, before ?? {})) return ok({ records: [], response: undefined });
   if (before === undefined && groupConfigs.size >= configuredGroupsMax) {
     const message = `${configuredGroupsMax} groups already have configs, which is the limit; delete those of unused groups`;

@@ -10,6 +10,8 @@ type Topic = Pick<TopicImage, 'name' | 'configs' | 'partitions'>;
 
 /** Returns an error if the cluster cannot provide what the topic's configs ask for. */
 export function checkTopicFeatures(image: Image, topic: Topic): Failure | undefined {
+  const tooNew = 'errors.deadletterqueue.group.enable' in topic.configs ? checkFeature(image, 'a dead-letter topic') : undefined;
+  if (tooNew !== undefined) return tooNew;
   if (isReadOnlyTopic(topic)) return checkFeature(image, 'importing batches') ?? checkEpochsLeft(topic);
   const { schemaIds } = produceRulesOf(topic.configs, image.topicDefaults);
   return schemaIds && checkFeature(image, 'schema ID validation');

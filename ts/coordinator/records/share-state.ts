@@ -1,7 +1,7 @@
 import { isOffset, type Offset } from '../../model/offset.js';
 import { failed, ok, type Result } from '../../model/result.js';
-import type { SharePartitionKey, ShareState } from '../../model/share-requests.js';
-import { int32, int64, rows, string, topicId } from '../../wire/kafka/field.js';
+import { archiveCauses, type SharePartitionKey, type ShareState } from '../../model/share-requests.js';
+import { int8, int32, int64, rows, string, topicId } from '../../wire/kafka/field.js';
 import { VersionedCodec } from './stored.js';
 
 // The state of a share partition. Kafka keeps this in a topic of its own, so the record type is ours. It lies far above
@@ -36,37 +36,58 @@ const valueCodec = new VersionedCodec(
     /** -1 if there is no state. */
     nextOffset: int64,
     logEpoch: int32,
-    unfinished: rows({ first: int64, count: int32, deliveryCount: int32 }),
+    // A release that does not know the tagged fields treats postponed and archiving records as available.
+    unfinished: rows({
+      first: int64,
+      count: int32,
+      deliveryCount: int32,
+      delayMs: int32.tagged(0).default(0),
+      archiveCause: int8.tagged(1).default(-1),
+    }),
+    writtenAtMs: int64.tagged(0).default(0),
   },
   { last: 0, flexibleFrom: 0 },
 );
 
 export function encodeShareState({ stored, ...key }: ShareStateRecord): { key: Uint8Array; value: Uint8Array | undefined } {
-  const { nextOffset = -1, leaderEpoch: logEpoch = -1, unfinished: ranges = [] } = stored?.state ?? {};
-  const unfinished = ranges.map(({ first, last, deliveryCount }) => ({ first, count: last - first + 1, deliveryCount }));
+  const { nextOffset = -1, leaderEpoch: logEpoch = -1, unfinished: ranges = [], writtenAtMs = 0 } = stored?.state ?? {};
+  const unfinished = ranges.map(({ first, last, deliveryCount, delayMs = 0, archiveCause }) => ({
+    first,
+    count: last - first + 1,
+    deliveryCount,
+    delayMs,
+    archiveCause: archiveCause === undefined ? -1 : archiveCauses.indexOf(archiveCause),
+  }));
   return {
     key: keyCodec.encode(shareStateType, key),
-    value: stored && valueCodec.encode(0, { ...stored, nextOffset, logEpoch, unfinished }),
+    value: stored && valueCodec.encode(0, { ...stored, nextOffset, logEpoch, unfinished, writtenAtMs }),
   };
 }
 
 export function decodeShareState(keyBytes: Uint8Array, value: Uint8Array | undefined): Result<ShareStateRecord, string> {
   const key = { kind: 'share-state', ...keyCodec.decode(keyBytes) } as const;
   if (value === undefined) return ok({ ...key, stored: undefined });
-  const { nextOffset, logEpoch, unfinished: ranges, ...fences } = valueCodec.decode(value);
+  const { nextOffset, logEpoch, unfinished: ranges, writtenAtMs, ...fences } = valueCodec.decode(value);
   if (nextOffset === -1) return ok({ ...key, stored: { ...fences, state: undefined } });
-  const unfinished = ranges.map(({ first, count, deliveryCount }) => ({
+  const unfinished = ranges.map(({ first, count, deliveryCount, delayMs, archiveCause }) => ({
     first: first as Offset,
     last: (first + count - 1) as Offset,
     deliveryCount,
+    ...(delayMs !== 0 && { delayMs }),
+    ...(archiveCause >= 0 && { archiveCause: archiveCauses[archiveCause] }),
   }));
-  const state = { nextOffset: nextOffset as Offset, unfinished, leaderEpoch: logEpoch < 0 ? undefined : logEpoch };
+  const state = {
+    nextOffset: nextOffset as Offset,
+    unfinished,
+    leaderEpoch: logEpoch < 0 ? undefined : logEpoch,
+    ...(writtenAtMs !== 0 && { writtenAtMs }),
+  };
   if (!isValidShareState(state)) return failed(`invalid share state for partition ${key.partition} of topic ${key.topicId}`);
   return ok({ ...key, stored: { ...fences, state } });
 }
 
-/** The bytes that each unfinished range adds to a record. */
-export const storedRangeSize = 17;
+/** The most bytes that an unfinished range adds to a record. */
+export const storedRangeSize = 23;
 
 /** Whether a count fits in the record's 32 signed bits. A message from another node can carry more. */
 export const isStorableCount = (count: number): boolean => count >= 0 && count === (count | 0);
@@ -74,7 +95,8 @@ export const isStorableCount = (count: number): boolean => count >= 0 && count =
 export function isValidShareState({ nextOffset, unfinished, leaderEpoch = 0 }: ShareState): boolean {
   const isInOrder = unfinished.every(({ first, last }, index) => first > (unfinished[index - 1]?.last ?? -1) && last >= first);
   const fits = unfinished.every(
-    ({ first, last, deliveryCount }) => isStorableCount(last - first + 1) && isStorableCount(deliveryCount),
+    ({ first, last, deliveryCount, delayMs = 0 }) =>
+      isStorableCount(last - first + 1) && isStorableCount(deliveryCount) && isStorableCount(delayMs),
   );
   return (
     isOffset(nextOffset) && isStorableCount(leaderEpoch) && isInOrder && fits && (unfinished.at(-1)?.last ?? -1) < nextOffset

@@ -5,7 +5,7 @@ import type { GroupRejection, GroupRequest, GroupResponse } from '../../model/gr
 import type { TopicId } from '../../model/ids.js';
 import { failed, ok } from '../../model/result.js';
 import { countOf, partitionKeyOf, type SharedPartition } from '../../model/share-records.js';
-import { type DescribedShareOffset, type ShareOperations, startOffsetOf } from '../../model/share-requests.js';
+import { type DescribedShareOffset, remainingDelayMs, type ShareOperations, startOffsetOf } from '../../model/share-requests.js';
 import { hasMembers, typeOf, wrongType } from '../group/group.js';
 import { offsetsMaxOf } from '../group/settings.js';
 import type { StepContext } from '../group/step-context.js';
@@ -86,14 +86,16 @@ function alterOffsets(
 }
 
 /** Omits a deleted topic whose state is left over, because the coordinator was moving at the time. */
-function describeOffsets({ group, cluster }: StepContext): readonly DescribedShareOffset[] {
+function describeOffsets({ group, cluster, now }: StepContext): readonly DescribedShareOffset[] {
   const offsets = group.stored.shares.records.flatMap(({ topicId, partition, stored }) => {
     const topic = cluster.topicById(topicId)?.name;
     if (topic === undefined || stored?.state === undefined) return [];
     const { state, leaderEpoch } = stored;
     const startOffset = startOffsetOf(state);
     const finishedCount = state.nextOffset - startOffset - countOf(state.unfinished);
-    return [{ topic, topicId, partition, startOffset, leaderEpoch, finishedCount }];
+    const postponedCount = countOf(state.unfinished.filter((range) => remainingDelayMs(state, range, now.wallMs) > 0));
+    const archivingCount = countOf(state.unfinished.filter(({ archiveCause }) => archiveCause !== undefined));
+    return [{ topic, topicId, partition, startOffset, leaderEpoch, finishedCount, postponedCount, archivingCount }];
   });
   return offsets.sort((a, b) => (a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1));
 }

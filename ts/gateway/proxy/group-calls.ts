@@ -4,7 +4,7 @@ import type { ForwardedOperation, GroupCall } from '../../model/group-calls.js';
 import { groupErrors } from '../../model/group-errors.js';
 import { isTopicId } from '../../model/ids.js';
 import { parseScope } from '../../model/security/token-limits.js';
-import type { DeliveredRange } from '../../model/share-records.js';
+import { archiveCauses, type UnfinishedRange } from '../../model/share-requests.js';
 import { type Check, isCount, isRecord, isText, listOf, optional, shape } from '../../peer/json.js';
 import { isDeliveredRanges } from './share-calls.js';
 
@@ -54,10 +54,19 @@ const sharePartition = { topicId: isId, partition: isCount };
 const shareOffset = { ...sharePartition, topic: isText, startOffset: isCount };
 const isStorableRanges: Check = (value) =>
   isDeliveredRanges(value) &&
-  (value as readonly DeliveredRange[]).every(
-    ({ first, last, deliveryCount }) => isInt32(last - first + 1) && isInt32(deliveryCount),
+  (value as readonly UnfinishedRange[]).every(
+    ({ first, last, deliveryCount, delayMs = 0, archiveCause }) =>
+      isInt32(last - first + 1) &&
+      isInt32(deliveryCount) &&
+      isInt32(delayMs) &&
+      (archiveCause === undefined || archiveCauses.includes(archiveCause)),
   );
-const isShareState = shape({ nextOffset: isCount, unfinished: isStorableRanges, leaderEpoch: optional(isInt32) });
+const isShareState = shape({
+  nextOffset: isCount,
+  unfinished: isStorableRanges,
+  leaderEpoch: optional(isInt32),
+  writtenAtMs: optional(isCount),
+});
 
 const operations: Readonly<Record<ForwardedOperation, Checks>> = {
   consumerHeartbeat: { request: isHeartbeat, result: isHeartbeatResult },
@@ -72,7 +81,12 @@ const operations: Readonly<Record<ForwardedOperation, Checks>> = {
     }),
   },
   deleteGroup: { request: shape(group), result: isNothing },
-  describeShareOffsets: { request: shape(group), result: listOf(shape({ ...shareOffset, finishedCount: isCount })) },
+  describeShareOffsets: {
+    request: shape(group),
+    result: listOf(
+      shape({ ...shareOffset, finishedCount: isCount, postponedCount: optional(isCount), archivingCount: optional(isCount) }),
+    ),
+  },
   alterShareOffsets: {
     request: shape({ ...group, offsets: listOf(shape(shareOffset)), isOnlyMissing: optional((value) => value === true) }),
     result: isNothing,

@@ -117,7 +117,8 @@ function truncateToLog(routed: RoutedPartition, state: ShareState, done: Done<Sh
     if (!common.ok) return done(common);
     const nextOffset = common.value;
     const kept = state.unfinished.filter(({ first }) => first < nextOffset);
-    done(ok({ nextOffset, unfinished: kept.map((each) => ({ ...each, last: Math.min(each.last, nextOffset - 1) as Offset })) }));
+    const unfinished = kept.map((each) => ({ ...each, last: Math.min(each.last, nextOffset - 1) as Offset }));
+    done(ok({ ...state, nextOffset, unfinished }));
   });
 }
 

@@ -80,7 +80,7 @@ export class LogReader {
       (described) => {
         if (!described.ok) return done(described);
         if (described.value.logStart <= from) return done(failed({ error: 'offset-not-available' }));
-        done(guard(() => ok(void window.skip(from, described.value.logStart - 1))));
+        done(guard(() => ok(void window.skipDeleted(from, described.value.logStart))));
       },
     );
   }

@@ -9,10 +9,12 @@ import type { RoutedPartition } from '../routing.js';
 import type { TailFollower, Tails } from '../tails.js';
 import { Admissions, type AdmissionsTotal } from './admissions.js';
 import { Alarm } from './alarm.js';
+import type { DeadLetterWriter } from './dead-letters.js';
 import { coordinatorFull, DurableState, fenced, type StateStore } from './durable-state.js';
 import { LogReader } from './log-reader.js';
+import type { QueueEvents } from './queue-events.js';
 import { Waiters } from './waiters.js';
-import { type CountRecords, InFlightWindow, type Lock } from './window.js';
+import { type ArchivingRange, type CountRecords, InFlightWindow, type Lock, type Skipped } from './window.js';
 
 export interface SharePartitionPorts {
   readonly store: StateStore;
@@ -21,6 +23,8 @@ export interface SharePartitionPorts {
   readonly clock: Clock;
   readonly copy: CopyInto;
   readonly count: CountRecords;
+  readonly events: Pick<QueueEvents, 'onSkipped' | 'onFull'>;
+  readonly deadLetters: Pick<DeadLetterWriter, 'write'>;
   configOf(groupId: string): GroupConfig;
   onException(fields: Readonly<Record<string, unknown>>, error: unknown): void;
 }
@@ -36,6 +40,7 @@ interface Acquirer {
 /** How often a share partition confirms its state epoch, or closes if no member has used it. */
 export const reviewIntervalMs = 10_000;
 const retryDelayMs = 500;
+const archiveRetryDelayMs = { min: 100, max: 5_000 };
 const internal: Failure = { error: 'internal' };
 
 export function notHeld(offset: number): Failure {
@@ -45,7 +50,7 @@ export function notHeld(offset: number): Failure {
 
 /**
  * One partition as consumed by one share group, for one leader epoch and one state epoch. It connects the in-flight window to
- * the log, the coordinator and the clock. Runs on the thread of the shard that leads the partition.
+ * the log, the coordinator, the dead-letter topic and the clock. Runs on the thread of the shard that leads the partition.
  */
 export class SharePartition implements TailFollower {
   readonly waiters: Waiters;
@@ -57,7 +62,7 @@ export class SharePartition implements TailFollower {
   readonly #onClosed: () => void;
   readonly #durable: DurableState;
   readonly #reader: LogReader;
-  readonly #lockAlarm: Alarm;
+  readonly #expiryAlarm: Alarm;
   readonly #reviewAlarm: Alarm;
   readonly #members: Admissions;
   /** Members acquire in turn, because concurrent reads would all return the same batches. */
@@ -65,8 +70,10 @@ export class SharePartition implements TailFollower {
   /** Absent until the state has been loaded, and after the close. */
   #window: InFlightWindow | undefined;
   #onStarted: (() => void) | undefined;
-  #lockAlarmMs = Number.POSITIVE_INFINITY;
+  #expiryAlarmMs = Number.POSITIVE_INFINITY;
   #isReading = false;
+  /** True from the start of an attempt to write dead letters until the next one may start. */
+  #isArchiving = false;
   #isClosed = false;
 
   constructor(
@@ -84,7 +91,7 @@ export class SharePartition implements TailFollower {
     this.#durable = new DurableState(ports.store, groupId, routed);
     this.#reader = new LogReader(routed, ports.copy);
     this.waiters = new Waiters(ports.deadlines, (memberId) => this.#hasRecordsFor(memberId));
-    this.#lockAlarm = new Alarm(ports.deadlines, () => this.#expireLocks());
+    this.#expiryAlarm = new Alarm(ports.deadlines, () => this.#expire());
     this.#reviewAlarm = new Alarm(ports.deadlines, () => this.#review());
   }
 
@@ -108,9 +115,13 @@ export class SharePartition implements TailFollower {
     this.#durable.open(this.#config, this.#ports.clock.wallMs(), (state) => {
       if (this.#isClosed) return;
       if (!state.ok) return this.close(state.error);
-      this.#window = new InFlightWindow(state.value, this.#ports.count);
+      const { clock, count, events } = this.#ports;
+      const onSkipped = (skipped: Skipped) => events.onSkipped(this.#groupId, this.#routed, skipped);
+      this.#window = new InFlightWindow(state.value, { clock, count, onSkipped });
+      this.#watchExpiry(this.#window.nextExpiryMs);
       this.#reviewAlarm.set(reviewIntervalMs);
       this.#admit(this.#members.memberIds);
+      this.#archive();
     });
   }
 
@@ -149,7 +160,8 @@ export class SharePartition implements TailFollower {
     if (!applied.ok) done(applied);
     else if (window?.version !== version) this.#onChanged(done);
     else done(ok(undefined));
-    this.#watchLock(lock.endMs);
+    const postpones = acknowledgements.some(({ delayMs = 0 }) => delayMs > 0);
+    this.#watchExpiry(postpones && window !== undefined ? window.nextExpiryMs : lock.endMs);
   }
 
   /** Makes all of the member's records available to others. */
@@ -167,7 +179,7 @@ export class SharePartition implements TailFollower {
     this.failure = failure;
     this.#window = undefined;
     this.#members.clear();
-    this.#lockAlarm.cancel();
+    this.#expiryAlarm.cancel();
     this.#reviewAlarm.cancel();
     this.#ports.tails.unfollow(this.#routed, this);
     this.#onClosed();
@@ -240,7 +252,7 @@ export class SharePartition implements TailFollower {
     const { version } = window;
     const claim = () => {
       const lock = this.#newLock(memberId);
-      this.#watchLock(lock.endMs);
+      this.#watchExpiry(lock.endMs);
       return { ...limits, lock };
     };
     const read = { ...limits, window, from, end: this.#visibleEnd(config), isolation: config.shareIsolationLevel };
@@ -268,7 +280,37 @@ export class SharePartition implements TailFollower {
 
   #onChanged(done: Done<undefined>): void {
     this.#write(done);
+    this.#archive();
     this.#wakeNext();
+  }
+
+  /**
+   * Writes the dead letters of the archiving records, and retries until that succeeds. The state is stored first. Otherwise a
+   * new leader could deliver a record that already has a dead letter.
+   */
+  #archive(delayMs = archiveRetryDelayMs.min): void {
+    const ranges = this.#isArchiving ? [] : (this.#window?.archiving ?? []);
+    if (ranges.length === 0) return;
+    this.#isArchiving = true;
+    const retry = () => {
+      this.#isArchiving = false;
+      this.#archive(Math.min(2 * delayMs, archiveRetryDelayMs.max));
+    };
+    const retryLater = () => void (this.#isClosed || this.#ports.deadlines.add(delayMs, { onDeadline: retry }));
+    this.#write((stored) => {
+      if (!stored.ok) return retryLater();
+      if (this.#config.deadLetterTopic === undefined) return this.#finishArchiving(ranges, 'skipped');
+      const request = { groupId: this.#groupId, source: this.#routed, ranges, isCancelled: () => this.#isClosed };
+      this.#ports.deadLetters.write(request, (written) =>
+        written.length === 0 ? retryLater() : this.#finishArchiving(written, 'dead-lettered'),
+      );
+    });
+  }
+
+  #finishArchiving(ranges: readonly ArchivingRange[], outcome: 'dead-lettered' | 'skipped'): void {
+    this.#isArchiving = false;
+    this.#guard('archive', () => ok(this.#window?.finishArchiving(ranges, outcome)));
+    this.#onChanged(() => undefined);
   }
 
   /** Does nothing while there is no window. After a failure, the next write or review includes the change. */
@@ -282,30 +324,32 @@ export class SharePartition implements TailFollower {
     });
   }
 
-  #watchLock(endMs: number): void {
-    if (endMs >= this.#lockAlarmMs || this.#window === undefined) return;
-    this.#lockAlarmMs = endMs;
-    this.#lockAlarm.set(endMs - this.#ports.clock.monotonicMs());
+  #watchExpiry(endMs: number): void {
+    if (endMs >= this.#expiryAlarmMs || this.#window === undefined) return;
+    this.#expiryAlarmMs = endMs;
+    this.#expiryAlarm.set(endMs - this.#ports.clock.monotonicMs());
   }
 
-  #expireLocks(): void {
+  #expire(): void {
     const window = this.#window;
     if (window === undefined) return;
     const { version } = window;
-    if (!this.#guard('expire', () => ok(window.expire(this.#ports.clock.monotonicMs(), this.#config))).ok) return;
-    this.#lockAlarmMs = Number.POSITIVE_INFINITY;
-    this.#watchLock(window.nextLockEndMs);
+    if (!this.#guard('expire', () => ok(window.expire(this.#config))).ok) return;
+    this.#expiryAlarmMs = Number.POSITIVE_INFINITY;
+    this.#watchExpiry(window.nextExpiryMs);
     if (window.version !== version) this.#onChanged(() => undefined);
+    else this.#wakeNext();
   }
 
   #review(): void {
     for (const memberId of this.waiters.memberIds) this.#members.touch(memberId);
     this.#members.removeIdle();
     const isStored = this.#window?.version === this.#durable.storedVersion;
-    if (this.#members.memberIds.length === 0 && isStored && this.#window?.nextLockEndMs === Number.POSITIVE_INFINITY) {
+    if (this.#members.memberIds.length === 0 && isStored && this.#window?.isIdle === true) {
       this.close(undefined);
       return;
     }
+    if (this.#window?.isFull === true) this.#ports.events.onFull(this.#groupId, this.#routed);
     this.#reviewAlarm.set(reviewIntervalMs);
     // This repeats a write that has failed, and wakes members after a change of the group's configs.
     this.#admit(this.#members.memberIds);

@@ -2,12 +2,22 @@ import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Offset } from '../../model/offset.js';
 import { type Acknowledgement, acknowledgeTypes, type DeliveredRange } from '../../model/share-records.js';
-import type { ShareState } from '../../model/share-requests.js';
-import { type BatchSpan, type Claim, InFlightWindow, type Lock, type WindowRules } from './window.js';
+import type { ArchiveCause, ShareState } from '../../model/share-requests.js';
+import {
+  type BatchSpan,
+  type Claim,
+  InFlightWindow,
+  type Lock,
+  type Skipped,
+  unfinishedMax,
+  type WindowPorts,
+  type WindowRules,
+} from './window.js';
 
 const empty: ShareState = { nextOffset: 0 as Offset, unfinished: [] };
-const rules: WindowRules = { shareDeliveryCountLimit: 3, sharePartitionMaxRecordLocks: 100 };
-const noCount = () => undefined;
+const rules: WindowRules = { shareDeliveryCountLimit: 3, sharePartitionMaxRecordLocks: 100, deadLetterTopic: undefined };
+const clockAt = (monotonicMs: number, wallMs = 0) => ({ monotonicMs: () => monotonicMs, wallMs: () => wallMs });
+const ports: WindowPorts = { clock: clockAt(0), count: () => undefined, onSkipped: () => undefined };
 const batch = (first: number, last: number): BatchSpan => ({ first, last, isDeliverable: true });
 const ack = (first: number, last: number, type: Acknowledgement['type']) => ({ first, last, type }) as Acknowledgement;
 const lockOf = (memberId: string, endMs = 10): Lock => ({ memberId, endMs });
@@ -24,14 +34,14 @@ const expand = (ranges: readonly DeliveredRange[]) =>
   );
 
 test('many small batches become one range', () => {
-  const window = new InFlightWindow(empty, noCount);
+  const window = new InFlightWindow(empty, ports);
   const batches = Array.from({ length: 50 }, (_, offset) => batch(offset, offset));
   expect(window.acquire(0, batches, claim('a'), rules)).toEqual([{ first: 0, last: 49, deliveryCount: 1 }]);
   expect(window.state).toEqual({ nextOffset: 50, unfinished: [{ first: 0, last: 49, deliveryCount: 0 }] });
 });
 
 test('the record limit ends with a whole batch unless it is strict, and the lock limit is always strict', () => {
-  const window = new InFlightWindow(empty, noCount);
+  const window = new InFlightWindow(empty, ports);
   const batches = [batch(0, 9), batch(10, 999)];
   expect(window.acquire(0, batches, claim('a', 3, true), rules)).toEqual([{ first: 0, last: 2, deliveryCount: 1 }]);
   expect(window.acquire(3, batches, claim('b', 3), rules)).toEqual([{ first: 3, last: 9, deliveryCount: 1 }]);
@@ -42,7 +52,7 @@ test('the record limit ends with a whole batch unless it is strict, and the lock
 });
 
 test('the last attempt delivers one record alone, so a record that crashes its consumer is the only one discarded', () => {
-  const window = new InFlightWindow(empty, noCount);
+  const window = new InFlightWindow(empty, ports);
   const accepted: number[] = [];
   for (let from = window.firstAvailable(5, rules); from !== undefined; from = window.firstAvailable(5, rules)) {
     const offsets = expand(window.acquire(from, [batch(0, 4)], claim('a'), rules)).map(([offset]) => offset as number);
@@ -55,8 +65,49 @@ test('the last attempt delivers one record alone, so a record that crashes its c
   expect(window.state).toEqual({ nextOffset: 5, unfinished: [] });
 });
 
+test('postponed records use no locks, and at the limit on unfinished records only earlier ones are delivered', () => {
+  let nowMs = 0;
+  const window = new InFlightWindow(empty, { ...ports, clock: { monotonicMs: () => nowMs, wallMs: () => 0 } });
+  const acquire = () => window.acquire(window.firstAvailable(20_000, rules) ?? 0, [batch(0, 19_999)], claim('a'), rules);
+  for (let first = 0; first < unfinishedMax; first += 100) {
+    expect(acquire()).toEqual([{ first, last: first + 99, deliveryCount: 1 }]);
+    window.acknowledge([{ ...ack(first, first + 99, 'release'), delayMs: 1000 }], lockOf('a'), rules);
+  }
+  expect([window.isFull, window.firstAvailable(20_000, rules), window.state.unfinished.length]).toEqual([true, undefined, 1]);
+  nowMs = 1000;
+  window.expire(rules);
+  expect(acquire()).toEqual([{ first: 0, last: 99, deliveryCount: 2 }]);
+  window.acknowledge([ack(0, 0, 'accept')], lockOf('a'), rules);
+  expect(window.isFull).toBe(false);
+});
+
+test.each([
+  ['agrees', 20_000, 40_000],
+  ['is a year behind', -3e10, 60_000],
+  ['is a year ahead', 3e10, Number.POSITIVE_INFINITY],
+])("a delay never grows when the new leader's clock %s", (_name, elapsedMs, dueMs) => {
+  const window = new InFlightWindow(empty, { ...ports, clock: clockAt(5000, 1e12) });
+  window.acquire(0, [batch(0, 0)], claim('a'), rules);
+  window.acknowledge([{ ...ack(0, 0, 'release'), delayMs: 60_000 }], lockOf('a'), rules);
+  const next = new InFlightWindow(window.state, { ...ports, clock: clockAt(0, 1e12 + elapsedMs) });
+  expect([next.nextExpiryMs, next.firstAvailable(1, rules)]).toEqual([dueMs, Number.isFinite(dueMs) ? undefined : 0]);
+});
+
+test('deleting the log skips and reports the unfinished and undelivered records, but not the locked and archiving ones', () => {
+  const skipped: Skipped[] = [];
+  const window = new InFlightWindow(empty, { ...ports, onSkipped: (each) => skipped.push(each) });
+  window.acquire(0, [batch(0, 4)], claim('a'), rules);
+  const outcomes = [ack(0, 0, 'release'), { ...ack(1, 1, 'release'), delayMs: 500 }, ack(2, 2, 'reject'), ack(3, 3, 'accept')];
+  window.acknowledge(outcomes, lockOf('a'), { ...rules, deadLetterTopic: 'dlq.t' });
+  window.skipDeleted(0, 10);
+  expect(skipped).toEqual([{ offset: 0, count: 7, reason: 'deleted' }]);
+  expect(window.state.unfinished.map(({ first }) => first)).toEqual([2, 4]);
+});
+
 interface ModelRecord {
   isFinished: boolean;
+  dueMs?: number | undefined;
+  archiveCause?: ArchiveCause | undefined;
   deliveryCount: number;
   lock: Lock | undefined;
 }
@@ -64,6 +115,8 @@ interface ModelRecord {
 /** The same rules, one offset at a time. `records` has an entry for each offset below the next one. */
 class Model {
   records: ModelRecord[] = [];
+  nowMs = 0;
+  readonly skipped: string[] = [];
   readonly rules: WindowRules;
 
   constructor(rules: WindowRules) {
@@ -72,9 +125,9 @@ class Model {
 
   isAvailable(offset: number): boolean {
     const record = this.records[offset];
-    if (record !== undefined) return !record.isFinished && record.lock === undefined;
-    const unfinishedCount = this.records.filter(({ isFinished }) => !isFinished).length;
-    return offset === this.records.length && unfinishedCount < this.rules.sharePartitionMaxRecordLocks;
+    if (this.records.filter(({ lock }) => lock !== undefined).length >= this.rules.sharePartitionMaxRecordLocks) return false;
+    if (record === undefined) return offset === this.records.length;
+    return !record.isFinished && (record.lock ?? record.dueMs ?? record.archiveCause) === undefined;
   }
 
   recordAt(offset: number): ModelRecord {
@@ -84,7 +137,7 @@ class Model {
 
   skip(first: number, last: number): void {
     for (let offset = first; offset <= last; offset++)
-      this.recordAt(offset).isFinished ||= this.recordAt(offset).lock === undefined;
+      this.recordAt(offset).isFinished ||= (this.recordAt(offset).lock ?? this.recordAt(offset).archiveCause) === undefined;
   }
 
   acquire(from: number, batches: readonly BatchSpan[], { recordsMax, isRecordsMaxStrict, lock }: Claim): number[][] {
@@ -109,21 +162,30 @@ class Model {
   }
 
   acknowledge(acknowledgements: readonly Acknowledgement[], lock: Lock): number | undefined {
-    const each = acknowledgements.flatMap(({ first, last, type }) =>
-      Array.from({ length: last - first + 1 }, (_, at) => ({ offset: first + at, type })),
+    const each = acknowledgements.flatMap(({ first, last, type, delayMs }) =>
+      Array.from({ length: last - first + 1 }, (_, at) => ({ offset: first + at, type, delayMs })),
     );
     const notHeld = each.find(({ offset }) => this.records[offset]?.lock?.memberId !== lock.memberId);
     if (notHeld !== undefined) return notHeld.offset;
-    for (const { offset, type } of each) {
-      if (type === 'release') this.unlock(this.recordAt(offset));
+    for (const { offset, type, delayMs } of each) {
+      if (type === 'release') this.unlock(this.recordAt(offset), delayMs);
+      else if (type === 'reject') this.giveUp(this.recordAt(offset), 'rejected');
       else Object.assign(this.recordAt(offset), type === 'renew' ? { lock } : { lock: undefined, isFinished: true });
     }
     return undefined;
   }
 
-  unlock(record: ModelRecord): void {
+  unlock(record: ModelRecord, delayMs = 0): void {
     record.lock = undefined;
-    record.isFinished = record.deliveryCount >= this.rules.shareDeliveryCountLimit;
+    if (record.deliveryCount >= this.rules.shareDeliveryCountLimit) this.giveUp(record, 'delivery-limit');
+    else if (delayMs > 0) record.dueMs = this.nowMs + delayMs;
+  }
+
+  giveUp(record: ModelRecord, cause: ArchiveCause): void {
+    record.lock = undefined;
+    record.isFinished = this.rules.deadLetterTopic === undefined;
+    if (record.isFinished) this.skipped.push(`${this.records.indexOf(record)} ${cause}`);
+    else record.archiveCause = cause;
   }
 
   /** The state from which a new leader would continue. */
@@ -152,19 +214,32 @@ const step = fc.oneof(
       kind: kind('acknowledge'),
       member,
       pick: fc.nat(),
-      ranges: fc.array(fc.record({ gap: small(0, 1), size: small(1, 3), type: fc.constantFrom(...acknowledgeTypes) }), {
-        minLength: 1,
-        maxLength: 2,
-      }),
+      ranges: fc.array(
+        fc.record({
+          gap: small(0, 1),
+          size: small(1, 3),
+          type: fc.constantFrom(...acknowledgeTypes),
+          delayMs: fc.constantFrom(0, 300, 1200),
+        }),
+        {
+          minLength: 1,
+          maxLength: 2,
+        },
+      ),
     }),
   },
   { weight: 2, arbitrary: fc.record({ kind: kind('release'), member }) },
-  { weight: 2, arbitrary: fc.record({ kind: kind('time'), ms: small(1, 8) }) },
+  { weight: 2, arbitrary: fc.record({ kind: kind('time'), ms: small(1, 8).map((count) => 100 * count) }) },
+  { weight: 1, arbitrary: fc.record({ kind: kind('archive'), rangesCount: small(1, 3) }) },
   { weight: 1, arbitrary: fc.record({ kind: kind('failover') }) },
   { weight: 2, arbitrary: fc.record({ kind: kind('compact'), pick: fc.nat() }) },
 );
 const scenario = fc.record({
-  rules: fc.record({ shareDeliveryCountLimit: small(2, 4), sharePartitionMaxRecordLocks: small(3, 15) }),
+  rules: fc.record({
+    shareDeliveryCountLimit: small(2, 4),
+    sharePartitionMaxRecordLocks: small(3, 15),
+    deadLetterTopic: fc.constantFrom(undefined, 'dlq.t'),
+  }),
   shapes: fc.array(
     fc.record({ gap: fc.constantFrom(0, 0, 0, 2), size: small(1, 6), isDeliverable: fc.constantFrom(true, true, true, false) }),
     { minLength: 15, maxLength: 15 },
@@ -181,7 +256,7 @@ function placed<T extends { readonly gap: number; readonly size: number }>(start
   });
 }
 
-test('the window agrees with a model of single records, and its version changes whenever a record is finished or unlocked', () => {
+test('the window agrees with a model of single records, and its version changes whenever a record is finished, unlocked or given up', () => {
   const seen = new Set<string>();
   const property = fc.property(scenario, ({ rules, shapes, steps }) => {
     const log = placed(0, shapes);
@@ -189,47 +264,72 @@ test('the window agrees with a model of single records, and its version changes 
     const model = new Model(rules);
     const count = (event: string, size: number) => void (size > 0 && seen.add(event));
     const outcomes = () =>
-      JSON.stringify(model.durable.flatMap((each, offset) => (each.isFinished || each.deliveryCount > 0 ? [offset, each] : [])));
-    let window = new InFlightWindow(empty, count);
-    let nowMs = 0;
+      JSON.stringify(
+        model.durable.flatMap((each, offset) =>
+          each.isFinished || each.deliveryCount > 0 ? [offset, { ...each, dueMs: undefined }] : [],
+        ),
+      );
+    const skipped: string[] = [];
+    const onSkipped = ({ offset, count, reason }: Skipped) =>
+      skipped.push(...Array.from({ length: count }, (_, at) => `${offset + at} ${reason}`));
+    const ports = { count, onSkipped, clock: { monotonicMs: () => model.nowMs, wallMs: () => 1e12 + model.nowMs } };
+    let window = new InFlightWindow(empty, ports);
     for (const each of steps) {
       const before = { version: window.version, outcomes: outcomes() };
       const from = window.firstAvailable(end, rules);
       expect(from).toBe(Array.from({ length: end }, (_, offset) => offset).find((offset) => model.isAvailable(offset)));
       if (each.kind === 'acquire' && from !== undefined) {
         const batches = log.filter(({ last }) => last >= from).slice(0, each.batchesCount);
-        const wanted = { ...claim(each.member, each.recordsMax, each.isStrict), lock: lockOf(each.member, nowMs + 10) };
+        const wanted = { ...claim(each.member, each.recordsMax, each.isStrict), lock: lockOf(each.member, model.nowMs + 1000) };
         expect(expand(window.acquire(from, batches, wanted, rules))).toEqual(model.acquire(from, batches, wanted));
       } else if (each.kind === 'acknowledge') {
         const locked = model.records.flatMap(({ lock }, offset) => (lock === undefined ? [] : [offset]));
-        const [ranges, lock] = [placed(locked[each.pick % locked.length] ?? 0, each.ranges), lockOf(each.member, nowMs + 10)];
+        const [ranges, lock] = [
+          placed(locked[each.pick % locked.length] ?? 0, each.ranges),
+          lockOf(each.member, model.nowMs + 1000),
+        ];
         expect(window.acknowledge(ranges, lock, rules)).toBe(model.acknowledge(ranges, lock));
       } else if (each.kind === 'release') {
         window.release(each.member, rules);
         for (const record of model.records) if (record.lock?.memberId === each.member) model.unlock(record);
       } else if (each.kind === 'time') {
-        nowMs += each.ms;
-        window.expire(nowMs, rules);
-        for (const record of model.records) if (record.lock !== undefined && record.lock.endMs <= nowMs) model.unlock(record);
+        model.nowMs += each.ms;
+        window.expire(rules);
+        for (const record of model.records) {
+          if (record.lock !== undefined && record.lock.endMs <= model.nowMs) model.unlock(record);
+          if (record.dueMs !== undefined && record.dueMs <= model.nowMs) record.dueMs = undefined;
+        }
+      } else if (each.kind === 'archive' && window.archiving.length > 0) {
+        const written = window.archiving.slice(0, each.rangesCount);
+        window.finishArchiving(written, 'dead-lettered');
+        for (const [offset] of expand(written as unknown as DeliveredRange[])) {
+          expect(model.recordAt(offset as number).archiveCause).toBeDefined();
+          model.recordAt(offset as number).isFinished = true;
+        }
       } else if (each.kind === 'compact') {
         // Removes a batch that has been delivered, whose records may be locked. The last batch always stays.
         const delivered = log.slice(0, -1).filter(({ first }) => first < model.records.length);
         if (delivered.length > 0) log.splice(each.pick % delivered.length, 1);
       } else if (each.kind === 'failover') {
-        window = new InFlightWindow(window.state, count);
+        window = new InFlightWindow(window.state, ports);
         model.records = model.durable;
       }
       const { nextOffset, unfinished } = window.state;
-      const expected = model.durable.flatMap(({ isFinished, deliveryCount }, offset) =>
-        isFinished ? [] : [[offset, deliveryCount]],
+      const expected = model.durable.flatMap(({ isFinished, deliveryCount, dueMs, archiveCause }, offset) =>
+        isFinished ? [] : [[offset, deliveryCount, dueMs && dueMs - model.nowMs, archiveCause]],
       );
-      const lockEndMs = Math.min(...model.records.map(({ lock }) => lock?.endMs ?? Number.POSITIVE_INFINITY));
+      const stored = unfinished.flatMap((range) =>
+        expand([range]).map((record) => [...record, range.delayMs, range.archiveCause]),
+      );
+      const expiryMs = Math.min(
+        ...model.records.flatMap(({ isFinished, lock, dueMs }) => (isFinished ? [] : (lock?.endMs ?? dueMs ?? []))),
+      );
       const isChanged = each.kind !== 'failover' && window.version > before.version;
-      expect(JSON.stringify([nextOffset, expand(unfinished), window.nextLockEndMs, isChanged])).toBe(
-        JSON.stringify([model.records.length, expected, lockEndMs, outcomes() !== before.outcomes]),
+      expect(JSON.stringify([nextOffset, stored, window.nextExpiryMs, isChanged, skipped])).toBe(
+        JSON.stringify([model.records.length, expected, expiryMs, outcomes() !== before.outcomes, model.skipped]),
       );
     }
   });
   fc.assert(property, { numRuns: 200 });
-  expect([...seen].sort()).toEqual(['accepted', 'acquired', 'discarded', 'expired', 'rejected', 'released']);
+  expect([...seen].sort()).toEqual(['accepted', 'acquired', 'dead-lettered', 'discarded', 'expired', 'rejected', 'released']);
 });

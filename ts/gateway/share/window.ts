@@ -1,11 +1,30 @@
 import { assert } from '../../model/assert.js';
 import type { Offset } from '../../model/offset.js';
+import type { Clock } from '../../model/ports.js';
 import { type Acknowledgement, type AcquireLimits, countOf, type DeliveredRange } from '../../model/share-records.js';
-import type { ShareState } from '../../model/share-requests.js';
+import { type ArchiveCause, remainingDelayMs, type ShareState, type UnfinishedRange } from '../../model/share-requests.js';
 
-/** The events that the metrics count. A record at its delivery limit counts as `discarded`, and also as `released` or `expired`. */
-export const recordEvents = ['acquired', 'accepted', 'rejected', 'released', 'expired', 'discarded'] as const;
+/**
+ * The events that the metrics count. A record at its delivery limit counts as `discarded`, and also as `released` or `expired`.
+ * A postponed record counts as `released`.
+ */
+export const recordEvents = ['acquired', 'accepted', 'rejected', 'released', 'expired', 'discarded', 'dead-lettered'] as const;
 export type CountRecords = (event: (typeof recordEvents)[number], count: number) => void;
+
+/** Records that were finished although no member accepted them, and that have no dead letter. */
+export interface Skipped {
+  /** The lowest of their offsets. */
+  readonly offset: number;
+  readonly count: number;
+  /** `deleted` means that retention or DeleteRecords removed them from the log. */
+  readonly reason: ArchiveCause | 'deleted';
+}
+
+export interface WindowPorts {
+  readonly clock: Pick<Clock, 'monotonicMs' | 'wallMs'>;
+  readonly count: CountRecords;
+  onSkipped(skipped: Skipped): void;
+}
 
 export interface Lock {
   readonly memberId: string;
@@ -17,6 +36,7 @@ export interface Lock {
 export interface WindowRules {
   readonly shareDeliveryCountLimit: number;
   readonly sharePartitionMaxRecordLocks: number;
+  readonly deadLetterTopic: string | undefined;
 }
 
 export interface Claim extends Omit<AcquireLimits, 'sizeMax'> {
@@ -30,44 +50,70 @@ export interface BatchSpan {
   readonly isDeliverable: boolean;
 }
 
+export interface ArchivingRange {
+  readonly first: number;
+  readonly last: number;
+  readonly deliveryCount: number;
+  readonly archiveCause: ArchiveCause;
+}
+
+/** At most one of the optional fields is set. Without any, the records are available for another delivery. */
 interface Range {
   readonly first: number;
   readonly last: number;
   readonly deliveryCount: number;
-  /** Absent if the records are available for another delivery. */
   readonly lock?: Lock | undefined;
+  /** Monotonic time until which the records are postponed. */
+  readonly dueMs?: number | undefined;
+  readonly archiveCause?: ArchiveCause | undefined;
 }
 
-/** Overrides a higher setting, so that the state always fits in one record and in one message between nodes. */
-const unfinishedMax = 10_000;
+/** The most unfinished records, so that the state always fits in one record and in one message between nodes. */
+export const unfinishedMax = 10_000;
+/** Due times are rounded up to a multiple of this, so that neighboring records that are postponed together share a range. */
+const dueStepMs = 100;
 
 /**
- * The records of one share partition that are in flight: a pure state machine over ranges of offsets.
+ * The records of one share partition that are in flight: a state machine over ranges of offsets, without I/O or timers.
  *
- *   offsets │ … 17     │ 18 19  │ 20 21 22 │ 23 24 25  │ 26 …
- *   state   │ finished │ locked │ finished │ available │ never delivered
- *                        ▲                               ▲
- *                        start offset                    nextOffset
+ *   offsets │ … 17     │ 18 19  │ 20 21 22 │ 23 24     │ 25        │ 26 27     │ 28 …
+ *   state   │ finished │ locked │ finished │ postponed │ archiving │ available │ never delivered
+ *                        ▲                                                       ▲
+ *                        start offset                                            nextOffset
  *
- * A member holds a locked record. An available record was released or its lock expired, and waits for another delivery. A finished
- * record was accepted or rejected, or has reached its delivery limit. The start offset is that of the oldest unfinished record.
+ * A member holds a locked record. An available record was released or its lock expired, and waits for another delivery. A postponed
+ * record was released with a delay, and becomes available when that ends. An archiving record was rejected or has reached its delivery
+ * limit, and waits for its dead letter to be written. The start offset is that of the oldest unfinished record.
  *
- * Only unfinished records are kept, and `sharePartitionMaxRecordLocks` bounds their number. A slow record therefore does not
- * hold up the ones after it.
+ * Invariants:
+ * 1. A record is finished only because it was accepted, has a dead letter, is reported to `onSkipped`, or has no deliverable
+ *    record in the log.
+ * 2. An archiving record is never delivered again. Only `finishArchiving` finishes it, even if the log no longer has it.
+ * 3. A postponed record is not delivered before its delay has ended. Delays run on the monotonic clock, and the wall clock only
+ *    measures the time between storing a state and loading it.
+ * 4. `sharePartitionMaxRecordLocks` bounds only the locked records, so slow, postponed and archiving records do not hold up the
+ *    ones after them. With `unfinishedMax` unfinished records, no record is delivered for the first time.
  */
 export class InFlightWindow {
-  readonly #count: CountRecords;
+  readonly #ports: WindowPorts;
   /** The unfinished records, in order of offset and all below `#nextOffset`. */
   readonly #ranges: Range[];
   #nextOffset: number;
-  #unfinishedCount: number;
+  #unfinishedCount = 0;
+  #lockedCount = 0;
+  #archivingCount = 0;
   #version = 1;
 
-  constructor({ nextOffset, unfinished }: ShareState, count: CountRecords) {
-    this.#count = count;
-    this.#ranges = [...unfinished];
-    this.#nextOffset = nextOffset;
-    this.#unfinishedCount = countOf(unfinished);
+  constructor(state: ShareState, ports: WindowPorts) {
+    const [nowMs, wallMs] = [ports.clock.monotonicMs(), ports.clock.wallMs()];
+    this.#ports = ports;
+    this.#nextOffset = state.nextOffset;
+    this.#ranges = state.unfinished.map((stored) => {
+      const { first, last, deliveryCount, archiveCause } = stored;
+      const delayMs = remainingDelayMs(state, stored, wallMs);
+      return { first, last, deliveryCount, archiveCause, dueMs: delayMs > 0 ? nowMs + delayMs : undefined };
+    });
+    for (const range of this.#ranges) this.#addToCounts(range, 1);
   }
 
   /** Increases with every change that must become durable. Acquiring a record is no such change. */
@@ -77,17 +123,42 @@ export class InFlightWindow {
 
   /** The state from which a new leader would continue. It does not count the deliveries that are still locked. */
   get state(): ShareState {
-    const unfinished: DeliveredRange[] = [];
-    for (const { first, last, deliveryCount, lock } of this.#ranges)
-      append(unfinished, { first, last, deliveryCount: lock === undefined ? deliveryCount : deliveryCount - 1 });
-    return { nextOffset: this.#nextOffset as Offset, unfinished };
+    const { clock } = this.#ports;
+    const nowMs = clock.monotonicMs();
+    const ranges: Range[] = [];
+    for (const range of this.#ranges) {
+      const { first, last, deliveryCount, lock } = range;
+      append(ranges, lock === undefined ? range : { first, last, deliveryCount: deliveryCount - 1 });
+    }
+    const unfinished = ranges.map(({ first, last, deliveryCount, dueMs = nowMs, archiveCause }): UnfinishedRange => {
+      const range = { first: first as Offset, last: last as Offset, deliveryCount };
+      if (dueMs > nowMs) return { ...range, delayMs: Math.ceil(dueMs - nowMs) };
+      return archiveCause === undefined ? range : { ...range, archiveCause };
+    });
+    const state = { nextOffset: this.#nextOffset as Offset, unfinished };
+    return unfinished.some(({ delayMs }) => delayMs !== undefined) ? { ...state, writtenAtMs: clock.wallMs() } : state;
   }
 
-  /** Infinite if no record is locked. */
-  get nextLockEndMs(): number {
+  /** When the next lock or delay ends. Infinite if no record is locked or postponed. */
+  get nextExpiryMs(): number {
     let endMs = Number.POSITIVE_INFINITY;
-    for (const { lock } of this.#ranges) if (lock !== undefined) endMs = Math.min(endMs, lock.endMs);
+    for (const { lock, dueMs } of this.#ranges) endMs = Math.min(endMs, lock?.endMs ?? dueMs ?? endMs);
     return endMs;
+  }
+
+  /** True if no record is locked or archiving. The stored state then holds everything that matters until the next fetch. */
+  get isIdle(): boolean {
+    return this.#lockedCount === 0 && this.#archivingCount === 0;
+  }
+
+  get isFull(): boolean {
+    return this.#unfinishedCount >= unfinishedMax;
+  }
+
+  get archiving(): readonly ArchivingRange[] {
+    return this.#archivingCount === 0
+      ? []
+      : this.#ranges.filter((range): range is ArchivingRange => range.archiveCause !== undefined);
   }
 
   /** The lowest offset below `end` that can be acquired. */
@@ -104,18 +175,42 @@ export class InFlightWindow {
       if (isDeliverable && !this.#acquireIn(Math.max(at, first), last, acquisition, rules)) break;
       at = last + 1;
     }
-    this.#count('acquired', acquisition.count);
+    this.#ports.count('acquired', acquisition.count);
     return acquisition.ranges;
   }
 
-  /** Finishes offsets that have no record to deliver. Locked ones stay, so that their member can still acknowledge them. */
+  /**
+   * Finishes offsets that have no record to deliver. Locked ones stay, so that their member can still acknowledge them, and so do
+   * archiving ones.
+   */
   skip(first: number, last: number): void {
     if (last < first) return;
     assert(first <= this.#nextOffset, 'skipping offsets must not pass over undelivered records');
     const unfinishedCount = this.#unfinishedCount;
-    this.#rewrite(first, last, (range) => (range.lock === undefined ? undefined : range));
+    this.#rewrite(first, last, (range) => (range.lock === undefined && range.archiveCause === undefined ? undefined : range));
     if (last >= this.#nextOffset || this.#unfinishedCount < unfinishedCount) this.#version += 1;
     this.#nextOffset = Math.max(this.#nextOffset, last + 1);
+  }
+
+  /** Skips the offsets below the log start offset, and reports those that were unfinished or never delivered. */
+  skipDeleted(first: number, logStart: number): void {
+    const countBefore = this.#unfinishedCount + Math.max(0, logStart - this.#nextOffset);
+    this.skip(first, logStart - 1);
+    const count = countBefore - this.#unfinishedCount;
+    if (count > 0) this.#ports.onSkipped({ offset: first, count, reason: 'deleted' });
+  }
+
+  /** Finishes archiving records, because their dead letters are written or the group no longer has a dead-letter topic. */
+  finishArchiving(ranges: readonly ArchivingRange[], outcome: 'dead-lettered' | 'skipped'): void {
+    for (const { first, last, archiveCause } of ranges) {
+      this.#rewrite(first, last, (range) => {
+        assert(range.archiveCause !== undefined, 'only archiving records can have a dead letter');
+        return undefined;
+      });
+      if (outcome === 'skipped') this.#ports.onSkipped({ offset: first, count: last - first + 1, reason: archiveCause });
+    }
+    if (outcome === 'dead-lettered') this.#ports.count(outcome, countOf(ranges));
+    this.#version += 1;
   }
 
   /**
@@ -127,13 +222,13 @@ export class InFlightWindow {
       const notHeld = this.#firstNotHeld(first, last, lock.memberId);
       if (notHeld !== undefined) return notHeld;
     }
-    for (const { first, last, type } of acknowledgements) {
+    for (const { first, last, type, delayMs } of acknowledgements) {
       if (type === 'renew') this.#rewrite(first, last, (range) => ({ ...range, lock }));
-      else if (type === 'release') this.#rewrite(first, last, (range) => this.#unlocked(range, 'released', rules));
+      else if (type === 'release') this.#rewrite(first, last, (range) => this.#unlocked(range, 'released', rules, delayMs));
       else {
-        this.#rewrite(first, last, () => undefined);
+        this.#rewrite(first, last, (range) => (type === 'reject' ? this.#givenUp(range, 'rejected', rules) : undefined));
         this.#version += 1;
-        if (type !== 'gap') this.#count(type === 'accept' ? 'accepted' : 'rejected', last - first + 1);
+        if (type !== 'gap') this.#ports.count(type === 'accept' ? 'accepted' : 'rejected', last - first + 1);
       }
     }
     return undefined;
@@ -145,10 +240,13 @@ export class InFlightWindow {
     );
   }
 
-  expire(nowMs: number, rules: WindowRules): void {
-    this.#rewrite(0, this.#nextOffset, (range) =>
-      range.lock !== undefined && range.lock.endMs <= nowMs ? this.#unlocked(range, 'expired', rules) : range,
-    );
+  /** Ends the locks and delays whose time has come. */
+  expire(rules: WindowRules): void {
+    const nowMs = this.#ports.clock.monotonicMs();
+    this.#rewrite(0, this.#nextOffset, (range) => {
+      if (range.lock !== undefined && range.lock.endMs <= nowMs) return this.#unlocked(range, 'expired', rules);
+      return range.dueMs !== undefined && range.dueMs <= nowMs ? { ...range, dueMs: undefined } : range;
+    });
   }
 
   /** Acquires from one batch. Returns whether acquisition may continue with the next. */
@@ -167,15 +265,18 @@ export class InFlightWindow {
     return acquisition.count < recordsMax && this.#nextOffset > last;
   }
 
-  /** The first available range between two offsets. Records that were never delivered are available while there is room. */
+  /** The first range between two offsets that can be locked. It is cut to the limits on locked and unfinished records. */
   #availableIn(first: number, last: number, rules: WindowRules): Range | undefined {
-    if (last < first) return undefined;
+    const locksLeft = rules.sharePartitionMaxRecordLocks - this.#lockedCount;
+    if (last < first || locksLeft <= 0) return undefined;
     for (let index = this.#indexOf(first); index < this.#ranges.length; index++) {
       const range = this.#ranges[index] as Range;
       if (range.first > last) return undefined;
-      if (range.lock === undefined) return { ...range, first: Math.max(first, range.first), last: Math.min(last, range.last) };
+      if (range.lock !== undefined || range.dueMs !== undefined || range.archiveCause !== undefined) continue;
+      const from = Math.max(first, range.first);
+      return { ...range, first: from, last: Math.min(last, range.last, from + locksLeft - 1) };
     }
-    const room = Math.min(rules.sharePartitionMaxRecordLocks, unfinishedMax) - this.#unfinishedCount;
+    const room = Math.min(locksLeft, unfinishedMax - this.#unfinishedCount);
     if (room <= 0 || this.#nextOffset > last) return undefined;
     return { first: this.#nextOffset, last: Math.min(last, this.#nextOffset + room - 1), deliveryCount: 0 };
   }
@@ -189,16 +290,34 @@ export class InFlightWindow {
       return;
     }
     append(this.#ranges, locked);
-    this.#unfinishedCount += last - first + 1;
+    this.#addToCounts(locked, 1);
     this.#nextOffset = last + 1;
   }
 
-  #unlocked({ first, last, deliveryCount }: Range, event: 'released' | 'expired', rules: WindowRules): Range | undefined {
+  #unlocked(range: Range, event: 'released' | 'expired', rules: WindowRules, delayMs = 0): Range | undefined {
+    const { first, last, deliveryCount } = range;
+    const { count, clock } = this.#ports;
     this.#version += 1;
-    this.#count(event, last - first + 1);
-    if (deliveryCount < rules.shareDeliveryCountLimit) return { first, last, deliveryCount };
-    this.#count('discarded', last - first + 1);
+    count(event, last - first + 1);
+    if (deliveryCount >= rules.shareDeliveryCountLimit) {
+      count('discarded', last - first + 1);
+      return this.#givenUp(range, 'delivery-limit', rules);
+    }
+    const dueMs = delayMs > 0 ? Math.ceil((clock.monotonicMs() + delayMs) / dueStepMs) * dueStepMs : undefined;
+    return { first, last, deliveryCount, dueMs };
+  }
+
+  #givenUp({ first, last, deliveryCount }: Range, archiveCause: ArchiveCause, rules: WindowRules): Range | undefined {
+    if (rules.deadLetterTopic !== undefined) return { first, last, deliveryCount, archiveCause };
+    this.#ports.onSkipped({ offset: first, count: last - first + 1, reason: archiveCause });
     return undefined;
+  }
+
+  #addToCounts({ first, last, lock, archiveCause }: Range, sign: 1 | -1): void {
+    const count = sign * (last - first + 1);
+    this.#unfinishedCount += count;
+    if (lock !== undefined) this.#lockedCount += count;
+    if (archiveCause !== undefined) this.#archivingCount += count;
   }
 
   #firstNotHeld(first: number, last: number, memberId: string): number | undefined {
@@ -220,8 +339,11 @@ export class InFlightWindow {
       const inside = { ...range, first: Math.max(first, range.first), last: Math.min(last, range.last) };
       const changed = change(inside);
       if (range.first < first) append(replacement, { ...range, last: first - 1 });
-      if (changed === undefined) this.#unfinishedCount -= inside.last - inside.first + 1;
-      else append(replacement, changed);
+      this.#addToCounts(inside, -1);
+      if (changed !== undefined) {
+        this.#addToCounts(changed, 1);
+        append(replacement, changed);
+      }
       if (range.last > last) append(replacement, { ...range, first: last + 1 });
     }
     if (end > start) this.#ranges.splice(start, end - start, ...replacement);
@@ -253,7 +375,11 @@ function isLastAttempt({ deliveryCount }: Range, { shareDeliveryCountLimit }: Wi
 function append(ranges: Range[], range: Range): void {
   const previous = ranges.at(-1);
   const continues =
-    previous?.last === range.first - 1 && previous.deliveryCount === range.deliveryCount && previous.lock === range.lock;
+    previous?.last === range.first - 1 &&
+    previous.deliveryCount === range.deliveryCount &&
+    previous.lock === range.lock &&
+    previous.dueMs === range.dueMs &&
+    previous.archiveCause === range.archiveCause;
   if (continues) ranges[ranges.length - 1] = { ...previous, last: range.last };
   else ranges.push(range);
 }

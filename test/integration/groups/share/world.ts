@@ -1,10 +1,14 @@
 import type { CoordinatorSettings } from '../../../../ts/coordinator/settings.js';
 import { Deadlines } from '../../../../ts/gateway/deadlines.js';
+import { MissingTopics } from '../../../../ts/gateway/operations/missing-topics.js';
 import { Routing } from '../../../../ts/gateway/routing.js';
 import { ShardCalls } from '../../../../ts/gateway/shard-calls.js';
+import { DeadLetterWriter } from '../../../../ts/gateway/share/dead-letters.js';
 import type { StateStore } from '../../../../ts/gateway/share/durable-state.js';
+import { QueueEvents } from '../../../../ts/gateway/share/queue-events.js';
 import { type HostLimits, hostLimitsWithin, SharePartitions } from '../../../../ts/gateway/share/share-partitions.js';
 import { Shares } from '../../../../ts/gateway/share/shares.js';
+import { Scanner } from '../../../../ts/gateway/subscriptions/filtered/scanner.js';
 import { Tails } from '../../../../ts/gateway/tails.js';
 import { defaultGroupConfig, type GroupConfig } from '../../../../ts/model/group-config.js';
 import type { GroupOperation, GroupOperations } from '../../../../ts/model/group-requests.js';
@@ -12,9 +16,11 @@ import type { TopicId } from '../../../../ts/model/ids.js';
 import type { Offset } from '../../../../ts/model/offset.js';
 import { failed } from '../../../../ts/model/result.js';
 import type { AcknowledgeType, FetchedShare, ShareFetchRequest } from '../../../../ts/model/share-records.js';
+import { recordWork } from '../../../../ts/native/codec.js';
 import { localLeaders } from '../../../support/gateway/local-leaders.js';
 import { MemoryCluster } from '../../../support/gateway/memory-cluster.js';
 import { MemoryShard } from '../../../support/gateway/memory-shard.js';
+import { newProduce } from '../../../support/gateway/produce-operation.js';
 import { recordsIn } from '../../../support/gateway/transactional-batches.js';
 import { Harness } from '../coordinator/harness.js';
 
@@ -36,6 +42,7 @@ export class Leader {
   readonly shard = new MemoryShard();
   readonly host: SharePartitions;
   readonly shares: Shares;
+  readonly events: QueueEvents;
   readonly topicId: TopicId;
   readonly logged: string[] = [];
 
@@ -50,6 +57,27 @@ export class Leader {
     const [deadlines, tails] = [new Deadlines(clock), new Tails()];
     const leaders = localLeaders(routing, deadlines, clock);
     this.cluster.onChange(() => tails.endStale((routed) => leaders.isCurrent(routed)));
+    const log = { debug: () => undefined, info: (fields: object, text: string) => void world.logged.push({ ...fields, text }) };
+    this.events = new QueueEvents({ clock, log, countWriteFailure: () => world.onRecords('write-failed') });
+    const deadLetters = new DeadLetterWriter({
+      routing: {
+        get view() {
+          return { ...routing.view, groupConfigOf: () => world.config };
+        },
+      },
+      commands: this.cluster,
+      produce: newProduce({
+        routing,
+        deadlines,
+        clock,
+        missing: new MissingTopics(routing, this.cluster, 1 << 20),
+        node: { produceRejection: () => undefined },
+      }),
+      scanner: new Scanner(recordWork, () => undefined),
+      turns: { run: (work) => void work(), mustYield: false, continueLater: (work) => work() },
+      clock,
+      events: this.events,
+    });
     this.host = new SharePartitions({
       routing,
       shard: 0,
@@ -59,6 +87,8 @@ export class Leader {
       clock,
       copy: (target, at, source) => target.set(source, at),
       count: (event) => world.onRecords(event),
+      events: this.events,
+      deadLetters,
       onException: (fields, error) => world.onException(fields, error),
       configOf: () => world.config,
       limits,
@@ -85,6 +115,7 @@ export class World {
   /** All leaders that there have been. Former ones keep running, as if they were cut off. */
   readonly leaders: Leader[] = [];
   readonly calls: StateCall[] = [];
+  readonly logged: object[] = [];
   /** While this is set, `settle` leaves the coordinator's appends in flight. */
   isDiskHeld = false;
   onRecords = (_event: string): void => undefined;
@@ -177,8 +208,15 @@ export class World {
   }
 
   /** The value is the name of the error, or `ok`. */
-  startAcknowledge(memberId: string, first: number, last: number, type: AcknowledgeType, leader = this.leader): Later<string> {
-    const acknowledgements = [{ first: first as Offset, last: last as Offset, type }];
+  startAcknowledge(
+    memberId: string,
+    first: number,
+    last: number,
+    type: AcknowledgeType,
+    leader = this.leader,
+    delayMs?: number,
+  ): Later<string> {
+    const acknowledgements = [{ first: first as Offset, last: last as Offset, type, delayMs }];
     const later: Later<string> = {};
     leader.shares.acknowledge({ groupId, memberId }, [{ topicId: leader.topicId, partition: 0, acknowledgements }], ([failure]) =>
       Object.assign(later, { value: failure?.error ?? 'ok' }),

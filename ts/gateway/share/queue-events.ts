@@ -1,0 +1,85 @@
+import type { Clock, DebugLog, Failure } from '../../model/ports.js';
+import type { RoutedPartition } from '../routing.js';
+import { type Skipped, unfinishedMax } from './window.js';
+
+/** How many records of a topic a share group has skipped for one reason. */
+export interface SkippedTotal {
+  readonly group: string;
+  readonly topic: string;
+  readonly reason: Skipped['reason'];
+  readonly count: number;
+}
+
+export interface QueueEventsPorts {
+  readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly log: DebugLog;
+  countWriteFailure(): void;
+}
+
+/** Further groups and topics are counted together, under empty names. */
+const totalsMax = 1_000;
+const groupLengthMax = 200;
+/** Each total gets at most one log line in this time. */
+const logIntervalMs = 1_000;
+
+const keepAdvice = 'set the group config errors.deadletterqueue.topic.name to keep such records';
+const skippedTexts: Readonly<Record<Skipped['reason'], string>> = {
+  rejected: `a share group skipped records that a member rejected; ${keepAdvice}`,
+  'delivery-limit': `a share group skipped records that reached share.delivery.count.limit; ${keepAdvice}`,
+  deleted: "a share group skipped records that were deleted before it had finished them; check its lag and the topic's retention",
+};
+
+/** Logs and counts the events of one thread's share partitions that an operator needs to know about. */
+export class QueueEvents {
+  readonly #ports: QueueEventsPorts;
+  readonly #totals = new Map<string, { total: SkippedTotal; loggedAtMs: number }>();
+
+  constructor(ports: QueueEventsPorts) {
+    this.#ports = ports;
+  }
+
+  get skippedTotals(): readonly SkippedTotal[] {
+    return Array.from(this.#totals.values(), ({ total }) => total);
+  }
+
+  onSkipped(groupId: string, source: RoutedPartition, { offset, count, reason }: Skipped): void {
+    const fields = fieldsOf(groupId, source);
+    const hasRoom = this.#totals.size < totalsMax || this.#totals.has(skippedKeyOf({ ...fields, reason }));
+    const labels = hasRoom ? { group: fields.group, topic: fields.topic, reason } : { group: '', topic: '', reason };
+    const entry = this.#totals.get(skippedKeyOf(labels)) ?? {
+      total: { ...labels, count: 0 },
+      loggedAtMs: Number.NEGATIVE_INFINITY,
+    };
+    entry.total = { ...labels, count: entry.total.count + count };
+    this.#totals.set(skippedKeyOf(labels), entry);
+    const nowMs = this.#ports.clock.monotonicMs();
+    if (nowMs - entry.loggedAtMs < logIntervalMs) return;
+    entry.loggedAtMs = nowMs;
+    this.#ports.log.info({ ...fields, offset, count, total: entry.total.count }, skippedTexts[reason]);
+  }
+
+  onFull(groupId: string, source: RoutedPartition): void {
+    const fields = fieldsOf(groupId, source);
+    const text = `a share group gets no new records from a partition, because ${unfinishedMax} are unfinished; millrace group describe shows how many are postponed or wait for the dead-letter topic`;
+    this.#ports.log.info(fields, text, `full queue ${fields.topic} ${fields.group}`);
+  }
+
+  onWriteFailed(groupId: string, source: RoutedPartition, deadLetterTopic: string, { error, message }: Failure): void {
+    const fields = { ...fieldsOf(groupId, source), deadLetterTopic, error, reason: message };
+    const text = 'dead letters could not be written; their records stay unfinished, and the write is retried';
+    this.#ports.countWriteFailure();
+    this.#ports.log.info(fields, text, `dead letters ${error} ${deadLetterTopic} ${fields.group}`);
+  }
+
+  onNotCopied(groupId: string, source: RoutedPartition, offset: number, reason: string): void {
+    this.#ports.log.info({ ...fieldsOf(groupId, source), offset, reason }, 'a dead letter was written without its key and value');
+  }
+}
+
+export function skippedKeyOf({ group, topic, reason }: Omit<SkippedTotal, 'count'>): string {
+  return `${reason} ${topic} ${group}`;
+}
+
+function fieldsOf(groupId: string, { topic, route }: RoutedPartition) {
+  return { group: groupId.slice(0, groupLengthMax), topic: topic.name, partition: route.partition };
+}
