@@ -239,6 +239,16 @@ export const liveDataTables: readonly Table[] = [
     rows: { 'live-data/reconnect': '2000 tables' },
   },
   {
+    title: 'Request and reply, against NATS core',
+    description:
+      'Round trip in ms of a request and a reply of 100 B each, on one node with `buffered` topics. Millrace stores both records, and NATS core stores nothing. Each system’s official JavaScript client is used, and NATS uses its own protocol instead of WebSocket. The caller and the server have a connection each, in one process. CPU is in seconds per million requests.',
+    columns: {
+      ...{ 'p50 ratio': 'p50_ratio', 'p99 ratio': 'p99_ratio', p50: 'ours_p50_ms', 'NATS: p50': 'nats_p50_ms' },
+      ...{ p99: 'ours_p99_ms', 'NATS: p99': 'nats_p99_ms', CPU: 'ours_cpu_per_million', 'NATS: CPU': 'nats_cpu_per_million' },
+    },
+    rows: { 'request-reply/1 in flight': 'One request at a time', 'request-reply/32 in flight': '32 requests at a time' },
+  },
+  {
     title: 'An honest producer while a hostile client sends its worst requests',
     description:
       'The p99 of the producer, divided by its usual value. The hostile client sends requests that are throttled or rejected, and then the largest that are exempt from the element quota. Memory is a share of the documented bound.',

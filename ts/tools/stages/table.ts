@@ -92,6 +92,7 @@ const otherClients: readonly Stage[] = [
   conformanceStage('kafka-platformatic', ['platformatic'], 'kcat'),
   conformanceStage('compaction', ['compaction', 'imports'], 'kcat'),
   conformanceStage('live-data', ['live-data'], 'kcat'),
+  conformanceStage('request-reply', ['request-reply'], 'jvm'),
   conformanceStage('kafka-authentication', ['authentication'], 'jvm'),
   conformanceStage('login-java', ['login-java', 'login-kafkajs'], 'jvm'),
   conformanceStage('login-librdkafka', ['login-librdkafka'], 'python311'),
