@@ -170,6 +170,24 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} has high lag on topic {{ $labels.topic }}."
           runbook: docs/OPERATING.md#millraceconsumerlag
+      - alert: MillraceQueueSkipping
+        # A series appears with its first skipped record, which increase() alone would miss.
+        expr: >-
+          sum by (job, group, topic, reason) (
+            increase(millrace_share_group_skipped_records_total[15m]) > 0
+            or (millrace_share_group_skipped_records_total unless last_over_time(millrace_share_group_skipped_records_total[1h] offset 15m))
+          )
+        labels: { severity: ticket }
+        annotations:
+          summary: "Queue {{ $labels.group }} has skipped jobs of topic {{ $labels.topic }}: {{ $labels.reason }}."
+          runbook: docs/OPERATING.md#millracequeueskipping
+      - alert: MillraceDeadLettersFailing
+        expr: increase(millrace_gateway_dead_letter_write_failures_total[2m]) > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "A queue's dead letters cannot be written."
+          runbook: docs/OPERATING.md#millracedeadlettersfailing
       - alert: MillraceTransactionStuck
         expr: >-
           max by (job) (millrace_transaction_oldest_age_seconds) > 900

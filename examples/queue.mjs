@@ -15,6 +15,7 @@ const orders = client.queue({
   // With onError, the queue continues after a failed order. Without it, run() rejects.
   onError: (error) => console.log(String(error)),
   retryDelayMs: 100,
+  deadLetterTopic: 'dlq.labels', // gets the orders that fail five times or are not JSON
 });
 // Closing finishes the orders in progress, and gives the rest back.
 process.once('SIGINT', () => orders.close());

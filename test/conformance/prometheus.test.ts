@@ -4,6 +4,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
+import { connect } from '../../ts/sdk/node/index.js';
 import { TemporaryPostgres } from '../../ts/tools/temporary-postgres.js';
 import { freePort, root } from '../support/cli/command-wrapper.js';
 import { ProcessCluster } from '../support/cluster-process.mjs';
@@ -108,6 +109,15 @@ test('a cluster exports every series that an alert selects, and every dashboard 
   expect(millrace('group', 'reset', 'shipping', '--topic', 'orders', '--to', 'earliest', '--execute')).toBe(0);
   expect(millrace('topic', 'create', 'tiny', '--config', 'max.message.bytes=1000')).toBe(0);
 
+  const client = await connect(cluster.gateways);
+  onTestFinished(() => client.destroy());
+  await (
+    await client
+      .queue({ group: 'jobs', topics: ['orders'], from: 'beginning' })
+      [Symbol.asyncIterator]()
+      .next()
+  ).value.reject();
+
   const { panels } = JSON.parse(readFileSync(join(root, 'examples/grafana-dashboard.json'), 'utf8')) as Dashboard;
   const queries = panels
     .flatMap(({ targets = [] }) => targets)
@@ -151,6 +161,19 @@ async function expectRulesToPass(ruleTest: object, evaluationInterval = '15s'): 
   );
   expect(execFileSync('promtool', ['test', 'rules', file], { encoding: 'utf8' })).toContain('SUCCESS');
 }
+
+test('the alert for skipped jobs fires for the first job that a group skips, and then ends', async () => {
+  const labels = 'job="millrace", group="g", topic="t", reason="rejected"';
+  const expr = 'ALERTS{alertname="MillraceQueueSkipping"}';
+  await expectRulesToPass({
+    interval: '15s',
+    input_series: [series(`share_group_skipped_records_total{${labels}}`, '_x20 1+0x100')],
+    promql_expr_test: [
+      { expr, eval_time: '6m', exp_samples: [firing('MillraceQueueSkipping', `severity="ticket", ${labels}`)] },
+      { expr, eval_time: '25m', exp_samples: [] },
+    ],
+  });
+});
 
 test('the stall alert fires for a stalled thread or journal write, but not for an idle one', async () => {
   const alert = (label: string) => firing('MillraceStalled', `severity="page", ${label}`);

@@ -34,6 +34,9 @@ export interface GroupPartitionStatus {
   /** Undefined if the partition's leader did not respond. */
   readonly highWatermark: number | undefined;
   readonly lag: number | undefined;
+  /** The records in a share group's lag that are postponed, and those whose dead letters are not written yet. */
+  readonly postponed?: number | undefined;
+  readonly archiving?: number | undefined;
 }
 
 export interface GroupStatus extends GroupSummary {
@@ -43,6 +46,8 @@ export interface GroupStatus extends GroupSummary {
   readonly members: readonly GroupMemberStatus[];
   /** Every partition that is assigned or has an offset, ordered by topic and partition. */
   readonly partitions: readonly GroupPartitionStatus[];
+  /** Only a share group can have one. */
+  readonly deadLetterTopic?: string | undefined;
 }
 
 export interface GroupConfigStatus {

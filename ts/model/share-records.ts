@@ -55,8 +55,15 @@ export interface AcquireLimits {
   readonly sizeMax: number;
 }
 
-export interface ShareFetchRequest extends ShareMember, AcquireLimits {
-  readonly partitions: readonly SharedPartition[];
+interface AcquireCall extends MemberPartitions, AcquireLimits {
+  /**
+   * Whether the group has a dead-letter topic in the caller's metadata. A leader that does not know of it yet delivers nothing,
+   * because it would skip the records that fail.
+   */
+  readonly hasDeadLetterTopic?: boolean;
+}
+
+export interface ShareFetchRequest extends AcquireCall {
   /** How long to wait while no record is available. */
   readonly waitMs: number;
 }
@@ -73,7 +80,7 @@ interface MemberPartitions extends ShareMember {
 /** The calls to the thread that leads some partitions. Requests are plain JSON. */
 export interface ShareCalls {
   /** Never waits for records. */
-  readonly acquire: { readonly request: MemberPartitions & AcquireLimits; readonly response: readonly FetchedShare[] };
+  readonly acquire: { readonly request: AcquireCall; readonly response: readonly FetchedShare[] };
   /**
    * Responds with true once `acquire` is worth calling, and with false after `waitMs` or when the member waits again. It
    * acquires nothing, so the caller may abandon it.

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type Client, connect, type QueueOptions, type QueueRecord, text } from '../../../ts/sdk/node/index.js';
+import { type Client, connect, json, type QueueOptions, type QueueRecord, text } from '../../../ts/sdk/node/index.js';
 import { incrementalAlterConfigs } from '../../../ts/wire/kafka/schema/44-incremental-alter-configs.js';
 import { errorNameOf } from '../../../ts/wire/proto/enums.js';
 import type { AcknowledgedRange, ClientMessage } from '../../../ts/wire/proto/generated/messages.js';
@@ -122,13 +122,63 @@ test('a handler that throws gets the record up to the delivery limit, and its er
   await expect.poll(() => lagsOf('poison'), patience).toEqual([0]);
   await Promise.all([queue.close(), running]);
   expect([counts, errors.length]).toEqual([[1, 2, 3, 4, 5], 5]);
+  const metrics = () => Promise.all(cluster.gateways.map(async (gateway) => (await fetch(`http://${gateway}/metrics`)).text()));
+  await expect
+    .poll(async () => (await metrics()).join(), { ...patience, interval: 250 })
+    .toContain('millrace_share_group_skipped_records_total{group="poison",topic="poison",reason="delivery-limit"} 1');
+});
+
+test('with deadLetterTopic, jobs that fail or cannot be decoded become dead letters, whichever nodes lead the partitions', async () => {
+  await fill('letters', ['{', '"fails"', '"works"', '"fails"', '{', '{'], 3);
+  const errors: unknown[] = [];
+  const options = {
+    group: 'letters',
+    topics: ['letters'],
+    from: 'beginning',
+    deadLetterTopic: 'dlq.letters',
+    retryDelayMs: 0,
+  } as const;
+  const members = await Promise.all([1, 2].map((nodeId) => connectTo(nodeId)));
+  const queues = members.map((member) =>
+    member.queue({ ...options, valueDeserializer: json.deserialize, onError: (error) => errors.push(error) }),
+  );
+  const runs = queues.map((queue) => queue.run({ eachMessage: ({ value }) => expect(value).toBe('works') }));
+  await Promise.all(queues.map((queue) => queue.ready()));
+  await expect.poll(() => lagsOf('letters'), patience).toEqual([0, 0, 0]);
+  await Promise.all([...queues.map((queue) => queue.close()), ...runs]);
+  const letters: string[] = [];
+  for await (const { value, headers } of client.read({ topic: 'dlq.letters', partition: 0, from: 'beginning' }))
+    letters.push([value, ...[1, 2, 4].map((index) => headers[index]?.value)].map((bytes) => Buffer.from(bytes ?? [])).join(' '));
+  // The value, partition, offset and delivery count.
+  expect(letters.sort()).toEqual(['"fails" 0 1 5', '"fails" 1 0 5', '{ 0 0 1', '{ 1 1 1', '{ 2 1 1']);
+  const undecodable = { code: 'corrupt-data', topic: 'letters', partition: 2, offset: 1, value: new Uint8Array([123]) };
+  expect(errors).toContainEqual(expect.objectContaining(undecodable));
+  await expect(queueOf(client, 'letters', { deadLetterTopic: 'failed' }).ready()).rejects.toThrow("use 'dlq.failed' instead");
+});
+
+test('a postponed job outlasts its worker, does not hold up later jobs, and is shown with the lag', async () => {
+  await Promise.all([fill('later', numbers(151)), configure('later', 'share.partition.max.record.locks', '100')]);
+  const worker = await connectTo(2);
+  await client.admin.createTopic('dlq.later');
+  const queue = queueOf(worker, 'later', { prefetch: 50, deadLetterTopic: 'dlq.later' });
+  for (let round = 0; round < 3; round++) {
+    const jobs = await Promise.all(numbers(50).map(() => next(queue)));
+    await Promise.all(jobs.map((job) => job.release({ delayMs: job.value === '7' ? 300 : 86_400_000 })));
+  }
+  await worker.destroy();
+  const other = queueOf(client, 'later');
+  expect([(await next(other)).value, (await next(other)).value].sort()).toEqual(['150', '7']);
+  await kafka.untilMetadataApplied();
+  expect(await commandsAt(cluster.gateways.join()).out(['group', 'describe', 'later'])).toMatch(
+    /lag 151, dead-letter topic dlq\.later, .* postponed +archiving\nlater +0 +0 +151 +151 +\w+ +149 +0\n/s,
+  );
+  await other.close();
 });
 
 test('without onError, a handler that throws rejects run, and its record goes to the next member', async () => {
   await fill('failing', ['bad']);
-  await expect(queueOf(client, 'failing').run({ concurrency: 2, eachMessage: () => JSON.parse('') })).rejects.toThrow(
-    SyntaxError,
-  );
+  const running = queueOf(client, 'failing', { retryDelayMs: 1 }).run({ concurrency: 2, eachMessage: () => JSON.parse('') });
+  await expect(running).rejects.toMatchObject({ code: 'handler-failed', offset: 0, cause: expect.any(SyntaxError) });
   const queue = queueOf(client, 'failing');
   expect(await next(queue)).toMatchObject({ value: 'bad', deliveryCount: 2 });
   await queue.close();
@@ -320,7 +370,7 @@ test('the group commands show a group, refuse to change it while it is active, a
   ]);
   expect(list).toContain('cli\tshare\tStable\t1\t3\n');
   expect(described).toMatch(
-    /^share group cli: Stable, 1 member, lag 3, .*\n\nmember .*\n\w+ .* cli:0\n\ntopic .*\ncli +0 +1 +4 +3 +\w+\n$/,
+    /^share group cli: Stable, 1 member, lag 3, .*\n\nmember .*\n\w+ .* cli:0\n\ntopic .*\ncli +0 +1 +4 +3 +\w+ +0 +0\n$/,
   );
   expect([active, missing, wrong, noPartition]).toMatchObject([
     { status: 1, stderr: expect.stringContaining('is active') },

@@ -93,6 +93,33 @@ describe.each(['native', 'library'])('with --websocket-implementation %s', (sock
     alice.destroy();
   });
 
+  test.runIf(isNative)(
+    'deadLetterTopic needs the permissions of the changes that it makes, and none once they are made',
+    async () => {
+      const worker = [aclOf('topic', 'prices', 'read'), aclOf('group', 'jobs', 'read')];
+      const configurer = [...worker, aclOf('group', 'jobs', 'alter-configs')];
+      const alice = await connect(node.gateway, { auth: userAuth('alice') });
+      const queueOf = (deadLetterTopic: string) =>
+        alice.queue({ group: 'jobs', topics: ['prices'], from: 'beginning', deadLetterTopic });
+      await admin.admin.createTopic('dlq.foreign');
+      await setAcls(acls, worker);
+      await expect(queueOf('dlq.jobs').ready()).rejects.toThrow(
+        /dead-letter topic 'dlq.jobs'.*alter-configs permission on the group/,
+      );
+      await setAcls(acls, configurer);
+      await expect(queueOf('dlq.jobs').ready()).rejects.toThrow("create permission on the topic 'dlq.jobs'");
+      await expect(queueOf('dlq.foreign').ready()).rejects.toThrow("alter-configs permission on the topic 'dlq.foreign'");
+      await setAcls(acls, [...configurer, aclOf('topic', 'dlq.jobs', 'create')]);
+      const first = queueOf('dlq.jobs');
+      await first.ready().then(() => first.close());
+      await setAcls(acls, worker);
+      await (await queueOf('dlq.jobs')[Symbol.asyncIterator]().next()).value.reject();
+      const { records } = await admin.fetch({ topic: 'dlq.jobs', partition: 0, offset: 0, minBytes: 1, maxWaitMs: 10_000 });
+      expect(records.map(({ value }) => Buffer.from(value ?? []).toString())).toEqual(['first']);
+      alice.destroy();
+    },
+  );
+
   test('revoking access ends a live subscription and a waiting fetch, and stops writes on the fast path', async () => {
     await setAcls(acls, [aclOf('topic', 'prices', 'all')]);
     const [reader, writer] = await Promise.all([logIn(node.gateway, userAuth('alice')), logIn(node.gateway, userAuth('alice'))]);

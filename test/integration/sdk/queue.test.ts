@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest';
+import { acknowledgeTypes } from '../../../ts/model/share-records.js';
 import { systemClock } from '../../../ts/sdk/core/clock.js';
 import type { QueueOptions } from '../../../ts/sdk/core/index.js';
-import type { AcquiredPartition } from '../../../ts/wire/proto/generated/messages.js';
+import type { AcquiredPartition, AcquireResponse } from '../../../ts/wire/proto/generated/messages.js';
 import type { Draft } from '../../../ts/wire/proto/messages.js';
 import { connectToModel, until } from './model-client.js';
 import { ModelServer } from './model-server.js';
@@ -14,52 +15,55 @@ const fail = (): unknown => {
   throw failure;
 };
 
-/** A queue on a topic with one record, which it gets once for each call of `offer`. The test fires the timers of its retries. */
-async function setUp(options: Partial<QueueOptions<unknown, unknown>> = {}) {
+/** A queue on a topic with one record, which it gets once for each call of `offer`. */
+async function setUp(options: Partial<QueueOptions<unknown, unknown>> = {}, terms: Draft<AcquireResponse> = {}) {
   const server = new ModelServer();
   const topic = server.create('t', 1);
   const log: string[] = [];
+  const joins = { count: 0 };
   const offered: Draft<AcquiredPartition>[] = [];
   server.intercept = (message) => {
-    if (message.body === 'joinQueue') return { joinQueue: {} };
+    if (message.body === 'joinQueue') {
+      joins.count += 1;
+      return { joinQueue: {} };
+    }
     if (message.body === 'leaveQueue') {
       log.push('leave');
       return { leaveQueue: {} };
     }
     if (message.body === 'acknowledge') {
-      log.push(...message.acknowledge.ranges.map(({ type }) => (type === 1 ? 'accept' : 'release')));
+      log.push(
+        ...message.acknowledge.ranges.map(({ type, delayMs }) => `${acknowledgeTypes[type]}${delayMs ? ` ${delayMs}` : ''}`),
+      );
       return { acknowledge: {} };
     }
     if (message.body !== 'acquire') return undefined;
     if (offered.length === 0) return { error: wireError('coordinator-not-available') };
-    return { acquire: { partitions: offered.splice(0), lockMs: 60_000_000 } };
+    return { acquire: { partitions: offered.splice(0), lockMs: 60_000_000, canPostpone: true, ...terms } };
   };
-  const retries = new Map<number, () => void>();
   const skipped = { ms: 0 };
-  const after = (delayMs: number, callback: () => void) => {
-    if (delayMs < 1_000_000) return systemClock.after(delayMs, callback);
-    retries.set(delayMs, callback);
-    return () => void retries.delete(delayMs);
-  };
-  const clock = { ...systemClock, after, monotonicMs: () => systemClock.monotonicMs() + skipped.ms };
+  const clock = { ...systemClock, monotonicMs: () => systemClock.monotonicMs() + skipped.ms };
   const { client } = await connectToModel(server, {}, clock);
   await client.producer().send({ topic: 't', value: 'job' });
   const offer = (deliveryCount: number, more: Draft<AcquiredPartition> = {}) => {
     const batches = topic.partitions[0]?.batches[0]?.bytes;
     offered.push({ topic: 't', topicId: topic.topicIdBytes, batches, ranges: [{ deliveryCount }], ...more });
   };
-  return { client, queue: client.queue({ group: 'q', topics: ['t'], ...options }), log, offer, retries, skipped };
+  return { client, queue: client.queue({ group: 'q', topics: ['t'], ...options }), log, offer, joins, skipped };
 }
 
 test.each([
-  ['a handler', {}, fail, failure],
+  ['a handler', {}, fail, { code: 'handler-failed', offset: 0, cause: failure }],
   ['a deserializer', { valueDeserializer: fail }, (): unknown => undefined, { offset: 0, cause: failure }],
-])('without onError, the error of %s rejects run after the queue has left its group', async (_, options, eachMessage, error) => {
-  const { queue, log, offer } = await setUp(options);
-  offer(1);
-  await expect(queue.run({ concurrency: 2, eachMessage })).rejects.toMatchObject(error);
-  expect(log).toEqual(['leave']);
-});
+])(
+  'without onError, the error of %s rejects run after the record is postponed and the queue has left',
+  async (_, options, eachMessage, error) => {
+    const { queue, log, offer } = await setUp(options);
+    offer(1);
+    await expect(queue.run({ concurrency: 2, eachMessage })).rejects.toMatchObject(error);
+    expect(log).toEqual(['release 5000', 'leave']);
+  },
+);
 
 test.each([
   ['a corrupt batch', { batches: new Uint8Array(70) }, 'corrupt-data'],
@@ -70,32 +74,56 @@ test.each([
   await expect(queue[Symbol.asyncIterator]().next()).rejects.toMatchObject({ code });
 });
 
-test('with onError, a failed record is released after a delay that doubles, up to half the lock duration', async () => {
+test('by default, the delays between five deliveries add up to more than ten minutes, and none exceeds a day', async () => {
   const errors: unknown[] = [];
-  const { queue, log, offer, retries } = await setUp({ onError: (error) => errors.push(error), retryDelayMs: 10_000_000 });
+  const { queue, log, offer } = await setUp({ onError: (error) => errors.push(error) });
   const running = queue.run({ eachMessage: fail });
-  for (const [index, delayMs] of [10_000_000, 20_000_000, 30_000_000].entries()) {
-    offer(index + 1);
-    await until(() => errors.length > index);
-    expect([retries.has(delayMs), log.length]).toEqual([true, index]);
-    retries.get(delayMs)?.();
-    await until(() => log.length > index);
-  }
+  for (const deliveryCount of [1, 2, 3, 4, 1000]) offer(deliveryCount);
+  await until(() => log.length === 5);
   await Promise.all([queue.close(), running]);
-  expect([errors, log]).toEqual([Array(3).fill(failure), ['release', 'release', 'release', 'leave']]);
+  expect(log).toEqual([...[5, 25, 125, 625, 86_400].map((seconds) => `release ${seconds * 1000}`), 'leave']);
+  const error = {
+    name: 'RecordError',
+    topic: 't',
+    partition: 0,
+    offset: 0,
+    value: new TextEncoder().encode('job'),
+    cause: failure,
+  };
+  expect(errors).toMatchObject(Array(5).fill(error));
 });
 
-test('a pending release is dropped when its record is delivered again, or when the queue closes', async () => {
+test('an older cluster gets no release that it would not delay, and cannot silently ignore deadLetterTopic', async () => {
+  const { client, queue, log, offer } = await setUp({}, { canPostpone: false });
+  offer(1);
+  const { value: job } = await queue[Symbol.asyncIterator]().next();
+  expect(() => job.release({ delayMs: 86_400_001 })).toThrow('delayMs');
+  await expect(job.release({ delayMs: 1 })).rejects.toMatchObject({ code: 'unsupported-version', offset: 0 });
+  expect(log).toEqual([]);
+  const other = client.queue({ group: 'q', topics: ['t'], deadLetterTopic: 'dlq.t' });
+  await expect(other.ready()).rejects.toMatchObject({ code: 'unsupported-version' });
+});
+
+test('a lock is not renewed after maxPollIntervalMs', async () => {
+  const { queue, log, offer, skipped } = await setUp();
+  offer(1);
+  const { value: job } = await queue[Symbol.asyncIterator]().next();
+  await job.renew();
+  skipped.ms += 300_001;
+  await expect(job.renew()).rejects.toMatchObject({ code: 'max-poll-interval-exceeded', offset: 0 });
+  expect(log).toEqual(['renew']);
+});
+
+test('a queue that is not asked for records leaves its group after maxPollIntervalMs, and joins again when it is', async () => {
   const errors: unknown[] = [];
-  const { queue, offer, retries } = await setUp({ onError: (error) => errors.push(error), retryDelayMs: 1_000_000 });
-  const running = queue.run({ eachMessage: fail });
-  for (const deliveryCount of [1, 2]) {
-    offer(deliveryCount);
-    await until(() => errors.length === deliveryCount);
-  }
-  expect([...retries.keys()]).toEqual([2_000_000]);
-  await Promise.all([queue.close(), running]);
-  expect(retries.size).toBe(0);
+  const { queue, log, offer, joins } = await setUp({ maxPollIntervalMs: 20, onError: (error) => errors.push(error) });
+  const jobs = queue[Symbol.asyncIterator]();
+  offer(1);
+  await jobs.next();
+  await until(() => log.includes('leave'));
+  expect(errors).toMatchObject([{ code: 'max-poll-interval-exceeded', topic: 't', offset: 0 }]);
+  offer(2);
+  expect([(await jobs.next()).value.deliveryCount, joins.count]).toEqual([2, 2]);
 });
 
 test('a record cannot be settled or renewed after the queue has closed', async () => {

@@ -40,12 +40,13 @@ function readableConfigs(client: Client, groupId: string): Promise<readonly Grou
 }
 
 function format(status: GroupStatus): string {
-  const { groupId, type, state, assignor, coordinatorId, members, partitions } = status;
+  const { groupId, type, state, assignor, coordinatorId, members, partitions, deadLetterTopic } = status;
   const lag = totalLagOf(partitions);
   const facts = [
     state,
     counted(members.length, 'member'),
     ...(lag === undefined ? [] : [`lag ${lag}`]),
+    ...(deadLetterTopic === undefined ? [] : [`dead-letter topic ${deadLetterTopic}`]),
     ...(assignor === '' ? [] : [`assignor ${assignor}`]),
     `coordinator on node ${coordinatorId}`,
   ];
@@ -60,6 +61,7 @@ function format(status: GroupStatus): string {
     'high watermark',
     'lag',
     'member',
+    ...(type === 'share' ? ['postponed', 'archiving'] : []),
   ];
   return [
     `${printable(`${type} group ${groupId}: ${facts.join(', ')}`)}\n`,
@@ -70,9 +72,11 @@ function format(status: GroupStatus): string {
 
 function partitionRows(status: GroupStatus) {
   const ownersOf = ownersIn(status);
-  return status.partitions.map(({ topic, partition, offset = '-', highWatermark = '-', lag = '-' }) => {
-    const owners = ownersOf(topic, partition);
-    const member = owners.length > 1 ? counted(owners.length, 'member') : (owners[0]?.memberId ?? '-');
-    return [topic, partition, offset, highWatermark, lag, member];
-  });
+  return status.partitions.map(
+    ({ topic, partition, offset = '-', highWatermark = '-', lag = '-', postponed = '-', archiving = '-' }) => {
+      const owners = ownersOf(topic, partition);
+      const member = owners.length > 1 ? counted(owners.length, 'member') : (owners[0]?.memberId ?? '-');
+      return [topic, partition, offset, highWatermark, lag, member, ...(status.type === 'share' ? [postponed, archiving] : [])];
+    },
+  );
 }

@@ -57,6 +57,7 @@ export function GroupView({ groupId }: { readonly groupId: string }) {
             <Fact name="Members" value={count(status.members.length)} />
             <Fact name="Assignor" value={status.assignor || '–'} />
             <Fact name="Coordinator" value={`node ${status.coordinatorId}`} />
+            {status.type === 'share' && <Fact name="Dead-letter topic" value={status.deadLetterTopic ?? '–'} />}
           </dl>
           <Chart title="Lag" lines={lagLines} history={watch.lag.value} format={lagText} theme={app.theme.renderVersion.value} />
           {isActive && <Members status={status} />}
@@ -132,11 +133,12 @@ function Partitions({ status }: { readonly status: GroupStatus }) {
                 names={['Partition', type === 'share' ? 'Start offset' : 'Committed', 'High watermark', 'Lag']}
                 isNumber
               />
+              {type === 'share' && <Headings names={['Postponed', 'Archiving']} isNumber />}
               <Headings names={['Member']} />
             </tr>
           </thead>
           <tbody>
-            {shown.map(({ topic, partition, offset, highWatermark, lag }) => {
+            {shown.map(({ topic, partition, offset, highWatermark, lag, postponed, archiving }) => {
               const owners = ownersOf(topic, partition);
               return (
                 <tr key={`${topic} ${partition}`}>
@@ -147,6 +149,8 @@ function Partitions({ status }: { readonly status: GroupStatus }) {
                   <td class="number">{count(offset ?? Number.NaN)}</td>
                   <td class="number">{count(highWatermark ?? Number.NaN)}</td>
                   <td class="number">{count(lag ?? Number.NaN)}</td>
+                  {type === 'share' && <td class="number">{count(postponed ?? Number.NaN)}</td>}
+                  {type === 'share' && <td class="number">{count(archiving ?? Number.NaN)}</td>}
                   <td>{owners.length > 1 ? `${count(owners.length)} members` : <code>{owners[0]?.memberId ?? '–'}</code>}</td>
                 </tr>
               );

@@ -65,7 +65,9 @@ export async function visibleGroups(access: Access, list: () => Listing<GroupSum
 
 export function visibleGroup(access: Access, group: GroupStatus): GroupStatus {
   const members = group.members.map((member) => ({ ...member, assignment: ofVisibleTopics(access, member.assignment) }));
-  return { ...group, members, partitions: ofVisibleTopics(access, group.partitions) };
+  const { deadLetterTopic: name } = group;
+  const deadLetterTopic = name !== undefined && access.allows(actions.describeTopic(name)) ? name : undefined;
+  return { ...group, members, partitions: ofVisibleTopics(access, group.partitions), deadLetterTopic };
 }
 
 /** Like `visibleGroups`. A transaction whose ID no coordinator knows is shown to those that may describe the cluster. */

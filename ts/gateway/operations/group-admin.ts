@@ -35,6 +35,8 @@ interface Progress extends TopicPartition {
   readonly offset: number;
   /** The offsets above `offset` that a share group has already finished. */
   readonly finishedCount?: number;
+  readonly postponedCount?: number;
+  readonly archivingCount?: number;
 }
 
 export const keyOf = ({ topic, partition }: TopicPartition) => `${topic}/${partition}`;
@@ -106,7 +108,8 @@ async function describeNow(ports: GroupAdminPorts, groupId: string): Outcome<Gro
   const members = overview.value.members.map(memberOf).sort((a, b) => compare(a.memberId, b.memberId));
   const partitions = await withLags(ports, members, progress.value);
   const coordinatorId = ports.groups.routeOf(groupId)?.leader ?? 0;
-  return ok({ groupId, type, state, coordinatorId, assignor, members, partitions });
+  const deadLetterTopic = type === 'share' ? ports.routing.view.groupConfigOf(groupId).deadLetterTopic : undefined;
+  return ok({ groupId, type, state, coordinatorId, assignor, members, partitions, deadLetterTopic });
 }
 
 /** Returns a group's committed offsets, or a share group's start offsets. */
@@ -143,17 +146,21 @@ async function withLags(
   const all = new Map<string, TopicPartition & Partial<Progress>>([...assigned, ...progress].map((each) => [keyOf(each), each]));
   const topics = [...new Set(Array.from(all.values(), ({ topic }) => topic))];
   const usages = new Map(await mapBoundedAsync(topics, async (topic) => [topic, await usageOf(ports, topic)] as const));
-  return [...all.values()].sort(byPartition).map(({ topic, partition, offset, finishedCount = 0 }) => {
-    const highWatermark = usages.get(topic)?.get(partition)?.highWatermark;
-    const isKnown = offset !== undefined && highWatermark !== undefined;
-    return {
-      topic,
-      partition,
-      offset,
-      highWatermark,
-      lag: isKnown ? Math.max(0, highWatermark - offset - finishedCount) : undefined,
-    };
-  });
+  return [...all.values()]
+    .sort(byPartition)
+    .map(({ topic, partition, offset, finishedCount = 0, postponedCount, archivingCount }) => {
+      const highWatermark = usages.get(topic)?.get(partition)?.highWatermark;
+      const isKnown = offset !== undefined && highWatermark !== undefined;
+      return {
+        topic,
+        partition,
+        offset,
+        highWatermark,
+        lag: isKnown ? Math.max(0, highWatermark - offset - finishedCount) : undefined,
+        postponed: postponedCount,
+        archiving: archivingCount,
+      };
+    });
 }
 
 function usageOf(ports: GroupAdminPorts, topic: string): Promise<TopicUsage['usage'] | undefined> {

@@ -22,13 +22,13 @@ export class ConnectionQueues {
     this.#ports = ports;
   }
 
-  async join(join: QueueJoin): Promise<Failure | undefined> {
+  async join(join: QueueJoin, prepare: () => Promise<Failure | undefined>): Promise<Failure | undefined> {
     const rejection = this.#all.rejectionOf(join.memberId, this.#members);
     if (rejection !== undefined) return rejection;
     const member = new QueueMember(join, this.#ports);
     this.#members.set(join.memberId, member);
     this.#all.count += 1;
-    const failure = await member.join();
+    const failure = await member.join(prepare);
     if (failure !== undefined) void this.#remove(join.memberId, member, false);
     return failure;
   }

@@ -66,8 +66,13 @@ export class QueueMember {
     return this.#heartbeat;
   }
 
-  /** After a failure the caller must still call `leave`, because the coordinator may have added the member. */
-  async join(): Promise<Failure | undefined> {
+  /**
+   * Joins the group once `prepare` has succeeded. After a failure the caller must still call `leave`, because the coordinator may
+   * have added the member.
+   */
+  async join(prepare: () => Promise<Failure | undefined>): Promise<Failure | undefined> {
+    const unprepared = await prepare();
+    if (unprepared !== undefined || this.#hasEnded) return unprepared ?? notQueueMember;
     const joining = this.#call('shareHeartbeat', { ...this.#heartbeat, memberEpoch: memberEpochs.join });
     this.#joining = joining;
     const joined = await joining;

@@ -96,7 +96,12 @@ export class SharePartitions implements ShareHost {
   }
 
   /** Acquires from one partition after the other, until a limit is reached. */
-  #acquire({ groupId, memberId, partitions, ...limits }: Request<'acquire'>, done: Done<readonly FetchedShare[]>): void {
+  #acquire(request: Request<'acquire'>, done: Done<readonly FetchedShare[]>): void {
+    const { groupId, memberId, partitions, hasDeadLetterTopic, ...limits } = request;
+    if (hasDeadLetterTopic === true && this.#ports.configOf(groupId).deadLetterTopic === undefined) {
+      done(failed({ error: 'offset-not-available', message: "the leader does not know the group's dead-letter topic yet" }));
+      return;
+    }
     const fetched: FetchedShare[] = [];
     const ready: { readonly key: SharedPartition; readonly partition: SharePartition }[] = [];
     const fail = (key: SharedPartition, failure: Failure) => {

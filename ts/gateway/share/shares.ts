@@ -109,6 +109,7 @@ export class Shares {
       partitions: rotated.map(({ topicId, partition }) => ({ topicId, partition })),
       recordsMax: clamp(request.recordsMax, 1, shareLimits.recordsMax),
       isRecordsMaxStrict,
+      hasDeadLetterTopic: this.#ports.leaders.routing.view.groupConfigOf(groupId).deadLetterTopic !== undefined,
       sizeMax: clamp(request.sizeMax, 1, shareLimits.sizeMax),
       waitMs: this.#ports.leaders.isDraining ? 0 : clamp(request.waitMs, 0, shareLimits.waitMsMax),
     };

@@ -39,7 +39,14 @@ export function groupSummaryOf({ groupId, type, state }: wire.GroupSummary): Gro
   return { groupId, type: type as GroupSummary['type'], state };
 }
 
-export function groupStatusOf({ group, coordinatorId, assignor, members, partitions }: wire.DescribeGroupResponse): GroupStatus {
+export function groupStatusOf({
+  group,
+  coordinatorId,
+  assignor,
+  members,
+  partitions,
+  deadLetterTopic,
+}: wire.DescribeGroupResponse): GroupStatus {
   if (group === null) throw new ProtocolError('unexpected-reply', 'the response contains no group');
   return {
     ...groupSummaryOf(group),
@@ -52,12 +59,15 @@ export function groupStatusOf({ group, coordinatorId, assignor, members, partiti
       clientHost,
       assignment: assignment.map((each) => ({ topic: each.topic, partitions: each.partitions })),
     })),
-    partitions: partitions.map(({ topic, partition, offset, highWatermark, lag }) => ({
+    partitions: partitions.map(({ topic, partition, offset, highWatermark, lag, postponed, archiving }) => ({
       topic,
       partition,
       offset: offset ?? undefined,
       highWatermark: highWatermark ?? undefined,
       lag: lag ?? undefined,
+      postponed: postponed ?? undefined,
+      archiving: archiving ?? undefined,
     })),
+    deadLetterTopic: deadLetterTopic ?? undefined,
   };
 }

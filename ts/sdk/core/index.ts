@@ -86,7 +86,7 @@ export type { BatchFailure, ProducerCallbacks, ProducerOptions } from './produce
 export type { Partitioner } from './producer/partitioner.js';
 export type { Producer } from './producer/producer.js';
 export type { ProducerRecord, RecordMetadata } from './producer/record.js';
-export type { QueueOptions, QueueRecord, QueueRunOptions } from './queue/options.js';
+export type { QueueOptions, QueueRecord, QueueRunOptions, ReleaseOptions } from './queue/options.js';
 export type { Queue } from './queue/queue.js';
 export type { RequestOptions, RequestRecord } from './request/caller.js';
 export type { RequestHandler, RequestServer, ServeOptions } from './request/server.js';

@@ -76,6 +76,15 @@ describe('dead letters', () => {
     expect(valuesIn(world)).toEqual(['a']);
   });
 
+  test("a leader delivers nothing until its metadata has the dead-letter topic that the member's node knows of", async () => {
+    const world = await worldWith([], { deadLetterTopic: undefined });
+    world.leader.cluster.groupConfigs.apply([{ groupId, configs: { 'errors.deadletterqueue.topic.name': topic } }]);
+    storeValues(world.leader.shard, 0, ['a']);
+    expect(await world.fetch('one')).toEqual([]);
+    world.config = { ...world.config, deadLetterTopic: topic };
+    expect(await world.fetch('one')).toEqual(['a/1']);
+  });
+
   test('a failed write is logged and retried without any member, while later records are delivered', async () => {
     const world = await worldWith(['a']);
     world.leader.shard.appendFailure = { error: 'not-enough-replicas' };

@@ -1,6 +1,8 @@
 import { topicIdBytes, topicIdOf } from '../../../model/ids.js';
+import { hasFeature } from '../../../model/metadata-features.js';
 import type { Offset } from '../../../model/offset.js';
 import { acknowledgeTypes, type PartitionAcknowledgements, type ShareMember, shareLimits } from '../../../model/share-records.js';
+import { ensureDeadLetterTopic } from '../../queues/dead-letter-topic.js';
 import { memberProblem } from '../../share/checks.js';
 import { wireError } from './failure.js';
 import { clientHostOf } from './group-members.js';
@@ -16,7 +18,8 @@ function rejectsMember(context: MessageContext, requestId: number, member: Share
   return message !== undefined;
 }
 
-export const joinQueue: MessageHandler<'joinQueue'> = (context, requestId, { groupId, memberId, topics, start: wireStart }) => {
+export const joinQueue: MessageHandler<'joinQueue'> = (context, requestId, body, access) => {
+  const { groupId, memberId, topics, start: wireStart, deadLetterTopic } = body;
   if (rejectsMember(context, requestId, { groupId, memberId })) return;
   const start = startOf(wireStart);
   if (!start.ok) return context.fail(requestId, start.error);
@@ -31,10 +34,12 @@ export const joinQueue: MessageHandler<'joinQueue'> = (context, requestId, { gro
     clientId: context.client ?? '',
     clientHost: clientHostOf(context),
   };
+  const prepare = async () =>
+    deadLetterTopic === '' ? undefined : ensureDeadLetterTopic(context.operations, access, context.transport, body);
   return context.queues
-    .join(join)
+    .join(join, prepare)
     .then((failure) =>
-      failure === undefined ? context.respond(requestId, { joinQueue: {} }) : context.fail(requestId, failure),
+      failure === undefined ? context.respond(requestId, { joinQueue: { deadLetterTopic } }) : context.fail(requestId, failure),
     );
 };
 
@@ -54,7 +59,9 @@ export const acquire: MessageHandler<'acquire'> = (context, requestId, { memberI
       partition,
       ...(result.ok ? result.value : { error: wireError(result.error) }),
     }));
-    context.respond(requestId, { acquire: { partitions, lockMs: view.groupConfigOf(groupId).shareRecordLockDurationMs } });
+    const { shareRecordLockDurationMs: lockMs, deadLetterTopic } = view.groupConfigOf(groupId);
+    const [hasDeadLetterTopic, canPostpone] = [deadLetterTopic !== undefined, hasFeature(view, 'postponing a record')];
+    context.respond(requestId, { acquire: { partitions, lockMs, hasDeadLetterTopic, canPostpone } });
   });
 };
 
@@ -70,7 +77,7 @@ export const acknowledge: MessageHandler<'acknowledge'> = (context, requestId, {
         error: 'invalid-request',
         message: 'a range needs a topic id of 16 bytes and a type from 0 to 4',
       });
-    const acknowledgements = [{ first: range.first as Offset, last: range.last as Offset, type }];
+    const acknowledgements = [{ first: range.first as Offset, last: range.last as Offset, type, delayMs: range.delayMs }];
     partitions.push({ topicId, partition: range.partition, acknowledgements });
   }
   context.operations.shares.acknowledge({ groupId, memberId }, partitions, (failures) =>

@@ -28,7 +28,7 @@ import {
 } from './options.js';
 import { type Commit, keyOf, type OwnedPartition } from './owned-partition.js';
 import { nameOf } from './ownership.js';
-import { StuckHandlers } from './stuck-handlers.js';
+import { StuckHandlers, stuckError, warn } from './stuck-handlers.js';
 
 export interface PartitionLag extends TopicPartition {
   /** The next offset to read. */
@@ -82,7 +82,8 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     this.#offsets = new OffsetLookup(context, admin, settings.group, { isolation: options.isolation });
     this.#stuckHandlers = new StuckHandlers({
       clock: context.clock,
-      settings,
+      maxPollIntervalMs: settings.maxPollIntervalMs,
+      errorOf: (work) => stuckError(work, settings),
       isPaused: () => this.#owned.length > 0 && this.#owned.every((owned) => this.#isPaused(owned)),
       onStuck: (error) => {
         this.#membership.suspend(error);
@@ -415,8 +416,6 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
 
 /** The application learns of a partition once its position has been looked up. */
 const isKnown = ({ phase, checkpoint }: OwnedPartition) => phase !== 'loading' && checkpoint !== undefined;
-
-const warn = ({ message }: Error) => console.warn(`millrace: ${message}`);
 
 const notOwned = (partition: TopicPartition) => commitFailed(`${keyOf(partition)} is no longer assigned to this consumer`);
 

@@ -126,8 +126,7 @@ export function splitGroupOptions<Key, Value>(
     topics: required(arrayOf('names or regular expressions', aTopic)),
   });
   const { topics, from = 'end', autoCommit = true, autoCommitIntervalMs = 5_000, rebalanceTimeoutMs = 30_000 } = options;
-  const { maxPollIntervalMs = 300_000 } = options;
-  if (maxPollIntervalMs !== Number.POSITIVE_INFINITY) checkRange('maxPollIntervalMs', maxPollIntervalMs, 1, timerMsMax);
+  const maxPollIntervalMs = checkMaxPollInterval(options.maxPollIntervalMs);
   const isAtMostOnce = options.delivery === 'at-most-once';
   if (topics.length === 0) throw invalidArgument('a consumer needs at least one topic');
   if (isAtMostOnce && !autoCommit) throw invalidArgument("consumer: delivery 'at-most-once' needs autoCommit");
@@ -150,4 +149,9 @@ export function splitGroupOptions<Key, Value>(
 /** The server matches whole names, whereas a JavaScript expression may match any part of one. */
 function wholeNamePattern({ source, ignoreCase }: RegExp): string {
   return `.*(?${ignoreCase ? 'i' : ''}:${source}).*`;
+}
+
+/** Applies the default of the option, and checks it. */
+export function checkMaxPollInterval(ms = 300_000): number {
+  return ms === Number.POSITIVE_INFINITY ? ms : checkRange('maxPollIntervalMs', ms, 1, timerMsMax);
 }

@@ -1,13 +1,14 @@
 import type { Clock } from '../../../model/ports.js';
 import type { BatchRecord } from '../../../wire/records/iterate.js';
 import { rawRecord, StoredRecords } from '../consumer/batch.js';
-import { type MillraceError, RecordError, toMillraceError } from '../errors.js';
+import { type MillraceError, type RawRecord, RecordError, toMillraceError } from '../errors.js';
 import type { GroupSettings } from './options.js';
 import type { Work } from './owned-partition.js';
 
-export interface StuckHandlersHost {
+export interface StuckHandlersHost<T> {
   readonly clock: Clock;
-  readonly settings: GroupSettings;
+  readonly maxPollIntervalMs: number;
+  errorOf(work: T): MillraceError;
   /** Whether the application has paused all of the consumer's partitions. That time does not count. */
   isPaused(): boolean;
   /** Called once when work exceeds the limit, and not again until `onUnstuck` has been called. */
@@ -25,27 +26,27 @@ const tickMsMax = 30_000;
  * Time is measured by counting the ticks of a timer, and not by reading a clock. A suspended machine, a frozen browser tab or a
  * change of the system time therefore adds at most one tick. The member's lease covers a process that does not run at all.
  */
-export class StuckHandlers {
+export class StuckHandlers<T = Work> {
   /** Set while some work is over the limit. */
   error: MillraceError | undefined;
-  readonly #host: StuckHandlersHost;
+  readonly #host: StuckHandlersHost<T>;
   readonly #tickMs: number;
   /** The work that is being processed, oldest first, with the value of `#ticksCount` when it started. */
-  readonly #running = new Map<Work, number>();
+  readonly #running = new Map<T, number>();
   #ticksCount = 0;
   #cancelTimer: () => void;
 
-  constructor(host: StuckHandlersHost) {
+  constructor(host: StuckHandlersHost<T>) {
     this.#host = host;
-    this.#tickMs = Math.min(host.settings.maxPollIntervalMs / ticksPerIntervalMin, tickMsMax);
+    this.#tickMs = Math.min(host.maxPollIntervalMs / ticksPerIntervalMin, tickMsMax);
     this.#cancelTimer = host.clock.after(this.#tickMs, this.#tick);
   }
 
-  start(work: Work): void {
+  start(work: T): void {
     this.#running.set(work, this.#ticksCount);
   }
 
-  end(work: Work): void {
+  end(work: T): void {
     this.#running.delete(work);
     if (this.error === undefined || this.#findStuck() !== undefined) return;
     this.error = undefined;
@@ -62,29 +63,35 @@ export class StuckHandlers {
     this.#ticksCount++;
     const work = this.#findStuck();
     if (work === undefined) return;
-    this.error = stuckError(work, this.#host.settings);
+    this.error = this.#host.errorOf(work);
     this.#host.onStuck(this.error);
   };
 
-  #findStuck(): Work | undefined {
+  #findStuck(): T | undefined {
     const [oldest] = this.#running;
     if (oldest === undefined) return undefined;
     const [work, startTick] = oldest;
     // The first tick may have come immediately after the start.
     const elapsedMs = (this.#ticksCount - startTick - 1) * this.#tickMs;
-    return elapsedMs >= this.#host.settings.maxPollIntervalMs ? work : undefined;
+    return elapsedMs >= this.#host.maxPollIntervalMs ? work : undefined;
   }
 }
 
-function stuckError({ partition, content }: Work, { group, maxPollIntervalMs }: GroupSettings): MillraceError {
+export function overdueError(record: RawRecord, problem: string): RecordError {
+  const hint = 'give slow calls a timeout, or raise maxPollIntervalMs';
+  return new RecordError('max-poll-interval-exceeded', record, problem, { retriable: true, hint });
+}
+
+export const warn = ({ message }: Error) => console.warn(`millrace: ${message}`);
+
+export function stuckError({ partition, content }: Work, { group, maxPollIntervalMs }: GroupSettings): MillraceError {
   const isBatch = content instanceof StoredRecords;
   const problem =
     `the ${isBatch ? 'batch that starts here' : 'record'} was not processed within maxPollIntervalMs (${maxPollIntervalMs} ms), ` +
     `so the consumer leaves group '${group}' until it is`;
-  const hint = 'give slow calls a timeout, or raise maxPollIntervalMs';
   try {
     const record = rawRecord((isBatch ? content.reader()() : content) as BatchRecord, partition);
-    return new RecordError('max-poll-interval-exceeded', record, problem, { retriable: true, hint });
+    return overdueError(record, problem);
   } catch (error) {
     // A raw batch may start with a record that has too many headers to decode. That error also names the batch.
     return toMillraceError(error);

@@ -15,6 +15,7 @@ interface Range {
   readonly first: number;
   last: number;
   readonly type: AcknowledgeType;
+  readonly delayMs: number;
   readonly done: Promise<void>;
   settle(error?: unknown): void;
 }
@@ -35,9 +36,9 @@ export class Acknowledgements {
   }
 
   /** The returned promise need not be handled. */
-  add(lock: Lock, first: number, last: number, type: AcknowledgeType): Promise<void> {
+  add(lock: Lock, first: number, last: number, type: AcknowledgeType, delayMs = 0): Promise<void> {
     const previous = this.#waiting.at(-1);
-    if (previous?.lock === lock && previous.type === type && previous.last + 1 === first) {
+    if (previous?.lock === lock && previous.type === type && previous.delayMs === delayMs && previous.last + 1 === first) {
       previous.last = last;
       return previous.done;
     }
@@ -46,7 +47,7 @@ export class Acknowledgements {
       settle = (error) => (error === undefined ? resolve() : reject(error));
     });
     done.catch(() => undefined);
-    this.#waiting.push({ lock, first, last, type, done, settle });
+    this.#waiting.push({ lock, first, last, type, delayMs, done, settle });
     this.#sending ??= Promise.resolve().then(() => this.#sendAll());
     return done;
   }
@@ -61,12 +62,13 @@ export class Acknowledgements {
       const { memberId, durationMs } = oldest.lock;
       const other = this.#waiting.findIndex(({ lock }, index) => lock.memberId !== memberId || index === rangesPerRequestMax);
       const sent = this.#waiting.splice(0, other < 0 ? rangesPerRequestMax : other);
-      const ranges = sent.map(({ lock: { topicId, partition }, first, last, type }) => ({
+      const ranges = sent.map(({ lock: { topicId, partition }, first, last, type, delayMs }) => ({
         topicId,
         partition,
         first,
         last,
         type: acknowledgeTypes.indexOf(type),
+        delayMs,
       }));
       const body = { acknowledge: { groupId: this.#groupId, memberId, ranges } };
       try {

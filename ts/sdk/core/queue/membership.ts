@@ -1,7 +1,7 @@
 import type { AcquireResponse, JoinQueueRequest } from '../../../wire/proto/generated/messages.js';
 import type { Draft } from '../../../wire/proto/messages.js';
 import { type Context, retryDelayMs, sleep } from '../context.js';
-import { closedError, toMillraceError } from '../errors.js';
+import { closedError, ProtocolError, toMillraceError } from '../errors.js';
 
 /** Short enough for proxies that close silent connections. */
 const waitMs = 10_000;
@@ -44,6 +44,11 @@ export class QueueMembership {
   /** Leaves the group, which releases the member's records. If that fails, the node does it when the connection closes. */
   async close(): Promise<void> {
     this.#isClosed = true;
+    await this.suspend();
+  }
+
+  /** Leaves the group until the next call of `join` or `acquire`. */
+  async suspend(): Promise<void> {
     await this.#leave().catch(() => undefined);
   }
 
@@ -58,7 +63,9 @@ export class QueueMembership {
     const memberId = [0, 1, 2].map(() => random().toString(36).slice(2, 10)).join('');
     const { session } = connection;
     this.#memberId = memberId;
-    await connection.request({ joinQueue: { ...this.#request, memberId } }, 'joinQueue');
+    const joined = await connection.request({ joinQueue: { ...this.#request, memberId } }, 'joinQueue');
+    if (joined.deadLetterTopic !== (this.#request.deadLetterTopic ?? ''))
+      throw new ProtocolError('unsupported-version', 'the node does not support deadLetterTopic', false, 'upgrade the cluster');
     this.#session = session;
     return memberId;
   }
@@ -68,7 +75,7 @@ export class QueueMembership {
     this.#session = -1;
     if (memberId === undefined) return;
     await this.#context.connection.request({ leaveQueue: { groupId: this.#request.groupId, memberId } }, 'leaveQueue');
-    this.#memberId = undefined;
+    if (this.#memberId === memberId) this.#memberId = undefined;
   }
 
   async #retry<T>(attempt: () => Promise<T>): Promise<T> {

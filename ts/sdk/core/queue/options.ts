@@ -12,15 +12,25 @@ export interface QueueOptions<Key, Value> {
   /** How many records to acquire at once. Their locks run while they wait to be processed. Default: 1. */
   readonly prefetch?: number;
   /**
-   * How long a record waits for its second attempt after `eachMessage` or a deserializer has thrown. The delay doubles with each
-   * delivery, up to half the lock duration. Default: 1 s.
+   * How long a record waits for its second attempt after `eachMessage` or a deserializer has thrown. Each further delay is five
+   * times as long, up to a day. Default: 5 s, so a record's five deliveries span 13 minutes.
    */
   readonly retryDelayMs?: number;
+  /**
+   * The topic that gets the records that are rejected, reach the delivery limit or cannot be deserialized. Its name must start with
+   * `dlq.`. It is created if necessary, and stays the dead-letter topic of the whole group. Without one, such records are skipped.
+   */
+  readonly deadLetterTopic?: string;
+  /**
+   * How long a record may be renewed, and how long the queue stays in its group while the application asks for no further record.
+   * `Infinity` turns both limits off. Default: 5 minutes.
+   */
+  readonly maxPollIntervalMs?: number;
   readonly keyDeserializer?: Deserializer<Key>;
   readonly valueDeserializer?: Deserializer<Value>;
   /**
-   * Receives the errors of `eachMessage`, deserializers, partitions and acknowledgements, and the queue continues. Without it, a
-   * record that cannot be read or processed makes `run` reject, or the loop throw.
+   * Receives the errors of `eachMessage`, deserializers, partitions and acknowledgements, and the queue continues. An error about
+   * one record is a `RecordError`. Without `onError`, a record that cannot be read or processed makes `run` reject, or the loop throw.
    */
   readonly onError?: (error: unknown) => void;
   /** Aborting closes the queue without an error. */
@@ -36,13 +46,22 @@ export interface QueueRecord<Key = Uint8Array | null, Value = Uint8Array | null>
   readonly deliveryCount: number;
   /** The record is done. */
   acknowledge(): Promise<void>;
-  /** Makes the record available again, unless it has reached the group's delivery limit. */
-  release(): Promise<void>;
-  /** The record cannot be processed, and is never delivered again. */
+  /**
+   * Makes the record available again, at once or after `delayMs`, which may be up to a day. The cluster stores the delay. A record
+   * that has reached the group's delivery limit goes to the dead-letter topic instead, or is skipped.
+   */
+  release(options?: ReleaseOptions): Promise<void>;
+  /** The record cannot be processed. It goes to the group's dead-letter topic, or is skipped. */
   reject(): Promise<void>;
-  /** Restarts the lock timeout, for work that takes longer. */
+  /** Restarts the lock timeout, for work that takes longer. It fails once the record has been held for `maxPollIntervalMs`. */
   renew(): Promise<void>;
 }
+
+export interface ReleaseOptions {
+  readonly delayMs?: number;
+}
+
+export const releaseShape: Shape<ReleaseOptions> = { delayMs: aNumber };
 
 export interface QueueRunOptions<Key, Value> {
   /** Processes one record. Returning acknowledges it and throwing releases it later, unless the function has settled it itself. */
@@ -57,6 +76,8 @@ export const queueShape: Shape<QueueOptions<unknown, unknown>> = {
   from: checkedLater,
   prefetch: aNumber,
   retryDelayMs: aNumber,
+  deadLetterTopic: aName,
+  maxPollIntervalMs: aNumber,
   keyDeserializer: aFunction,
   valueDeserializer: aFunction,
   onError: aFunction,

@@ -1093,6 +1093,8 @@ export interface DescribeGroupResponse {
   readonly members: readonly GroupMember[];
   /** Every partition that is assigned or has an offset, ordered by topic and partition. */
   readonly partitions: readonly GroupPartition[];
+  /** Only a share group can have one. */
+  readonly deadLetterTopic: string | null;
 }
 
 export interface GroupMember {
@@ -1112,6 +1114,9 @@ export interface GroupPartition {
   readonly highWatermark: number | null;
   /** The number of offsets that the group has yet to process. Absent if either of the above is. */
   readonly lag: number | null;
+  /** The records in a share group's lag that are postponed, and those whose dead letters are not written yet. */
+  readonly postponed: number | null;
+  readonly archiving: number | null;
 }
 
 /** Fails with NON_EMPTY_GROUP, and changes nothing, if the group has members. A group that does not exist is created. */
@@ -1286,10 +1291,15 @@ export interface JoinQueueRequest {
   readonly topics: readonly string[];
   /** Where the group starts in a partition that it has never read. Absent means the group's `share.auto.offset.reset`. */
   readonly start: StartAt | null;
+  /** Makes this the group's dead-letter topic, with keys and values copied. The topic is created or enabled if necessary. Each step that is necessary needs the permission of the corresponding admin request. Empty leaves the group's configs as they are. */
+  readonly deadLetterTopic: string;
 }
 
 /** The group has a start offset in each of the member's partitions that has a leader, so no later record there is skipped. */
-export interface JoinQueueResponse {}
+export interface JoinQueueResponse {
+  /** Repeats the request's field. A node of an older release ignores that field, and leaves this one empty. */
+  readonly deadLetterTopic: string;
+}
 
 /** Waits for records and locks them. Only the connection that joined can send it, one at a time per member. After UNKNOWN_MEMBER_ID, the client leaves and joins again. */
 export interface AcquireRequest {
@@ -1303,6 +1313,10 @@ export interface AcquireResponse {
   readonly partitions: readonly AcquiredPartition[];
   /** How long the records are locked. */
   readonly lockMs: number;
+  /** Whether the group has a dead-letter topic. */
+  readonly hasDeadLetterTopic: boolean;
+  /** Whether every node of the cluster honors `AcknowledgedRange.delay_ms`. */
+  readonly canPostpone: boolean;
 }
 
 export interface AcquiredPartition {
@@ -1340,6 +1354,8 @@ export interface AcknowledgedRange {
   readonly last: number;
   /** Kafka's numbers. 0: there is no record. 1: accept. 2: release for another delivery. 3: reject for good. 4: renew the lock. */
   readonly type: number;
+  /** Only with type 2: the records are not delivered again for this long, which may be up to a day. The delay is stored. */
+  readonly delayMs: number;
 }
 
 export interface AcknowledgeResponse {

@@ -12058,6 +12058,17 @@ export const millrace = $root.millrace = (() => {
             DescribeGroupResponse.prototype.assignor = "";
             DescribeGroupResponse.prototype.members = $util.emptyArray;
             DescribeGroupResponse.prototype.partitions = $util.emptyArray;
+            DescribeGroupResponse.prototype.deadLetterTopic = null;
+
+            // Virtual OneOf for proto3 optional field
+            $Object.defineProperty(DescribeGroupResponse.prototype, "_deadLetterTopic", {
+                get: function () { return this.$_deadLetterTopic; },
+                set: function (member) {
+                    if (this.$_deadLetterTopic !== $undefined && this.$_deadLetterTopic !== member)
+                        delete this[this.$_deadLetterTopic];
+                    this.$_deadLetterTopic = member;
+                }
+            });
 
             DescribeGroupResponse.encode = function (message, writer, _depth) {
                 if (!writer)
@@ -12078,6 +12089,8 @@ export const millrace = $root.millrace = (() => {
                 if (message.partitions != null && message.partitions.length)
                     for (let i = 0; i < message.partitions.length; ++i)
                         $root.millrace.v1.GroupPartition.encode(message.partitions[i], writer.uint32(42).fork(), _depth + 1).ldelim();
+                if (message.deadLetterTopic != null && $Object.hasOwnProperty.call(message, "deadLetterTopic"))
+                    writer.uint32(50).string(message.deadLetterTopic);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -12149,6 +12162,13 @@ export const millrace = $root.millrace = (() => {
                             if (!(message.partitions && message.partitions.length))
                                 message.partitions = [];
                             message.partitions.push($root.millrace.v1.GroupPartition.decode(reader, reader.size(), $undefined, _depth + 1));
+                            continue;
+                        }
+                    case 6: {
+                            if (wireType !== 2)
+                                break;
+                            message.deadLetterTopic = reader.stringVerify();
+                            message._deadLetterTopic = "deadLetterTopic";
                             continue;
                         }
                     }
@@ -12324,6 +12344,8 @@ export const millrace = $root.millrace = (() => {
             GroupPartition.prototype.offset = null;
             GroupPartition.prototype.highWatermark = null;
             GroupPartition.prototype.lag = null;
+            GroupPartition.prototype.postponed = null;
+            GroupPartition.prototype.archiving = null;
 
             // Virtual OneOf for proto3 optional field
             $Object.defineProperty(GroupPartition.prototype, "_offset", {
@@ -12355,6 +12377,26 @@ export const millrace = $root.millrace = (() => {
                 }
             });
 
+            // Virtual OneOf for proto3 optional field
+            $Object.defineProperty(GroupPartition.prototype, "_postponed", {
+                get: function () { return this.$_postponed; },
+                set: function (member) {
+                    if (this.$_postponed !== $undefined && this.$_postponed !== member)
+                        delete this[this.$_postponed];
+                    this.$_postponed = member;
+                }
+            });
+
+            // Virtual OneOf for proto3 optional field
+            $Object.defineProperty(GroupPartition.prototype, "_archiving", {
+                get: function () { return this.$_archiving; },
+                set: function (member) {
+                    if (this.$_archiving !== $undefined && this.$_archiving !== member)
+                        delete this[this.$_archiving];
+                    this.$_archiving = member;
+                }
+            });
+
             GroupPartition.encode = function (message, writer, _depth) {
                 if (!writer)
                     writer = $Writer.create();
@@ -12372,6 +12414,10 @@ export const millrace = $root.millrace = (() => {
                     writer.uint32(32).uint64(message.highWatermark);
                 if (message.lag != null && $Object.hasOwnProperty.call(message, "lag"))
                     writer.uint32(40).uint64(message.lag);
+                if (message.postponed != null && $Object.hasOwnProperty.call(message, "postponed"))
+                    writer.uint32(48).uint32(message.postponed);
+                if (message.archiving != null && $Object.hasOwnProperty.call(message, "archiving"))
+                    writer.uint32(56).uint32(message.archiving);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -12442,6 +12488,20 @@ export const millrace = $root.millrace = (() => {
                                 break;
                             message.lag = reader.uint64();
                             message._lag = "lag";
+                            continue;
+                        }
+                    case 6: {
+                            if (wireType !== 0)
+                                break;
+                            message.postponed = reader.uint32();
+                            message._postponed = "postponed";
+                            continue;
+                        }
+                    case 7: {
+                            if (wireType !== 0)
+                                break;
+                            message.archiving = reader.uint32();
+                            message._archiving = "archiving";
                             continue;
                         }
                     }
@@ -14952,6 +15012,7 @@ export const millrace = $root.millrace = (() => {
             JoinQueueRequest.prototype.memberId = "";
             JoinQueueRequest.prototype.topics = $util.emptyArray;
             JoinQueueRequest.prototype.start = null;
+            JoinQueueRequest.prototype.deadLetterTopic = "";
 
             JoinQueueRequest.encode = function (message, writer, _depth) {
                 if (!writer)
@@ -14969,6 +15030,8 @@ export const millrace = $root.millrace = (() => {
                         writer.uint32(26).string(message.topics[i]);
                 if (message.start != null && $Object.hasOwnProperty.call(message, "start"))
                     $root.millrace.v1.StartAt.encode(message.start, writer.uint32(34).fork(), _depth + 1).ldelim();
+                if (message.deadLetterTopic != null && $Object.hasOwnProperty.call(message, "deadLetterTopic") && message.deadLetterTopic !== "")
+                    writer.uint32(42).string(message.deadLetterTopic);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -15034,6 +15097,15 @@ export const millrace = $root.millrace = (() => {
                             message.start = $root.millrace.v1.StartAt.decode(reader, reader.size(), $undefined, _depth + 1, message.start);
                             continue;
                         }
+                    case 5: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.deadLetterTopic = value;
+                            else
+                                delete message.deadLetterTopic;
+                            continue;
+                        }
                     }
                     reader.skipType(wireType, _depth, tag);
                     if (!reader.discardUnknown) {
@@ -15063,6 +15135,8 @@ export const millrace = $root.millrace = (() => {
                             this[keys[i]] = properties[keys[i]];
             };
 
+            JoinQueueResponse.prototype.deadLetterTopic = "";
+
             JoinQueueResponse.encode = function (message, writer, _depth) {
                 if (!writer)
                     writer = $Writer.create();
@@ -15070,6 +15144,8 @@ export const millrace = $root.millrace = (() => {
                     _depth = 0;
                 if (_depth > $util.recursionLimit)
                     throw $Error("max depth exceeded");
+                if (message.deadLetterTopic != null && $Object.hasOwnProperty.call(message, "deadLetterTopic") && message.deadLetterTopic !== "")
+                    writer.uint32(10).string(message.deadLetterTopic);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -15083,7 +15159,7 @@ export const millrace = $root.millrace = (() => {
                     _depth = 0;
                 if (_depth > $Reader.recursionLimit)
                     throw $Error("max depth exceeded");
-                let end, message;
+                let end, message, value;
                 if (length === $undefined)
                     end = reader.len;
                 else {
@@ -15101,7 +15177,19 @@ export const millrace = $root.millrace = (() => {
                         _end = $undefined;
                         break;
                     }
-                    reader.skipType(tag & 7, _depth, tag);
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.deadLetterTopic = value;
+                            else
+                                delete message.deadLetterTopic;
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
                     if (!reader.discardUnknown) {
                         $util.makeProp(message, "$unknowns", false);
                         (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
@@ -15238,6 +15326,8 @@ export const millrace = $root.millrace = (() => {
 
             AcquireResponse.prototype.partitions = $util.emptyArray;
             AcquireResponse.prototype.lockMs = 0;
+            AcquireResponse.prototype.hasDeadLetterTopic = false;
+            AcquireResponse.prototype.canPostpone = false;
 
             AcquireResponse.encode = function (message, writer, _depth) {
                 if (!writer)
@@ -15251,6 +15341,10 @@ export const millrace = $root.millrace = (() => {
                         $root.millrace.v1.AcquiredPartition.encode(message.partitions[i], writer.uint32(10).fork(), _depth + 1).ldelim();
                 if (message.lockMs != null && $Object.hasOwnProperty.call(message, "lockMs") && message.lockMs !== 0)
                     writer.uint32(16).uint32(message.lockMs);
+                if (message.hasDeadLetterTopic != null && $Object.hasOwnProperty.call(message, "hasDeadLetterTopic") && message.hasDeadLetterTopic !== false)
+                    writer.uint32(24).bool(message.hasDeadLetterTopic);
+                if (message.canPostpone != null && $Object.hasOwnProperty.call(message, "canPostpone") && message.canPostpone !== false)
+                    writer.uint32(32).bool(message.canPostpone);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -15299,6 +15393,24 @@ export const millrace = $root.millrace = (() => {
                                 message.lockMs = value;
                             else
                                 delete message.lockMs;
+                            continue;
+                        }
+                    case 3: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.bool())
+                                message.hasDeadLetterTopic = value;
+                            else
+                                delete message.hasDeadLetterTopic;
+                            continue;
+                        }
+                    case 4: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.bool())
+                                message.canPostpone = value;
+                            else
+                                delete message.canPostpone;
                             continue;
                         }
                     }
@@ -15688,6 +15800,7 @@ export const millrace = $root.millrace = (() => {
             AcknowledgedRange.prototype.first = 0;
             AcknowledgedRange.prototype.last = 0;
             AcknowledgedRange.prototype.type = 0;
+            AcknowledgedRange.prototype.delayMs = 0;
 
             AcknowledgedRange.encode = function (message, writer, _depth) {
                 if (!writer)
@@ -15706,6 +15819,8 @@ export const millrace = $root.millrace = (() => {
                     writer.uint32(32).uint64(message.last);
                 if (message.type != null && $Object.hasOwnProperty.call(message, "type") && message.type !== 0)
                     writer.uint32(40).uint32(message.type);
+                if (message.delayMs != null && $Object.hasOwnProperty.call(message, "delayMs") && message.delayMs !== 0)
+                    writer.uint32(48).uint32(message.delayMs);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -15782,6 +15897,15 @@ export const millrace = $root.millrace = (() => {
                                 message.type = value;
                             else
                                 delete message.type;
+                            continue;
+                        }
+                    case 6: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.uint32())
+                                message.delayMs = value;
+                            else
+                                delete message.delayMs;
                             continue;
                         }
                     }
