@@ -2,7 +2,10 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { type NatsConnection, wsconnect } from '@nats-io/transport-node';
+import { WebSocket } from 'ws';
 import { type Server, startServer } from '../harness/child-server.js';
+import { Cluster, planNodes } from '../harness/cluster.js';
 import { buildGoProgram } from './go-module.js';
 import { isAvailable, type Peer } from './outcome.js';
 
@@ -16,15 +19,50 @@ export const stream = { name: 'bench', subject: 'stream.bench', delivered: 'deli
 const replySecondsMax = 10;
 export const natsVersion = 'v2.15.2';
 
-/** Starts a NATS server. By default it syncs periodically, and with `isSynced` before each acknowledgement. */
-export async function startNats(cache: string, directory: string, isSynced = false): Promise<Peer<NatsServer>> {
+function buildNats(cache: string): Peer<string> {
   const program = buildGoProgram(cache, { folder: 'nats', module: 'github.com/nats-io/nats-server/v2', version: natsVersion });
-  if (!isAvailable(program)) return { unavailable: `no NATS server: ${program.unavailable}` };
-  const listening = /Listening for client connections on 127\.0\.0\.1:(\d+)/;
+  return isAvailable(program) ? program : { unavailable: `no NATS server: ${program.unavailable}` };
+}
+
+/** Writes the server's configuration file, and returns the arguments that name it. */
+function configure(directory: string, isSynced: boolean, ...lines: string[]): readonly string[] {
   mkdirSync(directory, { recursive: true });
   const settings = join(directory, 'nats.conf');
-  writeFileSync(settings, `jetstream { store_dir: "${directory}"${isSynced ? ', sync_interval: always' : ''} }\n`);
-  const args = ['--config', settings, '--addr', '127.0.0.1', '--port', '-1'];
+  const storage = `jetstream { store_dir: "${directory}"${isSynced ? ', sync_interval: always' : ''} }`;
+  writeFileSync(settings, `${[storage, ...lines].join('\n')}\n`);
+  return ['--config', settings, '--addr', '127.0.0.1', '--port', '-1'];
+}
+
+/** Starts three servers that are named by their node IDs and accept WebSockets on their gateway ports. */
+export async function startNatsCluster(cache: string, directory: string, isSynced: boolean): Promise<Peer<Cluster>> {
+  const program = buildNats(cache);
+  if (!isAvailable(program)) return program;
+  const nodes = await planNodes();
+  const routes = nodes.map(({ peerPort }) => `"nats://127.0.0.1:${peerPort}"`).join(', ');
+  const launchers = nodes.map(({ nodeId, gatewayPort, peerPort }) => {
+    const args = configure(
+      join(directory, `node-${nodeId}`),
+      isSynced,
+      `server_name: "${nodeId}"`,
+      `websocket { listen: "127.0.0.1:${gatewayPort}", no_tls: true }`,
+      `cluster { name: bench, listen: "127.0.0.1:${peerPort}", routes: [${routes}] }`,
+    );
+    return () => startServer({ file: program.value, args, isReady: (line) => line.includes('Server is ready') });
+  });
+  return { value: await Cluster.start(nodes, launchers) };
+}
+
+export function connectToNatsWebSocket(address: string): Promise<NatsConnection> {
+  const wsFactory = async (url: string) => ({ socket: new WebSocket(url) as never, encrypted: false });
+  return wsconnect({ servers: `ws://${address}`, wsFactory, ignoreClusterUpdates: true });
+}
+
+/** Starts a NATS server. By default it syncs periodically, and with `isSynced` before each acknowledgement. */
+export async function startNats(cache: string, directory: string, isSynced = false): Promise<Peer<NatsServer>> {
+  const program = buildNats(cache);
+  if (!isAvailable(program)) return program;
+  const listening = /Listening for client connections on 127\.0\.0\.1:(\d+)/;
+  const args = configure(directory, isSynced);
   let port = 0;
   const server = await startServer({
     file: program.value,
