@@ -62,7 +62,7 @@ export interface ShardSubsystemOptions {
 }
 
 export function startShard(
-  { shard: number, links, metricsBuffer, groupsMetricsBuffer, replicationSizeMax }: ShardWiring,
+  { shard: number, links, metricsBuffer, groupsMetricsBuffer, replicationSizeMax, followerRing }: ShardWiring,
   options: ShardSubsystemOptions,
 ): ShardSubsystem {
   const { directory, clock, loop, onOffline, onNoSpace, onIsrProposals = () => undefined } = options;
@@ -77,7 +77,8 @@ export function startShard(
     const attached = store.attachRing(ringBytes(memory.batches), openDoorbell(doorbell));
     assert(attached.ok && attached.value === index, 'ring indexes must match gateway order');
   });
-  const rings = links.map(({ memory }) => new RingViews(memory.batches).data);
+  assert(store.attachFollowerRing(ringBytes(followerRing)).ok, 'the follower ring must be valid');
+  const rings = [...links.map(({ memory }) => memory.batches), followerRing].map((ring) => new RingViews(ring).data);
   const wake = () => loop.wakeSoon();
   const onRoleRejected = (name: PartitionName, reason: string) =>
     options.log.info({ ...name, reason }, 'cannot lead a partition; it rejects requests until its next election');

@@ -262,6 +262,12 @@ export class LogStore {
     return resultOf(this.#native.attachRing(memory, producer));
   }
 
+  /** Like `attachRing`, for the ring to which a follower copies its newest batches. */
+  attachFollowerRing(memory: Uint8Array): Result<number, Failure> {
+    this.#memory.push(memory);
+    return resultOf(this.#native.attachFollowerRing(memory));
+  }
+
   partitions(): readonly PartitionState[] {
     return this.#native.partitions();
   }

@@ -552,7 +552,7 @@ fn protocol_of(is_web_socket: bool) -> Protocol {
     }
 }
 
-/// `rings` are the shard's batch rings, one for each thread. `own` is the index of this thread's ring, and of its leases.
+/// `rings` are the shard's batch rings, one for each thread, and its follower ring. `own` is the index of this thread's ring, and of its leases.
 fn link_to(rings: &[SharedMemory], own: usize, doorbell: u32) -> Result<Link, String> {
     let ring = rings.get(own).ok_or("the shard has no ring for this thread")?;
     // SAFETY: JavaScript keeps the memory alive until the network layer and the store are released. The ring's other

@@ -25,7 +25,7 @@ use super::wakeup::{BindingDoorbell, BindingWakeup};
 use crate::fast_path::is_fast_path;
 use crate::io::{descriptors_max, AlignedBuffer, RawSlice};
 use crate::latency_histogram::LatencyHistogram;
-use crate::ring::RingReader;
+use crate::ring::{RingReader, RingWriter};
 use crate::storage::log::partition::AppendOrigin;
 use crate::storage::log::transactions::aborted::AbortedList;
 use crate::storage::types::{Acks, Offset, RequestId};
@@ -137,6 +137,20 @@ impl BindingStore {
                 None => reader,
             };
             Either::A(store.attach_ring(reader))
+        })
+    }
+
+    /// Like `attach_ring`, for the ring that the store writes itself.
+    #[napi]
+    pub fn attach_follower_ring(&mut self, memory: SharedMemory) -> Either<u32, BindingFailure> {
+        guarded(|| {
+            let Some(mut store) = self.enter() else { return Either::B(BindingFailure::closed()) };
+            let (pointer, size) = (memory.pointer(), memory.size());
+            // SAFETY: JavaScript keeps the memory alive until `release`, and attaches no other producer or consumer.
+            match unsafe { (RingWriter::attach(pointer, size), RingReader::attach(pointer, size)) } {
+                (Ok(writer), Ok(reader)) => Either::A(store.attach_follower_ring(writer, reader)),
+                (Err(error), _) | (_, Err(error)) => Either::B(BindingFailure::new(FailureCode::WrongSetting, error.to_string())),
+            }
         })
     }
 

@@ -12,7 +12,7 @@ use super::pending_ops::PendingOp;
 use super::tails::{PartitionKey, PublishedTail};
 use crate::protocol::kafka::AbortedTransaction;
 use crate::storage::types::Offset;
-use crate::storage::{LeaderOffsets, ReadError};
+use crate::storage::{ReadError, ServedOffsets};
 use std::sync::Arc;
 
 /// Once at most 1/16 of the response limit remains, no further partition is read, because a batch would rarely fit.
@@ -28,7 +28,7 @@ pub struct Entry {
     pub key: PartitionKey,
     tail: Arc<PublishedTail>,
     /// As of the entry's last visit. The records end at or below these offsets.
-    pub offsets: LeaderOffsets,
+    pub offsets: ServedOffsets,
     pub offset: Offset,
     size_max: usize,
     /// The size of the entry's last lookup.
@@ -45,7 +45,7 @@ pub enum Records {
 }
 
 impl Entry {
-    pub fn new(key: PartitionKey, tail: Arc<PublishedTail>, offsets: LeaderOffsets, offset: Offset, size_max: usize) -> Self {
+    pub fn new(key: PartitionKey, tail: Arc<PublishedTail>, offsets: ServedOffsets, offset: Offset, size_max: usize) -> Self {
         Self { key, tail, offsets, offset, size_max, lookup_size: 0, first_batch_size: 0, records: Records::None }
     }
 

@@ -18,7 +18,7 @@ use crate::net::{ChannelNumber, Net, NetEvent};
 use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::websocket::{write_push_head, Push};
 use crate::storage::types::{Offset, TopicId};
-use crate::storage::{HotSlice, LeaderOffsets};
+use crate::storage::{HotSlice, ServedOffsets};
 use rustc_hash::FxHashMap;
 use std::sync::Arc;
 
@@ -66,7 +66,7 @@ struct DelegatedFeed {
     feed: Feed,
     tail: Arc<PublishedTail>,
     /// As of the last read of the tail.
-    offsets: LeaderOffsets,
+    offsets: ServedOffsets,
     progress: FeedProgress,
     is_js_notified: bool,
     /// The fast path has stopped pushing. JavaScript must deliver the next batch.
@@ -79,7 +79,7 @@ impl DelegatedFeed {
     fn read_tail(&mut self, links: &Links, size_max: usize) -> Option<Vec<HotSlice>> {
         let mut tail = self.tail.lock();
         self.offsets = tail.offsets_since(&self.offsets).ok()?;
-        let LeaderOffsets { local_start, high_watermark, last_stable, aborted_end, .. } = self.offsets;
+        let ServedOffsets { local_start, high_watermark, last_stable, aborted_end, .. } = self.offsets;
         let (from, end) = (Offset(self.feed.next), self.offsets.end(self.feed.isolation == FeedIsolation::Committed));
         let is_visible = match self.feed.isolation {
             FeedIsolation::Uncommitted => true,

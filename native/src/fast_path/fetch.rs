@@ -104,7 +104,7 @@ impl FastPath {
     fn fetch_entry(&self, route: PartitionRoute, requested: &FetchPartition) -> Option<Entry> {
         let key = PartitionKey { shard: route.shard, handle: route.handle };
         let tail = self.links.tail(key)?;
-        let offsets = tail.lock().offsets.clone().ok()?;
+        let offsets = tail.lock().offsets.clone().ok().filter(|offsets| offsets.is_leader)?;
         let offset = Offset(u64::try_from(requested.offset).ok()?);
         let is_valid = (requested.current_leader_epoch < 0 || requested.current_leader_epoch == route.leader_epoch)
             && (requested.last_fetched_epoch < 0 || requested.last_fetched_epoch == offsets.leader_epoch)

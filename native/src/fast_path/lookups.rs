@@ -195,5 +195,5 @@ impl LookupServer {
 
 /// Fails if the log is no longer the one that the requester saw.
 fn current_generation(store: &Store, lookup: &Lookup) -> Result<Generation, ReadError> {
-    Ok(store.leader_offsets(lookup.handle)?.unless_truncated_since(lookup.truncation_count)?.generation)
+    Ok(store.served_offsets(lookup.handle)?.if_leader_since(lookup.truncation_count)?.generation)
 }

@@ -15,7 +15,7 @@
 
 use crate::storage::log::partition::HotBatch;
 use crate::storage::types::Offset;
-use crate::storage::{hot_slices, HotSlice, LeaderOffsets, ReadError, Store};
+use crate::storage::{hot_slices, HotSlice, ReadError, ServedOffsets, Store};
 use rustc_hash::FxHashMap;
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -35,7 +35,7 @@ pub struct PublishedTail(Mutex<TailState>);
 
 pub struct TailState {
     /// The error says why consumers cannot read the partition here.
-    pub offsets: Result<LeaderOffsets, ReadError>,
+    pub offsets: Result<ServedOffsets, ReadError>,
     /// The number of threads whose fast path pushes this partition to subscribers.
     pub feeds_count: u32,
     /// Stays empty until the partition has had a reader.
@@ -57,9 +57,9 @@ impl PublishedTail {
 }
 
 impl TailState {
-    /// The offsets, unless the log was truncated since `earlier`. A reader's position may then name other records.
-    pub fn offsets_since(&self, earlier: &LeaderOffsets) -> Result<LeaderOffsets, ReadError> {
-        self.offsets.clone()?.unless_truncated_since(earlier.truncation_count)
+    /// The offsets, unless the replica's role has changed or its log was truncated since `earlier`. A reader's position may then name other records.
+    pub fn offsets_since(&self, earlier: &ServedOffsets) -> Result<ServedOffsets, ReadError> {
+        self.offsets.clone()?.if_unbroken_since(earlier)
     }
 
     /// The leading batches of the range, if the tail lists them. `floor` returns the oldest valid position of a ring.
@@ -75,7 +75,7 @@ impl TailState {
     }
 
     /// Publishes the offsets, and returns the bits of the threads to notify.
-    fn update(&mut self, offsets: Result<LeaderOffsets, ReadError>, hot: &VecDeque<HotBatch>) -> u64 {
+    fn update(&mut self, offsets: Result<ServedOffsets, ReadError>, hot: &VecDeque<HotBatch>) -> u64 {
         match (&self.offsets, &offsets) {
             (Ok(old), Ok(new)) if self.has_readers && old.has_same_bytes(new) => {
                 self.copy_batches(hot, old.high_watermark..new.high_watermark);
@@ -145,7 +145,7 @@ impl TailPublisher {
         self.changed.extend(store.take_changed_partitions());
         let no_batches = VecDeque::new();
         for handle in self.changed.drain(..) {
-            let (partition, offsets) = (store.partition(handle), store.leader_offsets(handle));
+            let (partition, offsets) = (store.partition(handle), store.served_offsets(handle));
             let tail = self.tails.entry(handle).or_insert_with(|| self.shared.create(handle));
             let mut waiters = tail.lock().update(offsets, partition.map_or(&no_batches, |partition| &partition.hot));
             while waiters != 0 {

@@ -420,6 +420,8 @@ impl AppendPath {
             if !is_journaled {
                 pins.unpin(slot);
             }
+        } else if state.watchers_count > 0 && !state.replica.is_leader() {
+            state.hot.extend(cx.rings.copy_for_consumers(handle, plan.base..next, append.slice));
         }
         let key = FileKey::appended(handle, after.segment);
         let interval = cx.partitions.live(handle).config.index_interval;

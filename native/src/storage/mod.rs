@@ -61,7 +61,7 @@ pub use handover::{Handover, HandoverStep};
 pub use partition_ops::{PartitionOp, NO_REQUEST_ID};
 pub use read::follower::{FollowerRead, StoredBatch};
 pub use read::hot::{hot_slices, HotSlice, Tail};
-pub use read::leader_offsets::LeaderOffsets;
+pub use read::served_offsets::ServedOffsets;
 pub use read::zero_copy::FileRegion;
 pub use read::{ReadOutcome, TryRead};
 pub use recovery::{recover, shard_of, Catalog, OpenError, OpenOptions, Recovered, RecoveredShard, RecoveryReport};

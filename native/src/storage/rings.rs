@@ -2,14 +2,20 @@
 //!
 //! A slot is pinned once for its journal write and once for its segment write (durability.md rule 7). The ring's floor
 //! advances up to the oldest pinned slot, but leaves the most recent data in place for tailing readers.
+//!
+//! A follower receives its batches outside the rings, in memory that other threads cannot read. While a partition has consumers,
+//! its batches are also copied to the *follower ring*, from which they are served like a leader's. Nothing else depends on those
+//! copies, so they are never pinned.
 
 use super::partitions::Partitions;
 use super::JournalTag;
-use crate::ring::{RingReader, Slot};
+use crate::io::RawSlice;
+use crate::ring::{RingReader, RingWriter, Slot};
 use crate::storage::journal::writer::Journal;
-use crate::storage::log::partition::BatchMemory;
+use crate::storage::log::partition::{BatchMemory, HotBatch};
+use crate::storage::types::Offset;
 use std::collections::VecDeque;
-use std::ops::{Index, IndexMut};
+use std::ops::{Index, IndexMut, Range};
 
 struct PinnedSlot {
     /// The slot's position in the ring.
@@ -123,12 +129,33 @@ impl ShardRing {
 #[derive(Default)]
 pub struct Rings {
     rings: Vec<ShardRing>,
+    /// The index and the writer of the follower ring.
+    follower_ring: Option<(u32, RingWriter)>,
 }
 
 impl Rings {
     pub fn attach(&mut self, reader: RingReader) -> u32 {
         self.rings.push(ShardRing::new(reader));
         self.count() - 1
+    }
+
+    pub fn attach_follower_ring(&mut self, writer: RingWriter, reader: RingReader) -> u32 {
+        let index = self.attach(reader);
+        self.follower_ring = Some((index, writer));
+        index
+    }
+
+    /// Copies a batch to the follower ring. Returns `None` if it does not fit, and consumers then read it from its segment.
+    pub fn copy_for_consumers(&mut self, partition: u32, offsets: Range<Offset>, batch: RawSlice) -> Option<HotBatch> {
+        let (index, writer) = self.follower_ring.as_mut()?;
+        let claim = writer.claim(batch.size()).inspect_err(|_| writer.stop_waiting()).ok()?;
+        claim.payload().write(0, batch.bytes());
+        writer.publish(claim, partition, 0, 0);
+        let ring = &mut self.rings[*index as usize];
+        let slot = ring.reader.next().expect("a slot was just published");
+        let number = ring.add(&slot, partition);
+        ring.unpin(number);
+        Some(HotBatch { base: offsets.start, next: offsets.end, ring: *index, ring_position: slot.position, slice: slot.payload })
     }
 
     pub fn count(&self) -> u32 {

@@ -18,8 +18,9 @@ import { getHeapStatistics } from 'node:v8';
 // 7/64   segment and index caches; journal, segment and read buffers; garbage that V8 has not yet collected
 // ```
 //
-// A node that follows partitions uses up to 1/16 on top of these for batches received from their leaders, and a leader up to
-// 3 MiB for each follower link that is catching up. Neither is allocated before it is needed.
+// A node that follows partitions uses up to 1/16 on top of these for batches received from their leaders, and 2 MiB on each
+// shard whose followers have consumers. A leader uses up to 3 MiB for each follower link that is catching up. None of this is
+// allocated before it is needed.
 //
 // Filters and tables also take memory on top, once they are used: 1/16 for latest values, and 12 MiB on each data thread for the
 // batches being decoded. A thread also holds one batch at a time that decompresses to more than 4 MiB.
@@ -33,6 +34,7 @@ import { getHeapStatistics } from 'node:v8';
 
 export interface MemoryPlan {
   readonly batchRingCapacity: number;
+  readonly followerRingCapacity: number;
   readonly replyRingCapacity: number;
   readonly requestRingCapacity: number;
   /** This and the next three limits are per gateway. */
@@ -68,6 +70,7 @@ export function planMemory(memory: number, gatewaysCount: number, shardsCount: n
   const pairShare = memory / 4 / (gatewaysCount * shardsCount);
   return {
     batchRingCapacity: capacity((pairShare * 3) / 4, batchRing),
+    followerRingCapacity: batchRing.min,
     replyRingCapacity: capacity(pairShare / 4, replyRing),
     requestRingCapacity: requestRing,
     receiveSizeMax: Math.floor((memory * 3) / 32 / gatewaysCount),

@@ -49,6 +49,8 @@ export interface ShardWiring {
   readonly groupsMetricsBuffer: MetricsBuffer;
   readonly transactionsMetricsBuffer: MetricsBuffer;
   readonly replicationSizeMax: number;
+  /** Holds the newest batches of the partitions that the shard follows, for their consumers. */
+  readonly followerRing: RingMemory;
   /** Indexed by gateway. */
   readonly links: readonly LinkEndWiring[];
 }
@@ -58,7 +60,7 @@ export interface GatewayWiring {
   readonly metricsBuffer: MetricsBuffer;
   /** Indexed by shard. */
   readonly links: readonly LinkEndWiring[];
-  /** The batch rings that a shard's read results may point into, indexed by shard and then by gateway. */
+  /** The batch rings that a shard's read results may point into, indexed by shard: one for each gateway, and then its follower ring. */
   readonly hotRings: readonly (readonly RingMemory[])[];
 }
 
@@ -91,6 +93,9 @@ export function wire(plan: readonly ThreadPlan[], memory: MemoryPlan, serviceBuf
   const gateways = plan.flatMap((thread) => thread.gateways).sort((one, other) => one - other);
   const shards = plan.flatMap((thread) => thread.shards).sort((one, other) => one - other);
   const links = gateways.map((gateway) => shards.map((shard) => createLink(gateway, shard, gateways.length, memory)));
+  const followerRings = shards.map(() =>
+    allocateRing(initialiseRing, { capacity: memory.followerRingCapacity, leaseCount: gateways.length }),
+  );
   const shardBuffers = shards.map((shard) => createMetricsBuffer(shardMetrics, { shard: String(shard) }));
   const groupsBuffers = shards.map((shard) => createMetricsBuffer(coordinatorMetrics, { shard: String(shard) }));
   const transactionsBuffers = shards.map((shard) => createMetricsBuffer(transactionMetrics, { shard: String(shard) }));
@@ -120,6 +125,7 @@ export function wire(plan: readonly ThreadPlan[], memory: MemoryPlan, serviceBuf
       groupsMetricsBuffer: groupsBuffers[shard] ?? createMetricsBuffer(coordinatorMetrics),
       transactionsMetricsBuffer: transactionsBuffers[shard] ?? createMetricsBuffer(transactionMetrics),
       replicationSizeMax: memory.replicationSizeMax,
+      followerRing: followerRings[shard] as RingMemory,
       links: links.flatMap((row) => {
         const link = row[shard];
         if (link === undefined) return [];
@@ -149,7 +155,7 @@ export function wire(plan: readonly ThreadPlan[], memory: MemoryPlan, serviceBuf
           doorbell: doorbellOf('shards', memory.shard),
         };
       }),
-      hotRings: shards.map((shard) => links.flatMap((row) => row[shard]?.memory.batches ?? [])),
+      hotRings: followerRings.map((last, shard) => [...links.flatMap((row) => row[shard]?.memory.batches ?? []), last]),
     })),
   }));
   return { threads, machineMetricsBuffer, cleanerMetricsBuffer, repairMetricsBuffer, doorbells };

@@ -1,7 +1,6 @@
 import type { Offset } from '../../model/offset.js';
 import type { Batches, Failure, Isolation, PartitionOffsets, ReadResult, Tail } from '../../model/ports.js';
 import { ok, type Result } from '../../model/result.js';
-import { isAtFollower } from '../follower-reads.js';
 import type { Frame } from '../frame.js';
 import { hasAdvanced, offsetsOf, visibleEndOf } from '../isolation.js';
 import { remoteShard } from '../leaders.js';
@@ -369,8 +368,7 @@ export class Feed implements ReaderFeed {
   #tryDelegate(): void {
     const { delegate } = this.#ports;
     if (delegate === undefined || this.#live.count === 0 || this.#ahead.size > 0 || this.#tagged.size > 0) return;
-    // Native code pushes from ring memory, which holds no follower's batches.
-    if (isAtFollower(this.routed) || this.#isReading || this.#next !== this.#end) return;
+    if (this.#isReading || this.#next !== this.#end) return;
     // With so many readers that each gets only a small grant, the feed would be recalled after every push.
     const sizeMin = 2 * delegate.sizeMin;
     const size = this.#live.grantAhead(sizeMin);

@@ -646,6 +646,8 @@ export interface BindingStore {
   takeRepairNotices(): RepairNotices
   /** Attaches a ring and returns the number by which reads refer to its memory. `memory` must start at the ring's first byte. */
   attachRing(memory: SharedMemory, producer?: BindingDoorbell | undefined | null): number | Failure
+  /** Like `attach_ring`, for the ring that the store writes itself. */
+  attachFollowerRing(memory: SharedMemory): number | Failure
   /** Returns true if the rings are empty and the thread may sleep. Producers will then ring its doorbell. */
   beforeSleep(): boolean
   /** Call after every wake-up, before the tick. */

@@ -86,8 +86,10 @@ impl Fixture {
                 instance.store.attach_ring(reader);
                 writer
             });
+            let (writer, reader) = OwnedRing::new(ring_size, N).expect("the ring capacity is valid").split();
+            instance.store.attach_follower_ring(writer, reader);
             for (thread, writer) in writers.into_iter().enumerate() {
-                let leases = (0..=N as u32).map(|ring| instance.store.ring(ring).lease_holder(thread)).collect();
+                let leases = (0..N as u32 + 2).map(|ring| instance.store.ring(ring).lease_holder(thread)).collect();
                 links[thread].push(Link::new(writer, Arc::clone(&mailbox), leases));
             }
             (harness, instance, mailbox)

@@ -1,6 +1,7 @@
 //! Tests which WebSocket messages the fast path serves without JavaScript, and what JavaScript is handed for the rest.
 
 use super::fixture::{Fixture, TOPIC};
+use super::replicated::{elect, following, receive};
 use super::threads::Pair;
 use crate::fast_path::feeds::{Feed, FeedIsolation};
 use crate::fast_path::{Access, MessageLimits, Outcome, PartitionKey, Protocol};
@@ -9,7 +10,9 @@ use crate::io::AlignedBuffer;
 use crate::net::{ConnectionNumber, Framing, Net, NetEvent, NetSettings, RecvBufferId, SlowPathState};
 use crate::protocol::records::masked::Mask;
 use crate::protocol::websocket::{write_client_message, ProduceEntry, ProduceMessage};
+use crate::storage::types::Offset;
 use crate::testing::sim::tests::fixture::batch_of;
+use crate::testing::sim::tests::replica_fixture::leaders_batch;
 use crate::testing::sim::tests::transactions::{data, marker};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -303,6 +306,25 @@ fn delegated_feed_is_pushed_until_recalled() {
         matches!(server.fixture.store_events[..], [crate::storage::Event::HighWatermark { .. }]),
         "the partition has a watcher"
     );
+}
+
+#[test]
+fn a_follower_pushes_committed_batches_until_its_leader_epoch_ends() {
+    let mut server = WebSocketFixture::over(following(4), 4);
+    let (reader, handle) = (server.connect(), server.fixture.handles[0]);
+    server.delegate(&reader, 0, 1 << 16);
+    (0..2).for_each(|offset| receive(&mut server.fixture, offset));
+    server.settle();
+    assert!(reader.messages().is_empty());
+    server.fixture.store().on_leader_offsets(handle, 2, Offset(1), Offset(0));
+    server.settle();
+    assert!(matches!(&reader.messages()[..], [push] if push.ends_with(&leaders_batch(0, 2, 200))));
+    let is_returned = |server: &WebSocketFixture| server.events.iter().any(|event| matches!(event, NetEvent::FeedWanted { .. }));
+    assert!(!is_returned(&server));
+    elect(&mut server.fixture, 2, 3);
+    server.fixture.store().on_leader_offsets(handle, 3, Offset(2), Offset(0));
+    server.settle();
+    assert!(reader.messages().is_empty() && is_returned(&server));
 }
 
 #[test]

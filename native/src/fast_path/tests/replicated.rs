@@ -4,11 +4,14 @@ use super::fixture::{Client, Fixture, SETTINGS};
 use super::frames::{fetch, produce, FetchOptions, DEFAULT_FETCH};
 use crate::fast_path::Outcome;
 use crate::io::disk::sim::SimDisk;
+use crate::io::AlignedBuffer;
 use crate::storage::replica::RoleAssignment;
-use crate::storage::types::Offset;
+use crate::storage::types::{Offset, RequestId};
 use crate::storage::{AppendError, StoreConfig};
 use crate::testing::sim::harness::{small_config, small_log, Harness};
 use crate::testing::sim::tests::fixture::{batch_of, contents_of};
+use crate::testing::sim::tests::replica_fixture::leaders_batch;
+use std::rc::Rc;
 
 const PATIENT: FetchOptions = FetchOptions { wait_ms: 100_000, ..DEFAULT_FETCH };
 
@@ -19,7 +22,7 @@ fn leading(seed: u64) -> Fixture {
     fixture
 }
 
-fn elect(fixture: &mut Fixture, leader: i32, leader_epoch: i32) {
+pub fn elect(fixture: &mut Fixture, leader: i32, leader_epoch: i32) {
     let (replicas, isr, partition_epoch) = (vec![1, 2], vec![1, 2], leader_epoch);
     let role = RoleAssignment {
         leader,
@@ -34,6 +37,23 @@ fn elect(fixture: &mut Fixture, leader: i32, leader_epoch: i32) {
     };
     let handle = fixture.handles[0];
     assert_eq!(fixture.store().set_role(handle, 1, &role), Ok(()));
+}
+
+/// Appends the batch at this offset as a follower in leader epoch 2.
+pub fn receive(fixture: &mut Fixture, offset: u64) {
+    let (bytes, handle) = (leaders_batch(offset, 2, 200), fixture.handles[0]);
+    let mut buffer = AlignedBuffer::new(bytes.len());
+    buffer.bytes_mut()[..bytes.len()].copy_from_slice(&bytes);
+    fixture.store().append_from_leader(handle, RequestId(offset), Rc::new(buffer), 0..bytes.len(), 2, Offset(offset));
+}
+
+pub fn following(seed: u64) -> Fixture {
+    let mut fixture = leading(seed);
+    elect(&mut fixture, 2, 2);
+    let handle = fixture.handles[0];
+    fixture.store().on_leader_offsets(handle, 2, Offset(0), Offset(0));
+    fixture.run();
+    fixture
 }
 
 fn assert_waiting(fixture: &mut Fixture, clients: &mut [&mut Client]) {
@@ -73,4 +93,13 @@ fn resignation_ends_waiting_fetches_and_fails_waiting_produces() {
     let rejection = fixture.fast_path.take_rejection().expect("TypeScript builds the error response");
     assert_eq!(rejection.outcomes[0].0, Outcome::Rejected(AppendError::LeaderChanged));
     assert_eq!(fixture.await_fetch_response(&mut reader).1[0].error_code, 6);
+}
+
+#[test]
+fn a_fetch_from_an_in_sync_follower_takes_the_slow_path() {
+    let mut fixture = following(3);
+    let reader = fixture.connect();
+    reader.send(&fetch(1, PATIENT, "t", &[(0, 0)]));
+    (0..100).for_each(|_| fixture.run());
+    assert_eq!(fixture.js_frames.len(), 1);
 }

@@ -6,11 +6,11 @@ pub mod batch_verifier;
 pub mod file_read;
 pub mod follower;
 pub mod hot;
-pub mod leader_offsets;
 mod parked;
 mod read_ahead;
 mod reverify;
 pub mod search;
+pub mod served_offsets;
 pub mod zero_copy;
 
 use super::environment::Environment;

@@ -26,14 +26,14 @@ use super::segments::SegmentCache;
 use super::writeback::direct_append::DirectAppender;
 use super::writeback::Writeback;
 use super::{
-    append, checkpointer, partition_ops, read, roles, writeback, Event, Handover, HandoverStep, JournalTag, LeaderOffsets, Now,
-    OfflineCause, PartitionOp, ReadError, ReadOutcome, RecoveredShard, StoreConfig, StoreCounters, StoreError, Tail, TryRead,
+    append, checkpointer, partition_ops, read, roles, writeback, Event, Handover, HandoverStep, JournalTag, Now, OfflineCause,
+    PartitionOp, ReadError, ReadOutcome, RecoveredShard, ServedOffsets, StoreConfig, StoreCounters, StoreError, Tail, TryRead,
     JOURNAL,
 };
 use crate::io::disk::task::block_on;
 use crate::io::{AlignedBuffer, Completion, Io, IoError, IoResult, OpenMode};
 use crate::latency_histogram::LatencyHistogram;
-use crate::ring::RingReader;
+use crate::ring::{RingReader, RingWriter};
 use crate::storage::journal::space::JOURNAL_START;
 use crate::storage::journal::superblock::Superblock;
 use crate::storage::journal::writer::{Journal, JournalStart};
@@ -187,6 +187,11 @@ impl Store {
         self.rings.attach(reader)
     }
 
+    /// Attaches the ring that holds a follower's newest batches for its consumers, and returns its index. The store writes it itself.
+    pub fn attach_follower_ring(&mut self, writer: RingWriter, reader: RingReader) -> u32 {
+        self.rings.attach_follower_ring(writer, reader)
+    }
+
     #[must_use]
     pub fn ring(&self, index: u32) -> &RingReader {
         &self.rings[index].reader
@@ -304,9 +309,9 @@ impl Store {
         self.with_reads(|reads, cx| reads.read(cx, read, true))
     }
 
-    /// Fails unless consumers can read the partition from this node as its leader.
-    pub fn leader_offsets(&self, partition: u32) -> Result<LeaderOffsets, ReadError> {
-        LeaderOffsets::of(&self.partitions, partition)
+    /// Fails unless consumers can read the partition from this node.
+    pub fn served_offsets(&self, partition: u32) -> Result<ServedOffsets, ReadError> {
+        ServedOffsets::of(&self.partitions, partition)
     }
 
     /// The partitions that may have changed in any way since the last call, including deleted ones.

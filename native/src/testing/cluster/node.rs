@@ -9,6 +9,8 @@ use crate::io::socket::SocketId;
 use crate::io::AlignedBuffer;
 use crate::replication::{LinkError, Notice, Peer, ReplicationSettings, Replicator, Side};
 use crate::ring::layout::payload_size_max;
+use crate::ring::layout::CAPACITY_MIN;
+use crate::ring::OwnedRing;
 use crate::storage::log::partition::{AppendOrigin, Partition};
 use crate::storage::replica::{IsrProposal, NodeId, RoleAssignment, NO_NODE};
 use crate::storage::types::{Acks, RequestId};
@@ -127,6 +129,10 @@ impl Node {
             self.harness.set_aside_corrupt = false;
         }
         let mut opened = opened.map_err(|error| format!("recovery failed: {error:?}"))?;
+        for shard in &mut opened.shards {
+            let (writer, reader) = OwnedRing::new(CAPACITY_MIN, 1).expect("a valid ring capacity").split();
+            shard.store.attach_follower_ring(writer, reader);
+        }
         stats.add("starts with damage", u64::from(!opened.shards[0].report.damaged.is_empty()));
         self.damaged.retain(|partition| opened.find(&partition_id(*partition)).is_some());
         for store in opened.shards.iter_mut().map(|shard| &mut shard.store).filter(|_| self.has_flipped_bits) {

@@ -32,6 +32,9 @@ pub enum Message {
     Proposal((NodeId, u64), IsrProposal),
 }
 
+/// From this seed on, consumers mostly watch the replica that they read, so that followers keep their batches in memory.
+const FIRST_SEED_WITH_WATCHERS: u64 = 500;
+
 pub struct World {
     pub plan: Plan,
     pub random: Random,
@@ -355,12 +358,16 @@ impl World {
     pub fn consume(&mut self, id: NodeId, partition: usize) -> Result<(), String> {
         let request_id = RequestId(self.next_number());
         let Some((store, handle)) = self.nodes[id as usize - 1].store_for(partition, self.now_ms) else { return Ok(()) };
+        if self.plan.seed >= FIRST_SEED_WITH_WATCHERS {
+            store.set_watchers_count(handle, u32::from(!request_id.0.is_multiple_of(8)));
+        }
         let status = store.replica_status(handle).expect("the partition exists");
         let from =
             status.offsets.log_start.0.max(status.offsets.log_end.0.saturating_sub(pick(&mut self.random, &[4, 16, 1000])));
         let offset = Offset(self.random.between(from, status.offsets.log_end.0));
         match store.read(handle, request_id, offset, Offset::MAX, 4 << 10) {
             ReadOutcome::Hot(slices) => {
+                self.stats.add("reads from the memory of followers", u64::from(status.role != Role::Leader));
                 slices.iter().try_for_each(|slice| self.on_read(partition, status.leader_epoch, slice.slice.bytes()))?;
             }
             ReadOutcome::Pending => {

@@ -29,7 +29,7 @@ mod reads;
 pub(crate) mod real_files;
 mod record_validation;
 mod repair;
-mod replica_fixture;
+pub mod replica_fixture;
 mod sealed;
 mod searches;
 mod tails;

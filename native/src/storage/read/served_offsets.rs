@@ -1,4 +1,4 @@
-//! A snapshot of everything that decides what a consumer may read from a partition's leader.
+//! A snapshot of everything that decides what a consumer may read from this replica: the leader, or an in-sync follower.
 
 use super::served;
 use crate::storage::partitions::Partitions;
@@ -6,7 +6,7 @@ use crate::storage::types::{Generation, Offset};
 use crate::storage::ReadError;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LeaderOffsets {
+pub struct ServedOffsets {
     /// The log start offset that clients see. Records from here to `local_start` are in tiered storage.
     pub log_start: Offset,
     pub local_start: Offset,
@@ -14,15 +14,16 @@ pub struct LeaderOffsets {
     pub last_stable: Offset,
     /// No aborted transaction has a batch at or above this offset.
     pub aborted_end: Offset,
+    pub is_leader: bool,
     pub leader_epoch: i32,
     pub generation: Generation,
     pub truncation_count: u32,
 }
 
-impl LeaderOffsets {
+impl ServedOffsets {
     pub(in crate::storage) fn of(partitions: &Partitions, partition: u32) -> Result<Self, ReadError> {
         let state = served(partitions, partition)?;
-        if !state.replica.is_leader() {
+        if !state.replica.serves_consumers() {
             return Err(ReadError::NotLeader);
         }
         Ok(Self {
@@ -31,6 +32,7 @@ impl LeaderOffsets {
             high_watermark: state.high_watermark(),
             last_stable: state.last_stable(),
             aborted_end: state.producers.transactions.aborted.end(),
+            is_leader: state.replica.is_leader(),
             leader_epoch: state.leader_epoch(),
             generation: state.generation(),
             truncation_count: state.truncation_count,
@@ -54,8 +56,18 @@ impl LeaderOffsets {
             && self.high_watermark <= later.high_watermark
     }
 
-    /// A truncation means that this node was a follower in between, so the reader must validate its position again.
-    pub fn unless_truncated_since(self, truncation_count: u32) -> Result<Self, ReadError> {
-        (self.truncation_count == truncation_count).then_some(self).ok_or(ReadError::NotLeader)
+    /// Fails unless this replica is the leader. A truncation means that it was a follower in between, so the reader must validate
+    /// its position again.
+    pub fn if_leader_since(self, truncation_count: u32) -> Result<Self, ReadError> {
+        (self.is_leader && self.truncation_count == truncation_count).then_some(self).ok_or(ReadError::NotLeader)
+    }
+
+    /// Fails unless a reader that started with the `earlier` snapshot may continue. A follower's reader ends with its leader epoch.
+    pub fn if_unbroken_since(self, earlier: &Self) -> Result<Self, ReadError> {
+        if earlier.is_leader {
+            return self.if_leader_since(earlier.truncation_count);
+        }
+        let is_unbroken = (self.leader_epoch, self.truncation_count) == (earlier.leader_epoch, earlier.truncation_count);
+        is_unbroken.then_some(self).ok_or(ReadError::NotLeader)
     }
 }
