@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { expect, test } from 'vitest';
 import { atLeast, atMost, type Goal, hold, type Scenario } from '../scenarios/definition.js';
 import { scenarios } from '../scenarios/table.js';
-import { isFailure, judge } from './goals.js';
+import { isFailure, judge, outcomeOf } from './goals.js';
 import type { Measurement } from './measurement.js';
 import { type PlannedCase, planCases } from './plan.js';
 
@@ -50,6 +50,10 @@ test('a missed goal reports the spread of its runs', () => {
 test('a held goal is nearly met up to 15 % beyond its bound, in either direction', () => {
   expect([1, 1.14, 1.16].map((first_ack_s) => verdictOf(held, { first_ack_s }))).toEqual(['met', 'nearly met', 'missed']);
   expect([8, 6.9, 6.7].map((rate_ratio) => verdictOf(hold(rate), { rate_ratio }))).toEqual(['met', 'nearly met', 'missed']);
+});
+
+test('a median that meets a goal by less than the spread of its runs is not shown', () => {
+  expect([0.01, 13.37].map((spread) => outcomeOf(ratio, 0.89, spread))).toEqual(['met', 'not shown']);
 });
 
 test('a lower bound is met by equal or higher values', () => {

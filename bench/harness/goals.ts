@@ -3,13 +3,13 @@
 import type { Goal } from '../scenarios/definition.js';
 import type { CoresAwake, Measurement } from './measurement.js';
 import { findMeasurement, type PlannedCase } from './plan.js';
-import { formatSpread } from './statistics.js';
+import { formatSpread, spreadOf } from './statistics.js';
 
 /**
- * `nearly met`: a goal was missed within its tolerance. `failed`: an expected measurement is missing. `no peer`: the system
- * to compare with is not available on this machine.
+ * `not shown`: the median meets a goal, but by less than the spread of the runs. `nearly met`: a goal was missed within its
+ * tolerance. `failed`: an expected measurement is missing. `no peer`: the system to compare with is not available on this machine.
  */
-export type Verdict = 'met' | 'nearly met' | 'missed' | 'failed' | 'no peer' | 'no goal';
+export type Verdict = 'met' | 'not shown' | 'nearly met' | 'missed' | 'failed' | 'no peer' | 'no goal';
 
 export interface Judged {
   readonly run: PlannedCase;
@@ -36,7 +36,10 @@ function judgeOne(run: PlannedCase, coresAwake: CoresAwake, measurement: Measure
   if (goals.length === 0) return { ...base, verdict: 'no goal', misses: [] };
   // If the scenario reports a missing dependency, only the metrics that it could not produce are waived.
   const judged = goals.filter(({ metric }) => unavailable === undefined || measurement.numbers[metric] !== undefined);
-  const outcomes = judged.map((goal) => ({ goal, outcome: outcomeOf(goal, measurement.numbers[goal.metric]) }));
+  const outcomes = judged.map((goal) => ({
+    goal,
+    outcome: outcomeOf(goal, measurement.numbers[goal.metric], spreadOf(measurement.runs[goal.metric] ?? [])),
+  }));
   const misses = outcomes.filter(({ outcome }) => outcome !== 'met');
   const worst = worstOf(misses.map(({ outcome }) => outcome));
   const descriptions = misses.map(({ goal }) => describeMiss(goal, measurement));
@@ -44,16 +47,16 @@ function judgeOne(run: PlannedCase, coresAwake: CoresAwake, measurement: Measure
   return { ...base, verdict: worst === 'met' ? 'no peer' : worst, misses: [...descriptions, unavailable] };
 }
 
-export function outcomeOf({ bound, value, tolerance = 0 }: Goal, number: number | undefined): Verdict {
+export function outcomeOf({ bound, value, tolerance = 0 }: Goal, number: number | undefined, spread = 0): Verdict {
   // NaN fails every comparison, so test that the bound holds instead of testing that it is violated.
   if (number === undefined || !Number.isFinite(number)) return 'failed';
   const holds = (margin: number) => (bound === 'at most' ? number <= value * (1 + margin) : number >= value * (1 - margin));
-  if (holds(0)) return 'met';
+  if (holds(0)) return Math.abs(number * spread) > Math.abs(value - number) ? 'not shown' : 'met';
   return holds(tolerance) ? 'nearly met' : 'missed';
 }
 
 export function worstOf(outcomes: readonly Verdict[]): Verdict {
-  return (['failed', 'missed', 'nearly met'] as const).find((verdict) => outcomes.includes(verdict)) ?? 'met';
+  return (['failed', 'missed', 'nearly met', 'not shown'] as const).find((verdict) => outcomes.includes(verdict)) ?? 'met';
 }
 
 function describeMiss({ metric, bound, value }: Goal, { numbers, runs }: Measurement): string {

@@ -1,5 +1,7 @@
 // Selects the workloads and metrics that docs/BENCHMARKS.md shows.
 
+import { sendToArrivalCases } from '../scenarios/service-scenarios.js';
+
 export interface Table {
   readonly title: string;
   readonly description: string;
@@ -12,7 +14,7 @@ export interface Table {
 const ratios = { 'CPU ratio': 'cpu_ratio', 'Rate ratio': 'rate_ratio' } as const;
 const recordRates = { 'Millrace k records/s': 'ours_krecords_per_s', 'Kafka k records/s': 'kafka_krecords_per_s' } as const;
 
-export const produce: Table = {
+const produce: Table = {
   title: 'Produce, against Apache Kafka',
   description: 'Kafka’s `ProducerPerformance` with `acks=all`, `linger.ms=5` and 64 KiB batches (16 KiB for 2000 partitions).',
   columns: { ...ratios, ...recordRates },
@@ -26,7 +28,7 @@ export const produce: Table = {
   },
 };
 
-export const consume: Table = {
+const consume: Table = {
   title: 'Consume, against Apache Kafka',
   description: 'Kafka’s `ConsumerPerformance` reads 3 GiB. The guarantees are those with which the data was written.',
   columns: { ...ratios, 'Millrace MB/s': 'ours_mb_per_s', 'Kafka MB/s': 'kafka_mb_per_s' },
@@ -69,6 +71,26 @@ export const tables: readonly Table[] = [
       'kafka-end-to-end-synced/1000 fsync': '1000 records/s, both synced',
       'kafka-end-to-end-synced/50000 fsync': '50,000 records/s, both synced',
     },
+  },
+  {
+    title: 'WebSocket latency at several rates, against NATS',
+    description:
+      'From the scheduled send time of a 100 B record to its arrival, in ms, with a native client. NATS core stores nothing, and JetStream does not sync.',
+    columns: {
+      ...{
+        p50: 'ours_p50_ms',
+        'Synced: p50': 'synced_p50_ms',
+        'NATS core: p50': 'nats_p50_ms',
+        'JetStream: p50': 'jetstream_p50_ms',
+      },
+      ...{
+        p99: 'ours_p99_ms',
+        'Synced: p99': 'synced_p99_ms',
+        'NATS core: p99': 'nats_p99_ms',
+        'JetStream: p99': 'jetstream_p99_ms',
+      },
+    },
+    rows: Object.fromEntries([100, 1000, 10_000, 50_000].map((rate) => [`end-to-end-rates/${rate}`, `${rate} records/s`])),
   },
   {
     title: 'WebSocket fan-out, against bare uWebSockets.js',
@@ -179,7 +201,7 @@ export const changeDataCapture: Table = {
 };
 
 /** Shown for any baseline that has their cases. */
-export const liveDataTables: readonly Table[] = [
+export const sdkTables: readonly Table[] = [
   {
     title: 'Live data: loading a table, against a NATS key-value watch',
     description:
@@ -237,6 +259,18 @@ export const liveDataTables: readonly Table[] = [
       'Time in ms from `kill -9` of one of three nodes until its tables are live on the others. Each table has 10 keys and its own connection. The node also leads one of three partitions, which get 200 updates/s together. CPU is that of the other two nodes.',
     columns: { 'All live': 'ours_resume_ms', 'Half live': 'ours_p50_ms', 'CPU µs per table': 'ours_cpu_us' },
     rows: { 'live-data/reconnect': '2000 tables' },
+  },
+  {
+    title: 'Send to arrival through the SDK, against JetStream',
+    description:
+      'Three nodes and replicas, 100 B records, and each system’s JavaScript client over WebSocket. The producer and the subscriber are connected to the leader or to a follower. Millrace waits for all three replicas and JetStream for two. Times are in ms.',
+    columns: {
+      ...{ 'p50 ratio': 'p50_ratio', 'p99 ratio': 'p99_ratio', 'CPU ratio': 'cpu_ratio' },
+      ...{ p50: 'ours_p50_ms', p99: 'ours_p99_ms' },
+    },
+    rows: Object.fromEntries(
+      sendToArrivalCases.map((name) => [`send-to-arrival/${name}`, name.replace(/ \w+ /, ' records/s, to a ')]),
+    ),
   },
   {
     title: 'Request and reply, against NATS core',

@@ -25,7 +25,14 @@ test('a row shows the guarantees, the ratios, the verdict, the date and the case
 
 test('lists a missed goal even if no table shows its case', () => {
   const page = benchmarksPage([baselineOf(summaryOf('kafka-shapes/acks 0', 1.2))], '');
-  expect(page).toContain('| `kafka-shapes/acks 0` | CPU <= 1.00 | 1.20 | missed |');
+  expect(page).toContain('| `kafka-shapes/acks 0` | CPU <= 1.00 | 1.20 ±5% | missed |');
+});
+
+test('every saved result is on the page', () => {
+  for (const baseline of committedBaselines()) {
+    const [page = ''] = benchmarksPage([baseline], '').split('### Goals not met');
+    expect(baseline.measurements.map(({ name }) => name).filter((name) => !page.includes(`\`${name}\``))).toEqual([]);
+  }
 });
 
 test('every baseline entry belongs to an existing case', () => {

@@ -3,18 +3,16 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { benchFolder } from '../harness/bench-folder.js';
-import { outcomeOf, worstOf } from '../harness/goals.js';
+import { outcomeOf, type Verdict, worstOf } from '../harness/goals.js';
 import { spreadSuffix } from '../harness/statistics.js';
-import type { Scenario } from '../scenarios/definition.js';
+import type { Goal, Scenario } from '../scenarios/definition.js';
 import { scenarios } from '../scenarios/table.js';
 import type { Baseline, Summary } from './baseline.js';
 import {
   changeDataCapture,
   clusterTables,
-  consume,
-  liveDataTables,
   mirroring,
-  produce,
+  sdkTables,
   shardCounts,
   streams,
   type Table,
@@ -41,6 +39,7 @@ const introduction = `Each result compares Millrace, one node unless stated, wit
   so expect the ratios to carry over to other hardware better than the absolute numbers.
 - **Ack** is what an acknowledgement guarantees, for Millrace / for the peer: \`fsync\` means on stable media, and
   \`page cache\` means written but not synced. By default Millrace syncs and Kafka does not.
+- A goal is **not shown** if the median meets it by less than that spread.
 - † marks a result in which a client was the bottleneck, so its rate or latency understates the server.
 - The tables show normal runs. Synced cases are also run with the cores kept out of idle states ("cores awake").
 - To **reproduce** a row, run \`npm run bench -- --scenario 'CASE'\`. [bench/README.md](../bench/README.md) has the details.`;
@@ -57,17 +56,16 @@ export function committedBaselines(): readonly Baseline[] {
   return baselines.toSorted((a, b) => b.measurements.length - a.measurements.length);
 }
 
-/** Shows every table for the first baseline, and only produce, consume, shard counts, live data, the cluster and Streams for the others. */
+const allTables = [...tables, shardCounts, ...sdkTables, ...clusterTables, streams, changeDataCapture, mirroring];
+
+/** Shows every saved result. */
 export function benchmarksPage(
   baselines = committedBaselines(),
   notes = readFileSync(join(benchFolder, 'baselines/notes.md'), 'utf8'),
 ): string {
-  const [first = [], ...others] = baselines.map((baseline, index) => [
+  const [first = [], ...others] = baselines.map((baseline) => [
     ...machineHeading(baseline),
-    ...(index === 0 ? tables : [produce, consume]).flatMap((table) => sectionOf(table, baseline, index === 0)),
-    ...[shardCounts, ...liveDataTables, ...clusterTables, streams, changeDataCapture, mirroring].flatMap((table) =>
-      sectionOf(table, baseline, true),
-    ),
+    ...[...allTables, remainingResults(baseline)].flatMap((table) => sectionOf(table, baseline)),
     ...unmetGoals(baseline),
   ]);
   return `${[introduction, ...first, notes.trim(), ...others.flat()].join('\n\n')}\n`;
@@ -78,7 +76,16 @@ function machineHeading({ hardware: { cores, processor, memoryGib, filesystem },
   return [`## Results on ${processor}`, `${cores} cores, ${memoryGib} GiB, ${filesystem.type}. ${software}.`];
 }
 
-function sectionOf(table: Table, { measurements }: Baseline, isDescribed: boolean): readonly string[] {
+function remainingResults({ measurements }: Baseline): Table {
+  const names = measurements.map(({ name }) => name).filter((name) => allTables.every(({ rows }) => !(name in rows)));
+  return {
+    title: 'All remaining results',
+    description: '[bench/README.md](../bench/README.md) describes each scenario and its peer. Lower is better, except for rates.',
+    rows: Object.fromEntries(names.map((name) => [name, name.slice(name.indexOf('/') + 1)])),
+  };
+}
+
+function sectionOf(table: Table, { measurements }: Baseline): readonly string[] {
   const rows = Object.entries(table.rows).flatMap(([name, workload]) => {
     const summary = measurements.find((one) => one.name === name);
     if (summary === undefined) return [];
@@ -89,7 +96,7 @@ function sectionOf(table: Table, { measurements }: Baseline, isDescribed: boolea
   });
   const columns = table.columns === undefined ? ['Millrace', 'Peer', 'Ratio'] : Object.keys(table.columns);
   const head = ['Workload', 'Ack', ...columns, 'Goal', 'Date', 'Case'];
-  return rows.length === 0 ? [] : [`### ${table.title}`, ...(isDescribed ? [table.description] : []), markdownTable(head, rows)];
+  return rows.length === 0 ? [] : [`### ${table.title}`, table.description, markdownTable(head, rows)];
 }
 
 function formatMetric({ metrics }: Summary, metric: string): string {
@@ -125,8 +132,13 @@ function goalsOf({ name, metrics }: Summary) {
   return goals.filter(({ metric, value }) => value > 0 && metric in metrics);
 }
 
+function outcomeFor({ metrics }: Summary, goal: Goal): Verdict {
+  const [median, spread] = metrics[goal.metric] ?? [];
+  return outcomeOf(goal, median, spread);
+}
+
 function verdictOf(summary: Summary): string {
-  const outcomes = goalsOf(summary).map((goal) => outcomeOf(goal, summary.metrics[goal.metric]?.[0]));
+  const outcomes = goalsOf(summary).map((goal) => outcomeFor(summary, goal));
   return outcomes.length === 0 ? '' : worstOf(outcomes);
 }
 
@@ -134,9 +146,10 @@ function verdictOf(summary: Summary): string {
 function unmetGoals({ measurements }: Baseline): readonly string[] {
   const rows = measurements.flatMap((summary) =>
     goalsOf(summary).flatMap((goal) => {
-      const median = summary.metrics[goal.metric]?.[0] ?? Number.NaN;
-      const outcome = outcomeOf(goal, median);
-      return outcome === 'met' ? [] : [[`\`${summary.name}\``, describeGoals([goal]), formatNumber(median), outcome]];
+      const [median = Number.NaN, spread] = summary.metrics[goal.metric] ?? [];
+      const outcome = outcomeFor(summary, goal);
+      const measured = formatNumber(median) + spreadSuffix(spread);
+      return outcome === 'met' ? [] : [[`\`${summary.name}\``, describeGoals([goal]), measured, outcome]];
     }),
   );
   return rows.length === 0 ? [] : ['### Goals not met', markdownTable(['Case', 'Goal', 'Measured', 'Verdict'], rows)];

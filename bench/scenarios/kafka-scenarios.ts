@@ -198,7 +198,7 @@ export const kafkaScenarios: readonly Scenario[] = [
     growsWith: 'groups',
     coresAwake: asleepAndAwake,
     headline: { ours: 'ours_cpu_us', peer: 'kafka_cpu_us', unit: 'us CPU per commit' },
-    goals: [],
+    goals: [atMost('cpu_ratio', 1)],
     remarks: [
       remark('ours_commits_per_s', 'commits/s'),
       remark('kafka_commits_per_s', 'Kafka'),

@@ -84,7 +84,9 @@ async function createVariant(name: string, cluster: Cluster, connect: Connect) {
     return { latenciesMs, client: client() };
   }
   const run = async (): Promise<Run> => {
-    const { result, ...spent } = await meterUntilFlushed(cluster.pid, context.directory, () => sendFor(runSeconds, Number(rateText)));
+    const { result, ...spent } = await meterUntilFlushed(cluster.pid, context.directory, () =>
+      sendFor(runSeconds, Number(rateText)),
+    );
     return { ...result, ...spent };
   };
   // The warm-up is long enough for V8 to compile the code that a node in production would have compiled.

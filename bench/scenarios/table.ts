@@ -7,7 +7,7 @@ import { liveDataScenarios } from './live-data-scenarios.js';
 import { mirrorScenarios } from './mirror-scenarios.js';
 import { nodeScenarios } from './node-scenarios.js';
 import { produceScenarios } from './produce-scenarios.js';
-import { requestReplyScenario } from './request-reply-scenarios.js';
+import { serviceScenarios } from './service-scenarios.js';
 import { streamsScenarios } from './streams-scenarios.js';
 import { tieredScenarios } from './tiered-scenarios.js';
 
@@ -15,7 +15,7 @@ import { tieredScenarios } from './tiered-scenarios.js';
 export const scenarios: readonly Scenario[] = [
   ...nodeScenarios,
   ...liveDataScenarios,
-  requestReplyScenario,
+  ...serviceScenarios,
   ...produceScenarios,
   ...kafkaScenarios,
   ...mirrorScenarios,

@@ -161,6 +161,7 @@ function conditionsOf(results: Results): readonly Markup[] {
 
 const verdictLabels: readonly (readonly [Verdict, string])[] = [
   ['met', 'met'],
+  ['not shown', 'not shown'],
   ['nearly met', 'nearly met'],
   ['missed', 'missed'],
   ['failed', 'failed'],

@@ -126,6 +126,26 @@ test("subscribers are served from their node's follower, and one that starts at 
   expect((await proxiedSize()) - before).toBeLessThan(large.length / 10);
 });
 
+test.each(['fsync', 'buffered'])(
+  'a follower pushes new records of a %s topic without reading its segments',
+  async (durability) => {
+    const topicId = await createTopic(durability, { durability });
+    const subscriber = await subscribe(2, durability, 'read_committed');
+    await untilServedByFollower(true);
+    const readSize = async () =>
+      totalOf('millrace_shard_read_copied_bytes_total', await currentMetricsOf(cluster.processes.node(2).url));
+    const before = await readSize();
+    // The larger ones are pushed by TypeScript, and together they wrap around the follower ring.
+    const values = Array.from({ length: 100 }, (_, index) => String(index).padEnd(index % 10 === 0 ? 300_000 : 0));
+    for (const [index, value] of values.entries()) {
+      await write(topicId, value);
+      await expect.poll(() => subscriber.values.length, { interval: 1, timeout: 30_000 }).toBe(index + 1);
+    }
+    expect(subscriber.values).toEqual(values);
+    expect(await readSize()).toBe(before);
+  },
+);
+
 test('a follower holds back an open transaction, and lists or drops an aborted one', async () => {
   const topic = 'transactions';
   const topicId = await createTopic(topic);
