@@ -94,6 +94,23 @@ test('the partitions of a member whose connection closes move at once, and a sta
   expect([after.consumer.assignment(), staying.events]).toEqual([assignment, events]);
 });
 
+test('another member takes over from a stuck one, which joins again when its loop continues', async () => {
+  const numbers = await (await numbersTopic('stuck', 2))(10);
+  const errors: unknown[] = [];
+  const options = { group: 'stuck', topics: ['stuck'], from: 'beginning', maxPollIntervalMs: 200 } as const;
+  const stuck = clients[0].consumer({ ...options, onError: (error) => errors.push(error) });
+  const records = stuck[Symbol.asyncIterator]();
+  const { value: record } = await records.next();
+  const seen: number[] = [];
+  const other = join(clients[1], 'stuck', seen);
+  await expectAll(seen, numbers);
+  expect(errors).toMatchObject([{ code: 'max-poll-interval-exceeded', partition: record.partition, offset: 0 }]);
+  await expect(stuck.commit()).rejects.toMatchObject({ code: 'commit-failed' });
+  void records.next();
+  await other.owns(1);
+  await Promise.all([stuck.close(), other.consumer.close()]);
+});
+
 test('a regular expression follows topics that are created, grown, deleted and recreated', async () => {
   const seen: number[] = [];
   const member = join(clients[1], 'pattern', seen, { topics: [/^LOGS\./i] });
