@@ -36,7 +36,7 @@ test('under node and server kills, each call gets its own reply or a timeout, an
   const startingAt = (index: number) => [...cluster.gateways.slice(index % 4), ...cluster.gateways.slice(0, index % 4)];
   const backend = await connect(cluster.gateways, { auth });
   for (const topic of ['echo', 'echo.replies']) await backend.admin.createTopic(topic, { partitions: 4, replicationFactor: 3 });
-  // Two visitors use only their own node, as browsers do. Each token is shared by two clients, which therefore share their keys.
+  // Each visitor has two clients with the same keys. One of them uses a single node at a time, as a browser does.
   const callers: { readonly client: Client; readonly subject: string }[] = [{ client: backend, subject: 'backend' }];
   for (const subject of ['ann', 'ben']) {
     const keyPrefixes = [`${subject}/`];

@@ -89,7 +89,7 @@ export class Caller {
     const errorMessage = headerText(reply, headerNames.errorMessage);
     if (errorMessage !== undefined)
       throw new RequestFailedError(topic, headerText(reply, headerNames.errorName) ?? 'Error', errorMessage);
-    return (await decode(reply, deserializersOf(options), signal)) as ConsumerRecord<ReplyKey, Reply>;
+    return (await decode(reply, deserializersOf(options), options)) as ConsumerRecord<ReplyKey, Reply>;
   }
 
   /** Rejects the calls that are waiting. */

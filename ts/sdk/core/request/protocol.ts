@@ -36,9 +36,13 @@ export function headerText(record: ConsumerRecord, name: string): string | undef
 }
 
 /** Deserializes one record. Unlike a consumer, it prepares each record separately, so that a bad schema id fails only that one. */
-export async function decode(record: ConsumerRecord, { key, value }: Deserializers, signal: AbortSignal | undefined) {
-  if (key.prepare) await key.prepare([record], 'key', signal);
-  if (value.prepare) await value.prepare([record], 'value', signal);
+export async function decode(
+  record: ConsumerRecord,
+  { key, value }: Deserializers,
+  owner: { readonly signal?: AbortSignal | undefined },
+) {
+  if (key.prepare) await key.prepare([record], 'key', owner.signal);
+  if (value.prepare) await value.prepare([record], 'value', owner.signal);
   return { ...record, key: deserializePart(record, 'key', key), value: deserializePart(record, 'value', value) };
 }
 

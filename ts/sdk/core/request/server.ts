@@ -233,7 +233,12 @@ export class RequestServer {
    * wait, because a caller could then exceed `concurrency` with short deadlines.
    */
   #handle(request: ConsumerRecord, controller: AbortController, partitionSignal: AbortSignal): Promise<unknown> {
-    const { signal } = controller;
+    // Node creates the signal on first use, which is slow, and many handlers never use it.
+    const context = {
+      get signal() {
+        return controller.signal;
+      },
+    };
     const abandoned = deferred<unknown>();
     const abandon = (reason: unknown) => {
       abandoned.resolve(reason);
@@ -245,7 +250,7 @@ export class RequestServer {
         new TimeoutError('timed-out', `the handler has not returned within handlerTimeoutMs (${this.#handlerTimeoutMs} ms)`),
       ),
     );
-    const handled = decode(request, this.#deserializers, signal).then((decoded) => this.#handler(decoded, { signal }));
+    const handled = decode(request, this.#deserializers, context).then((decoded) => this.#handler(decoded, context));
     return Promise.race([handled, abandoned.promise.then((reason) => Promise.reject(reason))]).finally(() => {
       cancelTimer();
       running.delete(abandon);
