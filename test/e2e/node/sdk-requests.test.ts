@@ -224,7 +224,7 @@ test('malformed requests and an unwritable reply topic are reported, and do not 
 });
 
 test('a batch that the server cannot decode is skipped, and without onError that is logged', async () => {
-  const logged = vi.spyOn(console, 'error').mockImplementation(() => undefined);
+  const logged = vi.spyOn(console, 'warn').mockImplementation(() => undefined);
   onTestFinished(() => logged.mockRestore());
   const producer = client.producer({ compression: 'gzip' });
   for (const _ of [1, 2, 3]) await producer.send({ topic: 'bomb', value: 'x'.repeat(100_000) });

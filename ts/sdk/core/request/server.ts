@@ -20,6 +20,7 @@ import { deferred, unlessAborted } from '../deferred.js';
 import { handlerFailed, type MillraceError, RecordError, reasonOf, TimeoutError, toMillraceError } from '../errors.js';
 import { GroupConsumer, type GroupPorts } from '../group/group-consumer.js';
 import { concurrencyMax } from '../group/options.js';
+import { warn } from '../group/stuck-handlers.js';
 import { Producer } from '../producer/producer.js';
 import { type ProducerRecord, serialize } from '../producer/record.js';
 import { type Deserializer, type Deserializers, defaultSerializer, deserializersOf, type Serializer } from '../serde.js';
@@ -53,7 +54,7 @@ export interface ServeOptions<Key, Value, Reply> {
   readonly valueDeserializer?: Deserializer<Value>;
   readonly valueSerializer?: Serializer<Reply>;
   /**
-   * Receives a `RecordError` for each request that failed or was skipped, and the group's errors. Default: `console.error`, at
+   * Receives a `RecordError` for each request that failed or was skipped, and the group's errors. Default: `console.warn`, at
    * most once a second.
    */
   readonly onError?: (error: MillraceError) => void;
@@ -155,7 +156,10 @@ export class RequestServer {
       this.#producer.destroy();
       onClosed();
     });
-    this.closed.catch((error: unknown) => (onError ? this.#report(error) : log(`the server of '${topic}' has stopped:`, error)));
+    this.closed.catch((error: unknown) => {
+      if (onError === undefined) warn(new Error(`the server of '${topic}' has stopped: ${toMillraceError(error).message}`));
+      else this.#report(error);
+    });
   }
 
   /** Resolves once the topics exist and the server has joined its group. Rejects if it cannot start. */
@@ -309,11 +313,11 @@ export class RequestServer {
     if (this.#onError !== undefined) invokeCallback(this.#onError, toMillraceError(error));
     else if (this.#isLogPaused) this.#unloggedCount++;
     else {
-      log(toMillraceError(error).message);
+      warn(toMillraceError(error));
       this.#isLogPaused = true;
       this.#context.clock.after(logIntervalMs, () => {
         if (this.#unloggedCount > 0)
-          log(`${this.#unloggedCount} more errors in the last second; set onError to receive each one`);
+          warn(new Error(`${this.#unloggedCount} more errors in the last second; set onError to receive each one`));
         [this.#isLogPaused, this.#unloggedCount] = [false, 0];
       });
     }
@@ -336,5 +340,3 @@ function errorHeaders(cause: unknown, isAboutReply: boolean) {
 function replyFailed(request: ConsumerRecord, cause: unknown): RecordError {
   return new RecordError(toMillraceError(cause).code, request, 'the reply could not be sent', { cause });
 }
-
-const log = (...parts: readonly unknown[]) => console.error('millrace:', ...parts);
