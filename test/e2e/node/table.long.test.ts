@@ -98,7 +98,7 @@ test('a table too large for the node drops a key whose tombstone is removed duri
   };
   const table = reader.table('t', { valueDeserializer });
   await expect.poll(() => hasFirstRow).toBe(true);
-  const { offset } = await producer.send({ topic: 't', key: 'gone', value: null });
+  const { offset = 0 } = await producer.send({ topic: 't', key: 'gone', value: null });
   // These push the tombstone out of the node's memory.
   await fill('after', 2000);
   const keyAtTombstone = async () => [...(await writer.fetch({ topic: 't', partition: 0, offset, ...asText })).records][0]?.key;
