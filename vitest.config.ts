@@ -1,4 +1,5 @@
 import { availableParallelism } from 'node:os';
+import { fileURLToPath } from 'node:url';
 import { configDefaults, defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 
 // One project per kind of test. `npx vitest run FILE` finds the project of any file. The stages of `npm test` select projects
@@ -12,6 +13,12 @@ const diskTests = 'test/fault/disk';
 /** Loading extra certificates triples the time that Node takes to start, and only tests that run `npm install` need them. */
 const withoutExtraCertificates = { NODE_EXTRA_CA_CERTS: '' };
 const projectsThatDownload = ['conformance', 'packages'];
+
+/** The examples import the SDK by the name of its package. */
+const clientPackage = {
+  '@millrace/client/testing': fileURLToPath(new URL('ts/sdk/testing/index.ts', import.meta.url)),
+  '@millrace/client': fileURLToPath(new URL('ts/sdk/node/index.ts', import.meta.url)),
+};
 
 function project(name: string, include: readonly string[], options: Options = {}): TestProjectInlineConfiguration {
   const exclude = [...configDefaults.exclude, '**/target/**', 'dist/**', ...(name.endsWith('long') ? [] : [longTests])];
@@ -31,7 +38,7 @@ export default defineConfig({
       // Files share processes, because starting one takes longer than most files do. A test must undo its mocks and fake timers.
       project('unit', [...testsIn('ts', 'bench', 'test/support'), 'test/fault/cluster/!(campaign).test.ts'], { isolate: false }),
       project('integration', testsIn('test/integration')),
-      project('e2e', testsIn('test/e2e/!(browser)')),
+      project('e2e', [...testsIn('test/e2e/!(browser)'), 'examples/*/*.test.mjs'], { alias: clientPackage }),
       project('crash', testsIn('test/fault/crash')),
       // Only `npm run test:all` runs these.
       project('long', [`{ts,bench,test}/${longTests}`]),

@@ -1,4 +1,4 @@
-// Run `npx vitest run` in this folder.
+// Run `npx vitest run examples/mailer` in the repository.
 import { connect, json, text } from '@millrace/client';
 import { startBroker } from '@millrace/client/testing';
 import { afterAll, beforeAll, expect, test } from 'vitest';

@@ -50,8 +50,7 @@ async function produceQuickStartRecords(): Promise<void> {
 function installClient(): void {
   const client = join(folder, 'node_modules/@millrace/client');
   mkdirSync(client, { recursive: true });
-  writeFileSync(join(client, 'package.json'), '{"type":"module","exports":{".":"./index.js","./testing":"./testing.js"}}');
-  writeFileSync(join(client, 'testing.js'), `export * from '${join(root, 'dist/sdk/testing/index.js')}';`);
+  writeFileSync(join(client, 'package.json'), '{"type":"module","exports":"./index.js"}');
   writeFileSync(join(client, 'index.js'), `export * from '${join(root, 'dist/sdk/node/index.js')}';`);
 }
 
@@ -232,11 +231,6 @@ test('the queue example retries the order that fails, and a second copy repeats 
   child.kill('SIGINT');
   expect(await ended).toEqual({ status: 0, output: 'Error: the printer jammed on order 2\nlabelled order 2, attempt 2\n' });
   await client.close();
-});
-
-test("the mailer example's own tests pass", async () => {
-  const output = await example(join(root, 'node_modules/vitest/vitest.mjs'), 'run', '--root', 'mailer', '--no-color');
-  expect(output).toMatch(/Tests +4 passed/);
 });
 
 test('the typed example prints its reading', async () => {
