@@ -54,11 +54,6 @@ export function inBackground<T>(promise: Promise<T>): Promise<T> {
   return promise;
 }
 
-export function slicesOf<Item>(items: readonly Item[], countMax: number): Item[][] {
-  const length = Math.ceil(items.length / countMax);
-  return Array.from({ length }, (_, index) => items.slice(index * countMax, (index + 1) * countMax));
-}
-
 export function totalSize(items: readonly { readonly size: number }[]): number {
   return items.reduce((sum, { size }) => sum + size, 0);
 }

@@ -15,12 +15,14 @@ import { PacedQueue } from '../model/paced-queue.js';
 import { partitionOfGroup } from '../model/partition-of-group.js';
 import type { Clock, DebugLog, Random } from '../model/ports.js';
 import { failed, type Result } from '../model/result.js';
+import type { Stepwise } from '../model/stepwise.js';
 import { CoordinatorCounters } from './counters.js';
 import { groupSizeMaxIn } from './group/settings.js';
 import { type GroupCommits, groupCommitsMax } from './group-commits.js';
 import { type LedPartition, type OpenLog, Terms } from './log/terms.js';
 import { GroupRuntime } from './runtime.js';
 import { SeriesSelector } from './series-selector.js';
+import type { CommittedTopic } from './serving.js';
 import type { CoordinatorSettings } from './settings.js';
 import { responseWhileLoading } from './while-loading.js';
 
@@ -121,9 +123,20 @@ export class ShardGroups implements GroupCoordinator {
   }
 
   /** Returns committed offsets for the lag metric. Called periodically. */
-  commits(): readonly GroupCommits[] {
-    const all = this.#terms.runtimes.flatMap((runtime) => [...runtime.commits()]);
-    return this.#seriesSelector.choose(all).map(({ group, topic, isIdle, read }) => ({ group, topic, isIdle, ...read() }));
+  *commits(): Stepwise<readonly GroupCommits[]> {
+    const all: CommittedTopic[] = [];
+    const commits: GroupCommits[] = [];
+    // One topic can have 10,000 offsets, so both loops may pause after each topic.
+    for (const runtime of this.#terms.runtimes)
+      for (const topic of runtime.commits()) {
+        all.push(topic);
+        yield;
+      }
+    for (const { group, topic, isIdle, read } of this.#seriesSelector.choose(all)) {
+      commits.push({ group, topic, isIdle, ...read() });
+      yield;
+    }
+    return commits;
   }
 
   /** Prepares the coordinators for shutdown. */

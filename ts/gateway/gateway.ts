@@ -233,6 +233,7 @@ export class Gateway implements Deadline {
       routing,
       shard: gateway,
       limits: hostLimitsWithin(settings.sharePartitionsSizeMax),
+      turns: { runInTurn: (work) => nodeQueue(this.#scheduler).runInTurn(work) },
       store: { forward: (operation, request, done) => this.operations.groupRouting.forward(operation, request, done) },
       tails: this.#tails,
       count: this.#metrics.shareRecords,

@@ -8,6 +8,7 @@ import type { ReplicaUsage } from '../model/node-usage.js';
 import type { Clock, Failure } from '../model/ports.js';
 import type { IsrProposal } from '../model/replication.js';
 import type { Result } from '../model/result.js';
+import type { Stepwise } from '../model/stepwise.js';
 import type {
   Ack,
   FileRead,
@@ -371,7 +372,7 @@ export class Shard implements LogEvents {
   }
 
   /** The end offsets of these topics' partitions that have an in-sync replica on this shard. */
-  endsOf(topicIds: ReadonlySet<TopicId>): readonly TopicEnds[] {
+  endsOf(topicIds: ReadonlySet<TopicId>): Stepwise<readonly TopicEnds[]> {
     return topicEnds(this.#ports.store, this.#partitions.values(), topicIds);
   }
 

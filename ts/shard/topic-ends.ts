@@ -1,4 +1,5 @@
 import type { TopicId } from '../model/ids.js';
+import { isEndOfStep, type Stepwise } from '../model/stepwise.js';
 import type { LogStore } from '../native/log.js';
 import type { Partition } from './partition.js';
 
@@ -9,11 +10,11 @@ export interface TopicEnds {
 }
 
 /** The high watermarks of the given topics' partitions. A replica that is not in sync is left out, because its own is outdated. */
-export function topicEnds(
+export function* topicEnds(
   store: LogStore,
   partitions: Iterable<Partition>,
   topicIds: ReadonlySet<TopicId>,
-): readonly TopicEnds[] {
+): Stepwise<readonly TopicEnds[]> {
   if (topicIds.size === 0) return [];
   const ends = new Map<TopicId, number[]>();
   for (const { topicId, index, handle, isInSync } of partitions) {
@@ -22,6 +23,7 @@ export function topicEnds(
     const known = ends.get(topicId);
     if (known === undefined) ends.set(topicId, [index, end]);
     else known.push(index, end);
+    if (isEndOfStep()) yield;
   }
   return Array.from(ends, ([topicId, ends]) => ({ topicId, ends }));
 }

@@ -19,6 +19,7 @@ import type {
 } from '../../../ts/model/ports.js';
 import type { PartitionRole } from '../../../ts/model/replication.js';
 import { ok, type Result } from '../../../ts/model/result.js';
+import { runToEnd } from '../../../ts/model/stepwise.js';
 import { ShardEnd } from '../../../ts/ring/link/shard-end.js';
 import { crc32c } from '../../../ts/wire/records/crc32c.js';
 import { layout } from '../../../ts/wire/records/layout.js';
@@ -410,9 +411,9 @@ test('a replica that is not led here only describes itself', async () => {
     { topicId, partition: 0, leaderEpoch: 1, end: 1, hadHoles: false, earlierEpochs: [{ leaderEpoch: 0, end: 0 }] },
     { topicId, partition: 9, leaderEpoch: -1, end: 0 },
   ]);
-  expect(subsystem.shard.endsOf(new Set([topicId]))).toEqual([{ topicId, ends: [0, 1, 1, 0] }]);
+  expect(runToEnd(subsystem.shard.endsOf(new Set([topicId])))).toEqual([{ topicId, ends: [0, 1, 1, 0] }]);
   setRole({ ...replicated, leader: 2, partitionEpoch: 2, isr: [2] });
-  expect(subsystem.shard.endsOf(new Set([topicId]))).toEqual([]);
+  expect(runToEnd(subsystem.shard.endsOf(new Set([topicId])))).toEqual([]);
 });
 
 test.each([1, 7 << 20])('a batch of %i bytes is delivered only once it is committed, whatever its acks', async (size) => {

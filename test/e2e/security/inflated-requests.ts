@@ -30,6 +30,12 @@ const partitionsCount = 200;
 const admin = userAuth('admin');
 const codec = { apis, encodeRequest };
 const clientMessage = hostile.loadClientMessage(fileURLToPath(new URL('../../../proto', import.meta.url)));
+const turnMeter = new URL('../../support/security/turn-meter.mjs', import.meta.url);
+/**
+ * The bytes that a thread may allocate in one turn, for each element of the largest request. Decoding is one step, and stays within
+ * this. A handler that builds a few objects for each element exceeds it unless it yields (ts/model/stepwise.ts).
+ */
+const turnSizePerElementMax = 100;
 const clientNames = ['a user', 'an empty token', 'an anonymous client'] as const;
 
 /** Inflates every list and string of every request of every protocol, and checks what that cost the node. */
@@ -39,7 +45,7 @@ export function testInflatedRequests({ elementsMax, isComplete }: Campaign): voi
   let token: Credentials;
 
   beforeAll(async () => {
-    node = await startSecuredNode([
+    const options = [
       ...['--shards', `${shardsCount}`, '--memory', `${memoryMib}MiB`, '--request-elements-max', `${elementsMax}`],
       // Otherwise most of these requests would be rejected or throttled before they reach a handler.
       ...['--quota-request-element-rate', '1000000000'],
@@ -47,7 +53,8 @@ export function testInflatedRequests({ elementsMax, isComplete }: Campaign): voi
       // The fast path's limit is fixed at the default.
       ...['--fast-path', `${isComplete}`],
       ...['--group-initial-rebalance-delay-ms', '0', '--offsets-topic-num-partitions', '2'],
-    ]);
+    ];
+    node = await startSecuredNode(options, undefined, isComplete ? { NODE_OPTIONS: `--import ${turnMeter}` } : {});
     const topic = 'app-wide';
     await rest(node.url, admin, 'POST /api/v1/topics', { name: topic, partitions: partitionsCount });
     const records = Array.from({ length: partitionsCount }, (_, partition) => ({ partition, value: 'x'.repeat(2000) }));
@@ -105,6 +112,7 @@ export function testInflatedRequests({ elementsMax, isComplete }: Campaign): voi
       const encoded = request.encode();
       const isLarge = inflation !== 'long' && encoded.bytes.length > elementsMax / 2;
       const before = isLarge && isComplete ? await countedWork() : undefined;
+      const logStart = node.log.length;
       const outcome = await attacker.send(protocol, encoded);
       // A response may describe the node and the topic once, and say a little about each element.
       const responseSizeMax = 200_000 + (isLarge ? 512 * elementsMax : 4 * encoded.bytes.length);
@@ -116,6 +124,9 @@ export function testInflatedRequests({ elementsMax, isComplete }: Campaign): voi
       if (elements - before.elements > elementsMax + 1100)
         problems.push(`${name}: ${elements - before.elements} elements decoded`);
       if (denials - before.denials > 2 * elementsMax) problems.push(`${name}: ${denials - before.denials} denials`);
+      const turnSizes = node.log.slice(logStart).map((line) => Number(/"allocatedInTurn":(\d+)/.exec(line)?.[1] ?? 0));
+      const turnSize = Math.max(0, ...turnSizes);
+      if (turnSize > turnSizePerElementMax * elementsMax) problems.push(`${name}: ${turnSize} bytes allocated in one turn`);
     }
     return problems;
   }
@@ -136,6 +147,7 @@ export function testInflatedRequests({ elementsMax, isComplete }: Campaign): voi
       const after = await countedWork();
       expect(node.log.filter((line) => line.includes('exception'))).toEqual([]);
       expect(after.exceptions).toBe(0);
+      expect(node.log.some((line) => line.includes('allocatedInTurn'))).toBe(isComplete);
       // Most huge bodies exceed the limit on bytes first.
       if (protocol !== 'http') expect(after.tooLarge).toBeGreaterThan(before.tooLarge);
       expect(after.elements - before.elements).toBeGreaterThan(elementsMax);

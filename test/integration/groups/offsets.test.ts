@@ -206,3 +206,24 @@ test.each([60_000, Number.MAX_SAFE_INTEGER])(
     expect(await new Consumer(broker, 'g', newest).fetch('orders', [0])).toEqual([[0, 3, -1, '', 0]]);
   },
 );
+
+test('a commit of thousands of offsets reports each in its place, and stores the last one for each partition', async () => {
+  const broker = await fresh();
+  const consumer = new Consumer(broker, 'g', newest);
+  await consumer.commit('orders', [0]);
+  // The topic has no partition 3.
+  const partitions = Array.from({ length: 3000 }, (_, index) => ({
+    partitionIndex: index % 4,
+    committedOffset: index,
+    committedMetadata: null,
+  }));
+  const requested = [partitions.slice(0, 1500), partitions.slice(1500)];
+  const { topics } = await sendRequest(broker, offsetCommit, 9, {
+    groupId: 'g',
+    memberId: '',
+    topics: requested.map((partitions) => ({ name: 'orders', partitions })),
+  });
+  const codes = topics.flatMap(({ partitions }) => partitions.map(({ errorCode }) => errorCode));
+  expect(codes).toEqual(partitions.map(({ partitionIndex }) => (partitionIndex === 3 ? 3 : 0)));
+  expect((await consumer.fetch('orders', [0, 1, 2])).map(([, offset]) => offset)).toEqual([2996, 2997, 2998]);
+});

@@ -5,6 +5,7 @@ import type { RequestContext } from '../../../ts/gateway/kafka/apis/handler.js';
 import { topicPolicyOf } from '../../../ts/gateway/kafka/fast-path-policy.js';
 import type { MissingTopics } from '../../../ts/gateway/operations/missing-topics.js';
 import { ProducerSequenceGuard } from '../../../ts/gateway/operations/sequence-guard.js';
+import { watchRequest } from '../../../ts/gateway/requests/queue.js';
 import type { Routing } from '../../../ts/gateway/routing.js';
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
 import type { Failure } from '../../../ts/model/ports.js';
@@ -42,7 +43,7 @@ function produceResponses(append: Append, rejection?: Failure, partitionRoute = 
     topicData: [{ name: 't', topicId: topic.topicId, partitionData }],
   };
   const responses: unknown[] = [];
-  produceHandler.handle(context, request, (response) => responses.push(response), 9);
+  watchRequest(produceHandler.handle(context, request, (response) => responses.push(response), 9));
   return responses;
 }
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Deadlines } from '../../../ts/gateway/deadlines.js';
 import { gatherBounded, mapBounded, mapInSteps } from '../../../ts/gateway/operations/map-bounded.js';
-import { inRequest, onPartitions, RequestQueue } from '../../../ts/gateway/requests/queue.js';
+import { inRequest, onPartitions, RequestQueue, watchRequest } from '../../../ts/gateway/requests/queue.js';
 import type { RequestSettings } from '../../../ts/gateway/requests/scheduler.js';
 import { ShareFetch } from '../../../ts/gateway/share/share-fetch.js';
 import { BrokenInvariant, StorageFault } from '../../../ts/model/assert.js';
@@ -80,6 +80,37 @@ test("a sender without a backlog starts between the turns of another's", () => {
   turn();
   connect('bob').send('b1');
   expect(events).toEqual(['b1']);
+});
+
+test('after a request has overrun its turn, the sockets are polled before the next step', () => {
+  const { connect, turn, events, busyFor } = newThread();
+  const ann = connect('ann');
+  for (const name of ['a1', 'a2']) ann.send(name, 1, busyFor(5));
+  expect([events.splice(0), turn(), turn()]).toEqual([['a1'], [], ['a2']]);
+});
+
+test.each([
+  ['returns', [['step 1'], ['b1'], ['step 2'], ['next']]],
+  ['throws', [['step 1'], ['b1'], ['step 2', 'ann closed: internal'], []]],
+])("a paused handler keeps its bytes and delays only its connection's next request, until it %s", (ending, expected) => {
+  const { connect, turn, events, busyFor } = newThread();
+  const ann = connect('ann');
+  function* handler() {
+    for (const step of [1, 2]) {
+      busyFor(1)();
+      yield;
+      events.push(`step ${step}`);
+      expect(ann.heldCount).toBe(2);
+    }
+    busyFor(1)();
+    if (ending === 'throws') throw new Error('a bug');
+  }
+  ann.send('long', 1, () => watchRequest(handler()));
+  ann.send('next');
+  connect('bob').send('b1', 1, busyFor(1));
+  expect(events.splice(0)).toEqual(['long']);
+  expect([turn(), turn(), turn(), turn()]).toEqual(expected);
+  expect(ann.heldCount).toBe(0);
 });
 
 test.each([
@@ -208,7 +239,7 @@ test('the later steps of share fetches on many partitions take one turn each', a
   connect('ann').send('fetch', 1, () => new ShareFetch(request, ports, () => events.push('done')).start());
   await new Promise(setImmediate);
   expect(events).toEqual(['fetch', 'acquire']);
-  expect(turn()).toEqual(['fetch', 'acquire', 'acquire']);
+  expect([turn(), turn()]).toEqual([['fetch', 'acquire'], ['acquire']]);
 });
 
 const raise = (error: Error) => () => {

@@ -13,9 +13,13 @@ export async function securityOptions(): Promise<readonly string[]> {
 }
 
 /** Starts a node whose first Kafka listener uses SASL and whose second one is plain. */
-export async function startSecuredNode(options: readonly string[] = [], data?: string): Promise<RunningNode> {
+export async function startSecuredNode(
+  options: readonly string[] = [],
+  data?: string,
+  env: Readonly<Record<string, string>> = {},
+): Promise<RunningNode> {
   const listeners = ['--kafka', 'SASL_PLAINTEXT://127.0.0.1:0,127.0.0.1:0'];
-  return startNode(data ?? join(await newDirectory(), 'data'), [...listeners, ...(await securityOptions()), ...options]);
+  return startNode(data ?? join(await newDirectory(), 'data'), [...listeners, ...(await securityOptions()), ...options], { env });
 }
 
 export function connectAs(address: string, name: 'admin' | 'alice' | 'bob'): Promise<KafkaSocket> {

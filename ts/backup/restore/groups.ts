@@ -4,10 +4,11 @@
 import type { StoredGroup } from '../../coordinator/group/stored-group.js';
 import { Replay } from '../../coordinator/replay.js';
 import type { RestoredGroup, RestoredOffset } from '../../model/backup.js';
+import { slicesOf } from '../../model/slices.js';
 import { recordsFrom } from '../../wire/records/internal-records.js';
 import type { PartitionBackup, TopicBackup } from '../bucket/manifest.js';
 import { type ClusterClient, hasCode } from '../cluster-client.js';
-import { BackupError, forEachConcurrently, type Job, slicesOf } from '../job.js';
+import { BackupError, forEachConcurrently, type Job } from '../job.js';
 import type { BackupReader } from './backup-reader.js';
 
 const groupsInFlightMax = 8;

@@ -1,7 +1,8 @@
 import type { ExportedMetadata } from '../../model/backup.js';
 import type { QuotaEntity } from '../../model/security/quotas.js';
+import { slicesOf } from '../../model/slices.js';
 import { type ClusterClient, hasCode } from '../cluster-client.js';
-import { type Job, slicesOf } from '../job.js';
+import type { Job } from '../job.js';
 
 const itemsPerRequestMax = 400;
 

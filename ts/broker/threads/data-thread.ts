@@ -8,6 +8,7 @@ import { assert } from '../../model/assert.js';
 import type { TopicId } from '../../model/ids.js';
 import { offsetsTopic, transactionsTopic } from '../../model/internal-topics.js';
 import type { SystemClock, TopicRoute } from '../../model/ports.js';
+import { advance, mapNested, type Stepwise } from '../../model/stepwise.js';
 import { openConnectionLimiter } from '../../native/connection-limiter.js';
 import { copierOf } from '../../native/copy.js';
 import { pinToCore } from '../../native/process.js';
@@ -67,6 +68,7 @@ export class DataThread {
   #lagTopics: ReadonlySet<TopicId> = new Set();
   #utilization: ReturnType<typeof performance.eventLoopUtilization> | undefined;
   #stopReporting: () => void = () => undefined;
+  #nextReportStep: NodeJS.Immediate | undefined;
 
   constructor(start: DataThreadStart, clock: SystemClock, send: (message: FromDataThread) => void) {
     const { wiring, facts, gateway, node } = start;
@@ -265,11 +267,22 @@ export class DataThread {
       groups.updateMetrics();
     }
     for (const transactions of this.#transactions.values()) transactions.updateMetrics();
+    if (this.#nextReportStep === undefined) this.#continueReport(this.#sendUsage(), clock);
+  }
+
+  /** The report reads every committed offset, which can take 100 ms, so it gets one millisecond of each turn of the event loop. */
+  #continueReport(report: Stepwise, clock: SystemClock): void {
+    const endMs = clock.monotonicMs() + 1;
+    const { done } = advance(report, () => clock.monotonicMs() >= endMs);
+    this.#nextReportStep = done === true ? undefined : setImmediate(() => this.#continueReport(report, clock));
+  }
+
+  *#sendUsage(): Stepwise {
     const shards = [...this.#shards.values()];
     const usage = {
       topics: shards.flatMap(({ shard }) => shard.metricsSampler.usage),
-      commits: shards.flatMap(({ groups }) => groups.commits()),
-      ends: shards.flatMap(({ shard }) => shard.endsOf(this.#lagTopics)),
+      commits: (yield* mapNested(shards, ({ groups }) => groups.commits())).flat(),
+      ends: (yield* mapNested(shards, ({ shard }) => shard.endsOf(this.#lagTopics))).flat(),
       skipped: this.gateways.flatMap(({ skippedRecords }) => skippedRecords),
     };
     this.#send({ kind: 'usage', usage });
@@ -332,6 +345,7 @@ export class DataThread {
   /** Called after every gateway of the node has drained, so no requests are in flight. */
   async #close(): Promise<void> {
     this.#stopReporting();
+    clearImmediate(this.#nextReportStep);
     this.#catalog.close();
     for (const transactions of this.#transactions.values()) transactions.close();
     await Promise.all(this.gateways.map((gateway) => gateway.close()));

@@ -38,6 +38,7 @@ export const headSizeMax = 8192;
 export const socketErrorMessage = 'cannot create the Unix socket for the HTTP server in /dev/shm or in the data directory';
 
 const tooLarge = text(413, 'the request body is too large\n');
+const tooManyChunks = 'the request body has too many chunks; send larger ones';
 const tooManyBodies = text(503, 'too many request bodies are being received; retry later\n');
 const tooManyUnread = text(503, 'too many responses are waiting to be read; retry later\n');
 const tooManyRequests = text(503, `${tooManyFromAddress.reason}\n`);
@@ -52,6 +53,10 @@ const smallSize = 128 * 1024;
 /** Beyond this size, a client must have valid credentials to keep its share of the memory for bodies. */
 const unscreenedSizeMax = 32 * 1024;
 
+/** Chunks are received without waiting for a turn, so a body may have only this many, plus one for every `chunkSizeMin` bytes. */
+const smallChunksMax = 1024;
+const chunkSizeMin = 256;
+
 interface InFlightRequest {
   readonly exchange: HttpExchange;
   /** The request head. If the request came through a trusted proxy, it has the client's address instead of the proxy's. */
@@ -63,6 +68,11 @@ interface InFlightRequest {
   /** Holds the `receivedSize` bytes of the body received so far. Its whole capacity counts against `bodiesSizeMax`. */
   buffer: Uint8Array;
   receivedSize: number;
+  /** Whether the request has `Transfer-Encoding`, with which the client chooses the size of each chunk. */
+  readonly isChunked: boolean;
+  chunksCount: number;
+  /** The response, if the request was rejected before the end of its body. */
+  rejection?: HttpResponse;
   /** Bytes held in the response budget. */
   reservedSize: number;
 }
@@ -149,6 +159,8 @@ export class HttpDispatcher {
       hasResponded: false,
       buffer: empty,
       receivedSize: 0,
+      isChunked: head.header('transfer-encoding') !== '',
+      chunksCount: 0,
       reservedSize: 0,
     };
     this.#requestsInFlight += 1;
@@ -165,10 +177,15 @@ export class HttpDispatcher {
   #receive(request: InFlightRequest, chunk: Uint8Array, isLast: boolean): void {
     if (request.hasResponded) return;
     const size = request.receivedSize + chunk.length;
-    const rejection = size > request.buffer.length ? this.#growBuffer(request, size) : undefined;
+    if (++request.chunksCount > smallChunksMax + size / chunkSizeMin) {
+      this.#ports.rejected({ by: 'protocol', reason: tooManyChunks, address: request.head.transport.host });
+      request.hasResponded = true;
+      request.exchange.abort();
+      return;
+    }
+    const rejection = request.rejection ?? (size > request.buffer.length ? this.#growBuffer(request, size) : undefined);
     if (rejection !== undefined) {
-      this.#releaseBody(request);
-      this.#respond(request, rejection);
+      this.#rejectBody(request, rejection, isLast);
       return;
     }
     request.buffer.set(chunk, request.receivedSize);
@@ -185,11 +202,20 @@ export class HttpDispatcher {
       (rejection) => {
         // If the whole body has arrived meanwhile, `#serve` sends the response.
         if (rejection === undefined || request.receivedSize === 0) return;
-        this.#releaseBody(request);
-        this.#respond(request, rejection);
+        this.#rejectBody(request, rejection, false);
       },
       (error) => this.#fail(request, error),
     );
+  }
+
+  /**
+   * uWebSockets.js goes on delivering chunks after a response, and its connection can no longer be closed then. A chunked body is
+   * therefore discarded until its end, while its chunks are still counted.
+   */
+  #rejectBody(request: InFlightRequest, rejection: HttpResponse, isLast: boolean): void {
+    this.#releaseBody(request);
+    request.rejection = rejection;
+    if (isLast || !request.isChunked) this.#respond(request, rejection);
   }
 
   /**

@@ -7,8 +7,9 @@ import type { EncodedResponse, HttpExchange } from './server.js';
 export function headersOf(request: uws.HttpRequest): (name: string) => string {
   const headers = new Map<string, string>();
   request.forEach((name, value) => {
-    // A proxy may add a second X-Forwarded-For header after the client's, so repeated ones are joined.
-    const earlier = name === 'x-forwarded-for' ? headers.get(name) : undefined;
+    // A proxy may add a second X-Forwarded-For header after the client's, so repeated ones are joined. An empty
+    // Transfer-Encoding header must not hide an earlier one either.
+    const earlier = name === 'x-forwarded-for' || name === 'transfer-encoding' ? headers.get(name) : undefined;
     headers.set(name, earlier === undefined ? value : `${earlier}, ${value}`);
   });
   return (name) => headers.get(name) ?? '';

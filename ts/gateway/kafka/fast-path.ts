@@ -1,6 +1,7 @@
 import type { ErrorName } from '../../model/errors.js';
 import type { ClusterWatch, TopicRoute } from '../../model/ports.js';
 import type { Authorizer } from '../../model/security/authorizer.js';
+import { runToEnd } from '../../model/stepwise.js';
 import type { FastPathConnection, FastPathCounters, FastPathRejection } from '../../native/fast-path.js';
 import { encodeResponse, readRequestHeader } from '../../wire/kafka/frames.js';
 import { Reader } from '../../wire/kafka/reader.js';
@@ -116,8 +117,8 @@ export class KafkaFastPath {
     const request = produce.request.decode(version, reader);
     const results = resultsOf(outcomes, failureOf, countRejected);
     const { listener, sequenceGuard } = contextOf(connection) ?? {};
-    const plain = producedResponse(request, results, sequenceGuard);
-    const response = listener === undefined ? plain : withLeaderHints(plain, version, cluster.view, listener);
+    const plain = runToEnd(producedResponse(request, results, sequenceGuard));
+    const response = listener === undefined ? plain : runToEnd(withLeaderHints(plain, version, cluster.view, listener));
     if (request.acks === 0) {
       closeOnError({ clientId, close: (reason) => close(connection, reason) }, response, () =>
         fastPath.respondToRejected(rejection, noBytes),

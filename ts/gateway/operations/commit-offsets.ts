@@ -2,12 +2,14 @@ import type { ErrorName, Failure } from '../../model/errors.js';
 import type { CommitRequest, PartitionCommit } from '../../model/group-requests.js';
 import { offsetsTopic } from '../../model/internal-topics.js';
 import { offsetMax } from '../../model/offset.js';
-import { ok, type Result } from '../../model/result.js';
+import type { Result } from '../../model/result.js';
+import type { Stepwise } from '../../model/stepwise.js';
 import { producerIdentityProblem } from '../../model/transactions.js';
 import type { Routing } from '../routing.js';
-import type { Groups } from './groups.js';
+import { type Groups, partitionsPerRequestMax } from './groups.js';
+import { mapBounded } from './map-bounded.js';
 import type { NamedTopic } from './named-topic.js';
-import { type PartitionError, PartitionRequests } from './partition-requests.js';
+import { outcomesIn, type PartitionError, PartitionRequests } from './partition-requests.js';
 import type { Transactions } from './transactions.js';
 import type { Claim } from './verifier.js';
 
@@ -28,22 +30,49 @@ export interface CommitPorts {
  * partitions that do not exist are rejected, because a topic created later under that name would otherwise be consumed from
  * the middle. `done` receives the outcomes in request order.
  */
-export function commitOffsets(
+export function* commitOffsets(
   ports: CommitPorts,
   { topics, transaction, ...member }: CommitOffsets,
   done: (outcomes: readonly (readonly PartitionError[])[]) => void,
-): void {
-  const requests = new PartitionRequests(ports.routing, topics, rejectOutOfRange);
+): Stepwise {
+  const requests = yield* PartitionRequests.check(ports.routing, topics, rejectOutOfRange);
   if (requests.accepted.length === 0) {
-    done(requests.outcomes(ok({ topics: [] })));
+    done(requests.outcomes([]));
     return;
   }
-  const accepted = requests.accepted.map(({ topic, partitions }) => ({ topic: topic.name, topicId: topic.topicId, partitions }));
+  const slices = slicesOf(requests.accepted);
   const producer = transaction && { producerId: transaction.producerId, producerEpoch: transaction.producerEpoch };
-  const send = () =>
-    ports.groups.send('commit', { ...member, topics: accepted, producer }, (response) => done(requests.outcomes(response)));
+  const commit = (topics: Slice, onOutcomes: (outcomes: readonly PartitionError[]) => void) =>
+    ports.groups.send('commit', { ...member, topics, producer }, (response) =>
+      onOutcomes(
+        response.ok ? outcomesIn(response.value) : topics.flatMap(({ partitions }) => partitions.map(() => response.error.error)),
+      ),
+    );
+  // All slices are sent at once, so that a later commit cannot overtake one. The coordinator spreads them over several turns.
+  const send = () => mapBounded(slices, commit, (outcomes) => done(requests.outcomes(outcomes.flat())), slices.length);
   if (transaction === undefined) send();
   else verify(ports, member.groupId, transaction, (error) => (error === undefined ? send() : done(requests.rejected(error))));
+}
+
+type Slice = CommitRequest['topics'][number][];
+
+/** Divides the offsets into requests to the coordinator, in order. */
+function slicesOf(accepted: PartitionRequests<PartitionCommit>['accepted']): readonly Slice[] {
+  const slices: Slice[] = [];
+  let freeCount = 0;
+  for (const { topic, partitions: all } of accepted) {
+    for (let at = 0; at < all.length; ) {
+      if (freeCount === 0) {
+        slices.push([]);
+        freeCount = partitionsPerRequestMax;
+      }
+      const partitions = all.slice(at, at + freeCount);
+      slices.at(-1)?.push({ topic: topic.name, topicId: topic.topicId, partitions });
+      at += partitions.length;
+      freeCount -= partitions.length;
+    }
+  }
+  return slices;
 }
 
 function rejectOutOfRange({ offset, leaderEpoch = 0 }: PartitionCommit): PartitionError {

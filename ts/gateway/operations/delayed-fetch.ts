@@ -8,6 +8,8 @@ import type { FetchEntry, FetchedPartition, FetchPorts, FetchRequest, FetchResul
 
 /** Maximum number of not-yet-read entries whose offsets are looked up concurrently, to find out whether they have data. */
 const concurrentLookupsMax = 256;
+/** Maximum number of reads in one round. A client that asks for a few bytes of each partition could otherwise start thousands. */
+const concurrentReadsMax = 256;
 
 /**
  * Reading stops when less than this fraction of the response is free. A batch would hardly fit, and each attempt costs
@@ -118,6 +120,7 @@ export class DelayedFetch implements Deadline {
     this.#inFlight = 1;
     let left = this.#hasSpace() ? sizeMax - this.#foundSize : 0;
     for (; this.#next < this.#unread.length && left > sizeMax * freeFractionMin; this.#next++) {
+      if (this.#inFlight > concurrentReadsMax) break;
       const index = this.#unread[this.#next] as number;
       if (this.#isEmpty(index)) continue;
       const entry = entries[index] as FetchEntry;

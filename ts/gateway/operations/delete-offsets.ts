@@ -1,9 +1,10 @@
 import type { GroupRejection } from '../../model/group-requests.js';
 import { ok, type Result } from '../../model/result.js';
+import type { Stepwise } from '../../model/stepwise.js';
 import type { Routing } from '../routing.js';
 import type { Groups } from './groups.js';
 import type { NamedTopic } from './named-topic.js';
-import { type PartitionError, PartitionRequests } from './partition-requests.js';
+import { outcomesIn, type PartitionError, PartitionRequests } from './partition-requests.js';
 
 export interface DeleteOffsets {
   readonly groupId: string;
@@ -11,17 +12,17 @@ export interface DeleteOffsets {
 }
 
 /** Deletes a group's committed offsets. `done` receives the outcomes in request order, or an error for the group as a whole. */
-export function deleteOffsets(
+export function* deleteOffsets(
   { routing, groups }: { readonly routing: Routing; readonly groups: Groups },
   { groupId, topics }: DeleteOffsets,
   done: (result: Result<readonly (readonly PartitionError[])[], GroupRejection>) => void,
-): void {
-  const requests = new PartitionRequests(routing, topics);
+): Stepwise {
+  const requests = yield* PartitionRequests.check(routing, topics);
   const accepted = requests.accepted.map(({ topic, partitions }) => ({
     topic: topic.name,
     partitions: partitions.map(({ partition }) => partition),
   }));
   groups.send('deleteOffsets', { groupId, topics: accepted }, (response) =>
-    done(response.ok ? ok(requests.outcomes(response)) : response),
+    done(response.ok ? ok(requests.outcomes(outcomesIn(response.value))) : response),
   );
 }

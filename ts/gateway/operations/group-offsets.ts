@@ -3,6 +3,7 @@ import type { GroupOffsetsCall } from '../../model/group-calls.js';
 import type { CommitGroupOffsets, FetchGroupOffsets, GroupOffset } from '../../model/group-offsets.js';
 import type { PartitionSelection } from '../../model/group-status.js';
 import { failed, ok, type Result } from '../../model/result.js';
+import { runToEnd } from '../../model/stepwise.js';
 import { abbreviate } from '../abbreviate.js';
 import { type CommitPorts, commitOffsets } from './commit-offsets.js';
 import { type FetchOffsets, fetchOffsets } from './fetch-offsets.js';
@@ -46,13 +47,14 @@ export class GroupOffsets {
     }));
     const transaction = producer && ({ ...producer, transactionVersion: 2 } as const);
     const claim = { groupId, memberId: member?.memberId ?? '', generationId: member?.memberEpoch ?? -1 };
-    commitOffsets(this.#ports, { ...claim, supportsGroupIdNotFound: true, topics, transaction }, (outcomes) => {
+    const commit = commitOffsets(this.#ports, { ...claim, supportsGroupIdNotFound: true, topics, transaction }, (outcomes) => {
       const index = outcomes.findIndex(([error]) => error !== undefined);
       const [error, rejected] = [outcomes[index]?.[0], offsets[index]];
       if (error === undefined || rejected === undefined) return done(ok(undefined));
       const what = `could not commit the offset of ${rejected.topic}-${rejected.partition}`;
       done(failed(failureOf(commitErrorOf(error, member !== undefined), what)));
     });
+    runToEnd(commit);
   }
 
   #fetchHere({ groupId, topics, allowsUnstable = false }: FetchGroupOffsets, done: Done<readonly GroupOffset[]>): void {

@@ -18,6 +18,12 @@ import type { Routing } from '../routing.js';
 import { InternalTopic } from './internal-topic.js';
 import { SerialTasks } from './serial-tasks.js';
 
+/**
+ * The most partitions that one request to a coordinator changes. A coordinator handles a request in one step, and the request must
+ * fit in a message between nodes, also with the longest topic name.
+ */
+export const partitionsPerRequestMax = 1_000;
+
 export interface GroupsOptions {
   readonly routing: Routing;
   readonly commands: Pick<ClusterCommands, 'createOffsetsTopic'>;

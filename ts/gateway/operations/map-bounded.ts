@@ -1,3 +1,4 @@
+import { mapStepwise } from '../../model/stepwise.js';
 import { continueLater, inRequest, mustYield, runInSteps, runningQueue } from '../requests/queue.js';
 
 /** Maximum concurrent calls per request, so that a request listing a huge number of items cannot crowd out others. */
@@ -87,12 +88,7 @@ export function mapInSteps<Item, Output>(
   map: (item: Item) => Output,
   done: (results: readonly Output[]) => void,
 ): void {
-  function* steps(): Generator<void, readonly Output[]> {
-    const results: Output[] = [];
-    for (const item of items) if (results.push(map(item)) % inFlightMax === 0) yield;
-    return results;
-  }
-  runInSteps(steps(), done);
+  runInSteps(mapStepwise(items, map), done);
 }
 
 /**

@@ -1,7 +1,8 @@
 import type { ErrorName } from '../../model/errors.js';
 import type { GroupError } from '../../model/group-errors.js';
-import type { GroupResponse, PartitionOutcomes } from '../../model/group-requests.js';
+import type { PartitionOutcomes } from '../../model/group-requests.js';
 import type { TopicRoute } from '../../model/ports.js';
+import { mapNested, mapStepwise, type Stepwise } from '../../model/stepwise.js';
 import type { Routing } from '../routing.js';
 import { type NamedTopic, notFoundError, resolveTopic } from './named-topic.js';
 
@@ -17,23 +18,24 @@ interface RequestedTopic<P> extends NamedTopic {
  * merges the coordinator's outcomes with the rejections, in the original order.
  */
 export class PartitionRequests<P extends { readonly partition: number }> {
-  readonly accepted: readonly { readonly topic: TopicRoute; readonly partitions: readonly P[] }[];
-  readonly #errors: readonly (readonly (PartitionError | 'accepted')[])[];
+  readonly accepted: { readonly topic: TopicRoute; readonly partitions: readonly P[] }[] = [];
+  #errors: readonly (readonly (PartitionError | 'accepted')[])[] = [];
 
-  constructor(
+  static *check<P extends { readonly partition: number }>(
     routing: Routing,
     requested: readonly RequestedTopic<P>[],
     validate: (partition: P) => PartitionError = () => undefined,
-  ) {
-    const accepted: { topic: TopicRoute; partitions: readonly P[] }[] = [];
-    this.#errors = requested.map((each) => {
+  ): Stepwise<PartitionRequests<P>> {
+    const requests = new PartitionRequests<P>();
+    requests.#errors = yield* mapNested(requested, function* (each) {
       const topic = resolveTopic(routing, each);
-      const errors = each.partitions.map((one) => notFoundError(topic, each, one.partition) ?? validate(one) ?? 'accepted');
+      const errorOf = (one: P) => notFoundError(topic, each, one.partition) ?? validate(one) ?? 'accepted';
+      const errors = yield* mapStepwise(each.partitions, errorOf);
       const partitions = each.partitions.filter((_, index) => errors[index] === 'accepted');
-      if (topic !== undefined && partitions.length > 0) accepted.push({ topic, partitions });
+      if (topic !== undefined && partitions.length > 0) requests.accepted.push({ topic, partitions });
       return errors;
     });
-    this.accepted = accepted;
+    return requests;
   }
 
   /** Returns the outcomes if the accepted partitions never reached the coordinator. */
@@ -41,15 +43,13 @@ export class PartitionRequests<P extends { readonly partition: number }> {
     return this.#errors.map((errors) => errors.map((error) => (error === 'accepted' ? reason : error)));
   }
 
-  /** Returns the outcomes, indexed by the topic's and partition's positions in the request. */
-  outcomes(response: GroupResponse<'commit' | 'deleteOffsets'>): readonly (readonly PartitionError[])[] {
-    if (!response.ok) return this.rejected(response.error.error);
-    const coordinatorOutcomes = outcomesIn(response.value);
+  /** Takes the outcomes of the accepted partitions. Returns all, indexed by the topic's and partition's positions in the request. */
+  outcomes(coordinatorOutcomes: readonly PartitionError[]): readonly (readonly PartitionError[])[] {
     let next = 0;
     return this.#errors.map((errors) => errors.map((error) => (error === 'accepted' ? coordinatorOutcomes[next++] : error)));
   }
 }
 
-function outcomesIn({ topics }: PartitionOutcomes): readonly PartitionError[] {
+export function outcomesIn({ topics }: PartitionOutcomes): readonly PartitionError[] {
   return topics.flatMap(({ partitions }) => partitions.map(({ error }) => error));
 }

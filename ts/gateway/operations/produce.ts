@@ -10,6 +10,7 @@ import type {
   TransactionContext,
 } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
+import { runToEnd, type Stepwise } from '../../model/stepwise.js';
 import { attributeBits, isTransactionalBatch } from '../../wire/records/header.js';
 import { layout } from '../../wire/records/layout.js';
 import type { CancelHandle } from '../call-queue.js';
@@ -129,7 +130,12 @@ export class Produce {
 
   /** Starts a request. `done` may be called before this returns. */
   start(request: ProduceRequest, done: (results: readonly ProduceResult[]) => void): void {
-    new PendingProduce(this, request, inRequest(done)).start();
+    runToEnd(this.startStepwise(request, done));
+  }
+
+  /** Like `start`, but may pause between entries. The caller must keep the batches valid, and start no later request meanwhile. */
+  startStepwise(request: ProduceRequest, done: (results: readonly ProduceResult[]) => void): Stepwise {
+    return new PendingProduce(this, request, inRequest(done)).start();
   }
 }
 
@@ -172,7 +178,7 @@ class PendingProduce implements Deadline {
     this.#results = new Array(request.entries.length);
   }
 
-  start(): void {
+  *start(): Stepwise {
     const { entries, transaction, asImport } = this.#request;
     if (entries.length === 0) {
       this.#done([]);
@@ -183,7 +189,11 @@ class PendingProduce implements Deadline {
       for (const index of entries.keys()) this.#complete(index, failed(noTransactionalId));
       return;
     }
-    for (let index = 0; index < entries.length; index++) this.#startEntry(index, entries[index] as ProduceEntry);
+    for (let index = 0; index < entries.length; index++) {
+      // One entry can take milliseconds, if the topic's rules require its records to be read.
+      if (index > 0) yield;
+      this.#startEntry(index, entries[index] as ProduceEntry);
+    }
     if (this.#pendingCount > 0) this.#tick = this.#operation.deadlines.add(this.#request.timeoutMs, this);
   }
 

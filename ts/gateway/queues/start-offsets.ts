@@ -3,14 +3,12 @@ import type { NamedPartitions } from '../../model/group-members.js';
 import type { Result } from '../../model/result.js';
 import type { SharedPartition } from '../../model/share-records.js';
 import { groupFailure } from '../operations/group-failures.js';
+import { partitionsPerRequestMax } from '../operations/groups.js';
 import { type ListedOffsets, listOffsets } from '../operations/list-offsets.js';
 import { mapBoundedAsync } from '../operations/map-bounded.js';
 import type { Operations } from '../operations/operations.js';
 import type { Start } from '../operations/start.js';
 import { configuredStart } from '../share/durable-state.js';
-
-/** Keeps a request to the coordinator within a message between nodes, also with the longest topic name. */
-const partitionsPerRequestMax = 1_000;
 
 export interface EnsuredOffsets {
   /** The partitions that now have a start offset. */

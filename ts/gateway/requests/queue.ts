@@ -1,6 +1,7 @@
 import type { Failure } from '../../model/errors.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { nodePrincipalName, type Principal } from '../../model/security/principal.js';
+import { advance, isStepwise, runToEnd, type Stepwise } from '../../model/stepwise.js';
 import type { ClientMeter } from '../quotas/client-meter.js';
 import { type RequestScheduler, type RequestSettings, senderOf, smallElementsMax } from './scheduler.js';
 
@@ -26,7 +27,7 @@ export interface RequestSource {
 
 export interface DecodedRequest {
   readonly elementsCount: number;
-  /** Handles the request, or rejects one that is malformed or exceeded `elementsMax`. `bytes` is valid until it returns. */
+  /** Handles the request, or rejects one that is malformed or exceeded `elementsMax`. `bytes` is valid until its handler has returned. */
   start(): void;
 }
 
@@ -88,6 +89,10 @@ export class RequestQueue {
   readonly #queued: QueuedRequest[] = [];
   /** Why the first queued request has not started. */
   #state: 'ready' | 'awaiting-turn' | 'awaiting-source' | 'throttled' | 'closed' = 'ready';
+  /** The request whose handler is executing right now. */
+  #handled: QueuedRequest | undefined;
+  /** Set while a handler waits for its next turn. The following requests wait for it to return. */
+  #isPaused = false;
   #cancelTimer: (() => void) | undefined;
   #onEmpty: (() => void) | undefined;
   /** The functions that end the running serial operations. An exception calls them, so that the sender's next operation can start. */
@@ -108,7 +113,7 @@ export class RequestQueue {
     const request: QueuedRequest = { bytes, release, buffer, isCopy: false, isLarge: false, decoded: undefined };
     this.#queued.push(request);
     if (this.#state === 'closed') this.close();
-    else if (this.#state === 'ready' && this.#queued.length === 1) {
+    else if (this.#state === 'ready' && !this.#isPaused && this.#queued.length === 1) {
       if (buffer === undefined || this.#scheduler.mayRunNow(this.#sender)) this.#advance();
       else this.#awaitTurn('last');
     }
@@ -117,7 +122,7 @@ export class RequestQueue {
 
   /** Calls back once all submitted requests have started. */
   whenEmpty(callback: () => void): void {
-    if (this.#queued.length === 0) callback();
+    if (this.#queued.length === 0 && !this.#isPaused) callback();
     else this.#onEmpty ??= callback;
   }
 
@@ -220,14 +225,34 @@ export class RequestQueue {
 
   #start(request: QueuedRequest, decoded: DecodedRequest): void {
     this.#queued.shift();
+    this.#handle(request, decoded.start);
+  }
+
+  #handle(request: QueuedRequest, handler: () => void): void {
+    this.#handled = request;
     try {
-      decoded.start();
+      handler();
     } finally {
-      finish(request);
+      this.#handled = undefined;
+      if (!this.#isPaused) finish(request);
     }
-    if (this.#state !== 'ready') return;
+    if (this.#state !== 'ready' || this.#isPaused) return;
     if (this.#queued.length > 0) this.#awaitTurn('last');
     else this.#onEmpty?.();
+  }
+
+  /** Runs a handler that is a generator. It pauses only if the request's bytes can be kept until a later turn. */
+  runHandler(handler: Stepwise<unknown>): void {
+    const request = this.#handled;
+    const next = advance(handler, () => request?.release !== undefined && this.mustYield);
+    if (next.done) watchRequest(next.value);
+    else if (request !== undefined) {
+      this.#isPaused = true;
+      this.continueLater(() => {
+        this.#isPaused = false;
+        this.#handle(request, () => this.runHandler(handler));
+      });
+    }
   }
 
   /** Runs part of a request. Its time is charged to the client. An exception closes the connection instead of ending the process. */
@@ -357,9 +382,11 @@ export function inRequest<Args extends unknown[]>(callback: (...args: Args) => u
   return queue === undefined ? callback : (...args) => queue.run(() => callback(...args));
 }
 
-/** Takes a handler's return value. If that is a promise, its rejection counts as an exception of the running request. */
+/** Takes a handler's return value. A generator is run, and a promise's rejection counts as an exception of the running request. */
 export function watchRequest(result: unknown): void {
   if (result instanceof Promise) running?.run(() => result);
+  else if (isStepwise(result) && running !== undefined) running.runHandler(result);
+  else if (isStepwise(result)) runToEnd(result);
 }
 
 /** Whether the running request has used up its time in this turn. A long loop must then call `continueLater`. */
@@ -392,10 +419,9 @@ export function onWholeGroup<T>(operation: () => Promise<Result<T, Failure>>): P
 }
 
 /** Runs a generator to its end, in as many turns as it takes. */
-export function runInSteps<T>(steps: Generator<void, T>, done: (result: T) => void): void {
-  let next = steps.next();
-  while (!next.done && !mustYield()) next = steps.next();
-  if (next.done) done(next.value);
+export function runInSteps<T>(steps: Stepwise<T>, done?: (result: T) => void): void {
+  const next = advance(steps, mustYield);
+  if (next.done) done?.(next.value);
   else continueLater(() => runInSteps(steps, done));
 }
 

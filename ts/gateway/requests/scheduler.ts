@@ -137,17 +137,23 @@ export class RequestScheduler {
   }
 
   #takeTurn(): void {
+    // The sockets may not have been polled since a request overran the turn in which it arrived. The steps then wait once more.
+    const hasOverrun = this.#usedMs > turnMs;
     this.#usedMs = 0;
+    if (!hasOverrun) this.#runSteps();
+    // A new request of a sender without a backlog starts at once.
+    this.#usedMs = 0;
+    this.#isTurnScheduled = false;
+    if (this.#steps.size > 0) this.#scheduleTurn();
+  }
+
+  #runSteps(): void {
     for (const [sender, steps] of this.#steps) {
       steps.shift()?.();
       this.#steps.delete(sender);
       if (steps.length > 0) this.#steps.set(sender, steps);
       if (!this.hasTime()) break;
     }
-    // A new request of a sender without a backlog starts at once.
-    this.#usedMs = 0;
-    this.#isTurnScheduled = false;
-    if (this.#steps.size > 0) this.#scheduleTurn();
   }
 
   /** Reports an exception in a request. The caller closes the connection. */

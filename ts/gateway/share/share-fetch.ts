@@ -28,7 +28,7 @@ export interface ShareFetchPorts {
 
 type FetchCall = Extract<ShareCall, { operation: 'acquire' | 'wait' }>;
 
-/** A shard visits every partition of a call in one step, so a call with more partitions than this waits for its client's turn. */
+/** A call with more partitions than this waits for its client's turn, and is charged to that client. */
 const immediatePartitionsMax = 1000;
 const retryDelayMs = { min: 5, max: 200 };
 const transientErrors: ReadonlySet<ErrorName> = new Set<ErrorName>([

@@ -11,7 +11,9 @@ import {
   type ShareMember,
   shareLimits,
 } from '../../model/share-records.js';
+import { isEndOfStep, runToEnd, type Stepwise } from '../../model/stepwise.js';
 import { SerialTasks } from '../operations/serial-tasks.js';
+import { type RequestQueue, runInSteps, runningQueue } from '../requests/queue.js';
 import type { RoutedPartition, Routing } from '../routing.js';
 import type { AdmissionsTotal } from './admissions.js';
 import { Alarm } from './alarm.js';
@@ -23,6 +25,8 @@ export interface SharePartitionsPorts extends SharePartitionPorts {
   readonly shard: number;
   readonly limits: HostLimits;
   readonly log: Pick<DebugLog, 'info'>;
+  /** Schedules the large calls that are not part of a request on this thread. */
+  readonly turns: Pick<RequestQueue, 'runInTurn'>;
 }
 
 /** Beyond these limits, fetches that would add to them get no records and keep retrying. */
@@ -45,12 +49,15 @@ export function hostLimitsWithin(sizeMax: number): HostLimits {
 }
 
 const overloaded = failed<Failure>({ error: 'overloaded' });
+const shuttingDown = failed<Failure>({ error: 'leader-not-available', message: 'the leader is shutting down' });
 /** The most failures in one response. The next one reports others, because every fetch starts at another partition. */
 const failuresMax = 100;
 /** How long a share partition that could not be opened reports why, before the next attempt. */
 const reopenDelayMs = 200;
 /** How many share partitions of one group load their state at a time. One fetch may open thousands. */
 const loadingMax = 64;
+/** A call on more partitions than this may take several turns of the event loop. */
+const immediatePartitionsMax = 64;
 
 const renewDisabled: Failure = {
   error: 'invalid-record-state',
@@ -65,7 +72,7 @@ export class SharePartitions implements ShareHost {
   readonly #groups = new Map<string, Map<string, SharePartition>>();
   readonly #members: AdmissionsTotal = { count: 0 };
   /** Ends the wait of each waiting member. */
-  readonly #waits = new Map<string, (isReady: boolean) => void>();
+  readonly #waits = new Map<string, Done<boolean>>();
   readonly #loads = new SerialTasks(Number.POSITIVE_INFINITY);
   #count = 0;
   #partitionsCost = 0;
@@ -83,9 +90,9 @@ export class SharePartitions implements ShareHost {
   }
 
   send(call: ShareCall, done: Done<unknown>): void {
-    if (this.#isClosed) done(failed({ error: 'leader-not-available', message: 'the leader is shutting down' }));
-    else if (call.operation === 'acquire') this.#acquire(call.request, done);
-    else if (call.operation === 'wait') this.#wait(call.request, done);
+    if (this.#isClosed) done(shuttingDown);
+    else if (call.operation === 'acquire') this.#run(call.request, this.#acquire(call.request, done));
+    else if (call.operation === 'wait') this.#run(call.request, this.#wait(call.request, done));
     else if (call.operation === 'acknowledge') this.#acknowledge(call.request, done);
     else this.#release(call.request, done);
   }
@@ -95,8 +102,13 @@ export class SharePartitions implements ShareHost {
     for (const group of this.#groups.values()) for (const partition of group.values()) partition.close(undefined);
   }
 
+  #run({ partitions }: Request<'acquire' | 'wait'>, work: Stepwise): void {
+    if (partitions.length <= immediatePartitionsMax) runToEnd(work);
+    else (runningQueue() ?? this.#ports.turns).runInTurn(() => runInSteps(work));
+  }
+
   /** Acquires from one partition after the other, until a limit is reached. */
-  #acquire(request: Request<'acquire'>, done: Done<readonly FetchedShare[]>): void {
+  *#acquire(request: Request<'acquire'>, done: Done<readonly FetchedShare[]>): Stepwise {
     const { groupId, memberId, partitions, hasDeadLetterTopic, ...limits } = request;
     if (hasDeadLetterTopic === true && this.#ports.configOf(groupId).deadLetterTopic === undefined) {
       done(failed({ error: 'offset-not-available', message: "the leader does not know the group's dead-letter topic yet" }));
@@ -111,6 +123,7 @@ export class SharePartitions implements ShareHost {
       const found = this.#open({ groupId, memberId }, key);
       if (!found.ok) fail(key, found.error);
       else if (found.value.isReadyFor(memberId)) ready.push({ key, partition: found.value });
+      if (isEndOfStep()) yield;
     }
     let { recordsMax, sizeMax } = limits;
     let index = 0;
@@ -134,37 +147,37 @@ export class SharePartitions implements ShareHost {
     next();
   }
 
-  #wait({ groupId, memberId, partitions: keys, waitMs }: Request<'wait'>, done: Done<boolean>): void {
+  *#wait({ groupId, memberId, partitions: keys, waitMs }: Request<'wait'>, done: Done<boolean>): Stepwise {
     const waitKey = `${groupId.length} ${groupId}${memberId}`;
-    this.#waits.get(waitKey)?.(false);
+    this.#waits.get(waitKey)?.(ok(false));
     const cost = costOfWait(groupId, keys);
     if (this.#waitsCost + cost > this.#limits.waitsCostMax) {
       done(overloaded);
       return;
     }
     const partitions: SharePartition[] = [];
-    for (const key of keys) {
-      const found = this.#open({ groupId, memberId }, key);
-      if (!found.ok || found.value.isReadyFor(memberId)) {
-        done(found === overloaded ? overloaded : ok(true));
-        return;
-      }
-      partitions.push(found.value);
-    }
-    const end = (isReady: boolean) => {
+    const end = (result: Result<boolean, Failure>) => {
       if (this.#waits.get(waitKey) !== end) return;
       this.#waits.delete(waitKey);
       this.#waitsCost -= cost;
       timeout.cancel();
       for (const { waiters } of partitions) waiters.remove(waiter);
-      done(ok(isReady));
+      done(result);
     };
-    const waiter = { memberId, wake: () => end(true) };
-    const timeout = new Alarm(this.#ports.deadlines, () => end(false));
+    const waiter = { memberId, wake: () => end(ok(true)) };
+    const timeout = new Alarm(this.#ports.deadlines, () => end(ok(false)));
     this.#waits.set(waitKey, end);
     this.#waitsCost += cost;
-    for (const { waiters } of partitions) waiters.add(waiter);
     timeout.set(Math.min(waitMs, shareLimits.waitMsMax));
+    // The waiter is added to each partition as soon as that has been checked, so that records that arrive during a pause wake it.
+    for (const key of keys) {
+      const found = this.#open({ groupId, memberId }, key);
+      if (!found.ok || found.value.isReadyFor(memberId)) return end(found === overloaded ? overloaded : ok(true));
+      if (this.#waits.get(waitKey) !== end) return;
+      partitions.push(found.value);
+      found.value.waiters.add(waiter);
+      if (isEndOfStep()) yield;
+    }
   }
 
   #acknowledge({ groupId, memberId, acknowledgements, ...key }: Request<'acknowledge'>, done: Done<undefined>): void {
@@ -186,6 +199,7 @@ export class SharePartitions implements ShareHost {
   }
 
   #open({ groupId, memberId }: ShareMember, shared: SharedPartition): Result<SharePartition, Failure> {
+    if (this.#isClosed) return shuttingDown;
     const existing = this.#find(groupId, shared);
     if (this.#members.count >= this.#limits.membersMax && existing?.knows(memberId) !== true) return this.#reject();
     if (existing !== undefined) return ok(existing);

@@ -20,7 +20,14 @@ import type { Operations } from '../operations/operations.js';
 import { ConnectionQueues } from '../queues/connection-queues.js';
 import type { ClientMeter } from '../quotas/client-meter.js';
 import { ConnectionQuota, type ReplaceAllowance, tooManyConnections } from '../quotas/connection-quota.js';
-import { type DecodedRequest, type ReceiveBuffer, RequestQueue, type RequestSource, tooManyElements } from '../requests/queue.js';
+import {
+  type DecodedRequest,
+  type ReceiveBuffer,
+  RequestQueue,
+  type RequestSource,
+  tooManyElements,
+  watchRequest,
+} from '../requests/queue.js';
 import type { RequestScheduler } from '../requests/scheduler.js';
 import { type ConnectionGrants, type FastPathGrants, noGrants } from '../sockets/fast-path-grants.js';
 import { Flow, type FlowOwner, type SocketWriter } from '../subscriptions/backpressure.js';
@@ -233,14 +240,14 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
 
   #admit(message: Request, bytes: Uint8Array): void {
     const verdict = this.#throttle?.admit(message.body, message.requestId, bytes) ?? 'start';
-    if (verdict === 'start') this.#dispatch(message);
+    if (verdict === 'start') watchRequest(this.#dispatch(message));
     else if (verdict !== 'held') this.fail(message.requestId, verdict);
   }
 
-  #startHeld(bytes: Uint8Array): void {
+  #startHeld(bytes: Uint8Array): unknown {
     if (this.flow.isClosed || this.#session.isClosing) return;
     const decoded = decodeClientMessage(bytes);
-    if (decoded.ok) this.#dispatch(decoded.value as Request);
+    return decoded.ok ? this.#dispatch(decoded.value as Request) : undefined;
   }
 
   /** Returns an error if the client has too many connections, which cannot be the case if this one `isOpen` already. */
@@ -266,9 +273,9 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     else if (this.#session.isOpen) this.#applyQuotas(true);
   }
 
-  #dispatch(message: Request): void {
+  #dispatch(message: Request): unknown {
     this.#ports.count.started(message.body);
-    dispatchRequest(this, message, this.#accessFor(message.body));
+    return dispatchRequest(this, message, this.#accessFor(message.body));
   }
 
   #accessFor(request: RequestName): Access {

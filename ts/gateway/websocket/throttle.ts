@@ -1,8 +1,9 @@
 import type { Failure } from '../../model/errors.js';
 import type { Clock } from '../../model/ports.js';
+import { isStepwise, runToEnd, type Stepwise } from '../../model/stepwise.js';
 import type { ByteQuota, QuotaCounts, Throttle } from '../quotas/client-meter.js';
 import type { ConnectionQuota } from '../quotas/connection-quota.js';
-import { mustYield } from '../requests/queue.js';
+import { runInSteps, watchRequest } from '../requests/queue.js';
 import type { PushQuota } from '../subscriptions/backpressure.js';
 import type { Budget } from './message-assembler.js';
 import type { RequestName } from './messages/names.js';
@@ -14,8 +15,8 @@ export interface MessageThrottlePorts {
   readonly budget: Budget;
   /** See `RequestQueue.run`. */
   run(work: () => void): void;
-  /** Starts a request that was held. */
-  start(bytes: Uint8Array): void;
+  /** Starts a request that was held, and returns its handler's return value. */
+  start(bytes: Uint8Array): unknown;
   /** Called when subscriptions may push again. */
   onWritable(): void;
 }
@@ -45,6 +46,8 @@ interface HeldMessage {
 interface Lane {
   readonly messages: HeldMessage[];
   cancel: (() => void) | undefined;
+  /** The most recent run of `#startDue`, which may be paused in the middle of a request. */
+  starting?: Stepwise;
 }
 
 /**
@@ -103,7 +106,13 @@ export class MessageThrottle implements PushQuota {
     const { clock, run } = this.#ports;
     const delayMs = this.#delayMsOf(lane);
     if (delayMs === undefined) this.#lanes.delete(key);
-    else lane.cancel = clock.after(delayMs, () => run(() => this.#startDue(key, lane)));
+    else {
+      const starting = this.#startDue(key, lane);
+      lane.cancel = clock.after(delayMs, () => {
+        lane.starting = starting;
+        run(() => runInSteps(starting));
+      });
+    }
   }
 
   /**
@@ -115,10 +124,17 @@ export class MessageThrottle implements PushQuota {
     return first && Math.max(debtMs, first.dueMs - this.#ports.clock.monotonicMs());
   }
 
-  #startDue(key: ByteQuota | undefined, lane: Lane): void {
-    do for (const { bytes } of this.#take(lane, 1)) this.#ports.start(bytes);
-    while (this.#delayMsOf(lane) === 0 && !mustYield());
+  *#startDue(key: ByteQuota | undefined, lane: Lane): Stepwise {
+    do {
+      for (const { bytes } of this.#take(lane, 1)) yield* this.#start(bytes);
+      yield;
+    } while (this.#delayMsOf(lane) === 0);
     if (this.#lanes.get(key) === lane) this.#arm(key, lane);
+  }
+
+  *#start(bytes: Uint8Array): Stepwise {
+    const result = this.#ports.start(bytes);
+    watchRequest(isStepwise(result) ? yield* result : result);
   }
 
   #take(lane: Lane, count: number): readonly HeldMessage[] {
@@ -164,7 +180,9 @@ export class MessageThrottle implements PushQuota {
   /** Changed quotas start without debt, so nothing waits any longer. */
   onQuotasChanged(): void {
     if (!this.quota.refresh()) return;
-    for (const { bytes } of this.takeHeld()) this.#ports.run(() => this.#ports.start(bytes));
+    const started = [...this.#lanes.values()].flatMap(({ starting }) => starting ?? []);
+    const held = this.takeHeld().map(({ bytes }) => this.#start(bytes));
+    for (const work of [...started, ...held]) this.#ports.run(() => runToEnd(work));
     this.#resume();
   }
 

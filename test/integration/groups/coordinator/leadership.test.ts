@@ -5,6 +5,7 @@ import { ShardGroups } from '../../../../ts/coordinator/shard-groups.js';
 import { createMetricsBuffer } from '../../../../ts/metrics/buffer.js';
 import type { LogRecord } from '../../../../ts/model/group-ports.js';
 import type { GroupOperation, GroupOperations } from '../../../../ts/model/group-requests.js';
+import { runToEnd } from '../../../../ts/model/stepwise.js';
 import { FakeGroupCluster } from '../../../support/fake-group-cluster.js';
 import { ManualClock } from '../../../support/gateway/memory-cluster.js';
 import { flushMicrotasks, offsetIn } from './harness.js';
@@ -108,7 +109,7 @@ test('a coordinator that loses its partition fails pending requests, stops its t
   await shard.settled(commit);
   expect([errorOf(commit), errorOf(join), errorOf(heartbeat)]).toEqual(Array(3).fill('not-coordinator'));
   expect(listed).toEqual({ ok: true, value: [] });
-  expect([shard.clock.timers, shard.log.isClosed, shard.groups.commits()]).toEqual([0, true, []]);
+  expect([shard.clock.timers, shard.log.isClosed, runToEnd(shard.groups.commits())]).toEqual([0, true, []]);
 });
 
 test('a new coordinator reports that it is loading, then serves the same members and offsets', async () => {

@@ -6,6 +6,7 @@ import { createMetricsBuffer, valuesIn } from '../../../../ts/metrics/buffer.js'
 import { layoutOf } from '../../../../ts/metrics/definitions.js';
 import type { GroupRejection, GroupResponse, ListedGroup } from '../../../../ts/model/group-requests.js';
 import { failed, type Result } from '../../../../ts/model/result.js';
+import { runToEnd } from '../../../../ts/model/stepwise.js';
 import { FakeGroupCluster } from '../../../support/fake-group-cluster.js';
 import { ManualClock } from '../../../support/gateway/memory-cluster.js';
 import { flushMicrotasks } from './harness.js';
@@ -114,7 +115,7 @@ test('reports committed offsets, including those of empty groups', async () => {
     const topics = [{ topic: 'orders', partitions }];
     groups.send('commit', { groupId, memberId: '', generationId: -1, supportsGroupIdNotFound: true, topics }, () => undefined);
   };
-  const reported = () => groups.commits().map(({ group, topic, offsets }) => [group, topic, ...offsets]);
+  const reported = () => runToEnd(groups.commits()).map(({ group, topic, offsets }) => [group, topic, ...offsets]);
   commit(inFirst ?? '', 10);
   commit(inSecond ?? '', 20);
   expect(reported()).toEqual([

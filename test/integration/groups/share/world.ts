@@ -92,6 +92,7 @@ export class Leader {
       onException: (fields, error) => world.onException(fields, error),
       configOf: () => world.config,
       limits,
+      turns: { runInTurn: (work) => work() },
       log: { info: (_, text) => this.logged.push(text) },
     });
     this.shares = new Shares({ leaders, deadlines, hosts: [this.host] }, false);

@@ -2,6 +2,7 @@ import { prematureSequence } from '../../../model/errors.js';
 import type { ClusterView, Failure, TransactionVersion } from '../../../model/ports.js';
 import { failed, type Result } from '../../../model/result.js';
 import { actions } from '../../../model/security/actions.js';
+import { mapNested, mapStepwise, type Stepwise } from '../../../model/stepwise.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import { type Decoded, type Encodable, noTopicId } from '../../../wire/kafka/field.js';
 import { produce } from '../../../wire/kafka/schema/00-produce.js';
@@ -10,6 +11,7 @@ import { layout, magic } from '../../../wire/records/layout.js';
 import { keyCheckOf } from '../../authorization/key-limited-writes.js';
 import type { Acks, ProduceEntry, ProduceResult, StoredBatch } from '../../operations/produce.js';
 import type { ProducerSequenceGuard } from '../../operations/sequence-guard.js';
+import { runInSteps } from '../../requests/queue.js';
 import type { Listener } from '../brokers.js';
 import { firstOccurrenceTracker } from './distinct.js';
 import { apiHandler, codeOf, messageOf, type RequestContext } from './handler.js';
@@ -37,24 +39,25 @@ type Request = Decoded<typeof produce.request.fields>;
 type Response = Encodable<typeof produce.response.fields>;
 type PartitionResponse = Response['responses'][number]['partitionResponses'][number];
 
-export const produceHandler = apiHandler(produce, (context, request, respond, version) => {
+export const produceHandler = apiHandler(produce, function* (context, request, respond, version) {
   const acks = acksByNumber.get(request.acks);
-  const finish = (response: Response) => {
+  function* finish(responseFor: ResponseFor): Stepwise {
+    const response = yield* responseOf(request, responseFor);
     if (acks === 'none') closeOnError(context, response, () => respond(undefined));
-    else respond(withLeaderHints(response, version, context.operations.routing.view, context.listener));
-  };
+    else respond(yield* withLeaderHints(response, version, context.operations.routing.view, context.listener));
+  }
   if (acks === undefined) {
-    finish(responseOf(request, (_, index) => ({ index, errorCode: kafkaErrors.INVALID_REQUIRED_ACKS.code, baseOffset: -1 })));
+    yield* finish((_, index) => ({ index, errorCode: kafkaErrors.INVALID_REQUIRED_ACKS.code, baseOffset: -1 }));
     return;
   }
   const { transactionalId } = request;
   const transactionVersion: TransactionVersion = version >= newFlowFrom ? 2 : 0;
-  const plan = planOf(context, request, version);
+  const plan = yield* planOf(context, request, version);
   if (context.access.isEnforced && transactionalId === null) {
     const { routing } = context.operations;
     context.grants.offer(
       'write',
-      plan.entries.flatMap(({ topic }) => routing.topic(topic) ?? []),
+      [...plan.topics].flatMap((topic) => routing.topic(topic) ?? []),
     );
   }
   const produceRequest = {
@@ -69,7 +72,7 @@ export const produceHandler = apiHandler(produce, (context, request, respond, ve
     connection: context.sequenceGuard,
     entries: plan.entries,
   } as const;
-  context.operations.produce.start(produceRequest, (results) => finish(responseOf(request, plan.mapResults(results))));
+  yield* context.operations.produce.startStepwise(produceRequest, (results) => runInSteps(finish(plan.mapResults(results))));
 });
 
 /** The fast path does the same in `native/src/fast_path/produce.rs`. */
@@ -78,17 +81,16 @@ function timeoutMsOf({ timeoutMs }: Request, waitsForFollowers: boolean): number
 }
 
 /** Adds the current leader to each partition that was rejected because this node does not lead it. */
-export function withLeaderHints(response: Response, version: number, view: ClusterView, listener: Listener): Response {
-  if (version < leaderHintsFrom || !response.responses.some(({ partitionResponses }) => partitionResponses.some(isRejected)))
-    return response;
+export function* withLeaderHints(response: Response, version: number, view: ClusterView, listener: Listener): Stepwise<Response> {
+  if (version < leaderHintsFrom || !response.responses.some(hasRejection)) return response;
   const hints = new LeaderHints(view, listener);
-  const responses = response.responses.map(({ name = '', topicId = noTopicId, partitionResponses }) => {
+  const responses = yield* mapNested(response.responses, function* ({ name = '', topicId = noTopicId, partitionResponses }) {
     const topic = version < topicIdsFrom ? view.topic(name) : view.topicById(topicId);
     const withHint = (each: PartitionResponse) => ({
       ...each,
       currentLeader: hints.hintFor(each.errorCode, topic?.partitions[each.index]),
     });
-    return { name, topicId, partitionResponses: partitionResponses.map(withHint) };
+    return { name, topicId, partitionResponses: yield* mapStepwise(partitionResponses, withHint) };
   });
   return { responses, nodeEndpoints: hints.nodeEndpoints };
 }
@@ -102,7 +104,7 @@ export function closeOnError(
   { responses }: Response,
   done: () => void,
 ): void {
-  const rejected = responses.flatMap(({ partitionResponses }) => partitionResponses).find(isRejected);
+  const rejected = responses.find(hasRejection)?.partitionResponses.find(isRejected);
   if (rejected === undefined) {
     done();
     return;
@@ -112,6 +114,10 @@ export function closeOnError(
   close(
     `${client} uses acks=0 and its batch for partition ${index} was rejected (error code ${errorCode}): ${errorMessage ?? ''}`,
   );
+}
+
+function hasRejection({ partitionResponses }: Response['responses'][number]): boolean {
+  return partitionResponses.some(isRejected);
 }
 
 /** A timed-out batch may have been stored, so it does not count as rejected. */
@@ -135,8 +141,14 @@ function isZstd(batch: Uint8Array | null): boolean {
 }
 
 /** Builds the entries for the produce operation, and a function that maps its results back to the request's partitions. */
-function planOf({ operations, sequenceGuard, access }: RequestContext, { topicData, transactionalId }: Request, version: number) {
+function* planOf(
+  { operations, sequenceGuard, access }: RequestContext,
+  { topicData, transactionalId }: Request,
+  version: number,
+) {
   const entries: ProduceEntry[] = [];
+  /** The topics of the entries. */
+  const topics = new Set<string>();
   const { view } = operations.routing;
   let isReplicated = false;
   const isFirst = firstOccurrenceTracker();
@@ -145,23 +157,23 @@ function planOf({ operations, sequenceGuard, access }: RequestContext, { topicDa
     return failure;
   };
   const transactionDenial = transactionalId === null ? undefined : access.check(actions.transact(transactionalId));
-  const slots = topicData.map(({ name, topicId, partitionData }) => {
+  const slots = yield* mapNested(topicData, ({ name, topicId, partitionData }): Stepwise<(Failure | number)[]> => {
     const isById = version >= topicIdsFrom;
     const topic = resolveTopicName(operations.routing, { name, topicId, isById });
     const denial =
       transactionDenial ??
       (topic.ok ? access.check({ ...actions.produceKeys(topic.value), isNamedByClient: !isById }) : undefined);
-    if (denial !== undefined) return partitionData.map(() => reject(denial));
+    if (denial !== undefined) return mapStepwise(partitionData, () => reject(denial));
     const sequenceCheck = (index: number, batch: Uint8Array, leaderEpoch?: number, isStillLeader?: () => boolean) =>
       sequenceGuard.checkFor(guardKey({ name, topicId }, index), batch, leaderEpoch, isStillLeader);
     if (!topic.ok) {
-      return partitionData.map(({ index, records }) => {
+      return mapStepwise(partitionData, ({ index, records }) => {
         sequenceCheck(index, records ?? none)?.onRejected(topic.error);
         return reject(topic.error);
       });
     }
     const keyCheck = keyCheckOf(operations, access, topic.value);
-    return partitionData.map(({ index, records }) => {
+    return mapStepwise(partitionData, ({ index, records }) => {
       if (!isFirst(topic.value, index)) return reject(duplicatePartition);
       if (version < zstdSince && isZstd(records)) return reject(zstdUnsupported);
       // Null records become an empty batch, which the produce operation rejects.
@@ -175,6 +187,7 @@ function planOf({ operations, sequenceGuard, access }: RequestContext, { topicDa
         return reject(notLeader);
       }
       isReplicated ||= route !== undefined && route.replicas.length > 1;
+      topics.add(topic.value);
       return entries.push({ topic: topic.value, partition: index, batch, sequenceCheck: check, keyCheck }) - 1;
     });
   });
@@ -183,7 +196,7 @@ function planOf({ operations, sequenceGuard, access }: RequestContext, { topicDa
     if (typeof slot !== 'number') return failure(index, slot);
     return partitionResponse(index, guarded(sequenceGuard, topicData[topic], index, forVersion(results[slot], version)));
   };
-  return { entries, isReplicated, mapResults };
+  return { entries, topics, isReplicated, mapResults };
 }
 
 type NamedTopic = Pick<Request['topicData'][number], 'name' | 'topicId'>;
@@ -209,15 +222,13 @@ function forVersion(result: ProduceResult | undefined, version: number): Produce
 
 const none = new Uint8Array(0);
 
-function responseOf(
-  { topicData }: Request,
-  responseFor: (topic: number, partition: number, at: number) => PartitionResponse,
-): Response {
-  const responses = topicData.map(({ name, topicId, partitionData }, topic) => ({
-    name,
-    topicId,
-    partitionResponses: partitionData.map(({ index }, at) => responseFor(topic, index, at)),
-  }));
+type ResponseFor = (topic: number, partition: number, at: number) => PartitionResponse;
+
+function* responseOf({ topicData }: Request, responseFor: ResponseFor): Stepwise<Response> {
+  const responses = yield* mapNested(topicData, function* ({ name, topicId, partitionData }, topic) {
+    const partitionResponses = yield* mapStepwise(partitionData, ({ index }, at) => responseFor(topic, index, at));
+    return { name, topicId, partitionResponses };
+  });
   return { responses };
 }
 
@@ -229,7 +240,11 @@ export type AppendResult = Result<AppendInfo | undefined, Failure>;
  * Builds the response to a request whose batches were all submitted to the log. `results` are in the order of the request's
  * partitions.
  */
-export function producedResponse(request: Request, results: readonly AppendResult[], guard?: ProducerSequenceGuard): Response {
+export function producedResponse(
+  request: Request,
+  results: readonly AppendResult[],
+  guard?: ProducerSequenceGuard,
+): Stepwise<Response> {
   let next = 0;
   return responseOf(request, (topic, index) =>
     partitionResponse(index, guarded(guard, request.topicData[topic], index, results[next++])),

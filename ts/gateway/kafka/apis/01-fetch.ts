@@ -2,6 +2,7 @@ import type { Offset } from '../../../model/offset.js';
 import type { ClusterView, Failure, Isolation } from '../../../model/ports.js';
 import { failed, type Result } from '../../../model/result.js';
 import { actions } from '../../../model/security/actions.js';
+import { mapNested, mapStepwise, type Stepwise } from '../../../model/stepwise.js';
 import { effectiveConfig } from '../../../model/topic-config.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import { noTopicId } from '../../../wire/kafka/field.js';
@@ -9,6 +10,7 @@ import { fetch as fetchApi } from '../../../wire/kafka/schema/01-fetch.js';
 import type { Access } from '../../authorization/access.js';
 import { type FollowerReads, isAtFollower } from '../../follower-reads.js';
 import type { FetchEntry, FetchResult } from '../../operations/fetch-types.js';
+import { runInSteps } from '../../requests/queue.js';
 import type { RoutedPartition, Routing } from '../../routing.js';
 import type { PartitionRequest, PartitionResponse, TopicRequest, TopicResponse } from '../fetch-session.js';
 import { firstOccurrenceTracker } from './distinct.js';
@@ -28,21 +30,26 @@ const topicIdsFrom = 13;
 const leaderHintsFrom = 16;
 
 export const fetchHandler = apiHandler(fetchApi, (context, request, respond, version) => {
-  context.runInOrder(() => {
+  let isCancelled = false;
+  let cancel: () => void = () => {
+    isCancelled = true;
+  };
+  function* start(): Stepwise {
     const { access, grants, throttle } = context;
     const { clock, fetch } = context.operations;
     const quotaSizeMax = throttle?.fetchSizeMax ?? Number.POSITIVE_INFINITY;
     const isIncremental = request.sessionEpoch > 0;
-    const fetchContext = context.fetchSession.resolve({ ...request, topics: withoutRepeats(request.topics) }, version);
+    const fetchContext = context.fetchSession.resolve({ ...request, topics: yield* withoutRepeats(request.topics) }, version);
     if (!fetchContext.ok) {
       respond({ errorCode: fetchContext.error, sessionId: 0, responses: [] });
-      return noop;
+      return;
     }
     if (quotaSizeMax === 0) {
       respond({ sessionId: isIncremental ? request.sessionId : 0, responses: [] });
-      return noop;
+      return;
     }
-    const plan = planOf(context, fetchContext.value.topics, version, request.rackId);
+    const { topics, buildResponse } = fetchContext.value;
+    const plan = yield* planOf(context, topics, version, request.rackId);
     const isolation = isolationOf(request.isolationLevel);
     const isImmediate = plan.isImmediate || plan.entries.length === 0;
     const fetchRequest = {
@@ -61,29 +68,34 @@ export const fetchHandler = apiHandler(fetchApi, (context, request, respond, ver
       () => plan.entries.map(({ routed }) => actions.consume(routed.topic.name)),
       () => stop({ needsResults: true }),
     );
-    const stop = fetch.start(fetchRequest, ({ results, release }) => {
+    function* finish({ results, release }: FetchResult): Stepwise {
       stopWatching();
       if (throttle?.quota.meter !== undefined) throttle.quota.charge('consumer_byte_rate', sizeOf(results));
-      const { responses, nodeEndpoints } = withLeaderHints(context, plan.mapResults(results, isolation), version);
+      const { responses, nodeEndpoints } = yield* withLeaderHints(context, yield* plan.mapResults(results, isolation), version);
       // A client that may read nothing gets no session, which would displace others and make small requests expensive.
       const isSessionless = access.isEnforced && request.sessionEpoch === 0 && plan.entries.length === 0;
-      const response = isSessionless ? { responses } : fetchContext.value.buildResponse(responses);
+      const response = isSessionless ? { responses } : buildResponse(responses);
       const send = () => respond({ ...response, nodeEndpoints }, release);
       if (plan.replicas.hasSentBack && sizeOf(results) === 0) clock.after(redirectDelayMs, send);
       else send();
-    });
-    return stop;
+    }
+    const stop = fetch.start(fetchRequest, (result) => runInSteps(finish(result)));
+    cancel = stop;
+    if (isCancelled) stop();
+  }
+  context.runInOrder(() => {
+    runInSteps(start());
+    return () => cancel();
   });
 });
 
-const noop = () => undefined;
-
 /** As in Kafka, a partition is read and answered once, however often the request names it. */
-function withoutRepeats(topics: readonly TopicRequest[]): readonly TopicRequest[] {
+function withoutRepeats(topics: readonly TopicRequest[]): Stepwise<readonly TopicRequest[]> {
   const isFirst = firstOccurrenceTracker();
-  return topics.map((each) => ({
-    ...each,
-    partitions: each.partitions.filter(({ partition }) => isFirst(each.topic || each.topicId, partition)),
+  return mapStepwise(topics, ({ topic, topicId, partitions }) => ({
+    topic,
+    topicId,
+    partitions: partitions.filter(({ partition }) => isFirst(topic || topicId, partition)),
   }));
 }
 
@@ -92,18 +104,18 @@ function sizeOf(results: FetchResult['results']): number {
 }
 
 /** Adds the current leader to each partition whose error is about leadership. */
-function withLeaderHints({ operations, listener }: RequestContext, topics: readonly TopicResponse[], version: number) {
+function* withLeaderHints({ operations, listener }: RequestContext, topics: readonly TopicResponse[], version: number) {
   if (version < leaderHintsFrom || topics.every(({ partitions }) => partitions.every(({ errorCode }) => errorCode === 0)))
     return { responses: topics, nodeEndpoints: undefined };
   const { view } = operations.routing;
   const hints = new LeaderHints(view, listener);
-  const responses = topics.map((topic) => {
+  const responses = yield* mapNested(topics, function* (topic) {
     const routes = view.topicById(topic.topicId ?? noTopicId)?.partitions;
     const withHint = (each: PartitionResponse) => ({
       ...each,
       currentLeader: hints.hintFor(each.errorCode, routes?.[each.partitionIndex]),
     });
-    return { ...topic, partitions: topic.partitions.map(withHint) };
+    return { ...topic, partitions: yield* mapStepwise(topic.partitions, withHint) };
   });
   return { responses, nodeEndpoints: hints.nodeEndpoints };
 }
@@ -124,7 +136,7 @@ type ResponseSource =
   | { readonly entry: number; readonly preferredReplica: number | undefined }
   | { readonly code: number; readonly preferredReplica?: number | undefined };
 
-function planOf(context: RequestContext, topics: readonly TopicRequest[], version: number, rack: string) {
+function* planOf(context: RequestContext, topics: readonly TopicRequest[], version: number, rack: string) {
   const { access } = context;
   const { routing, followerReads } = context.operations;
   const replicas = new ReadReplicas(context, rack);
@@ -146,17 +158,17 @@ function planOf(context: RequestContext, topics: readonly TopicRequest[], versio
   };
   /** Whether there is an error or a redirect to report. */
   let isImmediate = false;
-  const sources = topics.map(({ topic: name, topicId, partitions }) => {
+  const sources = yield* mapNested(topics, ({ topic: name, topicId, partitions }) => {
     const topic = readable(access, resolveTopicName(routing, { name, topicId, isById: version >= topicIdsFrom }));
     allowedNames.push(topic.ok ? topic.value : undefined);
-    return partitions.map((partition): ResponseSource => {
+    return mapStepwise(partitions, (partition): ResponseSource => {
       const source = topic.ok ? add(topic.value, partition) : { code: codeOf(topic.error) };
       isImmediate ||= 'code' in source || source.preferredReplica !== undefined;
       return source;
     });
   });
-  const mapResults = (results: FetchResult['results'], isolation: Isolation): readonly TopicResponse[] =>
-    topics.map(({ topic, topicId, partitions }, at) => {
+  const mapResults = (results: FetchResult['results'], isolation: Isolation): Stepwise<readonly TopicResponse[]> =>
+    mapNested(topics, function* ({ topic, topicId, partitions }, at) {
       // The ACLs may have changed while the fetch waited.
       const name = allowedNames[at];
       const denial = name === undefined ? undefined : access.check(actions.consume(name));
@@ -165,7 +177,7 @@ function planOf(context: RequestContext, topics: readonly TopicRequest[], versio
       return {
         topic,
         topicId,
-        partitions: partitions.map((partition, index) => partitionResponse(outcome, partition, sourceOf(index))),
+        partitions: yield* mapStepwise(partitions, (partition, index) => partitionResponse(outcome, partition, sourceOf(index))),
       };
     });
   return { entries, isImmediate, replicas, mapResults };

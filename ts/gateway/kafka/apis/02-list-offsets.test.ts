@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { failed, ok } from '../../../model/result.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
+import { watchRequest } from '../../requests/queue.js';
 import { listOffsetsHandler } from './02-list-offsets.js';
 import type { RequestContext } from './handler.js';
 
@@ -20,7 +21,7 @@ function askNewLeader(timestamp: number, version: number): unknown {
   const request = { topics: [{ name: 't', partitions: [{ partitionIndex: 0, currentLeaderEpoch: -1, timestamp }] }] };
   let response: unknown;
   const context = { operations: { routing }, access: { check: () => undefined } } as unknown as RequestContext;
-  listOffsetsHandler.handle(
+  const handled = listOffsetsHandler.handle(
     context,
     request,
     (given) => {
@@ -28,6 +29,7 @@ function askNewLeader(timestamp: number, version: number): unknown {
     },
     version,
   );
+  watchRequest(handled);
   return response;
 }
 

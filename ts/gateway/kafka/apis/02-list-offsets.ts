@@ -36,7 +36,7 @@ const minVersions: ReadonlyMap<number, number> = new Map([
 
 export const listOffsetsHandler = apiHandler(listOffsets, (context, { topics, isolationLevel }, respond, version) => {
   const isolation = isolationOf(isolationLevel);
-  eachAllowedPartition(
+  return eachAllowedPartition(
     topics,
     {
       denialOf: ({ name }) => context.access.check(actions.describeTopic(name)),

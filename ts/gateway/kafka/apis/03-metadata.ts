@@ -22,10 +22,10 @@ interface TopicLookup {
 type Request = Decoded<typeof metadata.request.fields>;
 type Response = Encodable<typeof metadata.response.fields>;
 
-export const metadataHandler = apiHandler(metadata, (context, request, respond, version) => {
+export const metadataHandler = apiHandler(metadata, function* (context, request, respond, version) {
   // Version 0 has no null list, so an empty list means all topics.
   const isForAll = request.topics === null || (version === 0 && request.topics.length === 0);
-  const requested = isForAll ? undefined : distinct(request.topics ?? [], keyOf);
+  const requested = isForAll ? undefined : (yield* distinct(request.topics ?? [], keyOf)).items;
   const respondWith = (lookups: readonly TopicLookup[]) => respond(responseOf(context, request, lookups, version));
   context.failoverWaits.whenSettled(
     (view) => routesOf(view, requested),

@@ -1,4 +1,6 @@
 import { actions } from '../../../model/security/actions.js';
+import { mapNested, mapStepwise } from '../../../model/stepwise.js';
+import { mapLazily } from '../../../wire/kafka/field.js';
 import { offsetCommit } from '../../../wire/kafka/schema/08-offset-commit.js';
 import { commitOffsets } from '../../operations/commit-offsets.js';
 import { AuthorizedItems, errorPerPartition, topicDenial } from './authorized.js';
@@ -10,13 +12,13 @@ const retentionUpTo = 4;
 const knowsMissingGroupsFrom = 9;
 const topicIdsFrom = 10;
 
-export const offsetCommitHandler = apiHandler(offsetCommit, (context, request, respond, version) => {
-  const topics = request.topics.map((topic) => ({
-    ...topicFromRequest(topic, version, topicIdsFrom),
-    partitions: topic.partitions.map(partitionCommitOf),
-  }));
+export const offsetCommitHandler = apiHandler(offsetCommit, function* (context, request, respond, version) {
+  const topics = yield* mapNested(request.topics, function* (topic) {
+    const { name, topicId } = topicFromRequest(topic, version, topicIdsFrom);
+    return { name, topicId, partitions: yield* mapStepwise(topic.partitions, partitionCommitOf) };
+  });
   const hasRetention = version <= retentionUpTo && request.retentionTimeMs >= 0;
-  const authorized = new AuthorizedItems(topics, (topic) => topicDenial(context, actions.consume, topic));
+  const authorized = yield* AuthorizedItems.check(topics, (topic) => topicDenial(context, actions.consume, topic));
   const commit = {
     groupId: request.groupId,
     memberId: request.memberId,
@@ -26,10 +28,10 @@ export const offsetCommitHandler = apiHandler(offsetCommit, (context, request, r
     supportsGroupIdNotFound: version >= knowsMissingGroupsFrom,
     topics: authorized.allowed,
   };
-  commitOffsets(context.operations, commit, (ofAllowed) => {
+  yield* commitOffsets(context.operations, commit, (ofAllowed) => {
     const outcomes = authorized.merge(ofAllowed, errorPerPartition);
     respond({
-      topics: topics.map((topic, at) => ({
+      topics: mapLazily(topics, (topic, at) => ({
         ...topicForResponse(topic),
         partitions: topic.partitions.map(({ partition }, index) => {
           return { partitionIndex: partition, errorCode: groupCode(outcomes[at]?.[index]) };

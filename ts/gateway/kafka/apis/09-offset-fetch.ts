@@ -1,17 +1,17 @@
 import type { TopicId } from '../../../model/ids.js';
 import { failed, ok, type Result } from '../../../model/result.js';
 import { actions } from '../../../model/security/actions.js';
-import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
-import { type Decoded, type Encodable, noTopicId } from '../../../wire/kafka/field.js';
+import { mapNested, type Stepwise } from '../../../model/stepwise.js';
+import { type Decoded, type Encodable, mapLazily, noTopicId } from '../../../wire/kafka/field.js';
 import { offsetFetch } from '../../../wire/kafka/schema/09-offset-fetch.js';
 import { type FetchedTopic, type FetchOffsets, fetchOffsets } from '../../operations/fetch-offsets.js';
 import { gatherBounded } from '../../operations/map-bounded.js';
 import type { PartitionError } from '../../operations/partition-requests.js';
+import { runInSteps } from '../../requests/queue.js';
 import { AuthorizedItems, topicDenial } from './authorized.js';
 import { distinct, distinctPartitions } from './distinct.js';
 import { groupCode, topicForResponse, topicFromRequest } from './group-codes.js';
 import { apiHandler, type RequestContext } from './handler.js';
-import { findDuplicates } from './outcome.js';
 
 const groupErrorFrom = 2;
 const groupsFrom = 8;
@@ -19,22 +19,22 @@ const topicIdsFrom = 10;
 
 type Request = Decoded<typeof offsetFetch.request.fields>;
 type Fetched = Result<readonly FetchedTopic[], { readonly error: PartitionError }>;
-type GroupResponse = NonNullable<Encodable<typeof offsetFetch.response.fields>['groups']>[number];
+type GroupResponses = NonNullable<Encodable<typeof offsetFetch.response.fields>['groups']>;
 
-export const offsetFetchHandler = apiHandler(offsetFetch, (context, request, respond, version) => {
+export const offsetFetchHandler = apiHandler(offsetFetch, function* (context, request, respond, version) {
   if (version >= groupsFrom) {
-    fetchGroups(context, request, version, (groups) => respond({ groups }));
+    yield* fetchGroups(context, request, version, (groups) => respond({ groups }));
     return;
   }
   // Versions 0 and 1 have no null topic list, so they cannot request all topics.
   const requested = {
     groupId: request.groupId,
-    topics: topicsIn(request.topics, version),
+    topics: yield* topicsIn(request.topics, version),
     requiresStable: request.requireStable,
   };
   gatherBounded<FetchOffsets, Fetched>(
     [requested],
-    (group, done) => fetchAllowed(context, group, done),
+    (group, done) => runInSteps(fetchAllowed(context, group, done)),
     ([fetched]) => {
       const { topics, errorCode } = groupResponse(fetched as Fetched);
       const fitsGroupErrorCode = errorCode === 0 || version >= groupErrorFrom;
@@ -43,29 +43,29 @@ export const offsetFetchHandler = apiHandler(offsetFetch, (context, request, res
   );
 });
 
-const duplicateGroup = { topics: [], errorCode: kafkaErrors.INVALID_REQUEST.code };
+const duplicateGroup = failed({ error: 'invalid-request' } as const);
 
-function fetchGroups(
+function* fetchGroups(
   context: RequestContext,
   { groups, requireStable }: Request,
   version: number,
-  done: (groups: readonly GroupResponse[]) => void,
-): void {
-  const duplicates = findDuplicates(groups.map(({ groupId }) => groupId));
-  gatherBounded<Request['groups'][number], GroupResponse>(
-    distinct(groups, ({ groupId }) => groupId),
-    ({ groupId, memberId, memberEpoch, topics }, report) => {
-      const member = memberId || memberEpoch >= 0 ? { memberId: memberId ?? '', memberEpoch } : undefined;
-      const requested = { groupId, member, topics: topicsIn(topics, version), requiresStable: requireStable };
-      if (duplicates.has(groupId)) report({ groupId, ...duplicateGroup });
-      else fetchAllowed(context, requested, (fetched) => report({ groupId, ...groupResponse(fetched) }));
-    },
-    done,
+  done: (groups: GroupResponses) => void,
+): Stepwise {
+  const { items, duplicates } = yield* distinct(groups, ({ groupId }) => groupId);
+  const requests = yield* mapNested(items, function* ({ groupId, memberId, memberEpoch, topics }) {
+    const member = memberId || memberEpoch >= 0 ? { memberId: memberId ?? '', memberEpoch } : undefined;
+    return { groupId, member, topics: yield* topicsIn(topics, version), requiresStable: requireStable };
+  });
+  gatherBounded<FetchOffsets, Fetched>(
+    requests,
+    (request, report) =>
+      duplicates.has(request.groupId) ? report(duplicateGroup) : runInSteps(fetchAllowed(context, request, report)),
+    (fetched) => done(mapLazily(requests, ({ groupId }, index) => ({ groupId, ...groupResponse(fetched[index] as Fetched) }))),
   );
 }
 
 /** A request for all topics gets only those that the client may describe. */
-function fetchAllowed(context: RequestContext, request: FetchOffsets, done: (fetched: Fetched) => void): void {
+function* fetchAllowed(context: RequestContext, request: FetchOffsets, done: (fetched: Fetched) => void): Stepwise {
   const { operations, access } = context;
   const denial = access.check(actions.describeGroup(request.groupId));
   if (denial !== undefined) {
@@ -73,7 +73,8 @@ function fetchAllowed(context: RequestContext, request: FetchOffsets, done: (fet
     return;
   }
   const topics =
-    request.topics && new AuthorizedItems(request.topics, (topic) => topicDenial(context, actions.describeTopic, topic));
+    request.topics &&
+    (yield* AuthorizedItems.check(request.topics, (topic) => topicDenial(context, actions.describeTopic, topic)));
   fetchOffsets(operations, { ...request, topics: topics?.allowed }, (fetched) => {
     if (!fetched.ok) return done(fetched);
     if (topics === undefined) return done(ok(fetched.value.filter(({ name }) => access.allows(actions.describeTopic(name)))));
@@ -85,22 +86,21 @@ function fetchAllowed(context: RequestContext, request: FetchOffsets, done: (fet
   });
 }
 
-function topicsIn(
+function* topicsIn(
   topics: readonly { readonly name: string; readonly topicId?: TopicId; readonly partitionIndexes: readonly number[] }[] | null,
   version: number,
-): FetchOffsets['topics'] {
+): Stepwise<FetchOffsets['topics']> {
   if (topics === null) return undefined;
-  const requested = topics.map(({ name, topicId = noTopicId, partitionIndexes: partitions }) => {
+  return yield* distinctPartitions(topics, ({ name, topicId = noTopicId, partitionIndexes: partitions }) => {
     return { ...topicFromRequest({ name, topicId }, version, topicIdsFrom), partitions };
   });
-  return distinctPartitions(requested);
 }
 
 function groupResponse(fetched: Fetched) {
   if (!fetched.ok) return { topics: [], errorCode: groupCode(fetched.error.error) };
-  const topics = fetched.value.map((topic) => ({
+  const topics = mapLazily(fetched.value, (topic) => ({
     ...topicForResponse(topic),
-    partitions: topic.partitions.map(partitionResponse),
+    partitions: mapLazily(topic.partitions, partitionResponse),
   }));
   return { topics, errorCode: 0 };
 }

@@ -15,9 +15,9 @@ const missingIsErrorFrom = 6;
 
 type Described = GroupResponse<'describe'> | Result<never, Failure>;
 
-export const describeGroupsHandler = apiHandler(describeGroups, ({ operations, access }, request, respond, version) => {
+export const describeGroupsHandler = apiHandler(describeGroups, function* ({ operations, access }, request, respond, version) {
   const { includeAuthorizedOperations } = request;
-  const groups = distinct(request.groups, (groupId) => groupId);
+  const { items: groups } = yield* distinct(request.groups, (groupId) => groupId);
   gatherBounded<string, Described>(
     groups,
     (groupId, done) => {

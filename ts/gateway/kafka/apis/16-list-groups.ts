@@ -9,7 +9,8 @@ import { apiHandler } from './handler.js';
 const filtersLengthMax = 1024;
 
 export const listGroupsHandler = apiHandler(listGroups, ({ operations, access }, { statesFilter, typesFilter }, respond) => {
-  if ([...statesFilter, ...typesFilter].join().length > filtersLengthMax)
+  const filtersCount = statesFilter.length + typesFilter.length;
+  if (filtersCount > filtersLengthMax || [...statesFilter, ...typesFilter].join().length > filtersLengthMax)
     return respond({ errorCode: kafkaErrors.INVALID_REQUEST.code, groups: [] });
   operations.groups.list({ states: statesFilter, types: typesFilter }, (listed) => {
     if (!listed.ok) {

@@ -11,35 +11,37 @@ import { mapBoundedAsync } from '../../operations/map-bounded.js';
 import { topicEntries } from './config-entries.js';
 import { distinct } from './distinct.js';
 import { apiHandler, type RequestContext } from './handler.js';
-import { findDuplicates, type Outcome, outcomeOf, rejected, succeeded } from './outcome.js';
+import { type Outcome, outcomeOf, rejected, succeeded } from './outcome.js';
 
 type Request = Decoded<typeof createTopics.request.fields>;
 type RequestedTopic = Request['topics'][number];
 
-export const createTopicsHandler = apiHandler(createTopics, ({ operations, access }, { topics, validateOnly }, respond) => {
-  const duplicates = findDuplicates(topics.map(({ name }) => name));
-  const distinctTopics = distinct(topics, ({ name }) => name);
-  const created = mapBoundedAsync(distinctTopics, async (requested) => {
-    const { name } = requested;
-    if (duplicates.has(name)) return { name, ...rejected('INVALID_REQUEST', 'Duplicate topic name.') };
-    const denial = access.check(actions.createTopic(name));
-    if (denial !== undefined) return { name, ...outcomeOf(denial) };
-    const topic = newTopicOf(requested);
-    if (!topic.ok) return { name, ...topic.error };
-    const result = await auditedCommands(operations.commands, access).createTopic(topic.value, validateOnly);
-    if (!result.ok) return { name, ...outcomeOf(result.error) };
-    return { name, ...succeeded, route: result.value, topic: topic.value };
-  });
-  const rowOf = (result: Awaited<typeof created>[number]) => {
-    if (!('route' in result)) return withDefaultConfigs(result);
-    const { name, route, topic } = result;
-    const description = descriptionOf(operations, route, topic, validateOnly);
-    if (access.allows(actions.describeTopicConfigs(name))) return { name, ...succeeded, ...description };
-    const topicConfigErrorCode = kafkaErrors.TOPIC_AUTHORIZATION_FAILED.code;
-    return withDefaultConfigs({ name, ...succeeded, topicId: description.topicId, topicConfigErrorCode });
-  };
-  return created.then((results) => respond({ topics: mapLazily(results, rowOf) }));
-});
+export const createTopicsHandler = apiHandler(
+  createTopics,
+  function* ({ operations, access }, { topics, validateOnly }, respond) {
+    const { items: distinctTopics, duplicates } = yield* distinct(topics, ({ name }) => name);
+    const created = mapBoundedAsync(distinctTopics, async (requested) => {
+      const { name } = requested;
+      if (duplicates.has(name)) return { name, ...rejected('INVALID_REQUEST', 'Duplicate topic name.') };
+      const denial = access.check(actions.createTopic(name));
+      if (denial !== undefined) return { name, ...outcomeOf(denial) };
+      const topic = newTopicOf(requested);
+      if (!topic.ok) return { name, ...topic.error };
+      const result = await auditedCommands(operations.commands, access).createTopic(topic.value, validateOnly);
+      if (!result.ok) return { name, ...outcomeOf(result.error) };
+      return { name, ...succeeded, route: result.value, topic: topic.value };
+    });
+    const rowOf = (result: Awaited<typeof created>[number]) => {
+      if (!('route' in result)) return withDefaultConfigs(result);
+      const { name, route, topic } = result;
+      const description = descriptionOf(operations, route, topic, validateOnly);
+      if (access.allows(actions.describeTopicConfigs(name))) return { name, ...succeeded, ...description };
+      const topicConfigErrorCode = kafkaErrors.TOPIC_AUTHORIZATION_FAILED.code;
+      return withDefaultConfigs({ name, ...succeeded, topicId: description.topicId, topicConfigErrorCode });
+    };
+    return created.then((results) => respond({ topics: mapLazily(results, rowOf) }));
+  },
+);
 
 /** Defaults `configs` to null, meaning unknown, instead of an empty list. */
 function withDefaultConfigs<T extends { readonly name: string } & Outcome>(result: T) {

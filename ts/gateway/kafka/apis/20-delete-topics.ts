@@ -7,18 +7,17 @@ import { auditedCommands } from '../../authorization/audited-commands.js';
 import { mapBoundedAsync } from '../../operations/map-bounded.js';
 import { distinct } from './distinct.js';
 import { apiHandler, type RequestContext } from './handler.js';
-import { findDuplicates, type Outcome, outcomeOf, rejected, succeeded } from './outcome.js';
+import { type Outcome, outcomeOf, rejected, succeeded } from './outcome.js';
 
 interface RequestedTopic {
   readonly name: string | null;
   readonly topicId: TopicId;
 }
 
-export const deleteTopicsHandler = apiHandler(deleteTopics, (context, request, respond) => {
+export const deleteTopicsHandler = apiHandler(deleteTopics, function* (context, request, respond) {
   const { operations, access } = context;
-  const requested = requestedTopics(request);
-  const duplicates = findDuplicates(requested.map(keyOf));
-  const deleted = mapBoundedAsync(distinct(requested, keyOf), async (each) => {
+  const { items: requested, duplicates } = yield* distinct(requestedTopics(request), keyOf);
+  const deleted = mapBoundedAsync(requested, async (each) => {
     const { routing } = operations;
     const resolvedName = each.name ?? routing.view.topicById(each.topicId)?.name ?? null;
     const topicId = each.name === null ? each.topicId : (routing.topic(each.name)?.topicId ?? noTopicId);

@@ -15,7 +15,7 @@ const everything = -1;
 type Response = Encodable<typeof deleteRecords.response.fields>['topics'][number]['partitions'][number];
 
 export const deleteRecordsHandler = apiHandler(deleteRecords, ({ operations, access }, { topics }, respond) => {
-  eachAllowedPartition(
+  return eachAllowedPartition(
     topics,
     {
       denialOf: ({ name }) => access.check(actions.deleteRecords(name)),

@@ -9,7 +9,7 @@ import { apiHandler, consumerCodeOf } from './handler.js';
 import { findLed } from './leadership.js';
 
 export const offsetForLeaderEpochHandler = apiHandler(offsetForLeaderEpoch, ({ operations, access }, { topics }, respond) => {
-  eachAllowedPartition(
+  return eachAllowedPartition(
     topics,
     {
       denialOf: ({ topic }) => access.check({ ...actions.describeTopic(topic), alternative: actions.actAsBroker }),

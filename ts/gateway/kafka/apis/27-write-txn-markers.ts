@@ -1,8 +1,10 @@
+import type { Stepwise } from '../../../model/stepwise.js';
 import type { TopicPartition } from '../../../model/transactions.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import type { Decoded, Encodable } from '../../../wire/kafka/field.js';
 import { writeTxnMarkers } from '../../../wire/kafka/schema/27-write-txn-markers.js';
 import { mapBounded } from '../../operations/map-bounded.js';
+import { runInSteps } from '../../requests/queue.js';
 import { distinctPartitions } from './distinct.js';
 import { eachPartition } from './each-partition.js';
 import { apiHandler, codeOf, type RequestContext } from './handler.js';
@@ -16,21 +18,23 @@ type PartitionResponse = MarkerResponse['topics'][number]['partitions'][number];
 export const writeTxnMarkersHandler = apiHandler(writeTxnMarkers, (context, { markers }, respond) => {
   mapBounded<Marker, MarkerResponse>(
     markers,
-    (marker, done) => {
-      const requested = distinctPartitions(marker.topics.map(({ name, partitionIndexes: partitions }) => ({ name, partitions })));
-      eachPartition(
-        requested,
-        ({ name: topic }, partition, report: (response: PartitionResponse) => void) =>
-          abort(context, marker, { topic, partition }, (errorCode) => report({ partitionIndex: partition, errorCode })),
-        (responses) => {
-          const topics = requested.map(({ name }, index) => ({ name, partitions: responses[index] ?? [] }));
-          done({ producerId: marker.producerId, topics });
-        },
-      );
-    },
+    (marker, done) => runInSteps(abortAll(context, marker, done)),
     (responses) => respond({ markers: responses }),
   );
 });
+
+function* abortAll(context: RequestContext, marker: Marker, done: (response: MarkerResponse) => void): Stepwise {
+  const requested = yield* distinctPartitions(marker.topics, ({ name, partitionIndexes: partitions }) => ({ name, partitions }));
+  yield* eachPartition(
+    requested,
+    ({ name: topic }, partition, report: (response: PartitionResponse) => void) =>
+      abort(context, marker, { topic, partition }, (errorCode) => report({ partitionIndex: partition, errorCode })),
+    (responses) => {
+      const topics = requested.map(({ name }, index) => ({ name, partitions: responses[index] ?? [] }));
+      done({ producerId: marker.producerId, topics });
+    },
+  );
+}
 
 function abort(
   { operations: { routing, transactions }, access }: RequestContext,

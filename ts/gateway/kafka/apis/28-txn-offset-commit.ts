@@ -1,4 +1,6 @@
 import { actions } from '../../../model/security/actions.js';
+import { mapStepwise } from '../../../model/stepwise.js';
+import { mapLazily } from '../../../wire/kafka/field.js';
 import { txnOffsetCommit } from '../../../wire/kafka/schema/28-txn-offset-commit.js';
 import { commitOffsets } from '../../operations/commit-offsets.js';
 import type { PartitionError } from '../../operations/partition-requests.js';
@@ -10,14 +12,14 @@ const loadingFrom = 2;
 const abortableFrom = 4;
 const newFlowFrom = 5;
 
-export const txnOffsetCommitHandler = apiHandler(txnOffsetCommit, (context, request, respond, version) => {
+export const txnOffsetCommitHandler = apiHandler(txnOffsetCommit, function* (context, request, respond, version) {
   const { groupId, memberId, generationId, transactionalId, producerId, producerEpoch } = request;
-  const topics = request.topics.map(({ name, partitions }) => ({
+  const topics = yield* mapStepwise(request.topics, ({ name, partitions }) => ({
     name,
     topicId: undefined,
     partitions: partitions.map(partitionCommitOf),
   }));
-  const authorized = new AuthorizedItems(topics, (topic) => topicDenial(context, actions.consume, topic));
+  const authorized = yield* AuthorizedItems.check(topics, (topic) => topicDenial(context, actions.consume, topic));
   const commit = {
     groupId,
     memberId,
@@ -27,10 +29,10 @@ export const txnOffsetCommitHandler = apiHandler(txnOffsetCommit, (context, requ
     transaction: { transactionalId, producerId, producerEpoch, transactionVersion: version >= newFlowFrom ? 2 : 0 },
     topics: authorized.allowed,
   } as const;
-  commitOffsets(context.operations, commit, (ofAllowed) => {
+  yield* commitOffsets(context.operations, commit, (ofAllowed) => {
     const outcomes = authorized.merge(ofAllowed, errorPerPartition);
     respond({
-      topics: topics.map(({ name, partitions }, at) => ({
+      topics: mapLazily(topics, ({ name, partitions }, at) => ({
         name,
         partitions: partitions.map(({ partition }, index) => {
           return { partitionIndex: partition, errorCode: groupCode(forVersion(outcomes[at]?.[index], version)) };

@@ -22,9 +22,10 @@ type Request = Decoded<typeof describeConfigs.request.fields>;
 type Resource = Request['resources'][number];
 type ConfigLookup = Outcome & { readonly configs: readonly ConfigEntry[] };
 
-export const describeConfigsHandler = apiHandler(describeConfigs, ({ operations, access }, request, respond) => {
+export const describeConfigsHandler = apiHandler(describeConfigs, function* ({ operations, access }, request, respond) {
   const keyOf = ({ resourceType, resourceName }: Resource) => `${resourceType} ${resourceName}`;
-  const results = mapLazily(distinct(request.resources, keyOf), (resource) => {
+  const { items: resources } = yield* distinct(request.resources, keyOf);
+  const results = mapLazily(resources, (resource) => {
     const denial = access.check(actionOn(resource));
     const { configs, ...outcome } =
       denial === undefined ? lookUpConfigs(operations, resource) : { ...outcomeOf(denial), configs: [] };

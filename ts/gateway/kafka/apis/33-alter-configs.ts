@@ -5,8 +5,8 @@ import { apiHandler } from './handler.js';
 import { rejected } from './outcome.js';
 
 /** Replaces a resource's configs. Configs that the request omits are reset to their defaults. */
-export const alterConfigsHandler = apiHandler(alterConfigs, (context, request, respond) => {
-  const altered = alterResources(context, request, ({ configs }) => {
+export const alterConfigsHandler = apiHandler(alterConfigs, function* (context, request, respond) {
+  const altered = yield* alterResources(context, request, ({ configs }) => {
     const empty = configs.find(({ value }) => value === null);
     if (empty !== undefined)
       return failed(rejected('INVALID_REQUEST', `Null value not supported for: ${empty.name.slice(0, 250)}`));

@@ -1,4 +1,5 @@
 import type { PartitionDescription, TopicRoute } from '../../../model/ports.js';
+import type { Stepwise } from '../../../model/stepwise.js';
 import type { Decoded } from '../../../wire/kafka/field.js';
 import { describeLogDirs } from '../../../wire/kafka/schema/35-describe-log-dirs.js';
 import { describePartitions } from '../../operations/describe-partitions.js';
@@ -14,14 +15,14 @@ type RequestedTopics = Decoded<typeof describeLogDirs.request.fields>['topics'];
  */
 export const describeLogDirsHandler = apiHandler(
   describeLogDirs,
-  ({ operations: { routing, node } }, { topics: requested }, respond) => {
+  function* ({ operations: { routing, node } }, { topics: requested }, respond) {
     const { path: logDir, totalSize: totalBytes, freeSize: usableBytes } = node.disk();
     const rejection = node.produceRejection();
     if (rejection?.error === 'storage-failed') {
       respond({ errorCode: 0, results: [{ errorCode: codeOf(rejection), logDir, topics: [] }] });
       return;
     }
-    const routed = routedPartitions(routing, requested);
+    const routed = yield* routedPartitions(routing, requested);
     describePartitions(routed, (results) => {
       const topics = new Map<string, Size[]>();
       for (const [index, { topic, route }] of routed.entries()) {
@@ -49,7 +50,7 @@ function sizeOf(partitionIndex: number, { size: partitionSize }: PartitionDescri
 }
 
 /** Returns this node's replicas of the requested partitions, whether it leads or follows them. */
-function routedPartitions(routing: Routing, requested: RequestedTopics): readonly RoutedPartition[] {
+function* routedPartitions(routing: Routing, requested: RequestedTopics): Stepwise<readonly RoutedPartition[]> {
   const routedIn = (topic: TopicRoute, partitions: readonly number[]) =>
     partitions.flatMap((partition) => {
       const route = topic.partitions[partition];
@@ -59,10 +60,9 @@ function routedPartitions(routing: Routing, requested: RequestedTopics): readonl
     });
   const all = (topic: TopicRoute) => topic.partitions.map(({ partition }) => partition);
   if (requested === null) return [...routing.view.topics()].flatMap((topic) => routedIn(topic, all(topic)));
-  return distinctPartitions(requested.map(({ topic: name, partitions }) => ({ name, partitions }))).flatMap(
-    ({ name, partitions }) => {
-      const topic = routing.topic(name);
-      return topic === undefined ? [] : routedIn(topic, partitions);
-    },
-  );
+  const topics = yield* distinctPartitions(requested, ({ topic: name, partitions }) => ({ name, partitions }));
+  return topics.flatMap(({ name, partitions }) => {
+    const topic = routing.topic(name);
+    return topic === undefined ? [] : routedIn(topic, partitions);
+  });
 }

@@ -4,13 +4,12 @@ import { auditedCommands } from '../../authorization/audited-commands.js';
 import { mapBoundedAsync } from '../../operations/map-bounded.js';
 import { distinct } from './distinct.js';
 import { apiHandler } from './handler.js';
-import { findDuplicates, outcomeOf, rejected, succeeded } from './outcome.js';
+import { outcomeOf, rejected, succeeded } from './outcome.js';
 
 export const createPartitionsHandler = apiHandler(
   createPartitions,
-  ({ operations, access }, { topics, validateOnly }, respond) => {
-    const duplicates = findDuplicates(topics.map(({ name }) => name));
-    const distinctTopics = distinct(topics, ({ name }) => name);
+  function* ({ operations, access }, { topics, validateOnly }, respond) {
+    const { items: distinctTopics, duplicates } = yield* distinct(topics, ({ name }) => name);
     const grown = mapBoundedAsync(distinctTopics, async ({ name, count, assignments }) => {
       if (duplicates.has(name)) return { name, ...rejected('INVALID_REQUEST', 'Duplicate topic name.') };
       const denial = access.check(actions.addPartitions(name));

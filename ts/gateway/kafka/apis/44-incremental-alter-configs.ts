@@ -13,8 +13,8 @@ type Resource = Decoded<typeof incrementalAlterConfigs.request.fields>['resource
 const operation = { set: 0, delete: 1, append: 2, subtract: 3 } as const;
 const configOperations: ReadonlySet<number> = new Set(Object.values(operation));
 
-export const incrementalAlterConfigsHandler = apiHandler(incrementalAlterConfigs, (context, request, respond) => {
-  const altered = alterResources(context, request, changeOf);
+export const incrementalAlterConfigsHandler = apiHandler(incrementalAlterConfigs, function* (context, request, respond) {
+  const altered = yield* alterResources(context, request, changeOf);
   return altered.then((responses) => respond({ responses }));
 });
 

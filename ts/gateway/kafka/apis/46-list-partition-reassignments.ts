@@ -1,5 +1,6 @@
-import type { PartitionRoute } from '../../../model/ports.js';
+import type { PartitionRoute, TopicRoute } from '../../../model/ports.js';
 import { addingReplicas, removingReplicas } from '../../../model/reassignment.js';
+import { mapStepwise } from '../../../model/stepwise.js';
 import { listPartitionReassignments } from '../../../wire/kafka/schema/46-list-partition-reassignments.js';
 import { distinctPartitions } from './distinct.js';
 import { apiHandler } from './handler.js';
@@ -7,19 +8,22 @@ import { routeIn } from './leadership.js';
 import { succeeded } from './outcome.js';
 
 /** As in Kafka, a partition that does not exist is left out, like one that is not being reassigned. */
-export const listPartitionReassignmentsHandler = apiHandler(listPartitionReassignments, ({ operations }, { topics }, respond) => {
-  const { view } = operations.routing;
-  const requested =
-    topics === null
-      ? [...view.topics()]
-      : distinctPartitions(topics.map(({ name, partitionIndexes: partitions }) => ({ name, partitions }))).map(
-          ({ name, partitions }) => {
+export const listPartitionReassignmentsHandler = apiHandler(
+  listPartitionReassignments,
+  function* ({ operations }, { topics }, respond) {
+    const { view } = operations.routing;
+    const named =
+      topics && (yield* distinctPartitions(topics, ({ name, partitionIndexes: partitions }) => ({ name, partitions })));
+    const requested: Iterable<Pick<TopicRoute, 'name' | 'partitions'>> =
+      named === null
+        ? view.topics()
+        : yield* mapStepwise(named, ({ name, partitions }) => {
             return { name, partitions: partitions.flatMap((partition) => routeIn(view, name, partition) ?? []) };
-          },
-        );
-  const listed = requested.map(({ name, partitions }) => ({ name, partitions: partitions.flatMap(entryOf) }));
-  respond({ ...succeeded, topics: listed.filter(({ partitions }) => partitions.length > 0) });
-});
+          });
+    const listed = yield* mapStepwise(requested, ({ name, partitions }) => ({ name, partitions: partitions.flatMap(entryOf) }));
+    respond({ ...succeeded, topics: listed.filter(({ partitions }) => partitions.length > 0) });
+  },
+);
 
 function entryOf(route: PartitionRoute) {
   const { partition: partitionIndex, replicas, reassignment } = route;

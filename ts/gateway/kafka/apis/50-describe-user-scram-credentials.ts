@@ -1,14 +1,15 @@
 import { scramMechanisms, type UserDescription } from '../../../model/security/users.js';
+import { mapLazily } from '../../../wire/kafka/field.js';
 import { describeUserScramCredentials } from '../../../wire/kafka/schema/50-describe-user-scram-credentials.js';
+import { distinct } from './distinct.js';
 import { apiHandler } from './handler.js';
-import { findDuplicates, rejected, succeeded } from './outcome.js';
+import { rejected, succeeded } from './outcome.js';
 
 export const describeUserScramCredentialsHandler = apiHandler(
   describeUserScramCredentials,
-  ({ operations }, request, respond) => {
-    const names = (request.users ?? []).map(({ name }) => name);
-    const duplicates = findDuplicates(names);
-    const describe = (user: string) => {
+  function* ({ operations }, request, respond) {
+    const { items: users, duplicates } = yield* distinct(request.users ?? [], ({ name }) => name);
+    const describe = ({ name: user }: (typeof users)[number]) => {
       if (duplicates.has(user)) {
         const message = 'Cannot describe SCRAM credentials for the same user twice in a single request';
         return { user, ...rejected('DUPLICATE_RESOURCE', message), credentialInfos: [] };
@@ -19,7 +20,7 @@ export const describeUserScramCredentialsHandler = apiHandler(
     };
     respond({
       ...succeeded,
-      results: names.length === 0 ? operations.users.list().map(resultOf) : [...new Set(names)].map(describe),
+      results: users.length === 0 ? operations.users.list().map(resultOf) : mapLazily(users, describe),
     });
   },
 );

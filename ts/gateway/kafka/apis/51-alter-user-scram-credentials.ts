@@ -7,11 +7,14 @@ import {
   userFailure,
   usersMax,
 } from '../../../model/security/users.js';
+import { isEndOfStep } from '../../../model/stepwise.js';
 import { credentialOf } from '../../../security/scram-keys.js';
 import type { Decoded } from '../../../wire/kafka/field.js';
+import { mapLazily } from '../../../wire/kafka/field.js';
 import { alterUserScramCredentials } from '../../../wire/kafka/schema/51-alter-user-scram-credentials.js';
+import { distinct } from './distinct.js';
 import { apiHandler } from './handler.js';
-import { findDuplicates, type Outcome, outcomeOf, rejected, succeeded } from './outcome.js';
+import { type Outcome, outcomeOf, rejected, succeeded } from './outcome.js';
 
 type Request = Decoded<(typeof alterUserScramCredentials)['request']['fields']>;
 type Alteration = Request['deletions'][number] | Request['upsertions'][number];
@@ -19,23 +22,24 @@ type Alteration = Request['deletions'][number] | Request['upsertions'][number];
 /** As in Kafka, a request may name each user only once, even for different mechanisms. */
 export const alterUserScramCredentialsHandler = apiHandler(
   alterUserScramCredentials,
-  (context, { deletions, upsertions }, respond) => {
+  function* (context, { deletions, upsertions }, respond) {
     const { operations, access } = context;
     const alterations = [...deletions, ...upsertions];
-    const duplicates = findDuplicates(alterations.map(({ name }) => name));
+    const { items: users, duplicates } = yield* distinct(alterations, ({ name }) => name);
     const outcomes = new Map<string, Outcome>();
     const changes: UserChange[] = [];
     for (const [index, alteration] of alterations.entries()) {
       const change = duplicates.has(alteration.name) ? duplicate : index < usersMax ? changeOf(alteration) : tooMany;
       outcomes.set(alteration.name, change.ok ? succeeded : change.error);
       if (change.ok) changes.push(change.value);
+      if (isEndOfStep()) yield;
     }
     return operations.users.alter(access.requester, changes).then((results) => {
       for (const [index, { name }] of changes.entries()) {
         const result = results[index];
         if (result?.ok === false) outcomes.set(name, outcomeOf(result.error));
       }
-      respond({ results: Array.from(outcomes, ([user, outcome]) => ({ user, ...outcome })) });
+      respond({ results: mapLazily(users, ({ name }) => ({ user: name, ...(outcomes.get(name) as Outcome) })) });
     });
   },
 );

@@ -1,5 +1,6 @@
 import type { ClusterNode, QuorumDescription, QuorumMember } from '../../../model/cluster.js';
 import { parseAddress } from '../../../model/quantities.js';
+import { mapLazily } from '../../../wire/kafka/field.js';
 import { describeQuorum } from '../../../wire/kafka/schema/55-describe-quorum.js';
 import { apiHandler } from './handler.js';
 import { outcomeOf, rejected, succeeded } from './outcome.js';
@@ -11,14 +12,14 @@ const nodesFrom = 2;
 const unknownPartition = rejected('UNKNOWN_TOPIC_OR_PARTITION', `Only partition 0 of ${metadataTopic} has a quorum.`);
 
 export const describeQuorumHandler = apiHandler(describeQuorum, ({ operations }, { topics }, respond, version) => {
-  const requested = topics.flatMap(({ topicName, partitions }) =>
-    partitions.map((each) => `${topicName}-${each.partitionIndex}`),
-  );
-  if (requested.length !== 1 || requested[0] !== `${metadataTopic}-0`) {
+  const [topic, ...others] = topics.filter(({ partitions }) => partitions.length > 0);
+  const isForQuorum =
+    topic?.topicName === metadataTopic && topic.partitions.length === 1 && topic.partitions[0]?.partitionIndex === 0;
+  if (!isForQuorum || others.length > 0) {
     const noQuorum = { ...unknownPartition, leaderId: 0, leaderEpoch: 0, highWatermark: 0, currentVoters: [], observers: [] };
-    const unknown = topics.map(({ topicName, partitions }) => ({
+    const unknown = mapLazily(topics, ({ topicName, partitions }) => ({
       topicName,
-      partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, ...noQuorum })),
+      partitions: mapLazily(partitions, ({ partitionIndex }) => ({ partitionIndex, ...noQuorum })),
     }));
     return respond({ ...succeeded, topics: unknown });
   }

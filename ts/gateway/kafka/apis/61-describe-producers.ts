@@ -10,10 +10,10 @@ import { notLeader, routeIn } from './leadership.js';
 
 type Response = Encodable<typeof describeProducers.response.fields>['topics'][number]['partitions'][number];
 
-export const describeProducersHandler = apiHandler(describeProducers, ({ operations, access }, { topics }, respond) => {
+export const describeProducersHandler = apiHandler(describeProducers, function* ({ operations, access }, { topics }, respond) {
   const { routing, transactions } = operations;
-  const requested = distinctPartitions(topics.map(({ name, partitionIndexes: partitions }) => ({ name, partitions })));
-  eachAllowedPartition(
+  const requested = yield* distinctPartitions(topics, ({ name, partitionIndexes: partitions }) => ({ name, partitions }));
+  yield* eachAllowedPartition(
     requested,
     {
       denialOf: ({ name }) => access.check(actions.describeProducers(name)),

@@ -1,19 +1,20 @@
 import { failed, ok } from '../../../model/result.js';
 import { actions } from '../../../model/security/actions.js';
+import { runToEnd } from '../../../model/stepwise.js';
 import type { TransactionResponse } from '../../../model/transactions.js';
 import type { Encodable } from '../../../wire/kafka/field.js';
 import { describeTransactions } from '../../../wire/kafka/schema/65-describe-transactions.js';
 import { gatherBounded } from '../../operations/map-bounded.js';
-import { distinctPartitions } from './distinct.js';
+import { distinct, distinctPartitions } from './distinct.js';
 import { apiHandler, codeOf } from './handler.js';
 
 type Described = Encodable<typeof describeTransactions.response.fields>['transactionStates'][number];
 
 export const describeTransactionsHandler = apiHandler(
   describeTransactions,
-  ({ operations, access }, { transactionalIds }, respond) => {
+  function* ({ operations, access }, { transactionalIds }, respond) {
     gatherBounded<string, Described>(
-      [...new Set(transactionalIds)],
+      (yield* distinct(transactionalIds, (transactionalId) => transactionalId)).items,
       (transactionalId, report) => {
         const denial = access.check(actions.describeTransaction(transactionalId));
         if (denial !== undefined) return report(describedOf(transactionalId, failed(denial)));
@@ -32,7 +33,7 @@ const nothing = { state: '', timeoutMs: 0, startedMs: 0, producerId: 0, producer
 
 function describedOf(transactionalId: string, response: TransactionResponse<'describe'>): Described {
   const { state, timeoutMs, startedMs, producerId, producerEpoch, partitions } = response.ok ? response.value : nothing;
-  const topics = distinctPartitions(partitions.map(({ topic, partition }) => ({ name: topic, partitions: [partition] })));
+  const topics = runToEnd(distinctPartitions(partitions, ({ topic, partition }) => ({ name: topic, partitions: [partition] })));
   return {
     errorCode: response.ok ? 0 : codeOf(response.error),
     transactionalId,

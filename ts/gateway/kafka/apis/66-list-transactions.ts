@@ -2,15 +2,16 @@ import { actions } from '../../../model/security/actions.js';
 import { transactionStates } from '../../../model/transactions.js';
 import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
 import { listTransactions } from '../../../wire/kafka/schema/66-list-transactions.js';
+import { distinct } from './distinct.js';
 import { apiHandler } from './handler.js';
 
 /** Includes the two states of Kafka in which no ID is ever listed. */
 const knownStates: ReadonlySet<string> = new Set([...transactionStates, 'PrepareEpochFence', 'Dead']);
 
-export const listTransactionsHandler = apiHandler(listTransactions, ({ operations, access }, request, respond) => {
+export const listTransactionsHandler = apiHandler(listTransactions, function* ({ operations, access }, request, respond) {
   const { stateFilters, producerIdFilters: producerIds, durationFilter } = request;
   const states = transactionStates.filter((state) => stateFilters.includes(state));
-  const unknownStateFilters = [...new Set(stateFilters)].filter((state) => !knownStates.has(state));
+  const unknownStateFilters = (yield* distinct(stateFilters, (state) => state)).items.filter((state) => !knownStates.has(state));
   if (states.length === 0 && stateFilters.length > 0)
     return respond({ errorCode: 0, unknownStateFilters, transactionStates: [] });
   const filter = { states, producerIds, ...(durationFilter < 0 ? {} : { durationMsMin: durationFilter }) };

@@ -8,8 +8,8 @@ import { describeModernGroup, withGroupOperations } from './group-access.js';
 import { apiHandler } from './handler.js';
 import type { Outcome } from './outcome.js';
 
-export const consumerGroupDescribeHandler = apiHandler(consumerGroupDescribe, (context, request, respond) => {
-  const groupIds = distinct(request.groupIds, (groupId) => groupId);
+export const consumerGroupDescribeHandler = apiHandler(consumerGroupDescribe, function* (context, request, respond) {
+  const { items: groupIds } = yield* distinct(request.groupIds, (groupId) => groupId);
   gatherBounded<string, Result<DescribedModernGroup, Outcome>>(
     groupIds,
     (groupId, done) => describeModernGroup(context, { groupId, type: 'consumer' }, done),

@@ -8,8 +8,8 @@ import { describeModernGroup, withGroupOperations } from './group-access.js';
 import { apiHandler } from './handler.js';
 import type { Outcome } from './outcome.js';
 
-export const shareGroupDescribeHandler = apiHandler(shareGroupDescribe, (context, request, respond) => {
-  const groupIds = distinct(request.groupIds, (groupId) => groupId);
+export const shareGroupDescribeHandler = apiHandler(shareGroupDescribe, function* (context, request, respond) {
+  const { items: groupIds } = yield* distinct(request.groupIds, (groupId) => groupId);
   gatherBounded<string, ReturnType<typeof groupResponse>>(
     groupIds,
     (groupId, done) => describeModernGroup(context, { groupId, type: 'share' }, (each) => done(groupResponse(groupId, each))),

@@ -97,7 +97,7 @@ function fetchAllowed(
 ): () => void {
   const { access, operations } = context;
   if (!access.isEnforced) return operations.localShares.fetch(request, done);
-  const { allowed: partitions, denied } = new AuthorizedItems(request.partitions, readDenials(context));
+  const { allowed: partitions, denied } = new AuthorizedItems(request.partitions, request.partitions.map(readDenials(context)));
   const topics = partitions.flatMap(({ topicId }) => operations.routing.view.topicById(topicId)?.name ?? []);
   const stopWatching = access.watch(
     () => [actions.joinGroup(request.groupId), ...topics.map(actions.consume)],
@@ -107,7 +107,7 @@ function fetchAllowed(
   const stop = operations.localShares.fetch({ ...request, partitions, waitMs }, (fetched) => {
     stopWatching();
     const denialOf = readDenials(context);
-    const revoked = new AuthorizedItems(partitions, denialOf).denied;
+    const revoked = new AuthorizedItems(partitions, partitions.map(denialOf)).denied;
     const failures = [...denied, ...revoked].map(({ item, denial }) => ({ ...item, result: failed(denial) }));
     done([...fetched.filter((each) => denialOf(each) === undefined), ...failures]);
   });

@@ -1,6 +1,7 @@
 import type { Failure } from '../../../model/errors.js';
 import { actions } from '../../../model/security/actions.js';
 import type { DescribedShareOffset } from '../../../model/share-requests.js';
+import { mapNested } from '../../../model/stepwise.js';
 import { noTopicId } from '../../../wire/kafka/field.js';
 import { describeShareGroupOffsets } from '../../../wire/kafka/schema/90-describe-share-group-offsets.js';
 import { listOffsets } from '../../operations/list-offsets.js';
@@ -16,11 +17,12 @@ type TopicResult = GroupResult['topics'][number];
 /** The offsets of one topic, by partition. */
 type TopicOffsets = ReadonlyMap<number, DescribedShareOffset>;
 
-export const describeShareGroupOffsetsHandler = apiHandler(describeShareGroupOffsets, (context, request, respond) => {
-  const groups = distinct(request.groups, ({ groupId }) => groupId).map(({ groupId, topics }) => ({
-    groupId,
-    requested: topics && distinctPartitions(topics.map(({ topicName: name, partitions }) => ({ name, partitions }))),
-  }));
+export const describeShareGroupOffsetsHandler = apiHandler(describeShareGroupOffsets, function* (context, request, respond) {
+  const { items } = yield* distinct(request.groups, ({ groupId }) => groupId);
+  const groups = yield* mapNested(items, function* ({ groupId, topics }) {
+    const requested = topics && (yield* distinctPartitions(topics, ({ topicName: name, partitions }) => ({ name, partitions })));
+    return { groupId, requested };
+  });
   gatherBounded<(typeof groups)[number], GroupResult>(
     groups,
     ({ groupId, requested }, done) => describeGroup(context, groupId, requested, done),

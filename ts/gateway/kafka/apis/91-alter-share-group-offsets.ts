@@ -1,17 +1,23 @@
+import type { GroupResponse } from '../../../model/group-requests.js';
 import { isOffset, offsetMax } from '../../../model/offset.js';
+import { ok } from '../../../model/result.js';
 import { actions } from '../../../model/security/actions.js';
 import type { ShareOffset } from '../../../model/share-requests.js';
+import { slicesOf } from '../../../model/slices.js';
+import { mapNested, mapStepwise } from '../../../model/stepwise.js';
 import { noTopicId } from '../../../wire/kafka/field.js';
 import { alterShareGroupOffsets } from '../../../wire/kafka/schema/91-alter-share-group-offsets.js';
+import { partitionsPerRequestMax } from '../../operations/groups.js';
+import { mapBounded } from '../../operations/map-bounded.js';
 import { groupErrorOf } from './group-codes.js';
 import { apiHandler } from './handler.js';
 import { type Outcome, outcomeOf, succeeded } from './outcome.js';
 
 export const alterShareGroupOffsetsHandler = apiHandler(
   alterShareGroupOffsets,
-  ({ operations, access }, { groupId, topics }, respond) => {
+  function* ({ operations, access }, { groupId, topics }, respond) {
     const offsets: ShareOffset[] = [];
-    const responses = topics.map(({ topicName, partitions }) => {
+    const responses = yield* mapNested(topics, function* ({ topicName, partitions }) {
       const denial = access.check(actions.consume(topicName));
       const topic = denial === undefined ? operations.routing.topic(topicName) : undefined;
       const add = (partition: number, startOffset: number): Outcome => {
@@ -27,13 +33,18 @@ export const alterShareGroupOffsetsHandler = apiHandler(
       return {
         topicName,
         topicId: topic?.topicId ?? noTopicId,
-        partitions: partitions.map(({ partitionIndex, startOffset }) => ({
+        partitions: yield* mapStepwise(partitions, ({ partitionIndex, startOffset }) => ({
           partitionIndex,
           ...add(partitionIndex, startOffset),
         })),
       };
     });
-    operations.groups.send('alterShareOffsets', { groupId, offsets }, (altered) => {
+    // A request without offsets still creates the group.
+    const slices = offsets.length === 0 ? [[]] : slicesOf(offsets, partitionsPerRequestMax);
+    const alter = (slice: readonly ShareOffset[], done: (response: GroupResponse<'alterShareOffsets'>) => void) =>
+      operations.groups.send('alterShareOffsets', { groupId, offsets: slice }, done);
+    mapBounded(slices, alter, (results) => {
+      const altered = results.find((each) => !each.ok) ?? ok(undefined);
       const details = { group: groupId, topics: [...new Set(offsets.map(({ topic }) => topic))] };
       access.recordChange('reset-offsets', details, altered.ok ? undefined : altered.error.error);
       respond(altered.ok ? { errorCode: 0, responses } : { ...groupErrorOf(altered.error), responses: [] });

@@ -2,13 +2,15 @@ import { isNodeConfigName } from '../../../model/node-configs.js';
 import type { ConfigChange } from '../../../model/ports.js';
 import type { Result } from '../../../model/result.js';
 import { type Action, actions } from '../../../model/security/actions.js';
+import { mapNested } from '../../../model/stepwise.js';
 import { topicDefaultRow } from '../../../model/topic-defaults.js';
 import { auditedCommands } from '../../authorization/audited-commands.js';
 import { mapBoundedAsync } from '../../operations/map-bounded.js';
 import { brokerLoggerMessage, checkBrokerId } from './32-describe-configs.js';
 import { resourceType } from './config-entries.js';
+import { distinct } from './distinct.js';
 import type { RequestContext } from './handler.js';
-import { findDuplicates, type Outcome, outcomeOf, rejected, succeeded } from './outcome.js';
+import { type Outcome, outcomeOf, rejected, succeeded } from './outcome.js';
 
 export interface Resource {
   readonly resourceType: number;
@@ -20,18 +22,22 @@ export interface Resource {
  * Alters each resource and returns its outcome. Shared by AlterConfigs and IncrementalAlterConfigs, which differ only in
  * `changeOf`.
  */
-export function alterResources<R extends Resource>(
+export function* alterResources<R extends Resource>(
   context: RequestContext,
   { resources, validateOnly }: { readonly resources: readonly R[]; readonly validateOnly: boolean },
   changeOf: (resource: R) => Result<ConfigChange, Outcome>,
 ) {
   const keyOf = ({ resourceType, resourceName }: R) => `${resourceType} ${resourceName}`;
-  const duplicates = findDuplicates(resources.map(keyOf));
-  return mapBoundedAsync(resources, async (resource) => {
+  const { duplicates } = yield* distinct(resources, keyOf);
+  const checked = yield* mapNested(resources, function* (resource) {
+    const [duplicateKey] = (yield* distinct(resource.configs, ({ name }) => name)).duplicates;
+    return { resource, duplicateKey };
+  });
+  return mapBoundedAsync(checked, async ({ resource, duplicateKey }) => {
     const { resourceType, resourceName } = resource;
     const outcome = duplicates.has(keyOf(resource))
       ? rejected('INVALID_REQUEST', 'Each resource must appear at most once.')
-      : await alter(context, resource, changeOf, validateOnly);
+      : await alter(context, resource, duplicateKey, changeOf, validateOnly);
     return { ...outcome, resourceType, resourceName };
   });
 }
@@ -39,11 +45,13 @@ export function alterResources<R extends Resource>(
 async function alter<R extends Resource>(
   { operations, access }: RequestContext,
   resource: R,
+  duplicateKey: string | undefined,
   changeOf: (resource: R) => Result<ConfigChange, Outcome>,
   validateOnly: boolean,
 ): Promise<Outcome> {
   const denial = access.check(actionOn(resource));
   if (denial !== undefined) return outcomeOf(denial);
+  if (duplicateKey !== undefined) return rejected('INVALID_REQUEST', `Duplicate config key: ${duplicateKey.slice(0, 250)}`);
   const rejection = validateResource(operations, resource);
   if (rejection !== undefined) return rejection;
   const change = changeOf(resource);
@@ -70,8 +78,6 @@ function validateResource(
   { routing }: RequestContext['operations'],
   { resourceType: type, resourceName, configs }: Resource,
 ): Outcome | undefined {
-  const [duplicate] = findDuplicates(configs.map(({ name }) => name));
-  if (duplicate !== undefined) return rejected('INVALID_REQUEST', `Duplicate config key: ${duplicate.slice(0, 250)}`);
   switch (type) {
     case resourceType.topic:
       return resourceName === ''

@@ -3,6 +3,7 @@
 import type { Failure } from '../../../model/errors.js';
 import { clusterResourceName, type Operation } from '../../../model/security/acl.js';
 import { type Action, actions } from '../../../model/security/actions.js';
+import { mapStepwise, type Stepwise } from '../../../model/stepwise.js';
 import type { Access } from '../../authorization/access.js';
 import type { NamedTopic } from '../../operations/named-topic.js';
 import { operationCodeOf } from './acl-codes.js';
@@ -28,9 +29,14 @@ export class AuthorizedItems<T> {
   readonly #items: readonly T[];
   readonly #denials: readonly (Failure | undefined)[];
 
-  constructor(items: readonly T[], denialOf: (item: T) => Failure | undefined) {
+  static *check<T>(items: readonly T[], denialOf: (item: T) => Failure | undefined): Stepwise<AuthorizedItems<T>> {
+    return new AuthorizedItems(items, yield* mapStepwise(items, denialOf));
+  }
+
+  /** `denials` has one element for each item. */
+  constructor(items: readonly T[], denials: readonly (Failure | undefined)[]) {
     this.#items = items;
-    this.#denials = items.map(denialOf);
+    this.#denials = denials;
     this.allowed = items.filter((_, index) => this.#denials[index] === undefined);
   }
 

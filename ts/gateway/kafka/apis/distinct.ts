@@ -1,10 +1,25 @@
 import type { TopicId } from '../../../model/ids.js';
+import { isEndOfStep, mapNested, mapStepwise, type Stepwise } from '../../../model/stepwise.js';
 
 // Removes duplicates from requests. Otherwise, a small request that repeats one item a million times could produce a huge
 // response.
 
-export function distinct<T>(items: readonly T[], keyOf: (item: T) => string): readonly T[] {
-  return [...new Map(items.map((item) => [keyOf(item), item])).values()];
+export interface Distinct<T> {
+  /** The last item with each key, in the order in which the keys first occur. */
+  readonly items: readonly T[];
+  /** The keys that occur more than once. */
+  readonly duplicates: ReadonlySet<string>;
+}
+
+export function* distinct<T>(items: readonly T[], keyOf: (item: T) => string): Stepwise<Distinct<T>> {
+  const [byKey, duplicates] = [new Map<string, T>(), new Set<string>()];
+  for (const item of items) {
+    const key = keyOf(item);
+    if (byKey.has(key)) duplicates.add(key);
+    byKey.set(key, item);
+    if (isEndOfStep()) yield;
+  }
+  return { items: [...byKey.values()], duplicates };
 }
 
 export interface RequestedPartitions {
@@ -14,15 +29,19 @@ export interface RequestedPartitions {
 }
 
 /** Merges duplicate topics and removes duplicate partitions, preserving their order. */
-export function distinctPartitions<T extends RequestedPartitions>(requested: readonly T[]): readonly T[] {
+export function* distinctPartitions<Item, T extends RequestedPartitions>(
+  items: readonly Item[],
+  topicOf: (item: Item) => T,
+): Stepwise<readonly T[]> {
   const known = new Map<string, { readonly topic: T; readonly partitions: Set<number> }>();
-  for (const topic of requested) {
+  yield* mapNested(items, (item) => {
+    const topic = topicOf(item);
     const key = `${topic.topicId} ${topic.name}`;
     const { partitions } = known.get(key) ?? { partitions: new Set() };
-    for (const partition of topic.partitions) partitions.add(partition);
     known.set(key, { topic, partitions });
-  }
-  return Array.from(known.values(), ({ topic, partitions }) => ({ ...topic, partitions: [...partitions] }));
+    return mapStepwise(topic.partitions, (partition) => void partitions.add(partition));
+  });
+  return yield* mapStepwise(known.values(), ({ topic, partitions }) => ({ ...topic, partitions: [...partitions] }));
 }
 
 /** Returns a predicate that is true the first time it sees a partition. */

@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { runToEnd } from '../../../model/stepwise.js';
 import { mapBounded } from '../../operations/map-bounded.js';
 import { eachPartition } from './each-partition.js';
 
@@ -29,14 +30,16 @@ test('starts calls in order with bounded concurrency, and returns results in ord
 test('handles 100,000 partitions that complete synchronously', () => {
   let completionCount = 0;
   const partitions = Array.from({ length: 100_000 }, (_, index) => index);
-  eachPartition(
-    [{ partitions }, { partitions: [] }, { partitions: [7] }],
-    (_, partition, report: (result: number) => void) => report(partition),
-    (results) => {
-      completionCount += 1;
-      expect(results.map(({ length }) => length)).toEqual([100_000, 0, 1]);
-      expect([results[0]?.[99_999], results[2]?.[0]]).toEqual([99_999, 7]);
-    },
+  runToEnd(
+    eachPartition(
+      [{ partitions }, { partitions: [] }, { partitions: [7] }],
+      (_, partition, report: (result: number) => void) => report(partition),
+      (results) => {
+        completionCount += 1;
+        expect(results.map(({ length }) => length)).toEqual([100_000, 0, 1]);
+        expect([results[0]?.[99_999], results[2]?.[0]]).toEqual([99_999, 7]);
+      },
+    ),
   );
   expect(completionCount).toBe(1);
 });

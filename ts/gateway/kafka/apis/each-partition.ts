@@ -1,4 +1,5 @@
 import type { Failure } from '../../../model/errors.js';
+import { mapNested, mapStepwise, type Stepwise } from '../../../model/stepwise.js';
 import { mapBounded } from '../../operations/map-bounded.js';
 import { AuthorizedItems } from './authorized.js';
 
@@ -6,12 +7,13 @@ import { AuthorizedItems } from './authorized.js';
  * Calls `handle` for every partition of every topic in a request. When all calls have completed, passes the results to
  * `done`, grouped by topic and in request order.
  */
-export function eachPartition<T extends { readonly partitions: readonly unknown[] }, R>(
+export function* eachPartition<T extends { readonly partitions: readonly unknown[] }, R>(
   topics: readonly T[],
   handle: (topic: T, partition: T['partitions'][number], report: (response: R) => void) => void,
   done: (responses: readonly (readonly R[])[]) => void,
-): void {
-  const items = topics.flatMap((topic) => topic.partitions.map((partition: T['partitions'][number]) => ({ topic, partition })));
+): Stepwise {
+  const items: { readonly topic: T; readonly partition: T['partitions'][number] }[] = [];
+  yield* mapNested(topics, (topic) => mapStepwise(topic.partitions, (partition) => items.push({ topic, partition })));
   mapBounded<(typeof items)[number], R>(
     items,
     ({ topic, partition }, report) => handle(topic, partition, report),
@@ -28,7 +30,7 @@ export function eachPartition<T extends { readonly partitions: readonly unknown[
 }
 
 /** Like `eachPartition`, but checks each topic first. The partitions of a denied topic get the response of `denied`. */
-export function eachAllowedPartition<T extends { readonly partitions: readonly unknown[] }, R>(
+export function* eachAllowedPartition<T extends { readonly partitions: readonly unknown[] }, R>(
   topics: readonly T[],
   {
     denialOf,
@@ -36,9 +38,9 @@ export function eachAllowedPartition<T extends { readonly partitions: readonly u
   }: { denialOf(topic: T): Failure | undefined; denied(partition: T['partitions'][number], denial: Failure): R },
   handle: (topic: T, partition: T['partitions'][number], report: (response: R) => void) => void,
   done: (responses: readonly (readonly R[])[]) => void,
-): void {
-  const items = new AuthorizedItems(topics, denialOf);
-  eachPartition(items.allowed, handle, (responses) =>
+): Stepwise {
+  const items = yield* AuthorizedItems.check(topics, denialOf);
+  yield* eachPartition(items.allowed, handle, (responses) =>
     done(items.merge(responses, ({ partitions }, denial) => partitions.map((partition) => denied(partition, denial)))),
   );
 }

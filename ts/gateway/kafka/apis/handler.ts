@@ -60,6 +60,9 @@ type Respond<Response extends Fields> = (reply: Encodable<Response> | undefined,
  * Starts handling a request. Requests start in arrival order, and their responses are sent in the same order. `respond` must be
  * called exactly once, possibly before this returns. The request's byte fields and records are valid only during the call. An
  * asynchronous handler must return its promise, so that a rejection is caught and closes the connection.
+ *
+ * A handler that loops over a request's lists is a generator (ts/model/stepwise.ts). The bytes then stay valid, and the connection's
+ * next request waits, until the generator has returned.
  */
 type Handle<Request extends Fields, Response extends Fields> = (
   context: RequestContext,

@@ -19,10 +19,3 @@ export function outcomeOf(failure: Failure): Outcome {
   const errorCode = failure.error === 'not-leader' ? kafkaErrors.NOT_CONTROLLER.code : codeOf(failure);
   return { errorCode, errorMessage: messageOf(failure) };
 }
-
-/** Returns the items that occur more than once. */
-export function findDuplicates<T>(items: readonly T[]): ReadonlySet<T> {
-  const [seen, duplicates] = [new Set<T>(), new Set<T>()];
-  for (const item of items) (seen.has(item) ? duplicates : seen).add(item);
-  return duplicates;
-}

@@ -44,7 +44,7 @@ export type BodyOf<Name extends BodyName> =
 /**
  * Handles one type of message: calls the operation with the decoded body and responds, possibly before returning. The message's
  * rule in access-rules.ts has already been applied. An asynchronous handler must return its promise, so that a rejection is
- * caught and closes the connection.
+ * caught and closes the connection. A handler may also be a generator, as a Kafka handler may.
  */
 export type MessageHandler<Name extends BodyName> = (
   context: MessageContext,

@@ -15,10 +15,10 @@ import type { MessageContext, MessageHandler } from './handler.js';
 const timeoutMsDefault = 30_000;
 const timeoutMsMax = 300_000;
 
-/** Maximum entries per request. Each is routed and sent separately, all within one event loop tick. */
+/** Maximum entries per request. Each is routed and sent separately. */
 const entriesMax = 10_000;
 
-export const produce: MessageHandler<'produce'> = (context, requestId, body, access) => {
+export const produce: MessageHandler<'produce'> = function* (context, requestId, body, access) {
   const acks = acksNameOf(body.acks);
   const durability = durabilityNameOf(body.minDurability);
   if (acks === undefined || durability === undefined) {
@@ -43,7 +43,7 @@ export const produce: MessageHandler<'produce'> = (context, requestId, body, acc
     : { entries: body.entries, denials: undefined };
   const request = { acks, timeoutMs, minDurability, createsTopics: true, forwards: true, entries };
   const transaction = { transactionalId, transactionVersion: 2 } as const;
-  context.operations.produce.start(transactionalId === '' ? request : { ...request, transaction }, (results) => {
+  yield* context.operations.produce.startStepwise(transactionalId === '' ? request : { ...request, transaction }, (results) => {
     let next = 0;
     const all = denials?.map((denial) => (denial === undefined ? (results[next++] as AppendResult) : failed(denial))) ?? results;
     context.respond(requestId, { produce: { results: all.map(wireResult) } });

@@ -1,6 +1,5 @@
 import type { ClientMessage } from '../../../wire/proto/generated/messages.js';
 import type { Access } from '../../authorization/access.js';
-import { watchRequest } from '../../requests/queue.js';
 import { type AccessRule, accessRules, applicationRequests } from './access-rules.js';
 import { addPartitions } from './add-partitions.js';
 import { allocateProducer } from './allocate-producer.js';
@@ -113,7 +112,7 @@ export function dispatchRequest(
   context: MessageContext,
   message: ClientMessage & { readonly body: RequestName },
   access: Access,
-): void {
+): unknown {
   const body = (message as unknown as Readonly<Record<RequestName, unknown>>)[message.body];
   const rule = accessRules[message.body] as AccessRule<unknown>;
   const refusal = applicationRequests.has(message.body) ? undefined : context.operations.administrationRefusal(context.transport);
@@ -124,6 +123,5 @@ export function dispatchRequest(
     body: unknown,
     access: Access,
   ) => unknown;
-  if (denial === undefined) watchRequest(handler(context, message.requestId, body, access));
-  else context.fail(message.requestId, denial);
+  return denial === undefined ? handler(context, message.requestId, body, access) : context.fail(message.requestId, denial);
 }

@@ -1,5 +1,5 @@
 import { api } from '../api.js';
-import { int16, int32, int64, rows, string, topicId } from '../field.js';
+import { int16, int32, int64, lazyRows, rows, string, topicId } from '../field.js';
 
 // OffsetCommit stores a consumer group's offsets.
 //
@@ -39,7 +39,7 @@ export const offsetCommit = api({
   },
   response: {
     throttleTimeMs: int32.since(3).ignorable(),
-    topics: rows({
+    topics: lazyRows({
       name: string.upTo(9).ignorable(),
       topicId: topicId.since(10).ignorable(),
       partitions: rows({ partitionIndex: int32, errorCode: int16 }),

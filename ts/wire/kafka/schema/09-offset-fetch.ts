@@ -1,5 +1,5 @@
 import { api } from '../api.js';
-import { boolean, int16, int32, int64, list, rows, string, topicId } from '../field.js';
+import { boolean, int16, int32, int64, lazyRows, list, rows, string, topicId } from '../field.js';
 
 // OffsetFetch returns a consumer group's committed offsets. From version 8, one request can cover several groups, using
 // separate fields.
@@ -41,9 +41,9 @@ export const offsetFetch = api({
   },
   response: {
     throttleTimeMs: int32.since(3).ignorable(),
-    topics: rows({
+    topics: lazyRows({
       name: string,
-      partitions: rows({
+      partitions: lazyRows({
         partitionIndex: int32,
         committedOffset: int64,
         committedLeaderEpoch: int32.since(5).default(-1).ignorable(),
@@ -52,12 +52,12 @@ export const offsetFetch = api({
       }),
     }).upTo(7),
     errorCode: int16.since(2).upTo(7).ignorable(),
-    groups: rows({
+    groups: lazyRows({
       groupId: string,
-      topics: rows({
+      topics: lazyRows({
         name: string.upTo(9).ignorable(),
         topicId: topicId.since(10).ignorable(),
-        partitions: rows({
+        partitions: lazyRows({
           partitionIndex: int32,
           committedOffset: int64,
           committedLeaderEpoch: int32.default(-1).ignorable(),

@@ -1,5 +1,5 @@
 import { api } from '../api.js';
-import { int16, int32, int64, list, rows, string } from '../field.js';
+import { int16, int32, int64, lazyRows, list, rows, string } from '../field.js';
 
 // AddPartitionsToTxn adds partitions to a transaction in the classic flow. Versions 4 and 5 are only sent between Kafka's
 // brokers, and Millrace's nodes use the peer port instead.
@@ -21,9 +21,9 @@ export const addPartitionsToTxn = api({
   },
   response: {
     throttleTimeMs: int32.default(0),
-    resultsByTopicV3AndBelow: rows({
+    resultsByTopicV3AndBelow: lazyRows({
       name: string,
-      resultsByPartition: rows({ partitionIndex: int32, partitionErrorCode: int16 }),
+      resultsByPartition: lazyRows({ partitionIndex: int32, partitionErrorCode: int16 }),
     }),
   },
 });

@@ -1,5 +1,5 @@
 import { api } from '../api.js';
-import { int16, int32, int64, rows, string } from '../field.js';
+import { int16, int32, int64, lazyRows, rows, string } from '../field.js';
 
 // TxnOffsetCommit stores a consumer group's offsets as part of a producer's transaction.
 //
@@ -36,6 +36,6 @@ export const txnOffsetCommit = api({
   },
   response: {
     throttleTimeMs: int32.default(0),
-    topics: rows({ name: string, partitions: rows({ partitionIndex: int32, errorCode: int16 }) }),
+    topics: lazyRows({ name: string, partitions: rows({ partitionIndex: int32, errorCode: int16 }) }),
   },
 });

@@ -1,5 +1,5 @@
 import { api } from '../api.js';
-import { int16, int32, rows, string } from '../field.js';
+import { int16, int32, lazyRows, rows, string } from '../field.js';
 
 // OffsetDelete deletes a group's committed offsets for topics that it no longer subscribes to.
 
@@ -17,7 +17,7 @@ export const offsetDelete = api({
   response: {
     errorCode: int16,
     throttleTimeMs: int32.default(0),
-    topics: rows({
+    topics: lazyRows({
       name: string,
       partitions: rows({ partitionIndex: int32, errorCode: int16 }),
     }),

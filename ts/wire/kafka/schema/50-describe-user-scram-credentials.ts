@@ -1,5 +1,5 @@
 import { api } from '../api.js';
-import { int8, int16, int32, rows, string } from '../field.js';
+import { int8, int16, int32, lazyRows, rows, string } from '../field.js';
 
 // DescribeUserScramCredentials lists the mechanisms and iteration counts of users. No names, or null, means all users.
 
@@ -13,7 +13,7 @@ export const describeUserScramCredentials = api({
     throttleTimeMs: int32.default(0),
     errorCode: int16,
     errorMessage: string.nullable(),
-    results: rows({
+    results: lazyRows({
       user: string,
       errorCode: int16,
       errorMessage: string.nullable(),

@@ -1,5 +1,5 @@
 import { api } from '../api.js';
-import { bytes, int8, int16, int32, rows, string } from '../field.js';
+import { bytes, int8, int16, int32, lazyRows, rows, string } from '../field.js';
 
 // AlterUserScramCredentials sets and deletes the SCRAM credentials of users. The client hashes the password.
 
@@ -14,6 +14,6 @@ export const alterUserScramCredentials = api({
   },
   response: {
     throttleTimeMs: int32.default(0),
-    results: rows({ user: string, errorCode: int16, errorMessage: string.nullable() }),
+    results: lazyRows({ user: string, errorCode: int16, errorMessage: string.nullable() }),
   },
 });

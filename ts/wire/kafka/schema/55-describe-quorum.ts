@@ -1,5 +1,5 @@
 import { api } from '../api.js';
-import { int16, int32, int64, rows, string, uint16, uuid } from '../field.js';
+import { int16, int32, int64, lazyRows, rows, string, uint16, uuid } from '../field.js';
 
 // DescribeQuorum returns the state of the metadata quorum, whose log Kafka presents as partition 0 of `__cluster_metadata`.
 //
@@ -23,9 +23,9 @@ export const describeQuorum = api({
   response: {
     errorCode: int16,
     errorMessage: string.since(2).nullable().ignorable(),
-    topics: rows({
+    topics: lazyRows({
       topicName: string,
-      partitions: rows({
+      partitions: lazyRows({
         partitionIndex: int32,
         errorCode: int16,
         errorMessage: string.since(2).nullable().ignorable(),

@@ -1,5 +1,5 @@
 import { api } from '../api.js';
-import { int16, int32, rows, string, topicId } from '../field.js';
+import { int16, int32, lazyRows, rows, string, topicId } from '../field.js';
 
 // DeleteShareGroupOffsets removes whole topics from the state of a share group that has no members.
 
@@ -13,6 +13,6 @@ export const deleteShareGroupOffsets = api({
     throttleTimeMs: int32.default(0),
     errorCode: int16,
     errorMessage: string.nullable().default(null),
-    responses: rows({ topicName: string, topicId, errorCode: int16, errorMessage: string.nullable().default(null) }),
+    responses: lazyRows({ topicName: string, topicId, errorCode: int16, errorMessage: string.nullable().default(null) }),
   },
 });
