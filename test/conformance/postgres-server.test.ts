@@ -1,9 +1,10 @@
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { randomLoopbackHost, TemporaryPostgres } from '../../ts/tools/temporary-postgres.js';
+import { randomLoopbackHost } from '../../ts/tools/temporary-postgres.js';
 import { TestAuthority } from '../support/certificates.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { TestDatabase } from '../support/postgres/database.js';
+import { type ServerOptions, startServer } from '../support/postgres/server.js';
 import { SteppedSource, validateSource } from '../support/postgres/stepped-source.js';
 
 // Tests of the PostgreSQL source that each need a server of their own.
@@ -12,8 +13,8 @@ removeDirectoriesAfterwards();
 
 const patiently = { timeout: 90_000, interval: 200 };
 
-async function newDatabase(options: Parameters<typeof TemporaryPostgres.start>[0] = {}): Promise<TestDatabase> {
-  const server = await TemporaryPostgres.start(options);
+async function newDatabase(options: ServerOptions = {}): Promise<TestDatabase> {
+  const server = await startServer(options);
   onTestFinished(() => server.remove());
   return TestDatabase.create(server, 'CREATE TABLE items (id integer PRIMARY KEY, body text); INSERT INTO items VALUES (0)');
 }

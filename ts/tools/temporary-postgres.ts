@@ -25,6 +25,8 @@ interface Options {
   readonly files?: Readonly<Record<string, string>>;
   /** An address in 127.0.0.0/8. It is random by default, so that every server can use the same port. */
   readonly host?: string;
+  /** The folder of the server's programs. The default is the installed version's. */
+  readonly programs?: string;
 }
 
 export function randomLoopbackHost(): string {
@@ -39,6 +41,7 @@ export class TemporaryPostgres {
   readonly password = randomBytes(12).toString('hex');
   readonly #directory = mkdtempSync(join(parentDirectory, 'millrace-postgres-'));
   readonly #settings: Readonly<Record<string, string>>;
+  readonly #programs: string | undefined;
   #server: { readonly child: ChildProcess; readonly exited: Promise<unknown> } | undefined;
 
   static async start(options: Options = {}): Promise<TemporaryPostgres> {
@@ -53,7 +56,8 @@ export class TemporaryPostgres {
     }
   }
 
-  private constructor({ settings, host = randomLoopbackHost() }: Options) {
+  private constructor({ settings, programs, host = randomLoopbackHost() }: Options) {
+    this.#programs = programs;
     this.host = host;
     const address = { listen_addresses: host, port: String(this.port), unix_socket_directories: '' };
     // Killing the server loses nothing without fsync, because the kernel keeps running.
@@ -98,7 +102,7 @@ export class TemporaryPostgres {
   restart(): Promise<void> {
     const settings = Object.entries(this.#settings).flatMap(([name, value]) => ['-c', `${name}=${value}`]);
     // setpriv makes the kernel stop the server if this process dies.
-    const args = ['--pdeathsig', 'QUIT', postgresProgram('postgres'), '-D', 'data', ...settings];
+    const args = ['--pdeathsig', 'QUIT', postgresProgram('postgres', this.#programs), '-D', 'data', ...settings];
     const child = spawn('setpriv', args, { ...owner, cwd: this.#directory, stdio: ['ignore', 'ignore', 'pipe'] });
     const exited = once(child, 'exit');
     this.#server = { child, exited };
@@ -144,7 +148,7 @@ export class TemporaryPostgres {
     this.#writeFile('password', this.password);
     const login = ['--username', this.user, '--pwfile', 'password', '--auth', 'scram-sha-256'];
     const args = [...login, '--encoding', 'UTF8', '--no-locale', '--no-sync', 'data'];
-    await run(postgresProgram('initdb'), args, { ...owner, cwd: this.#directory });
+    await run(postgresProgram('initdb', this.#programs), args, { ...owner, cwd: this.#directory });
     for (const [name, text] of Object.entries(files)) this.#writeFile(join('data', name), text);
   }
 

@@ -1,5 +1,6 @@
 import { afterAll, beforeAll } from 'vitest';
-import { TemporaryPostgres } from '../../../ts/tools/temporary-postgres.js';
+import type { TemporaryPostgres } from '../../../ts/tools/temporary-postgres.js';
+import { type ServerOptions, startServer } from './server.js';
 
 let databasesCount = 0;
 
@@ -54,10 +55,10 @@ export class TestDatabase {
 }
 
 /** Runs one server for the test file. Returns a function that creates a database on it. */
-export function useDatabases(settings: Readonly<Record<string, string>> = {}): (sql?: string) => Promise<TestDatabase> {
+export function useDatabases(options: ServerOptions = {}): (sql?: string) => Promise<TestDatabase> {
   let server: TemporaryPostgres;
   beforeAll(async () => {
-    server = await TemporaryPostgres.start({ settings: { max_replication_slots: '40', ...settings } });
+    server = await startServer({ ...options, settings: { max_replication_slots: '40', ...options.settings } });
   });
   afterAll(() => server?.remove());
   return (sql) => TestDatabase.create(server, sql);

@@ -73,7 +73,7 @@ export const optionalTools = {
   },
   // A Kafka client based on librdkafka.
   kcat: { probe: ['kcat', '-V'], install: 'apt-get install kcat' },
-  // Installs SeaweedFS, the S3 server of the tests, from conda-forge.
+  // Installs PostgreSQL 18 and SeaweedFS, the S3 server of the tests, from conda-forge.
   micromamba: { probe: ['micromamba', '--version'], install: 'micromamba, from the Mamba project' },
   // The programs of the PostgreSQL server. Each test starts its own server.
   postgres: {
@@ -87,6 +87,10 @@ export const optionalTools = {
   postgresAndJvm: {
     probe: ['sh', '-c', '"$0" --version && mvn --version', postgresProgram('initdb')],
     install: 'apt-get install postgresql maven default-jdk-headless',
+  },
+  postgresAndMicromamba: {
+    probe: ['sh', '-c', '"$0" --version && micromamba --version', postgresProgram('initdb')],
+    install: 'apt-get install postgresql; micromamba, from the Mamba project',
   },
   micromambaAndKcat: {
     probe: ['sh', '-c', 'micromamba --version && kcat -V'],

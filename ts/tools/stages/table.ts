@@ -147,6 +147,16 @@ const otherClients: readonly Stage[] = [
   conformanceStage('transactions-go', ['transactions-go'], 'go'),
 ];
 
+/** The connectors' tests again, on PostgreSQL 18. One file runs at a time, because the first one installs the server. */
+const onPostgres18: Stage = {
+  name: 'postgres-all-on-18',
+  command: [...vitest('conformance'), '--no-file-parallelism', '--exclude=**/*-example.*', 'test/conformance/postgres-'],
+  ...vitestResults,
+  env: { MILLRACE_POSTGRES_18: '1' },
+  needs: 'postgresAndMicromamba',
+  secondsMax: 2400,
+};
+
 /** The stages of `npm run conformance`: all third-party clients and Kafka's command-line tools. */
 export const conformanceStages: readonly Stage[] = [...mainClients, ...otherClients];
 
@@ -192,6 +202,7 @@ export const allStages: readonly Stage[] = [
     secondsMax: 1800,
   },
   ...otherClients,
+  onPostgres18,
   { name: 'cluster-faults', command: vitest('cluster-faults'), ...vitestResults, needs: 'clusterFaults', secondsMax: 1200 },
   { name: 'package', command: [process.execPath, 'dist/tools/package.js'], count: byExitCode, secondsMax: 600 },
   { name: 'packages', command: vitest('packages'), ...vitestResults, needs: 'debianContainer', secondsMax: 1800 },
