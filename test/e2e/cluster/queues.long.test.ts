@@ -55,6 +55,41 @@ test('/metrics reports the unfinished records of a queue as its lag', async () =
   await expect.poll(async () => (await metricsOf(cluster.node(coordinatorId).url)).get(series), patience).toBe(3);
 }, 90_000);
 
+test('/metrics counts the records that a queue skips, by group and topic', async () => {
+  const { partitions } = await client.admin.createTopic('skipping', { partitions: 1 });
+  await client.producer().send({ topic: 'skipping', value: 'job' });
+  const queue = queueOf(client, 'skipping');
+  await (await queue[Symbol.asyncIterator]().next()).value.reject();
+  await queue.close();
+  const leader = cluster.node(partitions[0]?.replicas[0] ?? 0);
+  const series = 'millrace_share_group_skipped_records_total{group="skipping",topic="skipping",reason="rejected"}';
+  await expect.poll(async () => (await metricsOf(leader.url)).get(series), patience).toBe(1);
+  expect(leader.log.join()).toContain('a share group skipped records that a member rejected');
+}, 90_000);
+
+test('postponed and archiving records survive a crash of every node', async () => {
+  await client.admin.createTopic('stored', { partitions: 1 });
+  await client.admin.alterGroupConfigs('stored', { 'errors.deadletterqueue.topic.name': 'dlq.stored' });
+  const producer = client.producer();
+  await Promise.all(['tomorrow', 'soon', 'rejected'].map((value) => producer.send({ topic: 'stored', value })));
+  const queue = queueOf(client, 'stored');
+  const next = async () => (await queue[Symbol.asyncIterator]().next()).value;
+  const [tomorrow, soon, rejected] = [await next(), await next(), await next()];
+  await Promise.all([tomorrow.release({ delayMs: 86_400_000 }), soon.release({ delayMs: 5000 }), rejected.reject()]);
+  await Promise.all(cluster.nodeIds.map((nodeId) => cluster.node(nodeId).kill('SIGKILL')));
+  await Promise.all(cluster.nodeIds.map((nodeId) => cluster.start(nodeId)));
+  await untilInSync('stored');
+  const again = await next();
+  expect(again).toMatchObject({ value: 'soon', deliveryCount: 2 });
+  await again.acknowledge();
+  const partition = async () => (await client.admin.describeGroup('stored')).partitions[0];
+  expect(await partition()).toMatchObject({ lag: 2, postponed: 1, archiving: 1 });
+  await client.admin.createTopic('dlq.stored', { configs: { 'errors.deadletterqueue.group.enable': 'true' } });
+  await expect.poll(partition, patience).toMatchObject({ lag: 1, postponed: 1, archiving: 0 });
+  expect([...(await client.fetch({ topic: 'dlq.stored', partition: 0, offset: 0 })).records]).toHaveLength(1);
+  await queue.close();
+}, 120_000);
+
 test('a member keeps its record when its node shuts down, and acknowledges it through another', async () => {
   const { partitions } = await client.admin.createTopic('kept', { partitions: 1 });
   await client.producer().send({ topic: 'kept', value: 'job' });

@@ -122,10 +122,6 @@ test('a handler that throws gets the record up to the delivery limit, and its er
   await expect.poll(() => lagsOf('poison'), patience).toEqual([0]);
   await Promise.all([queue.close(), running]);
   expect([counts, errors.length]).toEqual([[1, 2, 3, 4, 5], 5]);
-  const metrics = () => Promise.all(cluster.gateways.map(async (gateway) => (await fetch(`http://${gateway}/metrics`)).text()));
-  await expect
-    .poll(async () => (await metrics()).join(), { ...patience, interval: 250 })
-    .toContain('millrace_share_group_skipped_records_total{group="poison",topic="poison",reason="delivery-limit"} 1');
 });
 
 test('with deadLetterTopic, jobs that fail or cannot be decoded become dead letters, whichever nodes lead the partitions', async () => {

@@ -115,7 +115,7 @@ describe.each(['native', 'library'])('with --websocket-implementation %s', (sock
       await setAcls(acls, worker);
       await (await queueOf('dlq.jobs')[Symbol.asyncIterator]().next()).value.reject();
       const { records } = await admin.fetch({ topic: 'dlq.jobs', partition: 0, offset: 0, minBytes: 1, maxWaitMs: 10_000 });
-      expect(records.map(({ value }) => Buffer.from(value ?? []).toString())).toEqual(['first']);
+      expect(Array.from(records, ({ value }) => Buffer.from(value ?? []).toString())).toEqual(['first']);
       alice.destroy();
     },
   );

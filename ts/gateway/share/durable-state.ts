@@ -1,7 +1,7 @@
 import type { GroupConfig } from '../../model/group-config.js';
 import type { GroupRejection } from '../../model/group-requests.js';
 import type { Offset } from '../../model/offset.js';
-import type { Failure, PartitionDescription } from '../../model/ports.js';
+import type { Clock, Failure, PartitionDescription } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import type { SharePartitionKey, ShareState } from '../../model/share-requests.js';
 import type { GroupRouting } from '../operations/group-routing.js';
@@ -24,11 +24,18 @@ export const coordinatorFull: Failure = {
 };
 
 /**
+ * After a write of more than `rangesMin` ranges, the next one waits in proportion to their number, for up to 100 ms. Otherwise a
+ * partition with thousands of postponed records would keep its thread and its coordinator busy with rewriting them.
+ */
+const pacing = { rangesMin: 2_000, rangesPerMs: 100 };
+
+/**
  * A share partition's state at its group's coordinator. One write is in flight at a time, and carries the whole state. All
  * changes that happen meanwhile share the next one.
  */
 export class DurableState {
   readonly #store: StateStore;
+  readonly #clock: Pick<Clock, 'after'>;
   readonly #key: SharePartitionKey;
   readonly #routed: RoutedPartition;
   #stateEpoch = 0;
@@ -38,9 +45,10 @@ export class DurableState {
   /** The callbacks of the next write. */
   #waiting: Done<undefined>[] = [];
 
-  constructor(store: StateStore, groupId: string, routed: RoutedPartition) {
+  constructor(store: StateStore, clock: Pick<Clock, 'after'>, groupId: string, routed: RoutedPartition) {
     const { topicId, partition } = routed.route;
     this.#store = store;
+    this.#clock = clock;
     this.#key = { groupId, topicId, partition };
     this.#routed = routed;
   }
@@ -85,10 +93,16 @@ export class DurableState {
       if (written.ok) this.#storedVersion = version;
       const result = written.ok ? written : failed(writeFailureOf(written.error, this.#key));
       for (const done of waiting) done(result);
-      this.#isWriting = false;
-      if (this.#abandonedFor !== undefined) for (const done of this.#waiting.splice(0)) done(failed(this.#abandonedFor));
-      else if (this.#waiting.length > 0) this.#start(window);
+      const rangesCount = state.unfinished.length;
+      if (rangesCount <= pacing.rangesMin) this.#startNext(window);
+      else this.#clock.after(rangesCount / pacing.rangesPerMs, () => this.#startNext(window));
     });
+  }
+
+  #startNext(window: InFlightWindow): void {
+    this.#isWriting = false;
+    if (this.#abandonedFor !== undefined) for (const done of this.#waiting.splice(0)) done(failed(this.#abandonedFor));
+    else if (this.#waiting.length > 0) this.#start(window);
   }
 }
 

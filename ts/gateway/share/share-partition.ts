@@ -88,7 +88,7 @@ export class SharePartition implements TailFollower {
     this.#ports = ports;
     this.#onClosed = onClosed;
     this.#members = new Admissions(total);
-    this.#durable = new DurableState(ports.store, groupId, routed);
+    this.#durable = new DurableState(ports.store, ports.clock, groupId, routed);
     this.#reader = new LogReader(routed, ports.copy);
     this.waiters = new Waiters(ports.deadlines, (memberId) => this.#hasRecordsFor(memberId));
     this.#expiryAlarm = new Alarm(ports.deadlines, () => this.#expire());

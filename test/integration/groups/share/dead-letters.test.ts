@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { deadLetterTopicConfigs } from '../../../../ts/gateway/share/dead-letters.js';
 import { reviewIntervalMs } from '../../../../ts/gateway/share/share-partition.js';
 import type { GroupConfig } from '../../../../ts/model/group-config.js';
+import { offset } from '../../../../ts/model/offset.js';
 import { recordWork } from '../../../../ts/native/codec.js';
 import { batchOf } from '../../../../ts/wire/records/build.js';
 import { BatchHeader, recordsOf } from '../../../../ts/wire/records/header.js';
@@ -50,8 +51,8 @@ describe('dead letters', () => {
     await world.acknowledge('one', 2, 2, 'release');
     expect(await world.fetch('one')).toEqual(['c/2']);
     await world.advance(world.config.shareRecordLockDurationMs + 100);
-    const headers = (offset: string, count: string, message: string) =>
-      Object.entries({ topic: 't', partition: '0', offset, group: groupId, 'delivery.count': count, message }).map(
+    const headers = (at: string, count: string, message: string) =>
+      Object.entries({ topic: 't', partition: '0', offset: at, group: groupId, 'delivery.count': count, message }).map(
         ([name, value]) => [`__dlq.errors.${name}`, value],
       );
     expect(lettersIn(world)).toEqual([
@@ -187,6 +188,28 @@ describe('postponed records', () => {
     const fetch = world.startFetch('one', { waitMs: 5000 });
     await world.advance(1200, 100);
     expect(fetch.value).toHaveLength(1);
+  });
+
+  test('a state with thousands of ranges is not rewritten without a pause', async () => {
+    const world = await worldWith([], { sharePartitionMaxRecordLocks: 4000 });
+    storeValues(world.leader.shard, 0, Array(3000).fill('a'));
+    await world.fetch('one', { recordsMax: 3000 });
+    const acknowledgements = Array.from({ length: 2999 }, (_, at) => ({
+      first: offset(at),
+      last: offset(at),
+      type: 'release' as const,
+      delayMs: hourMs + 100 * at,
+    }));
+    world.leader.shares.acknowledge(
+      { groupId, memberId: 'one' },
+      [{ topicId: world.leader.topicId, partition: 0, acknowledgements }],
+      () => undefined,
+    );
+    const pending = world.startAcknowledge('one', 2999, 2999, 'accept');
+    await world.settle();
+    expect(pending.value).toBeUndefined();
+    await world.advance(30);
+    expect(pending.value).toBe('ok');
   });
 
   test('only a release can have a delay, of at most a day', async () => {
