@@ -229,7 +229,11 @@ test('the queue example retries the order that fails, and a second copy repeats 
   const { child, ended, waitForOutput } = start(process.execPath, 'queue.mjs');
   await waitForOutput(/labelled order 2/);
   child.kill('SIGINT');
-  expect(await ended).toEqual({ status: 0, output: 'Error: the printer jammed on order 2\nlabelled order 2, attempt 2\n' });
+  expect(await ended).toEqual({
+    status: 0,
+    output:
+      'RecordError: shop-orders-0 at offset 2: the handler failed: the printer jammed on order 2\nlabelled order 2, attempt 2\n',
+  });
   await client.close();
 });
 
