@@ -184,6 +184,7 @@ export interface HarnessOptions {
 export class FilterHarness {
   readonly shard = new MemoryShard();
   readonly clock = new ManualClock();
+  readonly cluster = new MemoryCluster();
   readonly sendBudget: SendBudget;
   readonly subscriptions: Subscriptions;
   readonly subscribers: Subscriber[] = [];
@@ -202,8 +203,8 @@ export class FilterHarness {
     pushSizeMax = 1 << 20,
     alwaysYields = false,
   }: HarnessOptions = {}) {
-    const { clock, shard } = this;
-    const [cluster, deadlines] = [new MemoryCluster(), new Deadlines(clock)];
+    const { clock, cluster, shard } = this;
+    const deadlines = new Deadlines(clock);
     cluster.add('t', 1);
     this.#handle = cluster.topics.get('t')?.partitions[0]?.handle ?? -1;
     const read = shard.read.bind(shard);

@@ -233,6 +233,29 @@ test.each([{ waitingSizeMax: 1 }, { elementsMax: 1 }])(
   },
 );
 
+test.each([
+  [
+    'fails with a retriable error if compaction has removed its record and the tombstone',
+    'k',
+    { error: { error: 'overloaded' } },
+  ],
+  ['returns its record if compaction has removed only other keys', 'other', { value: { partition: 0 } }],
+])('a lookup that outlasts delete.retention.ms %s', async (_, deleted, expected) => {
+  const harness = new FilterHarness({ latestValuesSizeMax: 1, readSizeMax: 1 });
+  harness.cluster.configs.set('t', { 'delete.retention.ms': '0' });
+  for (const key of ['k', ...Array.from({ length: 40 }, (_, index) => `filler ${index}`)]) harness.write([{ key }]);
+  harness.write([{ key: deleted, isTombstone: true }]);
+  harness.write([{ key: 'last' }]);
+  const flow = new RequestFlow();
+  const found = lookUp(harness, { flow });
+  // The first push has the key's old record.
+  for (let count = 0; count < 1000 && flow.scannedSize === 0; count++) await harness.shard.runOne(0);
+  harness.compact();
+  harness.compact();
+  await harness.settle();
+  expect(await found).toMatchObject(expected);
+});
+
 test('a lookup ends when its client has stopped waiting', async () => {
   const harness = new FilterHarness();
   harness.write([{ key: 'k' }]);

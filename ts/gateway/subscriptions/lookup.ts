@@ -5,16 +5,18 @@ import type { Offset } from '../../model/offset.js';
 import type { Batches, Failure } from '../../model/ports.js';
 import { parseFilter, type RecordFilter } from '../../model/record-filter.js';
 import { failed, ok, type Result } from '../../model/result.js';
+import { effectiveConfig } from '../../model/topic-config.js';
 import { BatchHeader, recordsOf } from '../../wire/records/header.js';
 import { absent } from '../../wire/records/scan.js';
 import { type SparseRecord, sparseBatch } from '../../wire/records/sparse.js';
 import type { Access } from '../authorization/access.js';
 import type { Deadline } from '../deadlines.js';
 import { runningQueue } from '../requests/queue.js';
-import type { Routing } from '../routing.js';
+import type { RoutedPartition, Routing } from '../routing.js';
 import { Flow, type SocketWriter } from './backpressure.js';
 import { ScannedRecord } from './filtered/scanner.js';
 import { bodyOf, selectionOf } from './filtered/selection.js';
+import { runSteps, type Steps } from './filtered/steps.js';
 import type { Push, SubscriberEvent } from './ports.js';
 import type { Subscription, SubscriptionOwner } from './subscription.js';
 import type { Subscriptions } from './subscriptions.js';
@@ -37,7 +39,7 @@ export interface LookupRequest {
 
 type Done = (result: Result<FoundRecord | undefined, Failure>) => void;
 
-/** Below the 30 s after which the SDK gives up. What was loaded until then is kept, so a retry goes on from there. */
+/** Below the 30 s after which the SDK gives up. What was loaded until then is kept, so a retry continues from there. */
 const timeoutMs = 25_000;
 const pollMs = 100;
 const timedOut: Failure = {
@@ -89,6 +91,12 @@ export class RequestFlow extends Flow {
   }
 }
 
+interface PartitionRecord extends SparseRecord {
+  readonly routed: RoutedPartition;
+  readonly leaderEpoch: number;
+  readonly isTombstone: boolean;
+}
+
 class Lookup implements SubscriptionOwner, Deadline {
   readonly flow: Flow;
   readonly ports: Subscriptions;
@@ -103,7 +111,9 @@ class Lookup implements SubscriptionOwner, Deadline {
   #tick: number;
   /** The partitions that have not been read to their end. */
   readonly #unread = new Set<number>();
-  readonly #latest = new Map<number, SparseRecord & { readonly isTombstone: boolean; readonly leaderEpoch: number }>();
+  readonly #latest = new Map<number, PartitionRecord>();
+  /** Whether compaction has removed records from a part of the log that the lookup depends on. */
+  #isCompacted = false;
 
   constructor(all: Subscriptions, { flow, isAbandoned }: LookupRequest, done: Done) {
     this.#isAbandoned = isAbandoned;
@@ -133,7 +143,7 @@ class Lookup implements SubscriptionOwner, Deadline {
         if (!result.ok && result.error.error === 'limit-exceeded')
           return this.#finish(failed({ ...result.error, error: 'overloaded' }));
         if (!result.ok) return this.#finish(result);
-        // The response's offsets may come from the last tail. A reader's are from the leader, and include every acknowledged write.
+        // The offsets in `result` may be out of date. `startEnd` comes from the leader, so it includes every acknowledged write.
         for (const { partition, next, startEnd } of this.#subscription?.readers ?? [])
           if (next < startEnd) this.#unread.add(partition);
         if (this.#unread.size === 0) this.#finish(ok(undefined));
@@ -141,13 +151,14 @@ class Lookup implements SubscriptionOwner, Deadline {
     );
   }
 
-  push(_: Subscription, { routed, batches, isBehind }: Push): void {
+  push(_: Subscription, { routed, batches, isBehind, isCompacted = false }: Push): void {
     const { partition } = routed.route;
     // Nothing goes to the socket, so the bytes that were granted for this push are free again.
     this.ports.sendBudget.refresh(this.flow);
     if (this.#done === undefined) return;
-    this.#keepLast(partition, batches);
-    if (!isBehind && this.#unread.delete(partition) && this.#unread.size === 0) this.#finish(ok(this.#newest()));
+    this.#isCompacted ||= isCompacted;
+    this.#keepLast(routed, batches);
+    if (!isBehind && this.#unread.delete(partition) && this.#unread.size === 0) this.#finishWithNewest();
     else if (!this.#reserveFor(partition)) this.#finish(failed(tooManyValues));
   }
 
@@ -162,22 +173,47 @@ class Lookup implements SubscriptionOwner, Deadline {
     return release !== undefined;
   }
 
-  #newest(): FoundRecord | undefined {
+  #finishWithNewest(): void {
     // Adding partitions moves keys, and only timestamps can compare the records of different partitions.
-    const [newest] = [...this.#latest].sort(([a, first], [b, second]) => second.timestamp - first.timestamp || b - a);
-    if (newest === undefined || newest[1].isTombstone) return undefined;
-    const [partition, record] = newest;
-    const batch = sparseBatch([record], (record.offset + 1) as Offset, record.leaderEpoch, this.ports.filtered.crc32c);
-    return { partition, batch };
+    const [[, record] = []] = [...this.#latest].sort(([a, first], [b, second]) => second.timestamp - first.timestamp || b - a);
+    if (record === undefined || record.isTombstone) {
+      this.#finish(ok(undefined));
+      return;
+    }
+    const { filtered, leaders } = this.ports;
+    const { topic, route } = record.routed;
+    const batch = sparseBatch([record], (record.offset + 1) as Offset, record.leaderEpoch, filtered.crc32c);
+    const found = ok({ partition: route.partition, batch });
+    const { view } = this.routing;
+    const retentionMs = Number(effectiveConfig(view.configsOf(topic.name) ?? {}, 'delete.retention.ms', view.topicDefaults));
+    if (!this.#isCompacted || leaders.clock.monotonicMs() - this.#startedMs < retentionMs) this.#finish(found);
+    else runSteps(this.#queue ?? filtered.turns, this.#finishIfStored(record, found), () => this.#finish(failed(logChanged)));
   }
 
-  #keepLast(partition: number, { parts: [batch = new Uint8Array(0)], leaderEpoch }: Batches): void {
+  /**
+   * A lookup that outlasts `delete.retention.ms` may have read a record, and then missed its tombstone. Compaction removes a record no
+   * later than its tombstone, so a record that is still in the log was not deleted that way.
+   */
+  *#finishIfStored({ routed, offset }: PartitionRecord, found: Result<FoundRecord, Failure>): Steps {
+    const { scanner } = this.ports.filtered;
+    const read = yield* scanner.read(routed, offset, 1, 'read_committed');
+    let isStored = false;
+    const visit = (record: ScannedRecord) => {
+      isStored = record.offset === offset;
+      return 'stop' as const;
+    };
+    if (read.ok && read.value.chunk !== undefined) yield* scanner.scan(read.value.chunk, { from: offset, visit });
+    this.#finish(isStored ? found : failed(logChanged));
+  }
+
+  #keepLast(routed: RoutedPartition, { parts: [batch = new Uint8Array(0)], leaderEpoch }: Batches): void {
     const header = BatchHeader.parse(batch);
     if (!header.ok) return;
     for (const record = new ScannedRecord(header.value, recordsOf(batch, header.value)); record.next(); ) {
       const offset = record.offset as Offset;
       const isTombstone = record.valueEnd === absent;
-      this.#latest.set(partition, { offset, timestamp: record.timestamp, body: bodyOf(record), isTombstone, leaderEpoch });
+      const { timestamp } = record;
+      this.#latest.set(routed.route.partition, { routed, offset, timestamp, body: bodyOf(record), isTombstone, leaderEpoch });
     }
   }
 
@@ -190,7 +226,7 @@ class Lookup implements SubscriptionOwner, Deadline {
     this.ports.remove(subscription);
   }
 
-  /** The connection does not know its lookups, so each checks by itself whether the connection has closed or can be written again. */
+  /** The connection keeps no list of its lookups, so each lookup polls whether the connection has closed or has become writable. */
   onDeadline(): void {
     const isLate = this.ports.leaders.clock.monotonicMs() - this.#startedMs >= timeoutMs;
     this.#tick = this.ports.deadlines.add(pollMs, this);
@@ -204,7 +240,7 @@ class Lookup implements SubscriptionOwner, Deadline {
     if (done === undefined) return;
     this.ports.deadlines.remove(this.#tick, this);
     for (const release of this.#releases.values()) release();
-    // A push or the subscribe response is still being delivered.
+    // Closing is deferred, because this may run inside the subscription's own push or subscribe response.
     queueMicrotask(() => {
       subscription?.close();
       if (subscription !== undefined) this.ports.remove(subscription);
