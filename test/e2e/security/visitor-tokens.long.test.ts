@@ -263,7 +263,27 @@ test("a visitor's table drops a key whose tombstone was compacted away while it 
   expect([...table.keys()]).toEqual([]);
 });
 
-test("a connection cannot change its subject, and a subject's token issues no other", async () => {
+test("a visitor's table loads again when a new token allows other keys", async () => {
+  const topic = 'teams';
+  await createTopic(topic);
+  const producer = root.producer();
+  for (const key of ['red/1', 'blue/1']) await producer.send({ topic, key, value: 'v' });
+  let team = 'red';
+  const token = async () =>
+    (await tokenOf('ann', topic, { readTopics: [{ topic, keyPrefixes: [`${team}/`] }], lifetimeMs: 5000 })).token;
+  const visitor = await connect(urlOf(1), { auth: { token } });
+  onTestFinished(() => visitor.destroy());
+  const table = visitor.table(topic);
+  await table.ready();
+  expect([...table.keys()]).toEqual(['red/1']);
+  const statuses: string[] = [];
+  table.on('status', (status) => statuses.push(status));
+  team = 'blue';
+  await expect.poll(() => statuses, patience).toContain('live');
+  expect([...table.keys()]).toEqual(['blue/1']);
+});
+
+test('a connection cannot change its subject, and a token with a subject cannot issue tokens', async () => {
   const limits = { writeTopics: ['orders'] };
   const eve = await tokenOf('eve', '', limits);
   expect((await rest(urlOf(1), eve, 'POST /api/v1/tokens', { subject: 'fay', ...limits })).status).toBe(403);

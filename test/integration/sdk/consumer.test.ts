@@ -616,7 +616,7 @@ test('more consumers of one topic than the node allows requests in flight share 
   expect(server.connectionsCount).toBe(1);
 });
 
-test('a node without filters is refused whatever it would ignore, and a table without a filter still works', async () => {
+test('on a node that does not support filters, requests that need them fail, and a table without a filter still works', async () => {
   const { server, client, consume } = await setUp({ t: 1, u: 1 });
   server.features = [];
   server.dropAllConnections();

@@ -133,6 +133,35 @@ describe('leaving a node whose connection stays open', () => {
     expect(nodes[0].dialsCount).toBeLessThanOrEqual(5);
   });
 
+  test('waits longer after each move, until a push gets through a link that is too slow for probes as well', async () => {
+    const { model, client, nodes } = await connected();
+    // On each new connection, a push takes 6 s, and holds back the responses to probes of that node.
+    let isDelivered = false;
+    for (let move = 0; move < 6 && !isDelivered; move++) {
+      const node = nodes[(client.nodeId ?? 0) - 1] as (typeof nodes)[number];
+      node.state = 'frozen';
+      for (let ms = 0; ms < 6000 && model.losses.length === move; ms += 250) await model.run(250);
+      node.state = 'up';
+      isDelivered = model.losses.length === move;
+    }
+    expect(isDelivered).toBe(true);
+  });
+
+  test('with one address, a table is stale for as long as its node is isolated', async () => {
+    const model = new ModelNodes();
+    model.server.create('t', 1);
+    const table = (await model.connect({}, 'node:1')).table('t');
+    const statuses: string[] = [];
+    table.on('status', (status) => statuses.push(status));
+    await model.run(100);
+    model.nodes[0].isIsolated = true;
+    await model.run(25_000);
+    expect(statuses).toEqual(['live', 'stale']);
+    model.nodes[0].isIsolated = false;
+    await model.run(11_000);
+    expect(statuses).toEqual(['live', 'stale', 'live']);
+  });
+
   test('stays when its own event loop is blocked again and again', async () => {
     const { model, client } = await connected();
     for (let turn = 0; turn < 100; turn++) {

@@ -29,6 +29,8 @@ export class ModelPartition {
   batches: StoredBatch[] = [];
   logStart = 0;
   leaderEpoch = 1;
+  /** Nothing is pushed. */
+  isUnreadable = false;
   /** Pushes of latest values claim to stop short of the end. */
   isBehind = false;
   lagMs = 0;

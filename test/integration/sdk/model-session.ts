@@ -109,7 +109,7 @@ export class ModelSession {
 
   #push(subscription: Subscription, one: SubscribedPartition): void {
     const partition = one.topic.partitions[one.partition];
-    if (partition === undefined) return;
+    if (partition === undefined || partition.isUnreadable) return;
     if (one.offset < partition.logStart) {
       const offsetOutOfRange = { requestedOffset: one.offset, offset: partition.logStart };
       const base = { subscriptionId: subscription.id, topicId: one.topic.topicIdBytes, partition: one.partition };

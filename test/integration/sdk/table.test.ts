@@ -1,5 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
+import { errors } from '../../../ts/model/errors.js';
 import { systemClock } from '../../../ts/sdk/core/clock.js';
 import { json, type Skip, type TableChange, type TableStatus, text } from '../../../ts/sdk/core/index.js';
 import { attributeBits } from '../../../ts/wire/records/header.js';
@@ -7,6 +8,7 @@ import { type KeptRecord, storeBatch, storeMarker } from './compacted-batches.js
 import { connectToModel, until } from './model-client.js';
 import type { ModelPartition } from './model-log.js';
 import { ModelServer } from './model-server.js';
+import { wireError } from './model-session.js';
 
 const hourMs = 3_600_000;
 const asText = { keyDeserializer: text.deserialize, valueDeserializer: text.deserialize };
@@ -162,6 +164,22 @@ test('a table is stale while its node reports that it is behind the partition', 
   append('b', '2');
   await until(() => table.status === 'live');
   expect(statuses).toEqual(['live', 'stale', 'live']);
+});
+
+test('a table is stale from a temporary failure of a partition until it has read that partition to its end', async () => {
+  const { server, client, partition, append, open } = await setUp();
+  const { table, statuses } = open();
+  await table.ready();
+  partition().isUnreadable = true;
+  append('a', '1');
+  const error = { ...wireError('overloaded'), code: errors['storage-failed'].code };
+  server.notify({ event: { subscriptionId: 1, topicId: server.topic('t').topicIdBytes, partition: 0, failed: { error } } });
+  for (let count = 0; count < 10; count++) await client.admin.ping();
+  expect(statuses).toEqual(['live', 'stale']);
+  partition().isUnreadable = false;
+  server.pushSoon();
+  await until(() => table.status === 'live');
+  expect(table.get('a')).toBe('1');
 });
 
 test('with a retention of tombstones below the time between checks, a table rebuilds when its node reports compaction', async () => {

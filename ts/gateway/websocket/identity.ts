@@ -1,6 +1,7 @@
+import { hash } from 'node:crypto';
 import type { Failure } from '../../model/errors.js';
 import type { ClientTransport } from '../../model/listeners.js';
-import { anonymous, hasSameLimits } from '../../model/security/principal.js';
+import { anonymous, hasSameLimits, isKeyLimited } from '../../model/security/principal.js';
 import type { Identity, Credentials as WireCredentials } from '../../wire/proto/generated/messages.js';
 import type { Draft } from '../../wire/proto/messages.js';
 import {
@@ -53,9 +54,11 @@ export class ConnectionIdentity {
   /** What the client is told about its login. `undefined` if security is off. */
   get description(): Draft<Identity> | undefined {
     if (!this.#ports.authorizer.isEnforced) return undefined;
-    const { name, expiresAtMs } = this.caller.principal;
+    const { name, expiresAtMs, scope } = this.caller.principal;
     const expiresInMs = expiresAtMs && Math.max(0, Math.floor(expiresAtMs - this.#ports.clock.wallMs()));
-    return { principal: name, expiresInMs: expiresInMs && Math.min(expiresInMs, Number.MAX_SAFE_INTEGER) };
+    // Entries without keys are part of the hash, because one can lift the limit of another.
+    const keyLimitsId = scope?.some(isKeyLimited) ? hash('sha256', JSON.stringify(scope), 'base64') : '';
+    return { principal: name, expiresInMs: expiresInMs && Math.min(expiresInMs, Number.MAX_SAFE_INTEGER), keyLimitsId };
   }
 
   /** Handles Hello. `done` is called before this returns, unless there are credentials to check. */

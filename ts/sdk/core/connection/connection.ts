@@ -39,7 +39,7 @@ import {
 import { NodeCheck } from './node-check.js';
 import { NodeClock } from './node-clock.js';
 import { PendingRequests } from './pending.js';
-import { SilenceWatch } from './silence.js';
+import { StallWatch } from './stall-watch.js';
 import { TokenRefresh } from './token-refresh.js';
 import { type CloseInfo, closeCodeBase, closedNormally, type Dial, type Transport } from './transport.js';
 
@@ -69,8 +69,8 @@ export interface KnownCluster {
 export interface Listener {
   onOpen?(welcome: Welcome): void;
   onLost?(): void;
-  /** The connection is still open, but a ping has gone unanswered. Nothing has arrived since this monotonic time. */
-  onSilence?(sinceMs: number): void;
+  /** The connection is still open, but a ping has gone unanswered or the node is isolated. Pushes may be missing since this monotonic time. */
+  onStall?(sinceMs: number): void;
   onPush?(push: Push): void;
   onEvent?(event: SubscriptionEvent): void;
   /** Receives the other messages that respond to no request, such as a group's assignments. */
@@ -123,7 +123,9 @@ export class Connection {
   readonly #addresses: Addresses;
   /** Set while the connection is open, if there are other addresses. */
   #nodeCheck: NodeCheck | undefined;
-  readonly #silence: SilenceWatch;
+  /** See `NodeCheckPorts.silentCountMax`. */
+  #silentCountMax = 1;
+  readonly #stalls: StallWatch;
   /** The credentials in the latest Hello. `isNew` is set if they were fetched for it. */
   #login: { readonly credentials: Draft<Credentials>; readonly isNew: boolean } | undefined;
   /** Set while the connection is open, if its token can be replaced. */
@@ -133,11 +135,11 @@ export class Connection {
   constructor(settings: ConnectionSettings, runtime: ConnectionRuntime, cluster: KnownCluster = { id: undefined }) {
     this.#settings = settings;
     this.#runtime = runtime;
-    this.#silence = new SilenceWatch({
+    this.#stalls = new StallWatch({
       clock: runtime.clock,
       ping: () => this.#sendPing(),
-      onSilence: (sinceMs) => {
-        for (const listener of [...this.#listeners]) listener.onSilence?.(sinceMs);
+      onStall: (sinceMs) => {
+        for (const listener of [...this.#listeners]) listener.onStall?.(sinceMs);
       },
     });
     this.#cluster = cluster;
@@ -160,6 +162,11 @@ export class Connection {
   /** Whether the node supports filters, latest values, tagged pushes and the lookup of a key. */
   get hasFilters(): boolean {
     return this.welcome?.features.includes(filtersFeature) ?? false;
+  }
+
+  /** Whether the node has been cut off from its cluster for a while, so that it may not know of the latest writes. */
+  get isNodeIsolated(): boolean {
+    return this.#stalls.isIsolated;
   }
 
   /** Converts the node's time in a message that has just arrived to the local monotonic clock. 0, for no time, becomes now. */
@@ -417,9 +424,10 @@ export class Connection {
 
   #sendPing(): void {
     const requestedMs = this.#now();
-    this.#silence.onPing();
+    this.#stalls.onPing();
     const onPong = (pong: unknown) => {
       this.#nodeClock.noteResponse((pong as Pong).nowMs, requestedMs, this.#now());
+      this.#stalls.onPong((pong as Pong).isIsolated);
       this.#nodeCheck?.onStatus((pong as Pong).isIsolated);
     };
     this.#sendRequest({ ping: {} }, 'pong', this.#settings.pingTimeoutMs, onPong).catch(() => undefined);
@@ -517,11 +525,22 @@ export class Connection {
   #startNodeCheck({ clusterId, isIsolated }: Welcome): void {
     const { dial, clock } = this.#runtime;
     const { all: urls, current: currentUrl } = this.#addresses;
-    const leave = (toUrl: string, reason: string) => {
+    const leave = (toUrl: string, reason: string, nextSilentCountMax: number) => {
+      this.#silentCountMax = nextSilentCountMax;
       this.#addresses.prefer(toUrl);
       this.reset(reason);
     };
-    this.#nodeCheck = new NodeCheck({ dial, clock, hello: () => this.#hello, urls, currentUrl, clusterId, leave });
+    const silentCountMax = this.#silentCountMax;
+    this.#nodeCheck = new NodeCheck({
+      dial,
+      clock,
+      hello: () => this.#hello,
+      urls,
+      currentUrl,
+      clusterId,
+      silentCountMax,
+      leave,
+    });
     this.#nodeCheck.onStatus(isIsolated);
   }
 
@@ -530,7 +549,7 @@ export class Connection {
     this.#phase = this.#decide({ type: 'received' }).phase;
     this.#nodeCheck?.onMessage();
     const decoded = decodeServerMessage(bytes);
-    this.#silence.onMessage(decoded.ok && decoded.value.body === 'push' && decoded.value.push.sentAtMs > 0);
+    this.#stalls.onMessage(decoded.ok && decoded.value.body === 'push' && decoded.value.push.sentAtMs > 0);
     if (!decoded.ok) this.reset(`invalid message from the server: ${decoded.error}`);
     else if (decoded.value.requestId === 0) this.#handleNotification(decoded.value);
     else this.#handleResponse(decoded.value);
@@ -610,7 +629,7 @@ export class Connection {
     this.#welcome = undefined;
     this.#nodeCheck?.close();
     this.#nodeCheck = undefined;
-    this.#silence.stop();
+    this.#stalls.stop();
     this.#tokenRefresh?.close();
     this.#runtime.observe('connection.lost', { url: this.#addresses.current, code, reason: cause });
     this.#pending.failAll(this.#closeError ?? connectionLost(cause));

@@ -8,7 +8,8 @@ import { closedNormally, type Dial } from './transport.js';
 //
 // Silence alone does not show that a node is frozen: a large message may be crossing a slow link, or the client's own event loop
 // may have been blocked. The client therefore probes the same node first. A node that is merely behind a slow link completes that
-// probe before any other node, which is probed a second later.
+// probe before any other node, which is probed a second later. If the probe is stuck behind the large message too, the client moves,
+// and the next node sends the same message. Each move from a new connection therefore doubles the wait, until the message gets through.
 //
 // An isolated node is left only for one that is not isolated. When the whole cluster has no controller, clients stay where they are.
 
@@ -19,12 +20,16 @@ export interface NodeCheckPorts {
   readonly urls: readonly string[];
   readonly currentUrl: string;
   readonly clusterId: string;
-  leave(toUrl: string, reason: string): void;
+  /** How many reports of silence pass before other nodes are probed. */
+  readonly silentCountMax: number;
+  leave(toUrl: string, reason: string, nextSilentCountMax: number): void;
 }
 
 const probeTimeoutMs = 5_000;
 /** While a condition lasts, probes are repeated only on every fifth report, so that they do not add to a cluster's trouble. */
 const probeEvery = 5;
+/** A connection counts as new for this long. */
+const newConnectionMs = 30_000;
 
 /** Watches one open connection. The connection reports silence and pongs about once per second. */
 export class NodeCheck {
@@ -34,9 +39,11 @@ export class NodeCheck {
   /** Consecutive reports of silence. Negative after the node has completed a probe, which delays the next one. */
   #silentCount = 0;
   #isolatedCount = 0;
+  readonly #openedMs: number;
 
   constructor(ports: NodeCheckPorts) {
     this.#ports = ports;
+    this.#openedMs = ports.clock.monotonicMs();
   }
 
   onMessage(): void {
@@ -47,7 +54,7 @@ export class NodeCheck {
   onSilence(): void {
     this.#silentCount++;
     if (this.#silentCount === 1) this.#probe(this.#ports.currentUrl);
-    else if (this.#silentCount > 1) this.#probeOthers();
+    else if (this.#silentCount > this.#ports.silentCountMax) this.#probeOthers();
   }
 
   onStatus(isIsolated: boolean): void {
@@ -93,7 +100,9 @@ export class NodeCheck {
     if (url === ports.currentUrl) {
       if (this.#silentCount > 0) this.#silentCount = 1 - probeEvery;
       this.onStatus(isIsolated);
-    } else if (this.#silentCount > 1) ports.leave(url, 'the node stopped responding');
-    else if (this.#isolatedCount > 0 && !isIsolated) ports.leave(url, 'the node is cut off from the rest of the cluster');
+    } else if (this.#silentCount > ports.silentCountMax) {
+      const isNew = ports.clock.monotonicMs() - this.#openedMs < newConnectionMs;
+      ports.leave(url, 'the node stopped responding', isNew ? 2 * ports.silentCountMax : 1);
+    } else if (this.#isolatedCount > 0 && !isIsolated) ports.leave(url, 'the node is cut off from the rest of the cluster', 1);
   }
 }

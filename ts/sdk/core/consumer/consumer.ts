@@ -46,9 +46,6 @@ interface TableHooks {
   onPushStart(push: Push, delayMs: number): void;
   /** Called when the loop has finished with the last batch of the push. */
   onPushEnd(push: Push): void;
-  /** Called when a ping goes unanswered. Nothing has arrived from the node since `sinceMs`. */
-  onSilence(sinceMs: number): void;
-  onConnectionLost(): void;
 }
 
 /** Makes a consumer read for a group member. It starts without partitions, and the member adds and removes them. */
@@ -436,9 +433,7 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
       onOpen: () => this.#sync(),
       onLost: () => {
         for (const reader of this.#readers) reader.handleConnectionLost();
-        this.#owner.table?.onConnectionLost();
       },
-      onSilence: (sinceMs) => this.#owner.table?.onSilence(sinceMs),
       onEnd: (error) => {
         this.#connectionError = error;
         for (const reader of this.#readers) reader.close();

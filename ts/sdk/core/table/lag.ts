@@ -8,7 +8,7 @@ const liveBelowMs = 1_000;
 export class Lag {
   readonly #clock: Clock;
   /**
-   * The partitions whose records do not add up to a consistent state, because a push is being read or the last one stopped short
+   * The partitions whose records are not a consistent state yet, because a push is being read or the last one stopped short
    * of the end. Each has the time at which the first such push was sent. The oldest comes first.
    */
   readonly #incompleteSince = new Map<number, number>();
@@ -44,8 +44,8 @@ export class Lag {
     this.#isBehind ||= this.ms > staleAboveMs;
   }
 
-  /** Nothing has arrived since `sinceMs`, not even the response to a ping. */
-  handleSilence(sinceMs: number): void {
+  /** Pushes may be missing since `sinceMs`, because the link, the node or a partition has failed. */
+  handleStall(sinceMs: number): void {
     if (!this.#isBehind) this.#last = { delayMs: 0, readAtMs: sinceMs };
     this.#isBehind = true;
   }

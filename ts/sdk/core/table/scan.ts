@@ -42,9 +42,9 @@ export interface ScanListener {
   /** `lag.isBehind` has become true. The scan runs checks until it is false again. */
   onBehind(): void;
   onConnectionLost(): void;
-  /** The records read so far may no longer add up to the topic's contents. The scan has stopped. */
+  /** The records read so far may no longer match the topic's contents. The listener must close the scan. */
   onInvalid(): void;
-  /** The scan has stopped, and a new one would fail too. */
+  /** The scan has failed, and a new one would fail too. The listener must close it. */
   onFailed(error: unknown): void;
 }
 
@@ -84,6 +84,9 @@ export class TopicScan {
   readonly #options: ScanOptions;
   readonly #listener: ScanListener;
   readonly #consumer: Consumer;
+  readonly #stopListening: () => void;
+  /** Identifies the keys that the client's token allows. Undefined until the client is connected. */
+  #keyLimitsId: string | undefined;
   #secondPass: TopicScan | undefined;
   #isClosed = false;
   /** Counts the calls of `restartCheck`, so that a lookup that was in flight during one is repeated. */
@@ -123,12 +126,17 @@ export class TopicScan {
         table: {
           onPushStart: ({ partition, lagMs }, delayMs) =>
             this.#updateLag(() => this.lag.handlePushStart(partition, delayMs + lagMs)),
-          onSilence: (sinceMs) => this.#updateLag(() => this.lag.handleSilence(sinceMs)),
           onPushEnd: (push) => this.#handlePushEnd(push),
-          onConnectionLost: () => this.#handleConnectionLost(),
         },
       },
     );
+    const { connection } = ports.context;
+    this.#keyLimitsId = connection.welcome && (connection.welcome.identity?.keyLimitsId ?? '');
+    this.#stopListening = connection.listen({
+      onOpen: ({ identity }) => this.#handleLogin(identity?.keyLimitsId ?? ''),
+      onStall: (sinceMs) => this.#handleStall(sinceMs),
+      onLost: () => this.#handleConnectionLost(),
+    });
     void this.#read();
     this.check();
   }
@@ -148,6 +156,7 @@ export class TopicScan {
 
   async close(): Promise<void> {
     this.#isClosed = true;
+    this.#stopListening();
     this.#endCheck();
     this.#cancelTimer();
     await Promise.all([this.#consumer.close(), this.#secondPass?.close()]);
@@ -177,7 +186,7 @@ export class TopicScan {
     const pending = this.#pending;
     this.#advance();
     if (pending === undefined || pending !== this.#pending) return;
-    // A subscription that has just started reports its progress unasked while it catches up.
+    // A new subscription is still catching up, and the node reports its progress without a request.
     if (this.#hasCaughtUp && !this.#wasDisconnected) this.#consumer.requestProgress();
     this.#repeatProgressRequest(Math.min(context.clock.monotonicMs() - pending.startedMonotonicMs, retryMs) + 2);
   }
@@ -207,6 +216,17 @@ export class TopicScan {
     this.#listener.onBehind();
   }
 
+  /** Makes the table stale until a check completes. */
+  #handleStall(sinceMs = this.#ports.context.clock.monotonicMs()): void {
+    if (this.#hasCaughtUp) this.#updateLag(() => this.lag.handleStall(sinceMs));
+  }
+
+  /** The node adds the token's keys to the filter, so a token with other keys selects other rows. */
+  #handleLogin(keyLimitsId: string): void {
+    this.#keyLimitsId ??= keyLimitsId;
+    if (keyLimitsId !== this.#keyLimitsId) this.#listener.onInvalid();
+  }
+
   #handlePushEnd({ partition, isBehind, isCompacted }: Push): void {
     // Checks are too far apart for a short retention, so the node's report of compaction counts at once.
     if (isCompacted && this.#hasCaughtUp && this.#ports.context.clock.wallMs() - this.#verifiedMs >= this.#retentionMs) {
@@ -231,8 +251,9 @@ export class TopicScan {
 
   async #pauseOrFail(error: unknown): Promise<void> {
     if (this.#isClosed) return;
-    if (error instanceof MillraceError && error.retriable) return sleep(this.#ports.context.clock, retryMs);
-    this.#listener.onFailed(error);
+    if (!(error instanceof MillraceError && error.retriable)) return this.#listener.onFailed(error);
+    this.#handleStall();
+    await sleep(this.#ports.context.clock, retryMs);
   }
 
   /** Completes the pending check if every partition has reached its offset. */
@@ -250,11 +271,11 @@ export class TopicScan {
       else return;
     }
     this.#endCheck();
-    const { clock } = this.#ports.context;
+    const { clock, connection } = this.#ports.context;
     const connectedMs = Math.max(this.#retentionMs, connectedRetentionMsMin);
     const elapsedMs = clock.wallMs() - this.#verifiedMs;
-    const undisturbedMs = this.#hasCaughtUp ? connectedMs : Number.POSITIVE_INFINITY;
-    if (elapsedMs >= (this.#wasDisconnected ? this.#retentionMs : undisturbedMs)) {
+    const isTooLate = this.#wasDisconnected ? elapsedMs >= this.#retentionMs : this.#hasCaughtUp && elapsedMs >= connectedMs;
+    if (isTooLate) {
       this.#listener.onInvalid();
       return;
     }
@@ -263,7 +284,9 @@ export class TopicScan {
     this.#verifiedMs = this.#hasCaughtUp ? startedMs : Math.max(startedMs, clock.wallMs() - connectedMs / 3);
     this.#hasCaughtUp = true;
     this.#wasDisconnected = false;
-    this.lag.handleCaughtUp(startedMonotonicMs);
+    // An isolated node may report an old end of the partition.
+    if (connection.isNodeIsolated) this.lag.handleStall(startedMonotonicMs);
+    else this.lag.handleCaughtUp(startedMonotonicMs);
     const nextCheckMs = this.lag.isBehind ? retryMs : Math.min(connectedMs / 3, checkIntervalMsMax);
     this.#cancelTimer = clock.after(nextCheckMs, () => this.check());
     if (this.#needsAnotherCheck) this.check();
@@ -301,6 +324,7 @@ export class TopicScan {
     if (type === 'topic-deleted')
       this.#listener.onFailed(new UnknownTopicError('topic-deleted', `topic '${this.#topic}' was deleted`));
     else if (invalidatingEvents.includes(type)) this.#listener.onInvalid();
+    else if (type === 'partition-failed') this.#handleStall();
     else this.#advance();
   }
 }

@@ -1230,6 +1230,8 @@ export interface Identity {
   readonly principal: string;
   /** The time until the server closes the connection with SESSION_ENDED. Absent if the login does not expire. */
   readonly expiresInMs: number | null;
+  /** A hash of the token's key limits, or empty if it has none. If it changes between connections, a subscription without keys of its own selects other records, so a table must be loaded again. */
+  readonly keyLimitsId: string;
 }
 
 /** Extends the connection's login with a newer token for the same principal. Subscriptions and requests continue. If the token is rejected, the earlier login stays. A valid token with another scope or subject closes the connection with SESSION_ENDED. */

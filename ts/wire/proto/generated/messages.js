@@ -14211,6 +14211,7 @@ export const millrace = $root.millrace = (() => {
 
             Identity.prototype.principal = "";
             Identity.prototype.expiresInMs = null;
+            Identity.prototype.keyLimitsId = "";
 
             // Virtual OneOf for proto3 optional field
             $Object.defineProperty(Identity.prototype, "_expiresInMs", {
@@ -14233,6 +14234,8 @@ export const millrace = $root.millrace = (() => {
                     writer.uint32(10).string(message.principal);
                 if (message.expiresInMs != null && $Object.hasOwnProperty.call(message, "expiresInMs"))
                     writer.uint32(16).uint64(message.expiresInMs);
+                if (message.keyLimitsId != null && $Object.hasOwnProperty.call(message, "keyLimitsId") && message.keyLimitsId !== "")
+                    writer.uint32(26).string(message.keyLimitsId);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -14280,6 +14283,15 @@ export const millrace = $root.millrace = (() => {
                                 break;
                             message.expiresInMs = reader.uint64();
                             message._expiresInMs = "expiresInMs";
+                            continue;
+                        }
+                    case 3: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.keyLimitsId = value;
+                            else
+                                delete message.keyLimitsId;
                             continue;
                         }
                     }
