@@ -1,16 +1,20 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, test } from 'vitest';
 import { type Client, connect, type ProducerRecord, type Table, text } from '../../ts/sdk/node/index.js';
+import { flipBit, segmentBatches, segmentFiles } from '../support/bit-rot.mjs';
 import { ProcessCluster } from '../support/cluster-process.mjs';
 import { eagerCleaner, eagerCompaction } from '../support/compacted-topic.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { killAll } from '../support/node-process.mjs';
+import { securityOptions } from '../support/security/secured-node.js';
+import { type StaticAuth, userAuth } from '../support/security/web-clients.js';
 import { smallInternalTopics } from '../support/transactions.js';
 import { type KcatRecord, kcatRead } from './kafka-clients.js';
 
 // Filtered consumers, tables and lookups on four nodes with two shards each, compared with what librdkafka reads without a filter.
 // Each partition has three replicas, so the clients read from leaders, from followers and through other nodes. Node 4 has room for
-// only a few of the keys.
+// only a few of the keys. Security is on, and each node also has a visitor whose token is limited to keys. After each restart, one
+// stored batch of each of the node's replicas is damaged.
 
 removeDirectoriesAfterwards();
 afterEach(killAll);
@@ -31,8 +35,12 @@ const filters: readonly Filter[] = [
   { headers: { side: 'buy' } },
   { keyPrefixes: ['u1/'], headers: { side: 'sell' } },
 ];
+const visitorKeys = { keys: ['u0/1'], keyPrefixes: ['u2/'] };
 
-function matches({ keys, keyPrefixes, headers }: Filter, { key, headers: stored = [] }: KcatRecord): boolean {
+function matches(
+  { keys, keyPrefixes, headers }: Filter,
+  { key, headers: stored = [] }: Pick<KcatRecord, 'key' | 'headers'>,
+): boolean {
   const hasKey = keys?.includes(key ?? '') || keyPrefixes?.some((prefix) => key?.startsWith(prefix));
   return (hasKey || (keys ?? keyPrefixes) === undefined) && (headers === undefined || stored[1] === headers['side']);
 }
@@ -47,16 +55,17 @@ class FilteredReader {
   readonly done: Promise<void>;
   readonly #stop = new AbortController();
 
-  constructor(clients: readonly Client[], filter: Filter, isSlow: boolean) {
-    this.filter = filter;
-    this.done = this.#read(clients, isSlow);
+  /** `tokenKeys` are the keys to which the clients' token is limited. */
+  constructor(clients: readonly Client[], filter: Filter, isSlow: boolean, tokenKeys: Filter = {}) {
+    this.filter = { ...tokenKeys, ...filter };
+    this.done = this.#read(clients, filter, isSlow);
   }
 
-  async #read(clients: readonly Client[], isSlow: boolean): Promise<void> {
+  async #read(clients: readonly Client[], filter: Filter, isSlow: boolean): Promise<void> {
     const { signal } = this.#stop;
     let resumed = {};
     for (let round = 0; !signal.aborted; round++) {
-      const options = { topics: ['events'], from: 'beginning', filter: this.filter, signal, ...deserializers } as const;
+      const options = { topics: ['events'], from: 'beginning', filter, signal, ...deserializers } as const;
       const consumer = (clients[round % clients.length] as Client).consumer({ ...options, ...resumed, maxBufferedBytes: 1 });
       for await (const { partition, offset, key, value, timestamp } of consumer) {
         if (this.lines.push(lineOf(partition, offset, key, value, timestamp)) % 211 === 0) break;
@@ -110,24 +119,42 @@ class Writer {
   }
 }
 
-test('filters, tables and lookups agree with an unfiltered Kafka consumer under kills, compaction, aborts and new partitions', {
+/** Flips a bit in each segment of the topic on one node. Each node damages another batch, so that intact copies remain. */
+function damageSegments(cluster: ProcessCluster, nodeId: number, topicId: string): number {
+  const files = segmentFiles(cluster.dataOf(nodeId)).filter((file) => file.includes(topicId.replaceAll('-', '')));
+  const batches = files.flatMap((file) => segmentBatches(file)[nodeId] ?? []);
+  for (const batch of batches) flipBit(batch);
+  return batches.length;
+}
+
+test('filters, tables and lookups agree with an unfiltered Kafka consumer under kills, damage, compaction, aborts and new partitions', {
   timeout: 400_000,
 }, async () => {
   const cluster = await ProcessCluster.start(await newDirectory(), {
     size: 4,
     votersCount: 3,
-    options: [...eagerCleaner, ...smallInternalTopics],
+    options: [...eagerCleaner, ...smallInternalTopics, ...(await securityOptions())],
     optionsOf: (nodeId) => (nodeId === 4 ? ['--latest-values-memory', '16KiB'] : []),
   });
   const { gateways } = cluster;
-  const clients = await Promise.all(gateways.map((_, at) => connect([...gateways.slice(at), ...gateways.slice(0, at)])));
+  const rotations = gateways.map((_, at) => [...gateways.slice(at), ...gateways.slice(0, at)]);
+  const connectAll = (addresses: readonly (string | string[])[], auth: StaticAuth = userAuth('admin')) =>
+    Promise.all(addresses.map((each) => connect(each, { auth })));
+  const clients = await connectAll(rotations);
   const [first] = clients as [Client];
+  // kcat does not log in.
+  await first.admin.createAcls([{ principal: 'User:ANONYMOUS', resourceType: 'topic', resourceName: '*', operation: 'read' }]);
+  const readTopics = ['events', 'state'].map((topic) => ({ topic, ...visitorKeys }));
+  const { token } = await first.admin.issueToken({ subject: 'ann', readTopics });
   await first.admin.createTopic('events', { partitions: 3 });
+  const { topicId } = await first.admin.describeTopic('events');
   await first.admin.createTopic('state', { partitions: 3, configs: { ...eagerCompaction, 'segment.ms': '500' } });
   const writer = new Writer(first);
   await writer.writeRound();
 
+  const visitors = await connectAll(rotations, { token });
   const readers = filters.map((filter, index) => new FilteredReader(clients, filter, index % 2 === 0));
+  readers.push(new FilteredReader(visitors, { headers: { side: 'buy' } }, false, visitorKeys));
   const tables: { readonly filter: Filter; readonly table: Table<string, string | null> }[] = [];
   const seen = new Set<string | null | undefined>();
   const openTables = () => {
@@ -139,12 +166,17 @@ test('filters, tables and lookups agree with an unfiltered Kafka consumer under 
         tables.push({ filter, table });
       }
     }
+    for (const [index, visitor] of visitors.entries()) {
+      const table = visitor.table(index % 2 === 0 ? 'events' : 'state', { valueDeserializer: text.deserialize });
+      tables.push({ filter: visitorKeys, table });
+    }
   };
 
   let isWriting = true;
   const writing = (async () => {
     for (let round = 0; isWriting && round < 1000; round++) await writer.writeRound().then(() => sleep(200));
   })();
+  let damagedCount = 0;
   for (const nodeId of cluster.nodeIds) {
     openTables();
     if (nodeId === 3) for (const topic of ['events', 'state']) await first.admin.createPartitions(topic, 5);
@@ -153,12 +185,14 @@ test('filters, tables and lookups agree with an unfiltered Kafka consumer under 
     await sleep(2000);
     await cluster.start(nodeId);
     await expect.poll(async () => (await first.admin.describeCluster()).unhealthy, patience).toEqual([]);
+    damagedCount += damageSegments(cluster, nodeId, topicId);
   }
+  expect(damagedCount).toBeGreaterThan(0);
   isWriting = false;
   await writing;
   await expect.poll(() => first.admin.listTransactions(), patience).toEqual([]);
   // These connect to the nodes that have just restarted, where nothing is in memory.
-  const earlier = clients.splice(0, clients.length, ...(await Promise.all(gateways.map((gateway) => connect(gateway)))));
+  const earlier = clients.splice(0, clients.length, ...(await connectAll(gateways)));
   openTables();
 
   const kafka = cluster.kafkaAddresses.join(',');
@@ -186,7 +220,10 @@ test('filters, tables and lookups agree with an unfiltered Kafka consumer under 
     for (const [index, [key, value]] of [...latestOf(records), ['never', null] as const].entries()) {
       const found = await (clients[index % clients.length] as Client).get(topic, key ?? '', deserializers);
       expect(found?.value ?? null, `${topic} ${key}`).toBe(value);
+      const asVisitor = (visitors[index % visitors.length] as Client).get(topic, key ?? '', deserializers);
+      if (matches(visitorKeys, { key })) expect(await asVisitor).toEqual(found);
+      else await expect(asVisitor).rejects.toMatchObject({ code: 'topic-authorization-failed' });
     }
   }
-  await Promise.all([...earlier, ...clients].map((client) => client.destroy()));
+  await Promise.all([...earlier, ...clients, ...visitors].map((client) => client.destroy()));
 });
