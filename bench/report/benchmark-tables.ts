@@ -200,7 +200,7 @@ export const changeDataCapture: Table = {
   rows: { 'cdc/drain': 'One million inserts, updates and deletes, 100 per transaction' },
 };
 
-/** Shown for any baseline that has their cases. */
+/** These tables are shown for every baseline that has results for their cases. */
 export const sdkTables: readonly Table[] = [
   {
     title: 'Live data: loading a table, against a NATS key-value watch',

@@ -15,7 +15,7 @@ const lifetimeMsDefault = 15 * 60_000;
 const issuedLengthMax = 16 * 1024;
 /** A visitor's token must also work over REST. The head of a request may have 8 KiB, and a browser adds other headers. */
 const visitorLengthMax = 6 * 1024;
-/** The part of a request before the login that is left for its other fields. */
+/** Bytes of a login request that are reserved for the fields other than the token. */
 const loginOverhead = 512;
 
 type IssuerSettings = Pick<LoginSettings, 'tokenLifetimeMsMax' | 'requestSizeMax'>;

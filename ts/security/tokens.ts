@@ -5,10 +5,10 @@
 //   millrace2+jwt   HS256        the same                   the same, with keys in limits, holder (the subject) and rev
 //   anything else   public key   the provider's key set     iss, aud, exp, and the claims with the name and the limits
 //
-// A release that does not know subjects and keys would ignore them. It rejects the second type, which such tokens therefore have.
+// An older release would ignore a token's subject and keys. Such tokens therefore have the second type, which that release rejects.
 //
-// `rev` is the time of the subject's latest revocation that the issuing node knew. Comparing it instead of `iat` needs no clocks, so
-// a token from before a revocation always ends, and one from right after it works.
+// `rev` is the time of the subject's latest revocation when the token was issued. A token is revoked if its subject has a later one.
+// Unlike a comparison with `iat`, that does not depend on the nodes' clocks.
 //
 // jose is loaded on first use, so a node without tokens does not pay for it at startup.
 
@@ -22,7 +22,13 @@ import type { Login, TokenRequest } from '../model/security/login.js';
 import { isKeyLimited } from '../model/security/principal.js';
 import { revokedAtMs } from '../model/security/revocations.js';
 import type { SecurityTables } from '../model/security/tables.js';
-import { hasOnly, parseTokenLimits, type TokenLimits, tokenLimitFields } from '../model/security/token-limits.js';
+import {
+  isObject,
+  parseTokenLimits,
+  type TokenLimits,
+  tokenLimitFields,
+  unknownFieldProblem,
+} from '../model/security/token-limits.js';
 import { principalNameError, secretNames } from '../model/security/users.js';
 import { FairQueue } from './fair-queue.js';
 import type { KeySet } from './key-set.js';
@@ -166,7 +172,7 @@ export class Tokens {
     });
   }
 
-  /** A revocation is kept only for the longest lifetime. Rounding `iat` and `exp` to seconds can add two. */
+  /** A revocation is kept only for `token.max.lifetime.ms`. Rounding `iat` and `exp` to whole seconds can add 2 s to a lifetime. */
   #outlivesRevocations(iat: number, expiresAtMs: number): boolean {
     return expiresAtMs - iat * 1000 > this.#lifetimeMsMax + 2000;
   }
@@ -205,7 +211,9 @@ export class Tokens {
 function limitsInClaim(claim: unknown): Result<TokenLimits & { readonly allowKafka: boolean }, string> {
   const known = [...tokenLimitFields, 'allowKafka'];
   const fields = typeof claim === 'string' ? parseJson(claim) : claim;
-  if (!hasOnly(fields, known)) return failed(`it must be "unlimited", or an object with some of ${known.join(', ')}`);
+  if (!isObject(fields)) return failed(`it must be "unlimited", or an object with some of ${known.join(', ')}`);
+  const unknown = unknownFieldProblem(fields, known);
+  if (unknown !== undefined) return failed(`it has the ${unknown}`);
   const { allowKafka = false } = fields;
   if (typeof allowKafka !== 'boolean') return failed('allowKafka must be true or false');
   const limits = parseTokenLimits(fields);

@@ -19,7 +19,7 @@ const bulkCount = 1000;
 
 const writers = new Map<string, ReturnType<(typeof clients)[ClientName]['connectWriter']>>();
 
-/** Resolves when all updates are acknowledged, with the time by which each group of updates was sent late. */
+/** Resolves when all updates are acknowledged, with how late each group of updates was sent. */
 export async function write({ client, address, keys, from, count, rate }: WriteJob): Promise<readonly number[]> {
   const connecting = writers.get(address) ?? clients[client].connectWriter(address);
   writers.set(address, connecting);

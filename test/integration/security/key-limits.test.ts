@@ -103,6 +103,13 @@ test.for([
   expect(parseTokenLimits(fields).ok).toBe(false);
 });
 
+test.for([{ readTopics: [{ topic: 'orders', keyPrefix: ['ann/'] }] }, { scope: [{ ...entry, keyPrefix: ['ann/'] }] }])(
+  'the error for %j names the misspelled field',
+  (fields) => {
+    expect(parseTokenLimits(fields)).toMatchObject({ error: expect.stringContaining('unknown field "keyPrefix"') });
+  },
+);
+
 test('a token that is too large to log in with is not issued', async () => {
   const fixture = await LoginFixture.withAlice();
   const withKeys = (length: number, size: number) => ({
@@ -171,7 +178,7 @@ test('a token that would outlive its revocation is rejected, as after token.max.
   expect(errorIn(await authenticator.token(browser, token))).toBe('authentication-failed');
 });
 
-test('one subject cannot take the request memory of the others, nor all of them together that of their user', () => {
+test('a subject cannot use up the request memory of other subjects, and all subjects together cannot use up that of their user', () => {
   const { subscribed } = new RequestScheduler({ ...defaultSettings.requests, waitingSizeMax: 1600 }, {} as SchedulerPorts);
   const user = { name: 'User:alice', host: '10.0.0.1' };
   const reserve = (subject: string, size: number) => subscribed.reserve(senderOf({ ...user, scope: [], subject }), size);

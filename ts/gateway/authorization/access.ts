@@ -77,7 +77,7 @@ export class Access {
 
   /** Counts and audits the use of a key that the token does not allow, and returns the error for the client. */
   denyKey(operation: 'read' | 'write', topic: string, key: ByteString | null): Failure {
-    // The token lacks the permission on the whole topic, so this records a denial.
+    // A check for the whole topic always fails for such a token, and thereby counts and audits the denial.
     this.check(operation === 'read' ? actions.consume(topic) : actions.produce(topic));
     const quoted = (text: string) => JSON.stringify(Buffer.from(text.slice(0, 100), 'latin1').toString());
     const { keys = [], prefixes = [] } = allowedKeys(this.requester.principal.scope, operation, topic) ?? {};

@@ -99,7 +99,7 @@ function describeDenial({ name, scope }: Principal, action: Action): string {
     return `the scope of this token of ${name} lacks ${describePermission(action)}`;
   const instead =
     action.operation === 'read'
-      ? 'read its keys without a group or a queue, with a subscription, a table or a lookup in the SDK, or over REST'
+      ? 'read its keys without a group or a queue: use a consumer, a table or get in the SDK, or REST'
       : 'it can only produce records with its keys';
   return `the token is limited to some keys of ${describeResource(action)}, and this request needs all of them; ${instead}`;
 }

@@ -3,7 +3,7 @@
 // Checking the keys does not suffice. A batch with another client's producer ID could fence that producer, or use up its sequence
 // numbers so that its next batches are dropped as duplicates. Such a token therefore gets producer IDs that only it can use:
 //
-//   bit 52        1, so that the ID is none of those that the cluster gives to other producers
+//   bit 52        always 1, so that the ID cannot collide with an ordinary producer ID
 //   bits 32..51   an HMAC of the low bits and the token's holder, which every node can verify without any state
 //   bits 0..31    the low bits of an ordinary producer ID, which make it unique
 
@@ -25,7 +25,7 @@ interface Ports {
   readonly routing: { readonly view: { readonly security: SecurityView } };
 }
 
-/** Of the cluster's secrets, this one is never replaced. */
+/** The voucher key signs producer IDs, because it is never replaced, so the IDs stay valid. */
 const secretOf = ({ routing }: Ports) => routing.view.security.tables.secrets.get(secretNames.voucherKey);
 
 const secretIsMissing: Failure = {

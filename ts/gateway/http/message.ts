@@ -19,7 +19,7 @@ export interface HttpResponse {
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Uint8Array | string;
   readonly closesConnection?: boolean;
-  /** Bytes of the log that a filter went through. They count against the read quota if they are more than the body. */
+  /** Bytes of the log that a filter scanned. The read quota is charged with this or the body's size, whichever is larger. */
   readonly scannedSize?: number;
 }
 

@@ -34,7 +34,7 @@ export class ExpansionBudget {
 
   /**
    * Applies a key check. JavaScript reads the records, so all of their cost counts against the budget. Unlike the other rules,
-   * this leaves no unreadable batch to the log, which might accept it.
+   * this rejects an unreadable batch itself, because the log might accept it.
    */
   checkKeys(batch: Uint8Array, topic: TopicRoute, work: RecordProcessor, check: KeyCheck): Failure | undefined {
     const header = BatchHeader.parse(batch);

@@ -29,7 +29,7 @@ export class Framer {
   push(routed: RoutedPartition, batches: Batches, ends: PartitionOffsets, tag?: PushTag): Frame {
     const { base: baseOffset, next: nextOffset, leaderEpoch, size, file: chunk } = batches;
     const { topic, route } = routed;
-    // A read can be ahead of the last tail.
+    // A read can return batches beyond the high watermark that the shard reported last.
     const highWatermark = Math.max(ends.highWatermark, nextOffset);
     const fields = { topicId: this.#idOf(topic), partition: route.partition, baseOffset, nextOffset, leaderEpoch, highWatermark };
     const frame = withBatches(pushFrame(tag === undefined ? fields : Object.assign(fields, tag), size), batches);

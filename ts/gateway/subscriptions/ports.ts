@@ -34,7 +34,7 @@ export interface Push {
   readonly isBehind: boolean;
   /** How long the feed has been behind the end of the partition. */
   readonly lagMs?: number | undefined;
-  /** Whether the push continues from below `ReaderFeed.compactedBelow`. */
+  /** Whether compaction may have removed records since the previous push's offset. See `ReaderFeed.compactedBelow`. */
   readonly isCompacted?: boolean;
 }
 

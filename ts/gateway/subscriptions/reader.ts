@@ -244,7 +244,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     };
     // A follower's high watermark lags, and a new subscriber must learn of every record that was acknowledged before it came.
     const needsLeader = isAtFollower(routed) && !(this.subscription.isStarted && isStartWithin(start, ends));
-    // Latest values stay in memory after their records are deleted, and a tail does not report a new log start offset.
+    // Latest values stay in memory after retention has deleted their records, so their reader needs the current log start offset.
     if (needsLeader || (this.selection?.isLatest === true && !isAtFollower(routed)))
       findStartAtLeader(this.#ports.leaders, lookup, done);
     else findStart(lookup, ends, done);
@@ -400,7 +400,10 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     return this.subscription.credit > 0 && this.flow.quota?.mayPush() !== false ? this.#sizeAllowed + frameOverhead : 0;
   }
 
-  /** Latest values overdraw the credit. If only the oldest were sent each time, a busy key would never be among them. */
+  /**
+   * A read of latest values may exceed the credit. A frequently updated key is always near the end of the partition, so reads that
+   * stopped at the credit would never reach it.
+   */
   get #sizeAllowed(): number {
     const credit = this.selection?.isLatest === true ? Number.POSITIVE_INFINITY : this.subscription.credit;
     return Math.min(credit, this.#ports.frameSizeMax, this.#quotaSizeMax);

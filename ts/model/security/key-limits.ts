@@ -13,7 +13,7 @@ export function keyLimitsProblem(scope: readonly ScopeEntry[]): string | undefin
   return all.ok ? undefined : all.error.message;
 }
 
-/** Returns the keys of a topic that the scope allows to read or write, or `undefined` if it allows every record. */
+/** Returns the keys of a topic that the scope permits reading or writing, or `undefined` if it allows every record. */
 export function allowedKeys(
   scope: readonly ScopeEntry[] | undefined,
   operation: 'read' | 'write',

@@ -36,7 +36,7 @@ export interface Login {
   readonly user?: { readonly name: string; readonly id: string } | undefined;
   /** Identifies the signing key, if the login used a token that this cluster issued. */
   readonly tokenKeyId?: string | undefined;
-  /** For a token with a subject: it is newer than the subject's revocations up to this `Revocation.atMs`. */
+  /** Set for a token with a subject. The token is revoked if its subject's `Revocation.atMs` is greater than this. */
   readonly issuedAfterMs?: number | undefined;
   /** Set for a token with a scope that was issued without `allowKafka`. */
   readonly isGatewayOnly?: true | undefined;
@@ -91,8 +91,9 @@ export interface Authenticator {
    */
   watch(login: Login, onEnd: (failure: Failure) => void): () => void;
   /**
-   * Issues a token for the login's own principal. It can never do more than its issuer, so the caller needs to authorize only a subject. A login with
-   * a scope cannot issue tokens. The token ends when its user is deleted or gets another password.
+   * Issues a token for the login's own principal. A token can never do more than its issuer, so the caller must check a permission only
+   * if the request names a subject. A login with a scope cannot issue tokens. The token ends when its user is deleted or gets
+   * another password.
    */
   issueToken(login: Login, origin: Omit<Requester, 'principal'>, request: TokenRequest): Promise<Result<IssuedToken, Failure>>;
 }

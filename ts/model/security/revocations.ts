@@ -4,9 +4,9 @@
 import type { SecurityTables } from './tables.js';
 
 export interface Revocation {
-  /** The wall-clock time of the subject's latest revocation. Each further one raises it, whatever the clocks do. */
+  /** The wall-clock time of the subject's latest revocation. Every revocation increases it, even if a node's clock is behind. */
   readonly atMs: number;
-  /** When the last token that it concerns has expired. The entry may be deleted then. */
+  /** The time by which all revoked tokens have expired, so that the entry may be deleted. */
   readonly untilMs: number;
 }
 
@@ -16,7 +16,7 @@ export interface SubjectRevocation extends Revocation {
   readonly subject: string;
 }
 
-/** Every thread of every node holds all revocations. */
+/** The number of revocations is limited, because every thread of every node holds all of them. */
 export const revocationsMax = 10_000;
 
 export function revocationKey(name: string, subject: string): string {

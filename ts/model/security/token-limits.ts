@@ -16,7 +16,7 @@ type Fields = Readonly<Record<string, unknown>>;
 
 const subjectLengthMax = 255;
 
-/** Reads `tokenLimitFields`. A field that is present but undefined, as after a failed lookup, permits nothing. */
+/** Reads `tokenLimitFields`. A list that is present but undefined permits nothing, so that a bug in a backend cannot widen a token. */
 export function parseTokenLimits(fields: Fields): Result<TokenLimits, string> {
   const { subject, readTopics = [], writeTopics = [], scope = [] } = fields;
   const problem = 'subject' in fields ? subjectProblem(subject) : undefined;
@@ -40,7 +40,11 @@ function entriesFor(operation: 'read' | 'write', limits: unknown): Result<readon
   const isName = (name: unknown) => typeof name === 'string' && name !== wildcard;
   // An object must limit the keys, because JSON leaves out a list that is undefined.
   const isLimit = (each: unknown) =>
-    hasOnly(each, ['topic', ...keyFields]) ? isName(each['topic']) && keyFields.some((name) => name in each) : isName(each);
+    isObject(each) ? isName(each['topic']) && keyFields.some((name) => name in each) : isName(each);
+  for (const each of Array.isArray(limits) ? limits : []) {
+    const problem = unknownFieldProblem(each, ['topic', ...keyFields]);
+    if (problem !== undefined) return failed(`an entry of ${operation}Topics has the ${problem}`);
+  }
   if (!Array.isArray(limits) || !limits.every(isLimit))
     return failed(
       `${operation}Topics must be an array of topic names other than *, or of objects with a topic and its keys or keyPrefixes`,
@@ -70,14 +74,15 @@ export function parseScope(value: unknown): Result<readonly ScopeEntry[], string
 }
 
 function parseEntry(value: unknown): Result<ScopeEntry, string> {
-  const known: object = hasOnly(value, [...entryFields, ...keyFields]) ? value : {};
-  const given = known as ScopeEntry;
+  const problem = unknownFieldProblem(value, [...entryFields, ...keyFields]);
+  if (problem !== undefined) return failed(`an entry of the scope has the ${problem}`);
+  const given = (isObject(value) ? value : {}) as object as ScopeEntry;
   const { resourceType, patternType, resourceName, operation, keys = [], keyPrefixes = [] } = given;
   const hasName = typeof resourceName === 'string' && resourceName !== '';
   if (
     !(hasName && resourceTypes.includes(resourceType) && patternTypes.includes(patternType) && aclOperations.includes(operation))
   )
-    return failed(`each entry of a scope must have a valid ${entryFields.join(', ')}, and may only add keys and keyPrefixes`);
+    return failed(`each entry of a scope must have a valid ${entryFields.join(', ')}`);
   const entry = { resourceType, patternType, resourceName, operation };
   if (!keyFields.some((name) => name in given)) return ok(entry);
   if (resourceType !== 'topic' || (operation !== 'read' && operation !== 'write'))
@@ -93,7 +98,14 @@ function isText(value: unknown): value is string {
   return typeof value === 'string' && !/\p{Cs}/u.test(value);
 }
 
-export function hasOnly(value: unknown, names: readonly string[]): value is Fields {
-  const isObject = typeof value === 'object' && value !== null && !Array.isArray(value);
-  return isObject && Object.keys(value).every((name) => names.includes(name));
+export function isObject(value: unknown): value is Fields {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+/** Describes the first field of an object that is not in `known`. Returns `undefined` if there is none, or the value is no object. */
+export function unknownFieldProblem(value: unknown, known: readonly string[]): string | undefined {
+  const name = isObject(value) ? Object.keys(value).find((each) => !known.includes(each)) : undefined;
+  return name === undefined
+    ? undefined
+    : `unknown field ${JSON.stringify(name.slice(0, 50))}; the fields are ${known.join(', ')}`;
 }

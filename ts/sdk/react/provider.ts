@@ -10,7 +10,7 @@ export type MillraceProviderProps = { readonly children?: ReactNode } & (
   | {
       /**
        * Opens a client, which the provider closes when it unmounts. It is called after mounting, so never on a server, and again
-       * while the cluster is unreachable. To connect anew, as for another user, change the provider's `key`.
+       * while the cluster is unreachable. To connect again, for example as another user, change the provider's `key`.
        */
       readonly connect: () => Promise<Client>;
       readonly client?: undefined;

@@ -68,7 +68,7 @@ class Store<State extends SubscriptionState, Opened extends Source<State>> {
 }
 
 /**
- * Returns the state of a source, which is opened anew when the client or `identity` changes. `identity` is compared as JSON, and
+ * Returns the state of a source, which is opened again when the client or `identity` changes. `identity` is compared as JSON, and
  * `open` is taken from the render in which it changed. Inline options and functions therefore do not reopen anything.
  */
 export function useSubscription<State extends SubscriptionState, Opened extends Source<State>>(
@@ -79,7 +79,7 @@ export function useSubscription<State extends SubscriptionState, Opened extends 
 ): readonly [State, { readonly source: Opened | undefined }] {
   const [provided, { status, error }] = [useClient(), useConnectionStatus()];
   const client = enabled ? provided : undefined;
-  // biome-ignore lint/correctness/useExhaustiveDependencies: see above.
+  // biome-ignore lint/correctness/useExhaustiveDependencies: `identity` is compared as JSON, and `open` is new in every render.
   const store = useMemo(() => new Store(client, open, initial), [client, JSON.stringify(identity)]);
   const state = useSyncExternalStore(store.subscribe, store.getSnapshot, store.getSnapshot);
   return [status === 'closed' ? { ...state, status, error } : state, store];

@@ -30,7 +30,7 @@ interface Selected {
   pushes?: readonly Batches[];
 }
 
-/** Beyond this many pending latest values for each reader, the readers select them again when they are due. */
+/** An audience stops collecting when it has more than this many pending latest values per reader. */
 const pendingPerReaderMax = 256;
 
 const isPresent = (record: SparseRecord | Entry): record is SparseRecord => record.body !== undefined;
@@ -75,8 +75,8 @@ export class Audience implements Deadline {
   }
 
   /**
-   * Stops the work for each record. When the push is due, the readers leave and select their records themselves, in their clients'
-   * own turns. Call it only while a record is pending, or when the last reader has left.
+   * Stops matching and collecting records. When the push is due, the readers leave and catch up instead, which is charged to their
+   * clients. Call it only while a record is pending, or when the last reader has left.
    */
   stopCollecting(): void {
     if (this.#pending !== undefined) this.#feed.stopMatching(this);

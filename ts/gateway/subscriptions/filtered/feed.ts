@@ -21,11 +21,11 @@ const catchUpScanSizeMax = 4 << 20;
 const catchUpReadsMax = 16;
 /** The most entries of the latest values that one catch-up read looks at. That takes about a millisecond. */
 const entryVisitsMax = 20_000;
-/** Matches are pushed at the end of a read, or earlier once they have cost this much. */
+/** Matches are pushed at the end of a read, or earlier once encoding them would cost this much (see `ScanOptions.visit`). */
 const pendingCostMax = 8192;
 /** How long the latest values are kept up to date after their last use. */
 const idleMsMax = 5 * 60_000;
-/** How long no older records are loaded into the latest values after they did not fit, or after a failed read. */
+/** How long loading older records into the latest values is paused after the memory was full, or after a read failed. */
 const backfillPauseMs = { full: 60_000, failed: 1000 };
 
 /** The most filters of one client that the feed matches a record against. Its further filters are evaluated under its own quota. */
@@ -64,7 +64,7 @@ export class FilteredFeed implements ReaderFeed, TailFollower, AudienceFeed {
   #compactedBelow = 0;
   #ends: PartitionOffsets | undefined;
   #isFollowing = false;
-  /** While following: everything that was readable before this time has been handed out. */
+  /** While the feed reads new batches: every record that was readable before this time has been handed out. */
   #currentAtMs = 0;
   #pendingCost = 0;
   /** The records so far that matched more than `overlapsMax` audiences. */
@@ -181,7 +181,7 @@ export class FilteredFeed implements ReaderFeed, TailFollower, AudienceFeed {
   onTail(tail: Tail): void {
     if (!this.#isRunning) return;
     if (tail.highWatermark < (this.#ends?.highWatermark ?? 0)) {
-      // The log was truncated. The readers learn where when they start again on a new feed.
+      // The log was truncated. The readers find the new end when they restart on a new feed.
       if (!isInCluster(this.routed)) this.#fail({ error: 'not-leader' });
       return;
     }
@@ -229,7 +229,7 @@ export class FilteredFeed implements ReaderFeed, TailFollower, AudienceFeed {
 
   *#handOut(chunk: Chunk): Steps<boolean> {
     this.#batchEpoch = chunk.leaderEpoch;
-    // Compaction got here first, and may have removed a tombstone for a value that the latest values still have.
+    // Compaction has overtaken the feed, and may have removed the tombstone of a key that is still in the latest values.
     if (chunk.hasGaps) {
       this.#latest?.restart(this.#next);
       this.#noteCompacted(chunk.next);
@@ -278,7 +278,7 @@ export class FilteredFeed implements ReaderFeed, TailFollower, AudienceFeed {
     this.#latest?.restart(this.#next);
   }
 
-  /** Called when the feed cannot read on. The live readers then read for themselves, and each gets its own error. */
+  /** Called when the feed cannot read the next batch. The live readers then read for themselves, and each gets its own error. */
   #skipWithoutReaders(): void {
     const leaving = [...this.#audiences.values()].flatMap((audience) => audience.disband());
     this.#skipTo(this.#end);
@@ -449,7 +449,7 @@ export class FilteredFeed implements ReaderFeed, TailFollower, AudienceFeed {
       const chunk = read.ok ? read.value.chunk : undefined;
       if (!read.ok || read.value.logStart > from || chunk === undefined) {
         chunk?.release();
-        // What was selected so far is sent first. The reader meets the problem again with its next read.
+        // The records selected so far are sent first. The reader's next read gets the same failure.
         if (from > start) break;
         if (wantsLatest && read.ok) this.#noteCompacted(visibleEndOf(read.value, this.isolation));
         return read.ok ? ok({ ...offsetsOf(read.value), pushes: [], scannedSize }) : read;
@@ -469,6 +469,7 @@ export class FilteredFeed implements ReaderFeed, TailFollower, AudienceFeed {
   }
 }
 
+/** Stops matching for each client's audiences beyond the first `overlapsMax`. Their readers catch up under their client's quota. */
 function limitOverlaps(matches: readonly Audience[]): void {
   const counts = new Map<Audience['client'], number>();
   for (const audience of matches) {

@@ -12,7 +12,7 @@ import { runSteps, type Steps, type Turns } from './steps.js';
 
 export interface FilteredFeedsOptions {
   readonly records: RecordProcessor;
-  /** Runs the work that serves all subscribers of a partition, and is therefore charged to none. */
+  /** Runs the work that serves all subscribers of a partition, and is therefore not charged to any client. */
   readonly turns: Turns;
   readonly latestValuesSizeMax: number;
   countScanned(size: number): void;
@@ -42,7 +42,7 @@ interface TopicIndex {
   readonly bySelection: Map<string, Audiences>;
 }
 
-/** Progress is reported as often as this many pushes per second allow, within these bounds. */
+/** The period between progress reports is chosen so that a thread sends at most `perSecond` of them, within these bounds. */
 const progress = { perSecond: 500, periodMsMin: 1000, periodMsMax: 30_000 };
 
 /** What the filtered feeds of one gateway thread share. */

@@ -15,7 +15,7 @@ export interface Candidate {
 
 /**
  * Finds the filters that a record matches, without testing the others. A lookup costs one map access for the key, one for each
- * distinct prefix length, and one step for each match.
+ * distinct prefix length, and one step for each match. It selects the same records as `matchesFilter`, which tests a single filter.
  */
 export class FilterIndex<Item> {
   readonly #byKey = new Map<string, Node<Item>>();

@@ -10,7 +10,7 @@ export interface Entry extends Omit<SparseRecord, 'body'> {
   body: ByteString | undefined;
 }
 
-/** The JavaScript objects of one key: the entry, two string headers, a map slot and two array slots. */
+/** Bytes of overhead for one key: the entry, two string headers, a map slot and two array slots. */
 const entryOverhead = 200;
 
 const sizeOf = ({ key, body }: Entry) => entryOverhead + (key?.length ?? 0) + (body?.length ?? 0);

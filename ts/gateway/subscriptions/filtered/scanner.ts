@@ -28,7 +28,7 @@ export interface ScanOptions {
   readonly until?: Offset;
   /** The scan ends after the batch with which it has decoded this many bytes. */
   readonly sizeMax?: number;
-  /** Returns the cost of what it did with the record, where about 100 ns is 1, or `stop` to end the scan before the record. */
+  /** Returns the estimated cost of the visit, in units of about 100 ns, or `stop` to end the scan before the record. */
   visit(record: ScannedRecord): number | 'stop';
   /** Runs between records, every few hundred of them. */
   pause?(): Steps;
@@ -49,8 +49,9 @@ export const bytesPerCost = 256;
 /** Larger batches are decompressed on another thread. */
 const inlineSizeMax = 256 << 10;
 /**
- * A thread holds one such batch of each size class at a time, so that a few huge batches do not delay all large ones. Produce
- * validation allows 64 MiB, which compaction can triple by adding delete horizons.
+ * The size classes of batches that are decompressed on another thread. A gateway holds one batch of each class at a time, so
+ * that a few huge batches do not delay all large ones. Produce validation allows 64 MiB, which compaction can triple by adding
+ * delete horizons.
  */
 const pooledSizesMax = [4 << 20, 192 << 20];
 const chunksSizeMax = 8 << 20;

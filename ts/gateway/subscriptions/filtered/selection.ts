@@ -43,7 +43,7 @@ export function filterSize({ keys, headers }: RecordFilter): number {
 }
 
 const { recordSizeMax } = filterLimits;
-/** The body of a record that is too large to send. No real body is empty. */
+/** Stands for the body of a record that is too large to send. No real body is empty. */
 const tooLarge = '' as ByteString;
 
 export function bodyOf(record: ScannedRecord): ByteString {

@@ -41,7 +41,7 @@ export function runSteps(turns: Turns, steps: Steps, onException: () => void): v
   resume();
 }
 
-/** A counting semaphore. It admits one holder of any size, and wakes those that wait in order. */
+/** A counting semaphore. A sole holder may exceed the limit. Waiters are woken in order. */
 export class Semaphore {
   readonly #sizeMax: number;
   readonly #waiting: (() => void)[] = [];

@@ -41,7 +41,7 @@ const toCommit = ({ groupId, offsets }: BodyOf<'commitOffsets'>) => [
 export const accessRules: { readonly [Name in RequestName]: AccessRule<BodyOf<Name>> } = {
   ping: 'own-state',
   refreshLogin: 'own-state',
-  // A token can never do more than its issuer, so only a subject needs a permission.
+  // A token can never do more than its issuer, so a permission is needed only to name a subject.
   issueToken: 'per-resource',
   revokeSubject: 'per-resource',
 

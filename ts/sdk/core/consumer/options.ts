@@ -122,7 +122,7 @@ function latestValuesOf(option: ConsumerOptions<unknown, unknown>['latestValues'
   if (!option) return undefined;
   if (option === true) return { intervalMs: 0 };
   checkOptions('consumer: latestValues', option, { intervalMs: aNumber });
-  // This is the range of the field. The node has a lower limit.
+  // This only checks that the value fits the protocol's field. The node enforces a lower limit.
   return { intervalMs: Math.ceil(checkRange('intervalMs', option.intervalMs ?? 0, 0, timerMsMax)) };
 }
 
