@@ -25,7 +25,7 @@ export function isLeaderFailure({ error }: Failure): boolean {
 export interface Waiter {
   /** Continues if the partition's leader can be reached. Returns false to keep waiting. */
   resume(): boolean;
-  /** Absent for a subscription's reader, which waits indefinitely and is bounded by the limits on subscriptions. */
+  /** Absent for most readers of subscriptions, which wait indefinitely and are bounded by the limits on subscriptions. */
   readonly limit?: WaitLimit;
 }
 

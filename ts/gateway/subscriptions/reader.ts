@@ -9,7 +9,7 @@ import type { Deadline } from '../deadlines.js';
 import { isAtFollower } from '../follower-reads.js';
 import type { Frame } from '../frame.js';
 import { hasAdvanced, offsetsOf, visibleEndOf } from '../isolation.js';
-import { isLeaderFailure } from '../leader-waits.js';
+import { isLeaderFailure, leaderWaitMs } from '../leader-waits.js';
 import { mustWait, waitKeyOf } from '../leaders.js';
 import type { Divergence, ResolvedStart, Start } from '../operations/start.js';
 import { findStart, findStartAtLeader, isStartWithin, readableEndOf } from '../operations/start.js';
@@ -586,8 +586,10 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     if (this.#state === 'closed') return;
     if (isLeaderFailure(failure) || (failure.error === 'overloaded' && this.subscription.isStarted)) {
       this.#waitForLeader(failure);
-      return;
-    }
+    } else this.#end(failure);
+  }
+
+  #end(failure: Failure): void {
     this.close();
     this.subscription.onFailed(this, failure);
   }
@@ -602,7 +604,11 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
       this.open();
       return true;
     };
-    this.#leaderWait = leaders.reads.add(waitKeyOf(name, this.partition), { resume });
+    const key = waitKeyOf(name, this.partition);
+    // A table takes silence to mean that it is current, so it must be told when the wait outlasts a failover.
+    const isLimited = this.selection?.isLatest === true && this.subscription.isStarted;
+    const limit = { waitMs: leaderWaitMs, size: 0, onExpired: () => this.#end(failure) };
+    this.#leaderWait = leaders.reads.add(key, isLimited ? { resume, limit } : { resume }) ?? leaders.reads.add(key, { resume });
     this.subscription.onWaitingForLeader(failure);
   }
 

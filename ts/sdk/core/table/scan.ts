@@ -279,7 +279,8 @@ export class TopicScan {
       this.#listener.onInvalid();
       return;
     }
-    if (!this.#hasCaughtUp && elapsedMs >= this.#retentionMs) this.#startSecondPass();
+    // A pass that has changed nodes may have continued on a replica that was compacted further.
+    if (!this.#hasCaughtUp && (elapsedMs >= this.#retentionMs || this.#wasDisconnected)) this.#startSecondPass();
     // After a slow first pass, the next check must not fail for the same reason.
     this.#verifiedMs = this.#hasCaughtUp ? startedMs : Math.max(startedMs, clock.wallMs() - connectedMs / 3);
     this.#hasCaughtUp = true;
