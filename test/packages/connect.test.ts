@@ -13,7 +13,7 @@ import { releaseFile } from './release.js';
 
 const project = mkdtempSync(join(tmpdir(), 'millrace-plugin-'));
 const guide = readFileSync(join(root, 'docs/connect/writing-connectors.md'), 'utf8');
-const [source, sink, tests] = [...guide.matchAll(/```js\n([\s\S]*?)```/g)].map(([, code]) => code);
+const [source, sink, bufferingSink, tests] = [...guide.matchAll(/```js\n([\s\S]*?)```/g)].map(([, code]) => code);
 
 removeDirectoriesAfterwards();
 afterAll(() => {
@@ -28,7 +28,7 @@ beforeAll(() => {
 
 test("the guide's connectors type-check and pass their tests", () => {
   const runNode = (...args: string[]) => spawnSync(process.execPath, args, { cwd: project, encoding: 'utf8' });
-  writeFileSync(join(project, 'guide.ts'), [source, sink, tests].join(''));
+  writeFileSync(join(project, 'guide.ts'), [source, sink, bufferingSink, tests].join(''));
   const options = [
     '--strict',
     '--target',

@@ -221,6 +221,20 @@ test('a sink resumes at the offset that it has stored, and is stalled while it i
   await eventually(() => writesOf('stuck')).toMatchObject([{ offset: 2 }, { offset: 3 }]);
 });
 
+test('the worker commits only the offsets that a buffering sink reports, from preCommit and when a partition is revoked', async () => {
+  await client.admin.createTopic('held', { partitions: 2 });
+  const producer = client.producer();
+  await Promise.all([0, 0, 0, 1, 1, 1].map((partition) => producer.send({ topic: 'held', partition, value: '1' })));
+  const group = 'millrace-connect-holding';
+  const lags = async () => (await client.admin.describeGroup(group)).partitions.map(({ lag }) => lag).sort();
+  await worker.put('holding', { 'connector.class': 'holding-sink', topics: 'held' });
+  await eventually(lags).toEqual([1, 1]);
+  const rival = client.consumer({ group, topics: ['held'], autoCommit: false });
+  await rival.ready();
+  await eventually(lags).toEqual([0, 1]);
+  await rival.close();
+});
+
 const rowFields = [
   { field: 'id', type: 'int64' },
   { field: 'rank', type: 'int16' },

@@ -31,8 +31,21 @@ export interface SinkTask {
    * such a sink must also check its stored offset in each of its transactions.
    */
   assign?(partitions: readonly TopicPartition[]): Promise<readonly PartitionOffset[]>;
-  /** Resolves when the records are durable in the external system. The worker then commits the group's offset. */
+  /**
+   * Without `preCommit`, this resolves when the records are durable in the external system, and the worker then commits the group's offset.
+   * With `preCommit`, it may buffer them. It must then limit its own memory, by not resolving until a full buffer has been written.
+   */
   write(batch: SinkBatch): Promise<void>;
+  /**
+   * Called about once a second, even if no records arrive, so the sink can write the buffers that are due. Returns, for each partition that
+   * has one, the offset before which all records are durable. The worker commits only these offsets.
+   */
+  preCommit?(): Promise<readonly PartitionOffset[]>;
+  /**
+   * Called when partitions move to another task, which may already own them. The sink must empty their buffers. It either discards the
+   * records, which the next owner reads again, or writes them and returns their offsets as `preCommit` does. It is not called when the task stops.
+   */
+  revoke?(partitions: readonly TopicPartition[]): Promise<readonly PartitionOffset[]>;
   close?(): Promise<void>;
 }
 

@@ -9,9 +9,18 @@ import type { Attempt } from './context.js';
 /** One period of owning a partition. Records that were read in an earlier period are never written. */
 export interface Assignment extends TopicPartition {
   isOwned: boolean;
-  /** The offset after the records that the sink has written. */
+  /** The offset before which all records are durable in the external system. */
   writtenOffset?: number;
+  /** Set while the sink buffers records of this partition. */
+  buffered?: BufferedOffsets | undefined;
   committedOffset?: number;
+}
+
+interface BufferedOffsets {
+  /** The `nextOffset` of the latest batch that the sink was given. */
+  readonly deliveredOffset: number;
+  /** At least `deliveredOffset`. No records lie between the two, only offsets such as those of transaction markers. */
+  readonly readOffset: number;
 }
 
 export interface InputBatch {
@@ -24,8 +33,8 @@ export interface InputBatch {
 interface RebalanceHooks {
   /** Returns the offsets that the sink has stored. */
   assign(partitions: readonly TopicPartition[]): Promise<readonly PartitionOffset[]>;
-  /** Resolves when the current write has ended. */
-  idle(): Promise<unknown>;
+  /** Waits for the current write, and tells the sink. Returns the offsets that it has made durable. */
+  revoke(partitions: readonly TopicPartition[]): Promise<readonly PartitionOffset[]>;
 }
 
 const recordOverhead = 200;
@@ -53,10 +62,13 @@ export class SinkInput {
       onPartitionsAssigned: (partitions) => this.#assign(partitions, hooks),
       onPartitionsRevoked: async (partitions) => {
         const released = this.#release(partitions);
-        await hooks.idle();
+        this.markDurable(await hooks.revoke(partitions), released);
         await this.commit(released);
       },
-      onPartitionsLost: (partitions) => this.#release(partitions),
+      onPartitionsLost: async (partitions) => {
+        this.#release(partitions);
+        await hooks.revoke(partitions);
+      },
       onSkip: (skip) => this.#enqueue(skip, []),
       onEvent: (event) => this.#report(event),
     });
@@ -66,6 +78,20 @@ export class SinkInput {
     for await (const batch of this.consumer.batches()) {
       this.#enqueue(batch, [...batch.records]);
       await this.queue.waitForSpace();
+    }
+  }
+
+  /** Applies the offsets that a buffering sink has reported. They never move an offset back, or past the records that the sink was given. */
+  markDurable(offsets: readonly PartitionOffset[], assignments: readonly Assignment[] = [...this.#assignments.values()]): void {
+    const reported = new Map(offsets.map((each) => [keyOf(each), each.offset]));
+    for (const assignment of assignments) {
+      const { buffered, writtenOffset = 0 } = assignment;
+      const offset = reported.get(keyOf(assignment));
+      if (buffered === undefined || offset === undefined) continue;
+      if (offset >= buffered.deliveredOffset) {
+        assignment.writtenOffset = buffered.readOffset;
+        assignment.buffered = undefined;
+      } else if (offset > writtenOffset) assignment.writtenOffset = offset;
     }
   }
 

@@ -1,6 +1,7 @@
 // Runs a sink task. What arrives during one write is combined into the next, so a slow external system gets larger batches.
 
 import type { TopicDescription } from '../../sdk/node/index.js';
+import type { PartitionOffset } from '../api/records.js';
 import type { SinkBatch, SinkTask } from '../api/sink.js';
 import type { SinkConfig } from '../config/connector-config.js';
 import { type NamePattern, topicSubscription } from '../config/patterns.js';
@@ -36,9 +37,9 @@ export class SinkRunner implements TaskRunner {
     try {
       const input = new SinkInput(this.#attempt, topics, {
         assign: (partitions) => this.#calls.run(() => task.assign?.(partitions) ?? []),
-        idle: () => this.#calls.run(() => undefined),
+        revoke: (partitions) => this.#durableOffsets(() => task.revoke?.(partitions)),
       });
-      await Promise.all([input.read(), this.#write(input, task), this.#monitor(input)].map((loop) => loop.catch(fail)));
+      await Promise.all([input.read(), this.#write(input, task), this.#monitor(input, task)].map((loop) => loop.catch(fail)));
       await input.consumer.close();
     } finally {
       await this.#calls.run(() => task.close?.());
@@ -91,7 +92,7 @@ export class SinkRunner implements TaskRunner {
       await this.#attempt.permissions.confirm();
       for (const assignment of new Set(batches.map((batch) => batch.assignment))) {
         const own = batches.filter((batch) => batch.assignment === assignment);
-        await this.#calls.run(() => this.#writePartition(task, assignment, own));
+        await this.#calls.run(() => this.#writePartition(task, assignment, own).catch(this.#attempt.fail));
       }
       this.#isWriting = false;
     }
@@ -107,8 +108,23 @@ export class SinkRunner implements TaskRunner {
     if (records.length > 0 && !isInternal) {
       const { topic, partition } = assignment;
       await this.#delivery.deliver(task, { topic, partition, nextOffset, ...(await this.#describeTopic(assignment)) }, records);
+      if (task.preCommit !== undefined) assignment.buffered = { deliveredOffset: nextOffset, readOffset: nextOffset };
     }
-    assignment.writtenOffset = nextOffset;
+    if (assignment.buffered === undefined) assignment.writtenOffset = nextOffset;
+    else assignment.buffered = { ...assignment.buffered, readOffset: nextOffset };
+  }
+
+  /** Calls `preCommit` or `revoke`, unless the task is stopping. An error fails the task before any other call can start. */
+  #durableOffsets(call: () => Promise<readonly PartitionOffset[]> | undefined): Promise<readonly PartitionOffset[]> {
+    const { context, fail } = this.#attempt;
+    return this.#calls.run(async () => {
+      try {
+        return context.signal.aborted ? [] : ((await call()) ?? []);
+      } catch (error) {
+        fail(error);
+        return [];
+      }
+    });
   }
 
   async #describeTopic({ topic, partition }: Assignment): Promise<Pick<SinkBatch, 'topicId' | 'partitionCount'>> {
@@ -119,13 +135,14 @@ export class SinkRunner implements TaskRunner {
   }
 
   /** Commits offsets, and tells an idle task from a stalled one. */
-  async #monitor(input: SinkInput): Promise<void> {
+  async #monitor(input: SinkInput, task: SinkTask): Promise<void> {
     const { context, health } = this.#attempt;
     const { signal } = context;
     await input.consumer.ready();
     health.started();
     while (!signal.aborted) {
       this.#descriptions.clear();
+      if (task.preCommit !== undefined) input.markDurable(await this.#durableOffsets(() => task.preCommit?.()));
       await unlessAborted(input.commit(), signal);
       // Without a response there is no heartbeat, so a lasting failure shows as a stall.
       await unlessAborted(this.#checkLag(input), signal).catch(() => undefined);

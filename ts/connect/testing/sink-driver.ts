@@ -1,5 +1,5 @@
 import type { RawConfig } from '../api/config.js';
-import type { SinkRecord, SourceRecord } from '../api/records.js';
+import type { PartitionOffset, SinkRecord, SourceRecord } from '../api/records.js';
 import type { SinkConnector, SinkTask } from '../api/sink.js';
 import { messageOf } from '../errors.js';
 import { parseSettings, TaskObservations, type TestOptions, testContext } from './context.js';
@@ -59,9 +59,26 @@ export class SinkTestDriver {
     task.nextOffset = nextOffset;
   }
 
-  /** Commits the consumer group's offset. */
-  commit(): void {
-    this.#committedOffset = this.#task?.nextOffset ?? this.#committedOffset;
+  /** The consumer group's offset. */
+  get committedOffset(): number {
+    return this.#committedOffset;
+  }
+
+  /** Commits the consumer group's offset: the one that `preCommit` returns if the sink has that method, or else that of the last write. */
+  async commit(): Promise<void> {
+    const task = this.#task;
+    if (task?.sink.preCommit !== undefined) this.#commitReported(await task.sink.preCommit(), task.nextOffset);
+    else this.#committedOffset = task?.nextOffset ?? this.#committedOffset;
+  }
+
+  /** Revokes the partition, commits as a worker would, and assigns the partition to the same task again. */
+  async rebalance(): Promise<void> {
+    const task = this.#task;
+    if (task === undefined) return;
+    const reported = (await task.sink.revoke?.([this.#partition])) ?? [];
+    if (task.sink.preCommit === undefined) await this.commit();
+    else this.#commitReported(reported, task.nextOffset);
+    task.nextOffset = await this.#assign(task.sink);
   }
 
   /** Stops the task. As after a crash, the next `write` repeats the uncommitted records, unless the sink stores its own offsets. */
@@ -79,7 +96,16 @@ export class SinkTestDriver {
       ...testContext(config, this.#options, controller.signal, this.observed),
       reject: async (record, reason) => void this.rejected.push({ record, reason: messageOf(reason) }),
     });
+    return { sink, controller, nextOffset: await this.#assign(sink) };
+  }
+
+  /** Returns the offset at which reading resumes. */
+  async #assign(sink: SinkTask): Promise<number> {
     const [stored] = (await sink.assign?.([this.#partition])) ?? [];
-    return { sink, controller, nextOffset: stored?.offset ?? this.#committedOffset };
+    return stored?.offset ?? this.#committedOffset;
+  }
+
+  #commitReported([reported]: readonly PartitionOffset[], deliveredOffset: number): void {
+    this.#committedOffset = Math.max(this.#committedOffset, Math.min(reported?.offset ?? 0, deliveredOffset));
   }
 }
