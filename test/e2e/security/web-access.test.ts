@@ -1,6 +1,7 @@
 import { request as httpRequest } from 'node:http';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { connect, type Client as SdkClient } from '../../../ts/sdk/node/index.js';
+import { incrementalAlterConfigs } from '../../../ts/wire/kafka/schema/44-incremental-alter-configs.js';
 import { alterUserScramCredentials } from '../../../ts/wire/kafka/schema/51-alter-user-scram-credentials.js';
 import { TestAuthority } from '../../support/certificates.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
@@ -97,7 +98,8 @@ describe.each(['native', 'library'])('with --websocket-implementation %s', (sock
     'deadLetterTopic needs the permissions of the changes that it makes, and none once they are made',
     async () => {
       const worker = [aclOf('topic', 'prices', 'read'), aclOf('group', 'jobs', 'read')];
-      const configurer = [...worker, aclOf('group', 'jobs', 'alter-configs')];
+      const owner = [...worker, aclOf('group', 'jobs', 'alter-configs')];
+      const configurer = [...owner, aclOf('topic', 'dlq.jobs', 'write'), aclOf('topic', 'dlq.foreign', 'write')];
       const alice = await connect(node.gateway, { auth: userAuth('alice') });
       const queueOf = (deadLetterTopic: string) =>
         alice.queue({ group: 'jobs', topics: ['prices'], from: 'beginning', deadLetterTopic });
@@ -106,6 +108,16 @@ describe.each(['native', 'library'])('with --websocket-implementation %s', (sock
       await expect(queueOf('dlq.jobs').ready()).rejects.toThrow(
         /dead-letter topic 'dlq.jobs'.*alter-configs permission on the group/,
       );
+      await setAcls(acls, owner);
+      const [name, value] = ['errors.deadletterqueue.topic.name', ' dlq.foreign'];
+      for (const change of [() => queueOf('dlq.foreign').ready(), () => alice.admin.alterGroupConfigs('jobs', { [name]: value })])
+        await expect(change()).rejects.toThrow("write permission on the topic 'dlq.foreign'");
+      const resources = [{ resourceType: 32, resourceName: 'jobs', configs: [{ name, configOperation: 0, value }] }];
+      const altered = await (await connectAs(node.kafka, 'alice')).request(incrementalAlterConfigs, 1, {
+        resources,
+        validateOnly: false,
+      });
+      expect(altered.responses).toMatchObject([{ errorCode: 29 }]);
       await setAcls(acls, configurer);
       await expect(queueOf('dlq.jobs').ready()).rejects.toThrow("create permission on the topic 'dlq.jobs'");
       await expect(queueOf('dlq.foreign').ready()).rejects.toThrow("alter-configs permission on the topic 'dlq.foreign'");

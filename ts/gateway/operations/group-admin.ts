@@ -12,6 +12,7 @@ import type {
 } from '../../model/group-status.js';
 import type { ConfigChange } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
+import { toSetGroupConfigs } from '../../model/security/actions.js';
 import type { Access } from '../authorization/access.js';
 import { auditedCommands } from '../authorization/audited-commands.js';
 import { onWholeGroup } from '../requests/queue.js';
@@ -92,6 +93,8 @@ export async function alterGroupConfigs(
     const message = groupConfigNameError(name);
     if (message !== undefined) return failed({ error: 'invalid-config', message });
   }
+  const denial = access.checkAll(toSetGroupConfigs(change.set));
+  if (denial !== undefined) return failed(denial);
   return auditedCommands(commands, access).alterGroupConfigs(groupId, change, validateOnly);
 }
 

@@ -1,7 +1,7 @@
 import { errorRow, type Failure } from '../../model/errors.js';
 import type { ClientTransport } from '../../model/listeners.js';
 import type { Result } from '../../model/result.js';
-import { type Action, actions } from '../../model/security/actions.js';
+import { type Action, actions, toSetGroupConfigs } from '../../model/security/actions.js';
 import { topicNameError } from '../../model/topic-name.js';
 import type { Access } from '../authorization/access.js';
 import { auditedCommands } from '../authorization/audited-commands.js';
@@ -35,11 +35,12 @@ export async function ensureDeadLetterTopic(
   // An operator may have turned copying off on purpose.
   const hasCopyConfig = view.groupConfigs.describe(groupId).some(({ name, source }) => name === copyConfig && source === 'group');
   const isGroupReady = config.deadLetterTopic === name && hasCopyConfig;
+  const set = { [nameConfig]: name, ...(!hasCopyConfig && { [copyConfig]: 'true' }) };
   const isMissing = view.topic(name) === undefined;
   const mustEnable = !isMissing && !acceptsDeadLetters(view, name);
   const check = (action: Action) => access.check({ ...action, isNamedByClient: true });
   const denial =
-    (isGroupReady ? undefined : check(actions.alterGroupConfigs(groupId))) ??
+    (isGroupReady ? undefined : (check(actions.alterGroupConfigs(groupId)) ?? access.checkAll(toSetGroupConfigs(set)))) ??
     (isMissing ? check(actions.createTopic(name)) : undefined) ??
     (mustEnable ? (check(actions.alterTopicConfigs(name)) ?? administrationRefusal(transport)) : undefined);
   if (denial !== undefined) return explained(name, denial);
@@ -48,10 +49,7 @@ export async function ensureDeadLetterTopic(
   let result: Result<unknown, Failure> | undefined;
   if (isMissing) result = await audited.createTopic({ name, configs: deadLetterTopicConfigs }, false);
   else if (mustEnable) result = await audited.alterTopic(name, { set: deadLetterTopicConfigs, reset: [] }, false);
-  if (result?.ok !== false && !isGroupReady) {
-    const set = { [nameConfig]: name, ...(!hasCopyConfig && { [copyConfig]: 'true' }) };
-    result = await audited.alterGroupConfigs(groupId, { set, reset: [] }, false);
-  }
+  if (result?.ok !== false && !isGroupReady) result = await audited.alterGroupConfigs(groupId, { set, reset: [] }, false);
   if (result?.ok !== false) return undefined;
   // Another member has created the topic meanwhile. The client's next attempt finds it.
   const isRace = result.error.error === 'topic-exists';

@@ -104,3 +104,12 @@ export const actions = {
   /** What only brokers do in Apache Kafka. */
   actAsBroker: onCluster('cluster-action'),
 } as const;
+
+/**
+ * What setting these group configs needs besides `alterGroupConfigs`. Kafka has no such check, so there a group's owner can write
+ * any record to any dead-letter topic by rejecting it.
+ */
+export function toSetGroupConfigs(configs: Readonly<Record<string, string>>): readonly Action[] {
+  const topic = configs['errors.deadletterqueue.topic.name']?.trim() ?? '';
+  return topic === '' ? [] : [{ ...actions.produce(topic), isNamedByClient: true }];
+}

@@ -1,7 +1,7 @@
 import { isNodeConfigName } from '../../../model/node-configs.js';
 import type { ConfigChange } from '../../../model/ports.js';
 import type { Result } from '../../../model/result.js';
-import { type Action, actions } from '../../../model/security/actions.js';
+import { type Action, actions, toSetGroupConfigs } from '../../../model/security/actions.js';
 import { mapNested } from '../../../model/stepwise.js';
 import { topicDefaultRow } from '../../../model/topic-defaults.js';
 import { auditedCommands } from '../../authorization/audited-commands.js';
@@ -58,6 +58,8 @@ async function alter<R extends Resource>(
   if (!change.ok) return change.error;
   const commands = auditedCommands(operations.commands, access);
   const { resourceType: type, resourceName: name } = resource;
+  const configDenial = type === resourceType.group ? access.checkAll(toSetGroupConfigs(change.value.set)) : undefined;
+  if (configDenial !== undefined) return outcomeOf(configDenial);
   const alterBroker = () =>
     name === ''
       ? commands.alterTopicDefaults(change.value, validateOnly)
