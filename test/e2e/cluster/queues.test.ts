@@ -159,11 +159,11 @@ test('a postponed job outlasts its worker, does not hold up later jobs, and is s
   const queue = queueOf(worker, 'later', { prefetch: 50, deadLetterTopic: 'dlq.later' });
   for (let round = 0; round < 3; round++) {
     const jobs = await Promise.all(numbers(50).map(() => next(queue)));
-    await Promise.all(jobs.map((job) => job.release({ delayMs: job.value === '7' ? 300 : 86_400_000 })));
+    await Promise.all(jobs.map((job) => job.release({ delayMs: job.value === '149' ? 300 : 86_400_000 })));
   }
   await worker.destroy();
   const other = queueOf(client, 'later');
-  expect([(await next(other)).value, (await next(other)).value].sort()).toEqual(['150', '7']);
+  expect([(await next(other)).value, (await next(other)).value].sort()).toEqual(['149', '150']);
   await kafka.untilMetadataApplied();
   expect(await commandsAt(cluster.gateways.join()).out(['group', 'describe', 'later'])).toMatch(
     /lag 151, dead-letter topic dlq\.later, .* postponed +archiving\nlater +0 +0 +151 +151 +\w+ +149 +0\n/s,
@@ -173,7 +173,7 @@ test('a postponed job outlasts its worker, does not hold up later jobs, and is s
 
 test('without onError, a handler that throws rejects run, and its record goes to the next member', async () => {
   await fill('failing', ['bad']);
-  const running = queueOf(client, 'failing', { retryDelayMs: 1 }).run({ concurrency: 2, eachMessage: () => JSON.parse('') });
+  const running = queueOf(client, 'failing', { retryDelayMs: 1 }).run({ eachMessage: () => JSON.parse('') });
   await expect(running).rejects.toMatchObject({ code: 'handler-failed', offset: 0, cause: expect.any(SyntaxError) });
   const queue = queueOf(client, 'failing');
   expect(await next(queue)).toMatchObject({ value: 'bad', deliveryCount: 2 });
