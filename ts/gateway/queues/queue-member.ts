@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import type { Failure } from '../../model/errors.js';
 import { type HeartbeatResult, type MemberHeartbeat, memberEpochs, type NamedPartitions } from '../../model/group-members.js';
 import type { GroupOperations, GroupResponse } from '../../model/group-requests.js';
@@ -45,6 +46,8 @@ export class QueueMember {
   #partitions = new Map<string, SharedPartition>();
   /** Every partition from which the member has acquired records. It may still hold some after its assignment has changed. */
   readonly #used = new Map<string, SharedPartition>();
+  /** The last assignment whose partitions all have a start offset. Most heartbeats repeat it. */
+  #adopted: readonly NamedPartitions[] | undefined;
   #joining: Promise<unknown> | undefined;
   #fetch: { readonly done: Promise<unknown>; stop(): void } | undefined;
   /** True once this member has started to leave its share group, or the coordinator has removed it. */
@@ -149,6 +152,7 @@ export class QueueMember {
 
   /** Starts fetching from an assignment. After a failure, the affected partitions wait for the next call. */
   async #adopt(assignment: readonly NamedPartitions[]): Promise<Failure | undefined> {
+    if (isDeepStrictEqual(assignment, this.#adopted)) return undefined;
     const isKnown = (partition: SharedPartition) => this.#partitions.has(partitionKeyOf(partition));
     // Only these topics were authorized. A join with the ID of another member can be given that member's partitions at first.
     const subscribed = new Set(this.#heartbeat.topics);
@@ -168,6 +172,7 @@ export class QueueMember {
       this.#partitions = new Map(usable.map((each) => [partitionKeyOf(each), each]));
       this.#fetch?.stop();
     }
+    this.#adopted = failure === undefined ? assignment : undefined;
     return failure;
   }
 
