@@ -3,7 +3,7 @@
 // Work is counted in elements: one for each item of a list, and one for every 256 bytes that are not records.
 //
 // 1. Requests get about 1 ms of each turn of the event loop. The others wait, and their senders take turns. A long loop over a
-//    request's items or a response's rows continues in a later turn.
+//    request's items or a response's rows continues in a later turn (ts/model/stepwise.ts).
 // 2. Some steps, such as decoding and garbage collection, cannot be split. They take time in proportion to the elements, so the
 //    elements are limited. Each request may have 1,000, plus 8 for each partition that its client may describe. Further elements are
 //    charged to the sender's `quota.request.element.rate`, and one request may use 20 s of that quota.
