@@ -98,7 +98,7 @@ const ours = await createVariant('ours', await startMillraceCluster(join(context
 const nats = await startNatsCluster(context.cache, join(context.directory, 'nats'), durability === 'fsync');
 const peer = isAvailable(nats) ? await createVariant('jetstream', nats.value, connectToJetStream) : undefined;
 const variants = peer === undefined ? [ours] : [ours, peer];
-await interleave(variants, runCountOf(context, 5), async ({ run, runs }) => void runs.push(await run()));
+await interleave(variants, runCountOf(context), async ({ run, runs }) => void runs.push(await run()));
 
 const p50 = ({ latenciesMs }: Run) => percentile(latenciesMs, 0.5);
 const p99 = ({ latenciesMs }: Run) => percentile(latenciesMs, 0.99);
