@@ -90,6 +90,7 @@ test.each(registry.map(({ commandName }) => commandName))(
 
 test.each([
   [['docter'], 'unknown command "docter"; did you mean doctor?'],
+  [['queue', 'list'], 'unknown command "queue list"; a queue is a share group, so see millrace group --help'],
   [['frobnicate', 'it'], 'unknown command "frobnicate it" (see millrace --help)'],
   [['consume', 't', '--from-beginning'], 'unknown option --from-beginning; did you mean --from beginning?'],
   [['topic', 'list', '--bootstrap-server', 'a:1'], 'did you mean --bootstrap?'],

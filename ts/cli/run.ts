@@ -86,5 +86,7 @@ function unknownCommand(args: readonly string[]): UsageError {
   const typed = isTwoWords && (isGroup(first) || suggestion(first, commandNames) === '') ? `${first} ${second}` : first;
   const group = commandNames.filter((commandName) => commandName.startsWith(`${first} `));
   if (isGroup(first) && !isTwoWords) return new UsageError(`${first} requires a subcommand: ${group.join(', ')}`);
+  if (/^queues?$/.test(first))
+    return new UsageError(`unknown command "${typed}"; a queue is a share group, so see millrace group --help`);
   return new UsageError(`unknown command "${typed}"${suggestion(typed, commandNames)} (see millrace --help)`);
 }

@@ -510,3 +510,14 @@ test("the group pages show a group's members and lag, preview a reset before mak
   await page.getByRole('heading', { name: 'Groups', level: 1 }).waitFor();
   expect((await client.admin.listGroups()).map(({ groupId }) => groupId)).not.toContain('couriers/1');
 });
+
+test("a queue's page links to its dead letters", async () => {
+  await client.producer().send({ topic: 'chores', value: 'impossible' });
+  const queue = client.queue({ group: 'workers', topics: ['chores'], from: 'beginning', deadLetterTopic: 'dlq.chores' });
+  await (await queue[Symbol.asyncIterator]().next()).value.reject();
+  await queue.close();
+  await page.getByRole('link', { name: 'Groups' }).click();
+  await page.getByRole('link', { name: 'workers' }).click();
+  await page.getByRole('link', { name: 'dlq.chores' }).click();
+  await page.getByText('impossible').waitFor();
+});

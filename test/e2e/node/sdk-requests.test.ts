@@ -265,3 +265,16 @@ test("a visitor can call, but can neither read another's replies nor make the se
   await expect(eve.serve({ topic: 'shop', group: 'shop', onError }, () => '').ready()).rejects.toMatchObject(denied);
   expect(onError).toHaveBeenCalled();
 });
+
+test('a caller and a server without permissions are told which ones they need', async () => {
+  const stranger = await open({ token: (await client.admin.issueToken({ readTopics: ['other'] })).token });
+  await expect(call('private', 'a', 'key', stranger)).rejects.toMatchObject({
+    name: 'AuthorizationError',
+    hint: "a caller needs write on the topic 'private' and read on 'private.replies'",
+  });
+  const server = stranger.serve({ topic: 'private', group: 'clerks', onError: () => undefined }, () => '');
+  await expect(server.ready()).rejects.toMatchObject({
+    name: 'AuthorizationError',
+    hint: "a server needs read on the topic 'private' and the group 'clerks', and write on 'private.replies'",
+  });
+});

@@ -57,7 +57,7 @@ export function GroupView({ groupId }: { readonly groupId: string }) {
             <Fact name="Members" value={count(status.members.length)} />
             <Fact name="Assignor" value={status.assignor || '–'} />
             <Fact name="Coordinator" value={`node ${status.coordinatorId}`} />
-            {status.type === 'share' && <Fact name="Dead-letter topic" value={status.deadLetterTopic ?? '–'} />}
+            {status.type === 'share' && <Fact name="Dead-letter topic" value={deadLetterLink(status)} />}
           </dl>
           <Chart title="Lag" lines={lagLines} history={watch.lag.value} format={lagText} theme={app.theme.renderVersion.value} />
           {isActive && <Members status={status} />}
@@ -68,6 +68,10 @@ export function GroupView({ groupId }: { readonly groupId: string }) {
       )}
     </section>
   );
+}
+
+function deadLetterLink({ deadLetterTopic: topic }: GroupStatus) {
+  return topic ? <a href={hashOf({ view: 'topic', topic, tab: 'records' })}>{topic}</a> : '–';
 }
 
 function Failure({ groupId, code, why }: { readonly groupId: string; readonly code: string; readonly why: string }) {

@@ -77,6 +77,6 @@ function findCommand(requested: string | undefined): readonly string[] {
   if (installed !== undefined) return [installed];
   throw new Error(
     'startBroker: the millrace command is not on the PATH, and @millrace/client does not include the broker, which runs on Linux. ' +
-      "Install Millrace's .deb, or unpack its tarball and pass the path of bin/millrace as the option command.",
+      "Install Millrace's .deb, or set the option command to bin/millrace of its tarball, or to node_modules/.bin/millrace of a built clone.",
   );
 }

@@ -8,7 +8,15 @@ import { Producer } from '../producer/producer.js';
 import { checkRecord, headerPairs, type ProducerRecord, serialize } from '../producer/record.js';
 import { type Deserializer, defaultSerializer, deserializersOf, type Serializer } from '../serde.js';
 import { aName } from '../transaction/options.js';
-import { decode, defaultReplyTopic, defaultTimeoutMs, headerNames, headerText, sendWithRetries } from './protocol.js';
+import {
+  decode,
+  defaultReplyTopic,
+  defaultTimeoutMs,
+  headerNames,
+  headerText,
+  sendWithRetries,
+  withPermissionHint,
+} from './protocol.js';
 
 export type RequestRecord<Key, Value> = Omit<ProducerRecord<Key, Value>, 'timestamp'>;
 
@@ -85,7 +93,9 @@ export class Caller {
       const message = `${callsMax} requests are already waiting for replies`;
       throw new LimitExceededError('buffer-full', message, true, 'await some of them before sending more');
     }
-    const reply = await this.#call({ ...record, key, value }, replyTopic, timeoutMs, signal);
+    const reply = await this.#call({ ...record, key, value }, replyTopic, timeoutMs, signal).catch((error: unknown) => {
+      throw withPermissionHint(error, `a caller needs write on the topic '${topic}' and read on '${replyTopic}'`);
+    });
     const errorMessage = headerText(reply, headerNames.errorMessage);
     if (errorMessage !== undefined)
       throw new RequestFailedError(topic, headerText(reply, headerNames.errorName) ?? 'Error', errorMessage);

@@ -3,7 +3,7 @@
 
 import type { ConsumerRecord } from '../consumer/batch.js';
 import { type Context, withRetries } from '../context.js';
-import { DeliveryUncertainError, type MillraceError } from '../errors.js';
+import { AuthorizationError, DeliveryUncertainError, type MillraceError } from '../errors.js';
 import type { Producer } from '../producer/producer.js';
 import type { ProducerRecord } from '../producer/record.js';
 import { type Deserializers, deserializePart } from '../serde.js';
@@ -60,4 +60,10 @@ export function sendWithRetries(
   // The node rejects timestamps that are far ahead, which a wrong local clock would give.
   const send = () => producer.send({ ...record, timestamp: context.connection.clusterTimeMs });
   return withRetries(context, timeoutMs, send, (error) => isTransient(error) && isWanted());
+}
+
+/** Adds a hint to a denial. The node names only the first missing permission, which is usually `describe` and is not enough. */
+export function withPermissionHint(error: unknown, hint: string): unknown {
+  if (!(error instanceof AuthorizationError) || error.hint !== '') return error;
+  return new AuthorizationError(error.code, error.reason, error.retriable, hint);
 }

@@ -33,6 +33,7 @@ import {
   headerNames,
   headerText,
   sendWithRetries,
+  withPermissionHint,
 } from './protocol.js';
 
 /** The deserializers apply to requests, and the serializer to replies. */
@@ -151,11 +152,19 @@ export class RequestServer {
     const close = () => this.#closing.abort();
     signal?.addEventListener('abort', close);
     if (signal?.aborted) close();
-    this.closed = this.#run({ topic, group, from, concurrency }, ports).finally(() => {
-      signal?.removeEventListener('abort', close);
-      this.#producer.destroy();
-      onClosed();
-    });
+    this.closed = this.#run({ topic, group, from, concurrency }, ports)
+      .catch((error: unknown) => {
+        const replies = this.#replyTopics.map((name) => `'${name}'`).join(', ');
+        throw withPermissionHint(
+          error,
+          `a server needs read on the topic '${topic}' and the group '${group}', and write on ${replies}`,
+        );
+      })
+      .finally(() => {
+        signal?.removeEventListener('abort', close);
+        this.#producer.destroy();
+        onClosed();
+      });
     this.closed.catch((error: unknown) => {
       if (onError === undefined) warn(new Error(`the server of '${topic}' has stopped: ${toMillraceError(error).message}`));
       else this.#report(error);
