@@ -68,6 +68,11 @@ test("our change events equal Debezium's", { timeout: 400_000 }, async () => {
     'topic.prefix': name,
     'slot.name': name,
     'skipped.operations': 'none',
+    // These are Debezium's defaults, but not ours.
+    'interval.handling.mode': 'numeric',
+    'event.converting.failure.handling.mode': 'warn',
+    // Debezium drops the leading zeros of a varbit, so we write it as a string.
+    'column.exclude.list': '.*\\.a_varbit_20_',
     'key.converter': json,
     'key.converter.schemas.enable': 'true',
     'value.converter': json,

@@ -98,3 +98,12 @@ test('the server can shut down while the source streams, and the source continue
   await source.drain();
   expect(source.rebuilt('items')).toHaveLength(3);
 });
+
+test('validation rejects a server whose commits would wait for the connector as a synchronous standby', async () => {
+  const { sourceConfig } = await newDatabase({
+    settings: { synchronous_standby_names: 'ANY 1 (*)', synchronous_commit: 'local' },
+  });
+  expect(await validateSource(sourceConfig)).toEqual({
+    'database.hostname': expect.stringContaining('synchronous_standby_names'),
+  });
+});

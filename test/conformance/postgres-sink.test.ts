@@ -2,6 +2,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import type { RawConfig } from '../../ts/connect/api/config.js';
 import type { SinkRecord, SourceRecord } from '../../ts/connect/api/records.js';
 import { postgresSink } from '../../ts/connect/connectors/postgres/sink/connector.js';
+import { postgresSource } from '../../ts/connect/connectors/postgres/source/connector.js';
 import { parseJson, stringifyJson } from '../../ts/connect/data/json.js';
 import { parseSettings, TaskObservations, testContext } from '../../ts/connect/testing/context.js';
 import { createSamples, insertSamples, largeText } from '../support/postgres/column-samples.js';
@@ -50,11 +51,11 @@ async function capture(tables: string, changes: string) {
   await source.drain();
   const { records } = source;
   const asJson = (data: unknown) => parseJson(stringifyJson(data));
-  const schemaless = records.map(({ topic, key, value, headers }) => ({
-    topic,
-    key: asJson(key),
-    value: asJson(value),
-    headers,
+  const schemaless = records.map((record) => ({
+    topic: record.topic,
+    key: asJson(record.key),
+    value: asJson(record.value),
+    headers: [record.headers ?? [], postgresSource.schemaHeader?.(record) ?? []].flat(),
   }));
   return { origin, records, schemaless };
 }
@@ -71,6 +72,78 @@ describe('change events', () => {
     await sink.write(...schemaless);
     expect(sink.rejected).toEqual({});
     expect(await copy.dump('samples')).toEqual(await origin.dump('samples'));
+  });
+
+  /** The old and the new type, a value of the old type, and a value that only the new type holds. */
+  const widenings = [
+    ['numeric(10,2)', 'numeric(12,4)', '19.99', '0.1234'],
+    ['numeric(6,1)[]', 'numeric[]', '{1.5}', '{1.25}'],
+    ['money', 'numeric(12,4)', '19.99', '0.1234'],
+    ['timestamp(3)', 'timestamp(6)', '2024-02-29 12:00:00.123', '2024-02-29 12:00:00.123456'],
+    ['timestamptz(0)', 'timestamptz', '2024-02-29 12:00:00Z', '2024-02-29 12:00:00.5Z'],
+    ['date', 'timestamp', '2024-02-29', '2024-02-29 12:00:00'],
+    ['time(0)', 'time', '12:00:01', '12:00:01.5'],
+    ['interval(0)', 'interval', '1 mon', '0.5 seconds'],
+    ['real', 'double precision', '0.1', '0.1'],
+    ['varchar(2)', 'text', 'ab', 'ab '],
+  ];
+
+  test('keep their values if the copy is widened first, and wait for it if the source is', async () => {
+    const each = (sql: (table: string, ...widening: string[]) => string) =>
+      widenings.map((widening, index) => sql(`t${index}`, ...widening)).join(';');
+    const tables = each((table, type) => `CREATE TABLE ${table} (id integer PRIMARY KEY, v ${type})`);
+    const widen = each((table, _, type) => `ALTER TABLE ${table} ALTER v TYPE ${type}`);
+    const { origin, records, schemaless } = await capture(
+      tables,
+      `${each((table, ...row) => `INSERT INTO ${table} VALUES (1, '${row[2]}')`)}; ${widen};
+       ${each((table, ...row) => `INSERT INTO ${table} VALUES (2, '${row[3]}')`)}`,
+    );
+    for (const events of [records, schemaless]) {
+      const copy = await newDatabase(tables);
+      const sink = await openSink(copy);
+      for (const event of events.slice(widenings.length))
+        await expect.soft(sink.write(event), event.topic).rejects.toThrow('Widen the column');
+      await copy.query(widen);
+      await sink.write(...events);
+      expect(sink.rejected).toEqual({});
+      const all = `(${each((table) => `SELECT '${table}', id, v::text FROM ${table}`).replaceAll(';', ' UNION ')})`;
+      expect(await copy.dump(all)).toEqual(await origin.dump(all));
+    }
+  });
+
+  test('that do not say the scale or unit of a value fail the task', async () => {
+    const sink = await openSink(await newDatabase('CREATE TABLE items (price numeric(10,2), at timestamp, spans interval[])'));
+    for (const after of [{ price: 'B88=' }, { at: 1_709_208_000_000 }, { spans: [5] }])
+      await expect(sink.write({ value: { op: 'c', source: {}, after } })).rejects.toThrow('scale or unit');
+  });
+
+  test('of a renamed column fail the task, because auto.evolve would leave the existing rows without its values', async () => {
+    const { records } = await capture(
+      `CREATE TABLE items (id integer PRIMARY KEY, old text); INSERT INTO items VALUES (1, 'a')`,
+      `ALTER TABLE items RENAME old TO new; INSERT INTO items VALUES (2, 'b')`,
+    );
+    const sink = await openSink(await newDatabase(), { 'auto.create': 'true', 'auto.evolve': 'true' });
+    await expect(sink.write(...records)).rejects.toThrow('If a column was renamed');
+  });
+
+  test('of a table with a foreign key to itself are applied although a row comes before its parent', async () => {
+    const table = 'CREATE TABLE items (id integer PRIMARY KEY, parent integer REFERENCES items)';
+    const { origin, schemaless } = await capture(
+      `${table}; INSERT INTO items VALUES (1, 2), (2, 3), (3, NULL)`,
+      'INSERT INTO items VALUES (4, 5), (5, 4), (6, 1); DELETE FROM items WHERE id IN (4, 5)',
+    );
+    const copy = await newDatabase(`${table}; CREATE USER loader PASSWORD 'secret';
+      GRANT ALL ON items TO loader; GRANT CREATE ON SCHEMA public TO loader`);
+    const login = { 'database.user': 'loader', 'database.password': 'secret' };
+    const unprivileged = await openSink(copy, login);
+    const grant = 'GRANT SET ON PARAMETER session_replication_role';
+    await expect(unprivileged.write(...schemaless.slice(0, 1))).rejects.toThrow(grant);
+    await unprivileged.close();
+    await copy.query(`${grant} TO loader`);
+    const sink = await openSink(copy, login);
+    for (const event of schemaless) await sink.write(event);
+    expect(sink.rejected).toEqual({});
+    expect(await copy.dump('items')).toEqual(await origin.dump('items'));
   });
 
   test('with TOAST values, key changes, truncates and new columns give the same tables in any batches', async () => {
@@ -92,6 +165,18 @@ describe('change events', () => {
       expect(sink.rejected).toEqual({});
       for (const table of ['items', 'keyless']) expect(await copy.dump(table)).toEqual(await origin.dump(table));
     }
+  });
+
+  test('keep leading zero bits, months, time zones and negative zero', async () => {
+    const table = 'CREATE TABLE items (id integer PRIMARY KEY, bits varbit, span interval, zoned timetz, n float8)';
+    const { origin, schemaless } = await capture(
+      table,
+      `INSERT INTO items VALUES (1, '0010', '1 year 2 mons -3 days', '01:00:00.5+05:30', '-0'),
+         (2, '', '36 hours -0.000001 seconds', '24:00:00-08', 0)`,
+    );
+    const copy = await newDatabase(table);
+    await (await openSink(copy)).write(...schemaless);
+    expect(await copy.dump('items')).toEqual(await origin.dump('items'));
   });
 
   test('that swap unique values or delete by a decimal key are applied', async () => {

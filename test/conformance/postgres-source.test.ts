@@ -181,14 +181,24 @@ describe('the stream', () => {
     const database = await newDatabase(
       `CREATE TABLE items (id integer PRIMARY KEY, n numeric); INSERT INTO items VALUES (1, 'NaN')`,
     );
-    const strict = new SteppedSource(database, { 'event.converting.failure.handling.mode': 'fail' });
+    const strict = new SteppedSource(database);
     await expect(strict.drain()).rejects.toThrow('public.items.n holds NaN');
-    const source = new SteppedSource(database, { 'skipped.operations': 'u,t', 'tombstones.on.delete': 'false' });
+    const source = new SteppedSource(database, {
+      'event.converting.failure.handling.mode': 'warn',
+      'skipped.operations': 'u,t',
+      'tombstones.on.delete': 'false',
+    });
     await source.drain();
     await database.query('UPDATE items SET n = 1; DELETE FROM items; TRUNCATE items');
     await source.drain();
     expect(source.events).toMatchObject([{ value: { after: { n: null } } }, { value: { op: 'd' } }]);
     expect(source.observed.log).toEqual([expect.stringContaining('written as null')]);
+  });
+
+  test.each(['[0:1]={1,2}', '{{1},{2}}'])('fails at the array %s, which a list cannot express', async (array) => {
+    const database = await newDatabase(`CREATE TABLE items (id integer PRIMARY KEY, a integer[] DEFAULT '${array}');
+      INSERT INTO items VALUES (1)`);
+    await expect(new SteppedSource(database).drain()).rejects.toThrow(/public.items.a holds an array.*mode=warn/);
   });
 
   test('warns if the key of a table with REPLICA IDENTITY FULL was renamed after a change', async () => {
@@ -235,4 +245,12 @@ test('validation names each problem, until a role with the fewest privileges can
   expect(await validateSource(managed)).toEqual({ 'database.user': expect.stringContaining('Grant SELECT') });
   await database.query('GRANT SELECT ON items TO reader');
   await expectRebuilt(new SteppedSource(database, managed), database);
+});
+
+test('validation rejects a publication that leaves out operations, unless they are skipped', async () => {
+  const { sourceConfig } = await newDatabase(
+    `${items}; CREATE PUBLICATION dbz_publication FOR TABLE items WITH (publish = 'insert, update')`,
+  );
+  expect(await validateSource(sourceConfig)).toEqual({ 'publication.name': expect.stringContaining('skipped.operations=d,t') });
+  expect(await validateSource({ ...sourceConfig, 'skipped.operations': 'd,t' })).toEqual({});
 });

@@ -43,6 +43,8 @@ const nonSettingVariables: ReadonlySet<string> = new Set([
   'MILLRACE_CHROMIUM',
   'MILLRACE_MAY_SKIP',
   'MILLRACE_NO_SKIP',
+  'MILLRACE_POSTGRES_18',
+  'MILLRACE_POSTGRES_BIN',
   'MILLRACE_WRITE_GOLDEN',
 ]);
 

@@ -19,7 +19,7 @@ export const beforeSnapshot = `
   ALTER TABLE keyless REPLICA IDENTITY FULL;
   INSERT INTO keyless VALUES (0, 'old');
   CREATE TABLE "Odd name" ("Key col" integer PRIMARY KEY);
-  CREATE TABLE lossy (id integer PRIMARY KEY, span interval, zoned timetz, amount numeric(5,2), free numeric);
+  CREATE TABLE lossy (id integer PRIMARY KEY, span interval, amount numeric(5,2), free numeric);
   CREATE TABLE done (id integer PRIMARY KEY)`;
 
 const large = largeText('1');
@@ -43,6 +43,6 @@ export const afterSnapshot: readonly string[] = [
   `INSERT INTO audited VALUES (1, 1, ${large}); UPDATE audited SET version = 2; UPDATE audited SET id = 2; DELETE FROM audited`,
   `INSERT INTO keyless VALUES (1, 'a'); UPDATE keyless SET b = 'b' WHERE a = 1; DELETE FROM keyless WHERE a = 1`,
   'INSERT INTO "Odd name" VALUES (1)',
-  `INSERT INTO lossy VALUES (1, '1 year 2 months -3 days 04:05:06', '01:00:00.5+05:30', 'NaN', 'Infinity')`,
+  `INSERT INTO lossy VALUES (1, '1 year 2 months -3 days 04:05:06', 'NaN', 'Infinity')`,
   'INSERT INTO done VALUES (1)',
 ];

@@ -4,7 +4,7 @@ import type { ConfigOf, Fields } from './config.js';
 import type { ConnectorDefinition, TaskContext } from './connector.js';
 import type { PartitionOffset, SinkRecord, TopicPartition } from './records.js';
 
-/** Consecutive committed records of one partition. `records` is empty if transforms or dead-lettering removed them all. */
+/** Consecutive committed records of one partition. `records` is empty if only the offset has moved, as past a transaction marker or a dead letter. */
 export interface SinkBatch extends TopicPartition {
   readonly records: readonly SinkRecord[];
   /** The offset at which the partition continues after this batch. An exactly-once sink stores it atomically with the records. */

@@ -2,7 +2,7 @@
 
 import type { ConfigOf, Fields } from './config.js';
 import type { ConnectorDefinition, TaskContext } from './connector.js';
-import type { JsonObject, SourceRecord } from './records.js';
+import type { Header, JsonObject, SourceRecord } from './records.js';
 
 export interface SourceOffset {
   /** A part of the external system, such as `{ table: 'orders' }`. Only one task at a time may use it. */
@@ -33,6 +33,11 @@ export interface SourceContext<Config> extends TaskContext<Config> {
 
 export interface SourceConnector<Declared extends Fields = Fields> extends ConnectorDefinition<Declared> {
   readonly kind: 'source';
+  /**
+   * Returns a header with what readers need to know from a record's schemas, such as the scale of a decimal. The worker adds it after the
+   * transforms, and only if the converter writes no schema.
+   */
+  schemaHeader?(record: SourceRecord): Header;
   /**
    * Runs one task, usually as an async generator that releases its resources in `finally`. The worker asks for the next batch only when it has
    * room for it. If this throws, the task is restarted from its committed offsets. If it returns, the task has finished its work.

@@ -82,4 +82,9 @@ export const sourceSettings = {
 export const sinkSettings = {
   topics: field.list('The topics to read.', { default: [], check: (names) => names.map(topicNameError).find(Boolean) }),
   'topics.regex': field.optional(subscriptionField('Reads the topics whose whole name matches, including those created later.')),
+  'consumer.override.auto.offset.reset': field.choice(
+    'With none, a task fails if its next records have been deleted. With earliest, it skips them. A new sink always starts at the beginning.',
+    ['none', 'earliest'],
+    { default: 'none' },
+  ),
 };

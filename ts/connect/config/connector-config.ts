@@ -71,6 +71,7 @@ export class ConnectorConfigParser {
     const { reader } = this;
     const connector = await this.#plugin('connector.class', ['source', 'sink'], '');
     if (connector === undefined) return undefined;
+    if (connector.kind === 'sink') reader.addDefaults({ 'key.converter': 'json-or-string' });
     reader.addDefaults(connector.defaults);
     const own = await reader.read(connector.config, 'Connector');
     const common = await reader.read(commonSettings, 'Common');

@@ -20,7 +20,6 @@ const replacements = new Map([
 const reasonsToRemove = new Map([
   ['errors.retry.timeout', 'a failed task always restarts'],
   ['errors.log.include.messages', 'bad records go to the dead-letter topic'],
-  ['consumer.override.auto.offset.reset', 'a new sink always starts at the beginning'],
   ['schema.name.adjustment.mode', 'converters always adjust the names of schemas'],
   ['insert.mode', 'postgres-sink upserts if the table has a key, and inserts otherwise'],
   ['pk.mode', "postgres-sink uses the table's primary key, or primary.key.fields"],

@@ -47,6 +47,7 @@ const defaultPrecision = 64;
 export const mapping: SchemaMapping = {
   write: (schema) => JSON.stringify(toAvro({ ...schema, optional: false }, new StructNames())),
   read: (text) => fromAvro(JSON.parse(text), new Map(), ''),
+  keepsRemovedFields: false,
 };
 
 function toAvro(schema: Schema, names: StructNames): Avro {

@@ -35,6 +35,7 @@ const scalars: readonly { readonly connect: SchemaType; readonly json: string; r
 export const mapping: SchemaMapping = {
   write: (schema) => JSON.stringify({ title: schema.name, ...toJsonSchema({ ...schema, optional: false }) }),
   read: (text) => fromJsonSchema(JSON.parse(text)),
+  keepsRemovedFields: true,
 };
 
 function toJsonSchema(schema: Schema): JsonSchema {

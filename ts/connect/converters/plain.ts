@@ -3,7 +3,7 @@
 import { field } from '../api/config.js';
 import { isRawJson, rawJsonKey, type Schema, type SchemaField } from '../api/records.js';
 import { displayText, parseJson, plainValue, restoreTypes, stringifyJson } from '../data/json.js';
-import { BoundedCache, isStruct, perSchema, textOf, typeNameOf } from '../data/values.js';
+import { BoundedCache, type Data, isStruct, perSchema, textOf, typeNameOf } from '../data/values.js';
 import { type Converter, defineConverter } from './converter.js';
 
 const bytesSchema: Schema = { type: 'bytes', optional: true };
@@ -23,14 +23,17 @@ const bytesConverter = defineConverter({
   }),
 });
 
+const plainText: Converter = {
+  omitsSchema: true,
+  encode: (_topic, value, schema) => Buffer.from(value instanceof Uint8Array ? value : displayText(plainValue(value, schema))),
+  decode: (bytes) => ({ value: decodeText(bytes), schema: stringSchema }),
+};
+
 const stringConverter = defineConverter({
   name: 'string',
   aliases: ['org.apache.kafka.connect.storage.StringConverter'],
   config: {},
-  create: () => ({
-    encode: (_topic, value, schema) => Buffer.from(value instanceof Uint8Array ? value : displayText(plainValue(value, schema))),
-    decode: (bytes) => ({ value: decodeText(bytes), schema: stringSchema }),
-  }),
+  create: () => plainText,
 });
 
 const jsonConverter = defineConverter({
@@ -42,6 +45,25 @@ const jsonConverter = defineConverter({
   create: (config) => (config['schemas.enable'] ? jsonWithSchemas() : jsonWithoutSchemas),
 });
 
+/** The default for a sink's keys, which are JSON if a connector wrote them and usually text if an application did. */
+const jsonOrStringConverter = defineConverter({
+  name: 'json-or-string',
+  aliases: [],
+  config: jsonConverter.config,
+  create: (config) => (config['schemas.enable'] ? jsonWithSchemas() : { ...plainText, decode: decodeJsonOrText }),
+});
+
+/** A bare number stays text, because parsing would make the keys 1.5 and 1.50 equal. */
+function decodeJsonOrText(bytes: Uint8Array): Data {
+  assertNoSchemaId(bytes);
+  const value = decodeText(bytes);
+  try {
+    return { value: /^\s*[{["]/.test(value) ? parseJson(value) : value };
+  } catch {
+    return { value };
+  }
+}
+
 function decodeText(bytes: Uint8Array): string {
   try {
     return textOf(bytes);
@@ -50,13 +72,18 @@ function decodeText(bytes: Uint8Array): string {
   }
 }
 
-function decodeJson(bytes: Uint8Array): unknown {
+function assertNoSchemaId(bytes: Uint8Array): void {
   if (bytes[0] === 0)
     throw new Error('it is not JSON, and seems to start with a schema ID; set the converter to avro, protobuf or json-schema');
+}
+
+function decodeJson(bytes: Uint8Array): unknown {
+  assertNoSchemaId(bytes);
   return parseJson(decodeText(bytes));
 }
 
 const jsonWithoutSchemas: Converter = {
+  omitsSchema: true,
   encode: (_topic, value) => Buffer.from(isRawJson(value) ? value[rawJsonKey] : stringifyJson(value)),
   decode: (bytes) => ({ value: decodeJson(bytes) }),
 };
@@ -90,4 +117,4 @@ function jsonWithSchemas(): Converter {
   };
 }
 
-export const plainConverters = [bytesConverter, stringConverter, jsonConverter];
+export const plainConverters = [bytesConverter, stringConverter, jsonConverter, jsonOrStringConverter];

@@ -1,6 +1,15 @@
 import protobuf, { type Field, type NamespaceBase, type Type } from 'protobufjs';
 import type { Schema, SchemaField, SchemaType } from '../api/records.js';
-import { annotated, annotationsOf, elementOf, mapOf, noEquivalent, type SchemaMapping, StructNames } from './schema-mapping.js';
+import {
+  annotated,
+  annotationsOf,
+  elementOf,
+  isCollection,
+  mapOf,
+  noEquivalent,
+  type SchemaMapping,
+  StructNames,
+} from './schema-mapping.js';
 
 const protobufTypes: Partial<Record<SchemaType, string>> = { boolean: 'bool', int8: 'int32', int16: 'int32' };
 const connectTypes = new Map<string, SchemaType>([
@@ -24,7 +33,8 @@ export const mapping: SchemaMapping = {
     return new FileWriter().write(schema);
   },
   /** Describes the file's first message. */
-  read: (text) => fromMessage(firstMessageIn(protobuf.parse(text, { keepCase: true }).root), new Map()),
+  read: (text) => fromMessage(firstMessageIn(parseFile(text)), new Map()),
+  keepsRemovedFields: true,
 };
 
 class FileWriter {
@@ -61,14 +71,21 @@ class FileWriter {
   }
 }
 
-function isCollection({ type }: Schema): boolean {
-  return type === 'array' || type === 'map';
-}
-
 function withLabel(type: string, member: Schema): string {
   if (member.type === 'map') return `map<string, ${type}>`;
   if (member.type === 'array') return `repeated ${type}`;
   return member.optional && member.type !== 'struct' ? `optional ${type}` : type;
+}
+
+function parseFile(text: string): NamespaceBase {
+  const { root } = protobuf.parse(text, { keepCase: true });
+  try {
+    // Until this has run, every field seems to be optional.
+    root.resolveAll();
+  } catch {
+    // An imported type matters only if the first message uses it, and resolving that field then throws again.
+  }
+  return root;
 }
 
 function firstMessageIn({ nestedArray }: NamespaceBase): Type {

@@ -1,5 +1,6 @@
 import type { ConsumerRecord } from '../../sdk/node/index.js';
 import {
+  RegistryError,
   readFrame,
   type SchemaDeserializer,
   type SchemaId,
@@ -8,12 +9,14 @@ import {
   type SchemaType,
   type SerializerOptions,
 } from '../../sdk/registry/node.js';
-import type { Schema } from '../api/records.js';
+import type { Schema, SchemaField } from '../api/records.js';
 import { parseJson, plainValue, restoreTypes, stringifyJson } from '../data/json.js';
 import { BoundedCache, type Data, isStruct, perSchema, textOf } from '../data/values.js';
 import { DependencyError, messageOf } from '../errors.js';
 import type { Converter } from './converter.js';
-import type { SchemaMapping } from './schema-mapping.js';
+import { evolveSchema, isRemoved } from './evolution.js';
+import { isFlaggedNull, setNullFlags, withNullFlags, withoutNullFlags } from './null-flags.js';
+import { mapFields, type SchemaMapping } from './schema-mapping.js';
 
 interface RegistryConverterOptions {
   readonly registry: SchemaRegistry;
@@ -32,6 +35,8 @@ interface WriterSchema {
 /** A zero byte and the schema's ID. */
 const prefixSize = 5;
 
+const incompatibleAdvice = "If the topic's consumers can handle the change, run millrace schema compatibility SUBJECT --set NONE";
+
 /** Converts through the schema registry. It waits only the first time that it meets a schema. */
 export class RegistryConverter implements Converter {
   readonly #options: RegistryConverterOptions;
@@ -44,14 +49,15 @@ export class RegistryConverter implements Converter {
   constructor(options: RegistryConverterOptions) {
     this.#options = options;
     this.#deserialize = options.registry.deserializer();
-    this.#textOf = perSchema(options.mapping.write);
+    this.#textOf = perSchema((schema) => options.mapping.write(this.#storedForm(schema)));
   }
 
   encode(topic: string, value: unknown, schema: Schema | undefined): Uint8Array | Promise<Uint8Array> {
-    const text = schema === undefined || this.#options.usesLatestVersion ? undefined : this.#textOf(schema);
-    const serialize = this.#serializers.get(text)?.get(topic);
-    if (serialize === undefined) return this.#addSerializer(topic, text).then(() => this.encode(topic, value, schema));
-    if (serialize.schema.type !== 'JSON') return requireBytes(serialize(plainValue(value, schema)));
+    const own = this.#options.usesLatestVersion ? undefined : schema;
+    const serialize = this.#serializers.get(own && this.#textOf(own))?.get(topic);
+    if (serialize === undefined) return this.#addSerializer(topic, own).then(() => this.encode(topic, value, schema));
+    if (serialize.schema.type === 'PROTOBUF') return requireBytes(serialize(setNullFlags(plainValue(value, schema), own)));
+    if (serialize.schema.type === 'AVRO') return requireBytes(serialize(plainValue(value, schema)));
     // The serializer validates the value, but would round integers beyond 2^53.
     const json = stringifyJson(value);
     return Buffer.concat([requireBytes(serialize(JSON.parse(json))).subarray(0, prefixSize), Buffer.from(json)]);
@@ -78,15 +84,34 @@ export class RegistryConverter implements Converter {
   }
 
   /** A rejected schema fails the task, because all later records would be dead-lettered too. */
-  async #addSerializer(topic: string, text: string | undefined): Promise<void> {
+  async #addSerializer(topic: string, own: Schema | undefined): Promise<void> {
     const { registry, type, serializer } = this.#options;
-    const schema = text === undefined ? undefined : { type, schema: text };
-    const serialize = await registry.serializer({ ...serializer, topic, schema }).catch((error: unknown) => {
-      const action = schema ? 'register the schema' : 'find a registered schema for the records';
-      throw new DependencyError(`cannot ${action} of the topic ${topic}: ${messageOf(error)}`);
+    const create = async () =>
+      registry.serializer({ ...serializer, topic, schema: own && { type, schema: await this.#textToRegister(topic, own) } });
+    const serialize = await create().catch((error: unknown) => {
+      const action = own ? 'register the schema' : 'find a registered schema for the records';
+      const advice = hasStatus(error, 409) ? `. ${incompatibleAdvice}` : '';
+      throw new DependencyError(`cannot ${action} of the topic ${topic}: ${messageOf(error)}${advice}`);
     });
+    const text = own && this.#textOf(own);
     const byTopic = this.#serializers.get(text) ?? new BoundedCache<string, SchemaSerializer<unknown>>();
     this.#serializers.set(text, byTopic.set(topic, serialize));
+  }
+
+  #storedForm(schema: Schema): Schema {
+    return this.#options.type === 'PROTOBUF' ? withNullFlags(schema) : schema;
+  }
+
+  /** Adapts the schema to the latest version of the topic's subject, if there is one. */
+  async #textToRegister(topic: string, schema: Schema): Promise<string> {
+    const { registry, type, mapping, serializer } = this.#options;
+    if (!serializer.autoRegister || serializer.subjectNameStrategy !== 'topic') return this.#textOf(schema);
+    const stored = await registry.getVersion(`${topic}-${this.#part}`).catch((error: unknown) => {
+      if (!hasStatus(error, 404)) throw error;
+    });
+    const latest = stored?.type === type ? this.#connectSchemaOf(stored.schema) : undefined;
+    if (latest === undefined) return this.#textOf(schema);
+    return mapping.write(evolveSchema(this.#storedForm(schema), latest, mapping.keepsRemovedFields));
   }
 
   /** The deserializer decides what is at fault: the registry if `prepare` fails, and the record if reading it then fails. */
@@ -102,7 +127,9 @@ export class RegistryConverter implements Converter {
     await Promise.resolve(this.#deserialize.prepare([record], this.#part)).catch(failTask);
     this.#read(record);
     const { type, schema: text } = await this.#options.registry.getSchema(id).catch(failTask);
-    this.#writerSchemas.set(id, { type, schema: type === this.#options.type ? this.#connectSchemaOf(text) : undefined });
+    const stored = type === this.#options.type ? this.#connectSchemaOf(text) : undefined;
+    const schema = stored && mapFields(stored, (fields) => fields.filter((member) => !isRemoved(member)));
+    this.#writerSchemas.set(id, { type, schema: schema && type === 'PROTOBUF' ? withoutNullFlags(schema) : schema });
   }
 
   /** Values of a type that Connect cannot describe are passed on without a schema. */
@@ -113,6 +140,10 @@ export class RegistryConverter implements Converter {
       return undefined;
     }
   }
+}
+
+function hasStatus(error: unknown, status: number): boolean {
+  return error instanceof RegistryError && error.status === status;
 }
 
 function requireBytes(bytes: Uint8Array | null): Uint8Array {
@@ -129,6 +160,7 @@ function normalize(value: unknown, schema: Schema | undefined): unknown {
     for (const name of Object.keys(value)) value[name] = normalize(value[name], schema?.values);
     return value;
   }
-  const read = (name: string) => (Object.hasOwn(value, name) ? value[name] : null);
-  return Object.fromEntries(schema.fields.map((member) => [member.field, normalize(read(member.field), member)]));
+  const read = (member: SchemaField) =>
+    Object.hasOwn(value, member.field) && !isFlaggedNull(value, member) ? value[member.field] : null;
+  return Object.fromEntries(schema.fields.map((member) => [member.field, normalize(read(member), member)]));
 }

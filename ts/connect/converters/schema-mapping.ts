@@ -7,6 +7,8 @@ export interface SchemaMapping {
   write(schema: Schema): string;
   /** Throws if Connect has no equivalent, as for a union or a recursive type. */
   read(text: string): Schema;
+  /** Whether a removed field must stay in the schema, because the format rejects its removal or numbers fields by position. */
+  readonly keepsRemovedFields: boolean;
 }
 
 /** The properties in which Confluent's converters keep what a format cannot express. */
@@ -39,6 +41,21 @@ export function annotated(schema: Schema, annotations: Annotations): Schema {
     ...(name && { name }),
     ...(version && { version }),
     ...(parameters && { parameters }),
+  };
+}
+
+export function isCollection({ type }: Schema): boolean {
+  return type === 'array' || type === 'map';
+}
+
+/** Returns a schema in which `change` has replaced the fields of every struct, at any depth. */
+export function mapFields(schema: Schema, change: (fields: readonly SchemaField[]) => readonly SchemaField[]): Schema {
+  const { items, values, fields } = schema;
+  return {
+    ...schema,
+    ...(items && { items: mapFields(items, change) }),
+    ...(values && { values: mapFields(values, change) }),
+    ...(fields && { fields: change(fields).map((member) => ({ ...member, ...mapFields(member, change) })) }),
   };
 }
 

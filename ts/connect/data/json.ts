@@ -42,6 +42,7 @@ function isLargeInteger(token: string): boolean {
 export function stringifyJson(value: unknown): string {
   if (typeof value === 'bigint') return String(value);
   if (typeof value === 'number' && !Number.isFinite(value)) return `"${value}"`;
+  if (Object.is(value, -0)) return '-0';
   if (typeof value !== 'object' || value === null || value instanceof Date) return JSON.stringify(value) ?? 'null';
   if (isRawJson(value)) return textOf(value[rawJsonKey]);
   if (value instanceof Uint8Array) return `"${bufferOf(value).toString('base64')}"`;

@@ -1,6 +1,7 @@
 import type { ConsumerEvent, ConsumerRecord, GroupConsumer } from '../../sdk/node/index.js';
 import type { PartitionOffset, TopicPartition } from '../api/records.js';
 import type { SinkConfig } from '../config/connector-config.js';
+import { isWorkerTopic } from '../control/status.js';
 import { messageOf } from '../errors.js';
 import { sinkGroupOf } from '../storage/generations.js';
 import { BatchQueue } from './batch-queue.js';
@@ -121,6 +122,13 @@ export class SinkInput {
       this.consumer.seek(stored.topic, stored.partition, { offset: stored.offset });
       assignment.writtenOffset = stored.offset;
     }
+    // Committing the start position lets a later task notice records that were deleted before the first write.
+    const committed = await this.consumer.committed();
+    for (const assignment of added.values()) {
+      const { topic, partition } = assignment;
+      const start = committed.get(topic)?.has(partition) ? undefined : this.consumer.position(topic, partition);
+      if (start !== undefined) assignment.writtenOffset ??= start.offset;
+    }
   }
 
   #release(partitions: readonly TopicPartition[]): readonly Assignment[] {
@@ -146,8 +154,19 @@ export class SinkInput {
   #report(event: ConsumerEvent): void {
     if (event.type !== 'offset-out-of-range' && event.type !== 'truncated') return;
     const { topic, partition, requestedOffset, offset } = event;
-    this.#attempt.context.log.warn(
-      `${topic}-${partition} no longer has offset ${requestedOffset}; the sink continues at ${offset}`,
-    );
+    const { worker, config, context, fail } = this.#attempt;
+    if (isWorkerTopic(worker.group, topic)) return;
+    const problem =
+      event.type === 'truncated'
+        ? `${topic}-${partition} was truncated to offset ${offset}, after the sink had read up to ${requestedOffset}`
+        : `offsets ${requestedOffset} to ${offset - 1} of ${topic}-${partition} were deleted before the sink read them`;
+    const setting = 'consumer.override.auto.offset.reset';
+    if (config.sink[setting] === 'earliest') context.log.warn(`${problem}; the sink continues at ${offset}`);
+    else
+      fail(
+        new Error(
+          `${problem}. To continue at offset ${offset}, set ${setting}=earliest, and repair the destination if it needs those records`,
+        ),
+      );
   }
 }

@@ -105,7 +105,8 @@ export class SinkRunner implements TaskRunner {
     const { nextOffset } = batches.at(-1) as InputBatch;
     // A broad topics.regex also matches the workers' own topics.
     const isInternal = isWorkerTopic(worker.group, assignment.topic);
-    if (records.length > 0 && !isInternal) {
+    // A sink that stores offsets must also pass transaction markers. Otherwise their deletion would look like lost records.
+    if ((records.length > 0 || task.assign !== undefined) && !isInternal) {
       const { topic, partition } = assignment;
       await this.#delivery.deliver(task, { topic, partition, nextOffset, ...(await this.#describeTopic(assignment)) }, records);
       if (task.preCommit !== undefined) assignment.buffered = { deliveredOffset: nextOffset, readOffset: nextOffset };

@@ -54,7 +54,7 @@ export class SourceEncoder {
         let valueBytes = value === null ? null : valueConverter.encode(topic, value, record.valueSchema);
         if (valueBytes instanceof Promise) valueBytes = await valueBytes;
         stage = 'KAFKA_PRODUCE';
-        append(batch, encodedRecord(record, keyBytes, valueBytes), sizeMax);
+        append(batch, encodedRecord(this.#withSchemaHeader(record), keyBytes, valueBytes), sizeMax);
         topics.add(topic);
       } catch (error) {
         const record = encodedRecord(latest, readableBytes(latest.key), readableBytes(latest.value));
@@ -64,6 +64,13 @@ export class SourceEncoder {
     }
     for (const topic of topics) this.#attempt.useTopic(topic);
     return batch;
+  }
+
+  #withSchemaHeader(record: SourceRecord): SourceRecord {
+    const { connector, keyConverter, valueConverter } = this.#attempt.config;
+    const { omitsSchema } = record.value === null ? keyConverter : valueConverter;
+    if (!omitsSchema || connector.schemaHeader === undefined) return record;
+    return { ...record, headers: [...(record.headers ?? []), connector.schemaHeader(record)] };
   }
 
   async #prepareTopic(topic: string): Promise<number> {

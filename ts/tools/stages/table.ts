@@ -86,6 +86,7 @@ const mainClients: readonly Stage[] = [
   conformanceStage('kafka-java', ['kafka-codec', 'java'], 'jvm'),
   // Here the third party is the server, and the connectors are its clients.
   conformanceStage('postgres', ['postgres-source', 'postgres-sink'], 'postgres'),
+  conformanceStage('postgres-18', ['postgres-generated-columns'], 'micromamba'),
 ];
 
 const otherClients: readonly Stage[] = [
@@ -118,6 +119,7 @@ const otherClients: readonly Stage[] = [
   conformanceStage('kafka-frameworks', ['kafka-streams', 'kafka-connect', 'mirror-maker'], 'jvm'),
   conformanceStage('postgres-long', ['postgres-server', 'postgres-pipeline'], 'postgres'),
   { ...conformanceStage('postgres-kills', ['postgres-kills'], 'postgres'), secondsMax: 1200 },
+  { ...conformanceStage('postgres-migrations', ['postgres-migrations'], 'postgres'), secondsMax: 1200 },
   conformanceStage('postgres-example', ['postgres-example'], 'postgresAndChromium'),
   conformanceStage('debezium', ['debezium'], 'postgresAndJvm'),
   conformanceStage('prometheus', ['prometheus'], 'prometheus'),

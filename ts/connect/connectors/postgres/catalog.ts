@@ -36,6 +36,8 @@ export interface Table extends TableName {
   readonly isPartitioned: boolean;
   /** Foreign keys count as triggers. */
   readonly hasTriggers: boolean;
+  /** Whether the table has a foreign key to itself. */
+  readonly referencesItself: boolean;
   readonly columns: readonly Column[];
   /** The columns of the replica identity index or else of the primary key, in index order. A deferrable key does not count. */
   readonly key: readonly string[];
@@ -46,6 +48,7 @@ export const sqlName = ({ schema, name }: TableName): string => `${quoteName(sch
 
 const tableQuery = `
   SELECT c.oid, n.nspname AS schema, c.relname AS name, c.relkind = 'p' AS "isPartitioned", c.relhastriggers AS "hasTriggers",
+    EXISTS (SELECT FROM pg_constraint WHERE conrelid = c.oid AND confrelid = c.oid) AS "referencesItself",
     ARRAY(
       SELECT a.attname::text FROM unnest(i.indkey) WITH ORDINALITY k(attnum, rank)
       JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum = k.attnum

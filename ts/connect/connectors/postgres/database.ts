@@ -97,6 +97,11 @@ export class Database {
     return (await this.#query(sql, parameters)).rowCount ?? 0;
   }
 
+  /** The server's major version. */
+  async version(): Promise<number> {
+    return (await this.row<{ major: number }>(`SELECT current_setting('server_version_num')::int / 10000 AS major`)).major;
+  }
+
   assertConnected(): void {
     if (this.#failure !== undefined) throw new Error(`the connection to PostgreSQL was lost: ${this.#failure.message}`);
   }

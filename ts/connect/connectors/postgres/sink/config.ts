@@ -23,7 +23,7 @@ export const sinkFields = {
   'auto.evolve': field.boolean('Whether to add a column that does not exist.', { default: false }),
   'delete.enabled': field.boolean('Whether delete events and tombstones delete rows.', { default: true }),
   'truncate.enabled': field.boolean('Whether truncate events empty the table.', { default: true }),
-  'decimal.handling.mode': field.choice("The source's setting, for change events without a schema.", decimalModes, {
+  'decimal.handling.mode': field.choice("Debezium's setting, for its change events without a schema.", decimalModes, {
     default: 'precise',
   }),
 };

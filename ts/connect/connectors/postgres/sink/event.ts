@@ -2,7 +2,8 @@
 
 import type { Schema, SinkRecord } from '../../../api/records.js';
 import { parseJson } from '../../../data/json.js';
-import { isStruct, perSchema, type Struct } from '../../../data/values.js';
+import { isStruct, perSchema, type Struct, textOf } from '../../../data/values.js';
+import { encodingsHeader, parseEncodings } from '../types/encodings.js';
 import { keyHeaders } from '../types/names.js';
 import { BadRecordError } from './bad-record.js';
 
@@ -16,6 +17,8 @@ export interface SinkEvent {
   readonly before?: Struct | undefined;
   readonly after?: Struct | undefined;
   readonly rowSchema?: Schema | undefined;
+  /** The schemas of the columns that the source lists in a header, because the record has no schema. */
+  readonly encodings: ReadonlyMap<string, Schema> | undefined;
   /** Set on the delete event that starts a key change. */
   readonly newKey?: Struct | undefined;
 }
@@ -39,30 +42,54 @@ export function fieldOf(struct: Schema | undefined, name: string): Schema | unde
 
 export function eventOf(record: SinkRecord): SinkEvent {
   const { value } = record;
-  if (value === null) return { record, kind: 'tombstone', isEnvelope: false, mayHavePlaceholders: false };
+  const encodings = parseHeader(record, encodingsHeader, parseEncodings);
+  if (value === null) return { record, encodings, kind: 'tombstone', isEnvelope: false, mayHavePlaceholders: false };
   if (!isStruct(value)) throw new BadRecordError('the value is not an object with one field for each column');
   const kind = isStruct(value['source']) ? kindsByOp.get(value['op']) : undefined;
   if (kind === undefined)
-    return { record, kind: 'write', isEnvelope: false, mayHavePlaceholders: true, after: value, rowSchema: record.valueSchema };
+    return {
+      record,
+      encodings,
+      kind: 'write',
+      isEnvelope: false,
+      mayHavePlaceholders: true,
+      after: value,
+      rowSchema: record.valueSchema,
+    };
   const after = structOf(value['after']);
   if (kind === 'write' && after === undefined) throw new BadRecordError('the change event has no "after"');
   return {
     record,
+    encodings,
     kind,
     isEnvelope: true,
     mayHavePlaceholders: value['op'] === 'u' || headerOf(record, keyHeaders.oldKey) !== undefined,
     before: structOf(value['before']),
     after,
     rowSchema: fieldOf(record.valueSchema, 'after'),
-    newKey: newKeyOf(record),
+    newKey: parseHeader(record, keyHeaders.newKey, (header) => structOf(parseJson(textOf(header)))),
   };
 }
 
-function newKeyOf(record: SinkRecord): Struct | undefined {
-  const header = headerOf(record, keyHeaders.newKey);
+function parseHeader<Parsed>(
+  record: SinkRecord,
+  name: string,
+  parse: (header: string | Uint8Array) => Parsed,
+): Parsed | undefined {
+  const header = headerOf(record, name);
   try {
-    return header === undefined ? undefined : structOf(parseJson(Buffer.from(header).toString()));
-  } catch {
-    throw new BadRecordError(`the header ${keyHeaders.newKey} is not JSON`);
+    return header === undefined ? undefined : parse(header);
+  } catch (error) {
+    throw new BadRecordError(`the header ${name} is invalid: ${(error as Error).message}`);
   }
+}
+
+/** Whether the record describes a row of another database, in an envelope or taken out of one. */
+export function isCaptured({ isEnvelope, encodings }: SinkEvent): boolean {
+  return isEnvelope || encodings !== undefined;
+}
+
+/** Later captured rows would have the same problem, so the task fails until it is fixed, instead of rejecting them all. */
+export function mismatchError(event: SinkEvent, message: string): Error {
+  return isCaptured(event) ? new Error(message) : new BadRecordError(message);
 }

@@ -2,12 +2,14 @@
 
 import type { Schema } from '../../../api/records.js';
 import { isStruct, type Struct } from '../../../data/values.js';
+import { wholeKey } from '../types/encodings.js';
+import { logical } from '../types/names.js';
 import { isPlaceholder } from '../types/placeholder.js';
 import { BadRecordError } from './bad-record.js';
 import type { SinkConfig } from './config.js';
-import { fieldOf, type SinkEvent } from './event.js';
-import type { Target } from './target.js';
-import { toText } from './values.js';
+import { fieldOf, isCaptured, mismatchError, type SinkEvent } from './event.js';
+import type { Target, TargetColumn } from './target.js';
+import { InexactError, toText, unknownScaleError } from './values.js';
 
 /** Values in PostgreSQL's text format, by column name. */
 export type Values = ReadonlyMap<string, string | null>;
@@ -34,7 +36,7 @@ export function operationsOf(event: SinkEvent, target: Target, config: SinkConfi
   if (!config['delete.enabled']) return [];
   if (event.kind === 'tombstone' && event.record.key === null) return [];
   const deletion = deletionOf(event, target);
-  if (event.newKey === undefined || !isOrdered) return [deletion];
+  if (event.newKey === undefined || !isOrdered || !target.key.every((name) => isWritable(target, name))) return [deletion];
   // The create event that follows may lack unchanged TOAST values. Moving the row keeps them.
   return [{ ...deletion, kind: 'move', newKey: keyValuesOf(event, event.newKey, target) }];
 }
@@ -61,7 +63,7 @@ function writesOf(event: SinkEvent, target: Target): Operation[] {
   const known = event.mayHavePlaceholders ? names.filter((name) => !isPlaceholder(after[name])) : names;
   const values = valuesOf(event, target, after, known);
   if (!target.key.every((name) => values.has(name)) && record.key !== null)
-    for (const [name, text] of keyValuesOf(event, record.key, target)) values.set(name, text);
+    for (const [name, text] of keyValuesOf(event, record.key, target)) if (isWritable(target, name)) values.set(name, text);
   if (values.size === 0) throw new BadRecordError(`the record has no value for any column of ${target.name}`);
   const write: Operation = { kind: known.length < names.length ? 'patch' : 'upsert', target, values };
   if (write.kind === 'patch' && !hasKey(write)) throw new BadRecordError('the record has a TOAST placeholder but no key');
@@ -94,20 +96,48 @@ function keyValuesOf(event: SinkEvent, key: unknown, target: Target): Values {
 function valuesOf(event: SinkEvent, target: Target, fields: Struct, names: readonly string[]): Map<string, string | null> {
   const values = new Map<string, string | null>();
   for (const name of names) {
-    const { type, assumedSchema } = target.column(name);
+    const column = target.column(name);
     try {
-      values.set(name, toText(fields[name], schemaOf(event, name, fields[name], assumedSchema), type));
+      values.set(name, toText(fields[name], schemaOf(event, target, column, fields[name]), column.type, isCaptured(event)));
     } catch (error) {
-      throw new BadRecordError(`the value of ${name} is invalid for the type ${type.sql}: ${(error as Error).message}`);
+      const reason = (error as Error).message;
+      if (error instanceof InexactError) throw mismatchError(event, `cannot write ${target.name}.${name} exactly: ${reason}`);
+      throw new BadRecordError(`the value of ${name} is invalid for the type ${column.type.sql}: ${reason}`);
     }
   }
   return values;
 }
 
-function schemaOf(event: SinkEvent, name: string, value: unknown, assumed: Schema): Schema | undefined {
-  const declared = fieldOf(event.rowSchema, name) ?? fieldOf(event.record.keySchema, name);
+/** The schema of a captured value that JSON shows as it is. */
+const literalSchema: Schema = { type: 'string' };
+
+function schemaOf(event: SinkEvent, target: Target, { name, assumedSchema }: TargetColumn, value: unknown): Schema | undefined {
+  const { record, rowSchema, encodings } = event;
+  const isWholeKey = name === target.key[0] && record.key !== null && !isStruct(record.key) && value === record.key;
+  const declared =
+    fieldOf(rowSchema, name) ??
+    encodings?.get(name) ??
+    (isWholeKey ? encodings?.get(wholeKey) : undefined) ??
+    (isWholeKey ? record.keySchema : fieldOf(record.keySchema, name));
   if (declared !== undefined) return declared;
-  if (event.kind !== 'tombstone') return event.isEnvelope ? assumed : undefined;
+  if (encodings !== undefined) return literalSchema;
   // A tombstone may follow a change event or a plain record. Only the latter has decimals and bytes in PostgreSQL's syntax.
-  return typeof value === 'string' && /^(-?[\d.]+$|\\x)/.test(value) ? undefined : assumed;
+  const isPlain = event.kind === 'tombstone' ? typeof value === 'string' && /^(-?[\d.]+$|\\x)/.test(value) : !event.isEnvelope;
+  if (isPlain) return undefined;
+  if (!hasScaleOrUnit(assumedSchema)) return assumedSchema;
+  // The source's column may have another scale or unit than the target's, so only a value that shows its own is usable.
+  if (isBase64Number(value, assumedSchema)) throw unknownScaleError();
+  return literalSchema;
+}
+
+const countTypes: readonly unknown[] = ['int32', 'int64'];
+const binaryNumbers: readonly unknown[] = [logical.decimal, logical.variableDecimal, logical.bits];
+
+function hasScaleOrUnit({ items, type, name }: Schema): boolean {
+  return items ? hasScaleOrUnit(items) : binaryNumbers.includes(name) || (name !== undefined && countTypes.includes(type));
+}
+
+function isBase64Number(value: unknown, { items, name }: Schema): boolean {
+  if (items) return Array.isArray(value) && value.some((item) => isBase64Number(item, items));
+  return typeof value === 'string' && binaryNumbers.includes(name);
 }

@@ -5,7 +5,7 @@ import { BadRecordError } from './bad-record.js';
 import type { SinkConfig } from './config.js';
 
 export interface TargetColumn extends Column {
-  /** For change events without a schema: the schema that a source column of the same type has. */
+  /** For Debezium's own change events without a schema: the schema that a source column of the same type has. */
   readonly assumedSchema: Schema;
 }
 
@@ -14,6 +14,7 @@ export class Target {
   readonly name: string;
   readonly sqlName: string;
   readonly hasTriggers: boolean;
+  readonly referencesItself: boolean;
   readonly key: readonly string[];
   readonly columns: ReadonlyMap<string, TargetColumn>;
 
@@ -21,6 +22,7 @@ export class Target {
     this.name = displayName(table);
     this.sqlName = sqlName(table);
     this.hasTriggers = table.hasTriggers;
+    this.referencesItself = table.referencesItself;
     this.key = config['primary.key.fields'].length > 0 ? config['primary.key.fields'] : table.key;
     this.columns = new Map(
       table.columns.map((column) => [column.name, { ...column, assumedSchema: mappingOf(column.type, config).schema }]),

@@ -5,7 +5,7 @@ import { Catalog } from '../catalog.js';
 import { type Database, quoteName } from '../database.js';
 import { BadRecordError } from './bad-record.js';
 import { type SinkConfig, tableNameOf } from './config.js';
-import { fieldOf, type SinkEvent } from './event.js';
+import { fieldOf, isCaptured, mismatchError, type SinkEvent } from './event.js';
 import { Target } from './target.js';
 import { sqlTypeOf } from './values.js';
 
@@ -86,10 +86,13 @@ export class Targets {
   async #addColumns(event: SinkEvent, target: Target): Promise<Target | undefined> {
     const missing = missingColumns(event, target);
     if (missing.length === 0) return target;
-    if (!this.#context.config['auto.evolve']) {
-      // All later change events have the column too, so the task waits for it instead of rejecting them all.
-      const message = `${target.name} has no column ${missing.join(', ')}. Add it, or set auto.evolve`;
-      throw event.isEnvelope ? new Error(message) : new BadRecordError(message);
+    const problem = `${target.name} has no column ${missing.join(', ')}`;
+    if (!this.#context.config['auto.evolve']) throw mismatchError(event, `${problem}. Add it, rename it, or set auto.evolve`);
+    // A renamed column looks like one that was dropped and one that was added, but its existing rows have values.
+    const unused = [...target.columns.values()].filter(({ name, hasDefault }) => !hasDefault && !(name in (event.after ?? {})));
+    if (isCaptured(event) && unused.length > 0) {
+      const advice = 'If a column was renamed, rename it here too. Otherwise add the new one by hand';
+      throw new Error(`${problem}, and the events have no ${unused.map(({ name }) => name).join(', ')}. ${advice}`);
     }
     const additions = missing.map((name) => `ADD COLUMN IF NOT EXISTS ${definitionOf(event, name)}`);
     return this.#define(event.record.topic, `ALTER TABLE ${target.sqlName} ${additions.join(', ')}`);
@@ -102,15 +105,18 @@ export class Targets {
   }
 }
 
-/** A null without a schema needs no column, and says nothing about its type. */
-function missingColumns({ after = {}, rowSchema }: SinkEvent, target?: Target): string[] {
-  return Object.keys(after).filter((name) => !target?.columns.has(name) && (after[name] !== null || rowSchema !== undefined));
+/** A null in plain JSON needs no column. A captured null does, because a column that is added later may have a default. */
+function missingColumns(event: SinkEvent, target?: Target): string[] {
+  const { after = {}, rowSchema } = event;
+  const needsNulls = rowSchema !== undefined || isCaptured(event);
+  return Object.keys(after).filter((name) => !target?.columns.has(name) && (needsNulls || after[name] !== null));
 }
 
-function definitionOf({ record, after = {}, rowSchema, isEnvelope }: SinkEvent, name: string): string {
+function definitionOf(event: SinkEvent, name: string): string {
+  const { record, after = {}, rowSchema } = event;
   if (!isValidName(name)) throw new BadRecordError(`${JSON.stringify(name)} is not a column name of 1 to ${nameSizeMax} bytes`);
   // Without a schema, a decimal looks like a string and a timestamp like an integer.
-  if (isEnvelope && rowSchema === undefined) {
+  if (isCaptured(event) && rowSchema === undefined) {
     const advice = 'Create the column by hand, or use value.converter.schemas.enable=true on the source and the sink';
     throw new Error(`the change events in ${record.topic} have no schema, so the type of ${name} is unknown. ${advice}`);
   }

@@ -3,10 +3,10 @@
 
 import type { PartitionOffset, SinkRecord, TopicPartition } from '../../../api/records.js';
 import type { SinkBatch, SinkContext, SinkTask } from '../../../api/sink.js';
-import { Database } from '../database.js';
+import { Database, errorCodeOf, quoteName } from '../database.js';
 import { BadRecordError, isCausedByData } from './bad-record.js';
 import { type SinkConfig, tableNameOf } from './config.js';
-import { eventOf } from './event.js';
+import { eventOf, isCaptured } from './event.js';
 import { groupsOf } from './grouping.js';
 import { StoredOffsets } from './offsets.js';
 import { type Operation, operationsOf } from './operations.js';
@@ -16,12 +16,26 @@ import { Targets } from './targets.js';
 interface Planned {
   readonly record: SinkRecord;
   readonly operations: readonly Operation[];
+  /** Whether the record is a captured change of a table that has a foreign key to itself. */
+  readonly mayPrecedeParent: boolean;
+}
+
+/** The first record of a batch that cannot be written until the table or the settings change. */
+interface Obstacle {
+  readonly offset: number;
+  readonly error: unknown;
 }
 
 // The timeout releases the locks of a frozen worker. Immediate constraints make a violation fail its own statement instead of
 // the commit.
 const begin = `BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL idle_in_transaction_session_timeout = '60s';
   SET CONSTRAINTS ALL IMMEDIATE`;
+
+// A snapshot is in key order, and a batch can end within a source transaction, so a row can arrive before the row that it refers
+// to. The source has checked the foreign key already. Like PostgreSQL's own replication, this turns the check and triggers off.
+const actAsReplica = `DO $$ BEGIN SET LOCAL session_replication_role = replica;
+  EXCEPTION WHEN insufficient_privilege THEN NULL; END $$`;
+const foreignKeyViolation = '23503';
 
 export class PostgresSinkTask implements SinkTask {
   readonly #context: SinkContext<SinkConfig>;
@@ -47,18 +61,22 @@ export class PostgresSinkTask implements SinkTask {
 
   /** After an error the worker closes the task, which rolls the transaction back. */
   async write(batch: SinkBatch): Promise<void> {
-    const planned = await this.#plan(batch);
-    await this.#database.execute(begin);
-    await this.#offsets.advance(batch);
-    await this.#apply(planned);
-    await this.#database.execute('COMMIT');
+    const { planned, obstacle } = await this.#plan(batch);
+    // The records before an obstacle are committed, because they may no longer fit the table once it has been migrated.
+    if (obstacle === undefined || planned.length > 0) {
+      await this.#database.execute(planned.some((each) => each.mayPrecedeParent) ? `${begin}; ${actAsReplica}` : begin);
+      await this.#offsets.advance({ ...batch, nextOffset: obstacle?.offset ?? batch.nextOffset });
+      await this.#apply(planned);
+      await this.#database.execute('COMMIT');
+    }
+    if (obstacle !== undefined) throw obstacle.error;
   }
 
   async close(): Promise<void> {
     this.#database.close();
   }
 
-  async #plan({ records, partitionCount }: SinkBatch): Promise<Planned[]> {
+  async #plan({ records, partitionCount }: SinkBatch): Promise<{ planned: Planned[]; obstacle?: Obstacle }> {
     await this.#targets.forgetAltered(records);
     const planned: Planned[] = [];
     for (const record of records) {
@@ -66,13 +84,15 @@ export class PostgresSinkTask implements SinkTask {
         const event = eventOf(record);
         if (event.kind === 'truncate') await this.#assertTableIsNotShared(record);
         const target = await this.#targets.prepare(event);
-        if (target) planned.push({ record, operations: operationsOf(event, target, this.#context.config, partitionCount === 1) });
+        if (target === undefined) continue;
+        const operations = operationsOf(event, target, this.#context.config, partitionCount === 1);
+        planned.push({ record, operations, mayPrecedeParent: target.referencesItself && isCaptured(event) });
       } catch (error) {
-        if (!(error instanceof BadRecordError)) throw error;
+        if (!(error instanceof BadRecordError)) return { planned, obstacle: { offset: record.origin.offset, error } };
         await this.#context.reject(record, error);
       }
     }
-    return planned;
+    return { planned };
   }
 
   async #assertTableIsNotShared({ topic, origin }: SinkRecord): Promise<void> {
@@ -96,10 +116,17 @@ export class PostgresSinkTask implements SinkTask {
     } catch (error) {
       if (!isCausedByData(error)) throw error;
       await this.#database.execute('ROLLBACK TO attempt; RELEASE attempt');
-      if (planned.length === 1) return this.#context.reject(first.record, error);
+      if (planned.length === 1) return this.#reject(first, error);
       const half = planned.length >> 1;
       await this.#apply(planned.slice(0, half));
       await this.#apply(planned.slice(half));
     }
+  }
+
+  #reject({ record, mayPrecedeParent }: Planned, error: unknown): Promise<void> {
+    if (!mayPrecedeParent || errorCodeOf(error) !== foreignKeyViolation) return this.#context.reject(record, error);
+    const grant = `GRANT SET ON PARAMETER session_replication_role TO ${quoteName(this.#context.config['database.user'])}`;
+    const problem = `a row in ${record.topic} may arrive before the row that it refers to`;
+    throw new Error(`${problem}. Drop the foreign key from the copy, or let the sink skip it with ${grant}`, { cause: error });
   }
 }

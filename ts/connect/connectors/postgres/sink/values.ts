@@ -16,22 +16,45 @@ import {
   microsToTime,
   milliseconds,
 } from '../types/temporal.js';
+import { losesPrecision } from './precision.js';
 
 const isJson = (type: ColumnType) => type.name === 'json' || type.name === 'jsonb';
 
-/** Throws if the value does not fit its schema. */
-export function toText(value: unknown, schema: Schema | undefined, type: ColumnType): string | null {
+const temporalTypes = new Set(['date', 'time', 'timetz', 'timestamp', 'timestamptz', 'interval']);
+/** Debezium gives a `varbit` without a limit the length 2^31 - 1. */
+const paddedBitsMax = 65_536;
+
+/** A value may be valid, but writing it would take a guess or lose part of it. */
+export class InexactError extends Error {}
+
+export function unknownScaleError(): InexactError {
+  const advice = 'Write it as a string, or with a schema: use Avro, or value.converter.schemas.enable=true on both sides';
+  return new InexactError(`the record does not say the scale or unit of the value. ${advice}`);
+}
+
+/**
+ * Throws if the value does not fit its schema. It also throws if the column would round a captured value, or one of a logical
+ * type such as a decimal. Other values are rounded as in any INSERT.
+ */
+export function toText(value: unknown, schema: Schema | undefined, type: ColumnType, isCaptured: boolean): string | null {
   if (value === null || value === undefined) return null;
+  const { element } = type;
+  if (element !== undefined && Array.isArray(value))
+    return formatArray(value.map((item) => toText(item, schema?.items ?? schema, element, isCaptured)));
+  const text = scalarToText(value, schema, type);
+  if (schema !== undefined && (isCaptured || schema.name !== undefined) && losesPrecision(text, schema, type))
+    throw new InexactError(`its type, ${type.sql}, has too little precision for the value. Widen the column as in the source`);
+  return text;
+}
+
+function scalarToText(value: unknown, schema: Schema | undefined, type: ColumnType): string {
   // In a typed record, a string for a JSON column holds JSON text. Without a schema, it is a JSON string.
   if (isJson(type)) return typeof value === 'string' && schema !== undefined ? value : stringifyJson(value);
-  if (typeof value === 'number' || typeof value === 'bigint') return numberToText(value, schema);
+  if (typeof value === 'number' || typeof value === 'bigint') return numberToText(value, schema, type);
   if (typeof value === 'boolean') return type.name === 'bit' || type.name === 'varbit' ? String(Number(value)) : String(value);
-  if (schema?.type === 'bytes' || value instanceof Uint8Array) return bytesToText(bytesOf(value), schema, type);
+  if (schema?.type === 'bytes' || value instanceof Uint8Array) return bytesToText(bytesOf(value), schema);
   if (typeof value === 'string') return stringToText(value, schema, type);
-  if (isStruct(value)) return structToText(value, schema, type);
-  const { element } = type;
-  if (element === undefined || !Array.isArray(value)) return stringifyJson(value);
-  return formatArray(value.map((item) => toText(item, schema?.items, element)));
+  return isStruct(value) ? structToText(value, schema, type) : stringifyJson(value);
 }
 
 /** JSON without a schema holds bytes in base64. */
@@ -42,7 +65,7 @@ function bytesOf(value: unknown): Buffer {
   return bytes;
 }
 
-function numberToText(value: number | bigint, schema: Schema | undefined): string {
+function numberToText(value: number | bigint, schema: Schema | undefined, type: ColumnType): string {
   switch (schema?.name) {
     case logical.date:
     case logical.connectDate:
@@ -60,14 +83,19 @@ function numberToText(value: number | bigint, schema: Schema | undefined): strin
     case logical.microDuration:
       return microsToInterval(String(value));
     default:
-      return String(value);
+      if (temporalTypes.has(type.name)) throw unknownScaleError();
+      // JSON has the shortest digits of a 32-bit float, which as a double would be another number.
+      return signedText(schema?.type === 'float' && type.name === 'float8' ? Math.fround(Number(value)) : value);
   }
 }
 
-function bytesToText(bytes: Buffer, schema: Schema | undefined, type: ColumnType): string {
+const signedText = (value: unknown) => (Object.is(value, -0) ? '-0' : String(value));
+
+function bytesToText(bytes: Buffer, schema: Schema | undefined): string {
   if (schema?.name === logical.decimal) return bytesToDecimal(bytes, Number(schema.parameters?.['scale']));
-  if (schema?.name === logical.bits) return bytesToBits(bytes, type.name === 'bit' ? type.modifier : 0);
-  return `\\x${bytes.toString('hex')}`;
+  if (schema?.name !== logical.bits) return `\\x${bytes.toString('hex')}`;
+  const length = Number(schema.parameters?.['length']);
+  return bytesToBits(bytes, length <= paddedBitsMax ? length : 0);
 }
 
 function stringToText(value: string, schema: Schema | undefined, type: ColumnType): string {
@@ -76,8 +104,9 @@ function stringToText(value: string, schema: Schema | undefined, type: ColumnTyp
 }
 
 function structToText(value: Struct, schema: Schema | undefined, type: ColumnType): string {
-  if (schema?.name === logical.variableDecimal) return bytesToDecimal(bytesOf(value['value']), Number(value['scale']));
-  if (type.name === 'point') return `(${value['x']},${value['y']})`;
+  if (schema?.name === logical.variableDecimal || type.name === 'numeric')
+    return bytesToDecimal(bytesOf(value['value']), Number(value['scale']));
+  if (type.name === 'point') return `(${signedText(value['x'])},${signedText(value['y'])})`;
   return type.name === 'hstore' ? formatHstore(value) : stringifyJson(value);
 }
 

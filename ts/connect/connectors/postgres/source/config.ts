@@ -55,13 +55,17 @@ export const sourceFields = {
     check: (list) => (list.every((item) => /^([cudt]|none)$/.test(item)) ? undefined : 'must list c, u, d, t or none'),
   }),
   'decimal.handling.mode': field.choice('How numeric and money values are written.', decimalModes, { default: 'precise' }),
-  'interval.handling.mode': field.choice('Whether intervals are microseconds or ISO 8601.', ['numeric', 'string'], {
-    default: 'numeric',
-  }),
+  'interval.handling.mode': field.choice(
+    'Whether intervals are ISO 8601, or microseconds with 30.4375 days for a month.',
+    ['string', 'numeric'],
+    {
+      default: 'string',
+    },
+  ),
   'event.converting.failure.handling.mode': field.choice(
-    'Whether a value that its schema cannot express is replaced with a warning, or fails the task.',
-    ['warn', 'fail'],
-    { default: 'warn' },
+    'Whether a value that its schema cannot express fails the task, or is replaced with a warning.',
+    ['fail', 'warn'],
+    { default: 'fail' },
   ),
   'heartbeat.interval.ms': field.integer('How often the slot advances while no captured table changes.', {
     default: 5000,

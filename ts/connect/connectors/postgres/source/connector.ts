@@ -1,5 +1,6 @@
 import { defineSource } from '../../../api/source.js';
 import { validateWithDatabase } from '../database.js';
+import { encodingsHeaderOf } from '../types/encodings.js';
 import { sourceFields } from './config.js';
 import { capture } from './task.js';
 import { findProblems } from './validation.js';
@@ -17,5 +18,6 @@ export const postgresSource = defineSource({
     id: `postgres://${config['database.hostname']}:${config['database.port']}/${config['slot.name']}`,
   }),
   validate: (context) => validateWithDatabase(context, (database) => findProblems(database, context.config)),
+  schemaHeader: encodingsHeaderOf,
   read: capture,
 });

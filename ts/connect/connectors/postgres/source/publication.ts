@@ -8,17 +8,22 @@ export interface ListedTable extends TableName {
   readonly oid: number;
   /** The partitioned tables that this table is part of. */
   readonly ancestors: readonly number[];
-  /** Without a replica identity, UPDATE and DELETE fail on a table as soon as it is published. */
   readonly hasIdentity: boolean;
+  /** The kinds of generated columns in the replica identity: `s` for stored and `v` for virtual. */
+  readonly generatedInIdentity: readonly string[];
   readonly isOwned: boolean;
   readonly isReadable: boolean;
   readonly isPublished: boolean;
-  /** The column list and row filter in the publication, which exist since PostgreSQL 15. */
-  readonly publishedColumns: readonly string[] | null;
+  /** The columns that PostgreSQL sends for a published table. */
+  readonly publishedColumns: readonly string[];
   readonly rowFilter: string | null;
   readonly estimatedRows: number;
 }
 
+/** From this version on, PostgreSQL can publish stored generated columns, and requires it for those in a replica identity. */
+const generatedColumnsVersion = 18;
+
+// Column lists and row filters exist since PostgreSQL 15, so they are read through to_jsonb.
 // New partitions inherit a primary key but no other replica identity, so a partitioned table needs a primary key.
 const tablesQuery = `
   SELECT c.oid, n.nspname AS schema, c.relname AS name, greatest(c.reltuples, 0) AS "estimatedRows",
@@ -29,9 +34,21 @@ const tablesQuery = `
           AND CASE WHEN m.relkind = 'p' OR m.relreplident = 'd' THEN i.indisprimary ELSE i.indisreplident END))
       FROM pg_class m WHERE m.oid = ANY (c.oid || ARRAY(SELECT relid::oid FROM pg_partition_tree(c.oid)))
     ) AS "hasIdentity",
+    ARRAY(
+      SELECT a.attgenerated::text FROM pg_class m JOIN pg_attribute a ON a.attrelid = m.oid
+      WHERE m.oid = ANY (c.oid || ARRAY(SELECT relid::oid FROM pg_partition_tree(c.oid)))
+        AND a.attgenerated <> '' AND NOT a.attisdropped AND (m.relreplident = 'f' OR EXISTS (
+          SELECT FROM pg_index i WHERE i.indrelid = m.oid AND a.attnum = ANY (i.indkey)
+            AND CASE m.relreplident WHEN 'd' THEN i.indisprimary ELSE i.indisreplident END))
+    ) AS "generatedInIdentity",
     pg_has_role(c.relowner, 'USAGE') AS "isOwned",
     has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT') AND NOT row_security_active(c.oid) AS "isReadable",
-    p.pubname IS NOT NULL AS "isPublished", to_jsonb(p) -> 'attnames' AS "publishedColumns", to_jsonb(p) ->> 'rowfilter' AS "rowFilter"
+    p.pubname IS NOT NULL AS "isPublished", to_jsonb(p) ->> 'rowfilter' AS "rowFilter",
+    ARRAY(
+      SELECT attname::text FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0
+        AND (to_jsonb(p) -> 'attnames' ? attname) IS NOT FALSE
+        AND (attgenerated = '' OR current_setting('server_version_num')::int / 10000 >= ${generatedColumnsVersion})
+    ) AS "publishedColumns"
   FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
   LEFT JOIN pg_publication_tables p ON p.pubname = $1 AND p.schemaname = n.nspname AND p.tablename = c.relname
   WHERE c.relkind IN ('r', 'p') AND c.relpersistence = 'p' AND n.nspname NOT IN ('pg_catalog', 'information_schema')
@@ -42,8 +59,20 @@ export function listTables(database: Database, config: SourceConfig): Promise<Li
   return database.rows<ListedTable>(tablesQuery, [config['publication.name']]);
 }
 
-export interface PublicationPlan {
+interface PublicationRow {
+  /** The operations that the publication leaves out, as in `skipped.operations`. */
+  readonly omitted: readonly string[];
+  readonly publishesGenerated: boolean | null;
+}
+
+const publicationQuery = `
+  SELECT ARRAY(SELECT op FROM (VALUES ('c', pubinsert), ('u', pubupdate), ('d', pubdelete), ('t', pubtruncate)) ops(op, is_on)
+    WHERE NOT is_on) AS omitted, to_jsonb(p) ->> 'pubgencols' = 's' AS "publishesGenerated"
+  FROM pg_publication p WHERE pubname = $1`;
+
+export interface PublicationPlan extends PublicationRow {
   readonly exists: boolean;
+  readonly version: number;
   /** The tables that the connector has to publish. */
   readonly additions: readonly ListedTable[];
   /** The selected tables that are published after that. */
@@ -51,7 +80,10 @@ export interface PublicationPlan {
 }
 
 export async function planPublication(database: Database, config: SourceConfig): Promise<PublicationPlan> {
-  const exists = (await database.execute('SELECT FROM pg_publication WHERE pubname = $1', [config['publication.name']])) > 0;
+  const version = await database.version();
+  const [existing] = await database.rows<PublicationRow>(publicationQuery, [config['publication.name']]);
+  const exists = existing !== undefined;
+  const options = existing ?? { omitted: [], publishesGenerated: version >= generatedColumnsVersion };
   const tables = await listTables(database, config);
   const mode = config['publication.autocreate.mode'];
   const wanted = tables.filter((table) => (mode === 'filtered' ? selectsTable(config, table) : mode === 'all_tables' && !exists));
@@ -62,15 +94,28 @@ export async function planPublication(database: Database, config: SourceConfig):
   const additions = wanted.filter(
     (table) => !table.isPublished && !publishedInParts.has(table.oid) && !table.ancestors.some((oid) => wholeTables.has(oid)),
   );
-  return { exists, additions, captured: [...published, ...additions].filter((table) => selectsTable(config, table)) };
+  const captured = [...published, ...additions].filter((table) => selectsTable(config, table));
+  return { ...options, exists, version, additions, captured };
+}
+
+/** If PostgreSQL rejects the application's UPDATE and DELETE while the table is published, returns why and what to do. */
+export function whyUpdatesFail(table: ListedTable, plan: PublicationPlan): string | undefined {
+  if (!table.hasIdentity) return 'it has no replica identity. Add a primary key, or run ALTER TABLE … REPLICA IDENTITY FULL';
+  if (plan.version < generatedColumnsVersion || table.generatedInIdentity.length === 0) return undefined;
+  if (table.generatedInIdentity.includes('v'))
+    return 'its replica identity has a virtual generated column. Use a primary key and ALTER TABLE … REPLICA IDENTITY DEFAULT';
+  if (plan.publishesGenerated) return undefined;
+  return 'its replica identity has a generated column. Run ALTER PUBLICATION … SET (publish_generated_columns = stored)';
 }
 
 /** Creates the publication or adds tables to it. It never removes one, because another subscriber may depend on it. */
-export async function publish(database: Database, config: SourceConfig, { exists, additions }: PublicationPlan): Promise<void> {
+export async function publish(database: Database, config: SourceConfig, plan: PublicationPlan): Promise<void> {
+  const { exists, additions, publishesGenerated } = plan;
   if (additions.length === 0) return;
   const name = quoteName(config['publication.name']);
   const isForAll = config['publication.autocreate.mode'] === 'all_tables';
   const tables = isForAll ? 'ALL TABLES' : `TABLE ${additions.map((table) => `ONLY ${sqlName(table)}`).join(', ')}`;
+  const options = `publish_via_partition_root${publishesGenerated ? ', publish_generated_columns = stored' : ''}`;
   if (exists) await database.execute(`ALTER PUBLICATION ${name} ADD ${tables}`);
-  else await database.execute(`CREATE PUBLICATION ${name} FOR ${tables} WITH (publish_via_partition_root)`);
+  else await database.execute(`CREATE PUBLICATION ${name} FOR ${tables} WITH (${options})`);
 }

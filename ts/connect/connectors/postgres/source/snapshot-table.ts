@@ -28,9 +28,7 @@ export class SnapshotTable {
 
   constructor(database: Database, table: Table, listed: ListedTable, context: ConnectorContext<SourceConfig>) {
     // The snapshot has the same columns and rows as the stream.
-    const columns = table.columns.filter(
-      ({ name, isGenerated }) => !isGenerated && (listed.publishedColumns?.includes(name) ?? true),
-    );
+    const columns = table.columns.filter(({ name }) => listed.publishedColumns.includes(name));
     const from = `${table.isPartitioned ? '' : 'ONLY '}${sqlName(table)}`;
     this.#select = `SELECT ${listOf(columns)} FROM ${from} WHERE (${listed.rowFilter ?? 'true'})`;
     this.#database = database;

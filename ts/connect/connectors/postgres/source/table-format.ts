@@ -127,9 +127,11 @@ export class TableFormat {
 
   #replacementFor({ schema, nullJson }: FieldFormat): string {
     const column = `${displayName(this.layout)}.${schema.field}`;
-    const problem = `${column} holds NaN, an infinity or a multidimensional array, which its schema cannot express`;
-    const advice = 'Set decimal.handling.mode or interval.handling.mode to string, or exclude the column';
-    if (this.#context.config['event.converting.failure.handling.mode'] === 'fail') throw new Error(`${problem}. ${advice}`);
+    const array = 'an array with several dimensions, a lower bound other than 1, ';
+    const problem = `${column} holds ${schema.type === 'array' ? array : ''}NaN or an infinity, which its schema cannot express`;
+    const advice = 'Exclude the column, or for NaN and infinities set decimal.handling.mode or interval.handling.mode to string';
+    if (this.#context.config['event.converting.failure.handling.mode'] === 'fail')
+      throw new Error(`${problem}. ${advice}. To write ${nullJson} instead, set event.converting.failure.handling.mode=warn`);
     if (!this.#warnedColumns.has(column)) this.#context.log.warn(`${problem}; such values are written as ${nullJson}. ${advice}`);
     this.#warnedColumns.add(column);
     return nullJson;

@@ -15,7 +15,7 @@ import type { SourceConfig } from './config.js';
 import { type Change, EventWriter } from './events.js';
 import { PositionTracker } from './position.js';
 import { notStarted, Progress } from './progress.js';
-import { type ListedTable, planPublication, publish } from './publication.js';
+import { type ListedTable, planPublication, publish, whyUpdatesFail } from './publication.js';
 import { Replication } from './replication.js';
 import { Slot, startOverAdvice } from './slot.js';
 import { openSnapshot } from './snapshot.js';
@@ -74,10 +74,16 @@ class CaptureTask {
     await this.#slot.assertNoGap(this.#progress);
     const plan = await planPublication(this.#database, config);
     if (!plan.exists) throw new Error(`the publication ${config['publication.name']} no longer exists. ${startOverAdvice}`);
-    const isUsable = (table: ListedTable) => table.hasIdentity && table.isOwned;
-    for (const table of plan.additions.filter((each) => !isUsable(each)))
-      log.warn(`${displayName(table)} is not captured: publishing it requires a replica identity, and that the role owns it`);
-    const additions = plan.additions.filter(isUsable);
+    for (const table of plan.captured) {
+      const reason = table.isPublished && whyUpdatesFail(table, plan);
+      if (reason) log.warn(`UPDATE and DELETE fail on ${displayName(table)} while it is published, because ${reason}`);
+    }
+    const additions: ListedTable[] = [];
+    for (const table of plan.additions) {
+      const reason = table.isOwned ? whyUpdatesFail(table, plan) : 'the role does not own it';
+      if (reason === undefined) additions.push(table);
+      else log.warn(`${displayName(table)} is not captured, because ${reason}`);
+    }
     if (additions.length === 0) return;
     // Once a table is published, the next start no longer sees it as new. Its need for a snapshot must be durable before that.
     const committed = new Promise((resolve) => {

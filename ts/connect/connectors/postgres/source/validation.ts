@@ -4,13 +4,14 @@ import type { ConfigProblems } from '../../../api/config.js';
 import { displayName, type TableName } from '../catalog.js';
 import { type Database, quoteName } from '../database.js';
 import type { SourceConfig, sourceFields } from './config.js';
-import { type PublicationPlan, planPublication } from './publication.js';
+import { type PublicationPlan, planPublication, whyUpdatesFail } from './publication.js';
 import { readSlot } from './slot.js';
 import { topicOf } from './table-format.js';
 
 interface Server {
   readonly walLevel: string;
   readonly isStandby: boolean;
+  readonly synchronousStandbys: string;
   readonly freeSlots: number;
   readonly isSuperuser: boolean;
   readonly canReplicate: boolean;
@@ -22,6 +23,7 @@ interface Server {
 // Amazon RDS grants replication and superuser rights through roles.
 const serverQuery = `
   SELECT current_setting('wal_level') AS "walLevel", pg_is_in_recovery() AS "isStandby",
+    current_setting('synchronous_standby_names') AS "synchronousStandbys",
     current_setting('max_replication_slots')::int - (SELECT count(*)::int FROM pg_replication_slots) AS "freeSlots",
     rolsuper OR pg_has_role(to_regrole('rds_superuser'), 'USAGE') IS TRUE AS "isSuperuser",
     rolsuper OR rolreplication OR pg_has_role(to_regrole('rds_replication'), 'USAGE') IS TRUE AS "canReplicate",
@@ -33,9 +35,7 @@ const versionMin = 13;
 const listedTablesMax = 10;
 
 export async function findProblems(database: Database, config: SourceConfig): Promise<ConfigProblems<typeof sourceFields>> {
-  const { version } = await database.row<{ version: number }>(
-    `SELECT current_setting('server_version_num')::int / 10000 AS version`,
-  );
+  const version = await database.version();
   if (version < versionMin)
     return { 'database.hostname': `the server runs PostgreSQL ${version}; ${versionMin} or later is required` };
   const server = await database.row<Server>(serverQuery, [config['publication.name']]);
@@ -56,9 +56,11 @@ function namesOf(tables: readonly TableName[]): string {
   return tables.length > listedTablesMax ? `${names} and ${tables.length - listedTablesMax} more` : names;
 }
 
-function walProblem({ walLevel }: Server): string | undefined {
-  if (walLevel === 'logical') return undefined;
-  return `the server's wal_level is ${walLevel}. Run ALTER SYSTEM SET wal_level = logical, and restart PostgreSQL`;
+function walProblem({ walLevel, synchronousStandbys }: Server): string | undefined {
+  if (walLevel !== 'logical')
+    return `the server's wal_level is ${walLevel}. Run ALTER SYSTEM SET wal_level = logical, and restart PostgreSQL`;
+  if (!synchronousStandbys.includes('*')) return undefined;
+  return 'synchronous_standby_names contains *, so commits could wait for the connector instead of a standby. Name the standbys';
 }
 
 function roleProblem(server: Server, plan: PublicationPlan, config: SourceConfig): string | undefined {
@@ -80,10 +82,13 @@ async function slotProblem(database: Database, server: Server, config: SourceCon
   return `the slot ${config['slot.name']} exists for another database or plugin. Choose another name`;
 }
 
-function publicationProblem(server: Server, { exists, additions }: PublicationPlan, config: SourceConfig): string | undefined {
+function publicationProblem(server: Server, plan: PublicationPlan, config: SourceConfig): string | undefined {
+  const { exists, additions, omitted } = plan;
   const mode = config['publication.autocreate.mode'];
   if (!exists && mode === 'disabled')
     return `the publication ${config['publication.name']} does not exist. Create it with CREATE PUBLICATION`;
+  if (omitted.some((operation) => !config['skipped.operations'].includes(operation)))
+    return `the publication leaves out some operations. Change its publish option, or set skipped.operations=${omitted}`;
   if (additions.length === 0 || server.isSuperuser) return undefined;
   const advice = 'Have an administrator manage the publication, and set publication.autocreate.mode to disabled';
   if (mode === 'all_tables') return `only a superuser can publish all tables. ${advice}`;
@@ -92,12 +97,13 @@ function publicationProblem(server: Server, { exists, additions }: PublicationPl
   return foreign.length === 0 ? undefined : `only the owner can publish ${namesOf(foreign)}. ${advice}`;
 }
 
-function tablesProblem({ additions, captured }: PublicationPlan, config: SourceConfig): string | undefined {
+function tablesProblem(plan: PublicationPlan, config: SourceConfig): string | undefined {
+  const { additions, captured } = plan;
   if (captured.length === 0) return 'no table is both selected and published. Patterns must match the whole of SCHEMA.TABLE';
-  const unsafe = additions.filter((table) => !table.hasIdentity);
-  if (unsafe.length > 0) {
-    const advice = 'Add a primary key, run ALTER TABLE … REPLICA IDENTITY FULL, or leave the table out';
-    return `publishing ${namesOf(unsafe)} would make UPDATE and DELETE fail there, for lack of a replica identity. ${advice}`;
+  const reason = additions.map((table) => whyUpdatesFail(table, plan)).find(Boolean);
+  if (reason !== undefined) {
+    const unsafe = namesOf(additions.filter((table) => whyUpdatesFail(table, plan) === reason));
+    return `publishing ${unsafe} would make UPDATE and DELETE fail there, because ${reason}. You can also leave the table out`;
   }
   const tablesByTopic = new Map<string, TableName>();
   for (const table of captured) {

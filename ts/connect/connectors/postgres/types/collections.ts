@@ -22,10 +22,9 @@ function splitItems(text: string, separators: string): Item[] {
 
 const quoteItem = (item: Item) => (item === null ? 'NULL' : `"${item.replace(/["\\]/g, '\\$&')}"`);
 
-/** Returns undefined for an array with several dimensions. Explicit bounds, as in `[0:1]={a,b}`, are dropped. */
+/** Returns undefined for an array with several dimensions, or with a lower bound other than 1, as in `[0:1]={a,b}`. */
 export function parseArray(text: string): Item[] | undefined {
-  const inner = text.slice(text.indexOf('{') + 1, -1);
-  return inner.startsWith('{') ? undefined : splitItems(inner, ',');
+  return text.startsWith('[') || text.startsWith('{{') ? undefined : splitItems(text.slice(1, -1), ',');
 }
 
 export function formatArray(items: readonly Item[]): string {

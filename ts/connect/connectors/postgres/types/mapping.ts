@@ -5,7 +5,15 @@ import type { Json, Schema, SchemaType } from '../../../api/records.js';
 import type { ColumnType } from '../catalog.js';
 import { hstoreToJson, parseArray } from './collections.js';
 import { logical } from './names.js';
-import { bitsToBytes, decimalToBytes, isFiniteNumber, significantScale } from './numbers.js';
+import {
+  bitsToBytes,
+  decimalToBytes,
+  isFiniteNumber,
+  moneyScale,
+  numericPrecisionOf,
+  numericScaleOf,
+  significantScale,
+} from './numbers.js';
 import {
   days,
   intervalToIso,
@@ -87,7 +95,10 @@ const fixedMappings = new Map<string, Mapping>([
   ['point', point],
 ]);
 
-/** A type without a mapping of its own becomes a string in PostgreSQL's text format. */
+/**
+ * A type without a mapping of its own becomes a string in PostgreSQL's text format. That includes `varbit`, whose leading zeros
+ * Debezium's mapping loses.
+ */
 export function mappingOf(type: ColumnType, options: MappingOptions): Mapping {
   if (type.element !== undefined) return arrayOf(mappingOf(type.element, options));
   if (type.labels !== undefined)
@@ -99,7 +110,6 @@ export function mappingOf(type: ColumnType, options: MappingOptions): Mapping {
     case 'money':
       return moneyOf(options);
     case 'bit':
-    case 'varbit':
       return bitsOf(type.modifier);
     case 'time':
       return precision <= 3
@@ -153,13 +163,11 @@ function inDecimalMode(precise: Mapping, options: MappingOptions): Mapping {
 
 function numericOf(modifier: number): Mapping {
   if (modifier < 0) return variableDecimal;
-  // After subtracting 4, the upper 16 bits hold the precision and the lowest 11 bits the signed scale.
-  const packed = modifier - 4;
-  return decimalOf((packed << 21) >> 21, { 'connect.decimal.precision': String(packed >> 16) });
+  return decimalOf(numericScaleOf(modifier), { 'connect.decimal.precision': String(numericPrecisionOf(modifier)) });
 }
 
 function moneyOf(options: MappingOptions): Mapping {
-  const { schema, toJson } = inDecimalMode(decimalOf(2), options);
+  const { schema, toJson } = inDecimalMode(decimalOf(moneyScale), options);
   return { schema, toJson: (value) => toJson(value.replace(/[$,]/g, '')) };
 }
 

@@ -12,6 +12,12 @@ const unsignedOf = (bytes: Buffer) => BigInt(`0x0${bytes.toString('hex')}`);
 /** False for NaN and the infinities. */
 export const isFiniteNumber = (text: string): boolean => !text.endsWith('N') && !text.endsWith('y');
 
+export const moneyScale = 2;
+
+/** After subtracting 4 from a numeric's modifier, the upper 16 bits hold the precision and the lowest 11 bits the signed scale. */
+export const numericPrecisionOf = (modifier: number): number => (modifier - 4) >> 16;
+export const numericScaleOf = (modifier: number): number => ((modifier - 4) << 21) >> 21;
+
 /** The number of digits after the point, without trailing zeros. */
 export function significantScale(text: string): number {
   const point = text.indexOf('.');

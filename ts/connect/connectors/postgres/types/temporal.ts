@@ -93,14 +93,9 @@ export function isoToZonedTimestamp(text: string): string {
   return year === undefined ? text : withYear(Number(year), text.slice(year.length).replace('T', ' '));
 }
 
+/** Keeps the offset, which is part of a timetz value. Debezium converts to UTC. */
 export function zonedTimeToIso(text: string): string {
-  const sign = text.search(/[+-]/);
-  const [hours = 0, minutes = 0, seconds = 0] = text
-    .slice(sign + 1)
-    .split(':')
-    .map(Number);
-  const zoneMicros = (text[sign] === '-' ? -1e6 : 1e6) * (hours * 3600 + minutes * 60 + seconds);
-  return `${microsToTime((timeToMicros(text) - zoneMicros + dayMicros) % dayMicros)}Z`;
+  return text.replace(/\+00$/, 'Z').replace(/[+-]\d\d$/, '$&:00');
 }
 
 const intervalPattern = /^P(?:(-?\d+)Y)?(?:(-?\d+)M)?(?:(-?\d+)D)?(?:T(?:(-?\d+)H)?(?:(-?\d+)M)?(?:(-?[\d.]+)S)?)?$/;

@@ -1,0 +1,78 @@
+// JSON without a schema does not show the scale of a decimal or the unit of a time, and a migration can change either. The source
+// therefore names them in a header of each such record: {"price":"decimal:2","created":"microTimestamp","days":"date[]"}.
+
+import type { Header, Schema, SourceRecord } from '../../../api/records.js';
+import { fieldOf, perSchema, textOf } from '../../../data/values.js';
+import { logical } from './names.js';
+
+export const encodingsHeader = '__millrace.encodings';
+
+/** The header lists a key that is not a struct under this name. */
+export const wholeKey = '';
+
+interface Encoding extends Pick<Schema, 'type' | 'name'> {
+  /** The schema parameter whose value follows the colon. */
+  readonly parameter?: string;
+}
+
+const encodings = new Map<string, Encoding>([
+  ['decimal', { type: 'bytes', name: logical.decimal, parameter: 'scale' }],
+  ['bits', { type: 'bytes', name: logical.bits, parameter: 'length' }],
+  ['variableDecimal', { type: 'struct', name: logical.variableDecimal }],
+  ['date', { type: 'int32', name: logical.date }],
+  ['time', { type: 'int32', name: logical.time }],
+  ['microTime', { type: 'int64', name: logical.microTime }],
+  ['timestamp', { type: 'int64', name: logical.timestamp }],
+  ['microTimestamp', { type: 'int64', name: logical.microTimestamp }],
+  ['zonedTimestamp', { type: 'string', name: logical.zonedTimestamp }],
+  ['microDuration', { type: 'int64', name: logical.microDuration }],
+  ['connectDate', { type: 'int32', name: logical.connectDate }],
+  ['connectTime', { type: 'int32', name: logical.connectTime }],
+  ['connectTimestamp', { type: 'int64', name: logical.connectTimestamp }],
+  ['bytes', { type: 'bytes' }],
+  ['float', { type: 'float' }],
+]);
+
+/** Returns undefined for a value that JSON shows as it is. */
+function formatEncoding(schema: Schema): string | undefined {
+  if (schema.items !== undefined) return formatEncoding(schema.items)?.concat('[]');
+  const [label, encoding] = [...encodings].find(([, { type, name }]) => type === schema.type && name === schema.name) ?? [];
+  return encoding?.parameter === undefined ? label : `${label}:${schema.parameters?.[encoding.parameter]}`;
+}
+
+function parseEncoding(text: string): Schema {
+  if (text.endsWith('[]')) return { type: 'array', items: parseEncoding(text.slice(0, -2)) };
+  const [label = '', argument = ''] = text.split(':');
+  const encoding = encodings.get(label);
+  if (encoding === undefined) throw new Error(`the encoding ${label} is unknown`);
+  const { parameter, ...schema } = encoding;
+  return parameter === undefined ? schema : { ...schema, parameters: { [parameter]: argument } };
+}
+
+const noFields: Schema = { type: 'struct' };
+
+const headerBySchemas = perSchema((value) =>
+  perSchema((key): Header => {
+    const keyFields = key.type === 'struct' ? (key.fields ?? []) : [{ ...key, field: wholeKey }];
+    // A transform may have replaced the envelope with its row.
+    const row = fieldOf(value, 'after')?.fields ?? value.fields ?? [];
+    const entries = [...keyFields, ...row].map((column) => [column.field, formatEncoding(column)]);
+    return { key: encodingsHeader, value: JSON.stringify(Object.fromEntries(entries)) };
+  }),
+);
+
+export function encodingsHeaderOf({ keySchema = noFields, valueSchema = noFields }: SourceRecord): Header {
+  return headerBySchemas(valueSchema)(keySchema);
+}
+
+/** Consecutive records nearly always have the same header. */
+let lastParsed: { readonly text: string; readonly schemas: ReadonlyMap<string, Schema> } | undefined;
+
+/** Returns the schemas of the columns that a header lists. Throws if it is invalid. */
+export function parseEncodings(header: string | Uint8Array): ReadonlyMap<string, Schema> {
+  const text = textOf(header);
+  if (lastParsed?.text === text) return lastParsed.schemas;
+  const entries = Object.entries(JSON.parse(text));
+  lastParsed = { text, schemas: new Map(entries.map(([column, encoding]) => [column, parseEncoding(String(encoding))])) };
+  return lastParsed.schemas;
+}
