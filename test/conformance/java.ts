@@ -20,7 +20,7 @@ export function installedJars(folder: string): Promise<string> {
 /** Starts a driver from java/. The sources are recompiled when they change. */
 export async function openJava(program: string, ...args: readonly string[]): Promise<Driver> {
   const jars = join(await installedJars('java'), '*');
-  const sources = ['Lines', 'KafkaClient', 'KafkaCodec', 'Login', 'ShareConsumer'].map((name) =>
+  const sources = ['Lines', 'DeadLetters', 'KafkaClient', 'KafkaCodec', 'Login', 'ShareConsumer'].map((name) =>
     join(folderOf('java'), `${name}.java`),
   );
   const classes = await installed('java-classes', [...sources, join(folderOf('java'), 'checksums.txt')], async (home) => {

@@ -113,6 +113,7 @@ const otherClients: readonly Stage[] = [
   conformanceStage('avro-compatibility', ['avro-compatibility'], 'jvm'),
   conformanceStage('protobuf-descriptors', ['protobuf-descriptors'], 'python'),
   conformanceStage('differential-acls', ['differential-acls'], 'jvm'),
+  conformanceStage('differential-dead-letters', ['differential-dead-letters'], 'jvm'),
   conformanceStage('differential-streams', ['differential-streams'], 'jvm'),
   conformanceStage('kafka-static-members', ['static-members'], 'jvm'),
   conformanceStage('mirror', ['mirror'], 'jvm'),
