@@ -3,50 +3,19 @@
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
-import { type Client, connect, text } from '../../../ts/sdk/node/index.js';
-import { schemaRegistry } from '../../../ts/sdk/registry/node.js';
-import { reserveHost } from '../../support/cluster-process.mjs';
-import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { type Client, text } from '../../../ts/sdk/node/index.js';
+import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll } from '../../support/node-process.mjs';
 import { countersSchema } from '../../support/order-schemas.js';
-import { adminOf, initSecure, millrace, startInitialized } from '../../support/security/init.js';
+import { initSecureCluster, millrace } from '../../support/security/init.js';
 import { Ledger } from './ledger.js';
 
 removeDirectoriesAfterwards();
 afterEach(killAll);
 
 const patience = { timeout: 120_000, interval: 200 };
-const nodeIds = [1, 2, 3, 4];
 const partitions = [0, 1, 2, 3, 4, 5, 6, 7];
 const numbers = (count: number) => Array.from({ length: count }, (_, index) => String(index));
-
-async function initCluster() {
-  const [root, host] = await Promise.all([newDirectory(), reserveHost()]);
-  const directoryOf = (nodeId: number) => join(root, `node-${nodeId}`);
-  const peerOf = (nodeId: number) => `${host}:${19300 + nodeId}`;
-  for (const nodeId of nodeIds) {
-    const ports = Object.entries({ kafka: 19100, gateway: 19200, peer: 19300 }).map(
-      ([name, base]) => `--${name}-port=${base + nodeId}`,
-    );
-    const quorum = [1, 2, 3].map((voter) => `${voter}@${peerOf(voter)}`).join();
-    const membership = nodeId === 1 ? ['--quorum', quorum] : ['--from', directoryOf(1), '--node-id', String(nodeId)];
-    await initSecure(directoryOf(nodeId), '--host', host, ...ports, ...membership);
-  }
-  const { ca, name: username, secret: password } = adminOf(directoryOf(1));
-  const login = { ssl: { ca }, auth: { username, password } };
-  const gatewayOf = (nodeId: number) => `${host}:${19200 + nodeId}`;
-  return {
-    peerOf,
-    dataOf: (nodeId: number) => join(directoryOf(nodeId), 'data'),
-    start: (nodeId: number, ...options: readonly string[]) => startInitialized(directoryOf(nodeId), '--shards', '2', ...options),
-    connect: (nodes: readonly number[]) => connect(nodes.map(gatewayOf), login),
-    registry: (nodes: readonly number[]) =>
-      schemaRegistry(
-        nodes.map((nodeId) => `https://${gatewayOf(nodeId)}`),
-        login,
-      ),
-  };
-}
 
 async function valuesOf(client: Client, topic: string, partition: number): Promise<readonly (string | null)[]> {
   const values = [];
@@ -74,7 +43,8 @@ test.for([
   'two wiped voters of four nodes cost no record, offset, transaction or schema if recovery is requested $name',
   { timeout: 600_000 },
   async ({ voter, requesting, isLearnerStale }) => {
-    const cluster = await initCluster();
+    const cluster = await initSecureCluster();
+    const { nodeIds } = cluster;
     const survivors = [voter, 4];
     const lost = nodeIds.filter((nodeId) => !survivors.includes(nodeId));
     const nodes = await Promise.all(nodeIds.map((nodeId) => cluster.start(nodeId)));

@@ -1,6 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { runCommandLine } from '../../../ts/cli/run.js';
+import { connect } from '../../../ts/sdk/node/index.js';
+import { schemaRegistry } from '../../../ts/sdk/registry/node.js';
+import { reserveHost } from '../cluster-process.mjs';
+import { newDirectory } from '../directory.js';
 import { authenticate } from '../kafka/sasl.js';
 import { KafkaSocket } from '../kafka/socket.js';
 import { type RunningNode, startNode } from '../node-process.mjs';
@@ -37,4 +41,37 @@ export async function connectAsAdmin(node: RunningNode, directory: string): Prom
   const { errorCode, errorMessage } = await authenticate(client, { mechanism: 'SCRAM-SHA-256', ...login });
   if (errorCode !== 0) throw new Error(errorMessage ?? `error ${errorCode}`);
   return client;
+}
+
+/** Prepares four nodes with `millrace init --secure`, of which the first three vote. Clients log in as the admin. */
+export async function initSecureCluster() {
+  const nodeIds = [1, 2, 3, 4];
+  const [root, host] = await Promise.all([newDirectory(), reserveHost()]);
+  const directoryOf = (nodeId: number) => join(root, `node-${nodeId}`);
+  const peerOf = (nodeId: number) => `${host}:${19300 + nodeId}`;
+  for (const nodeId of nodeIds) {
+    const ports = Object.entries({ kafka: 19100, gateway: 19200, peer: 19300 }).map(
+      ([name, base]) => `--${name}-port=${base + nodeId}`,
+    );
+    const quorum = [1, 2, 3].map((voter) => `${voter}@${peerOf(voter)}`).join();
+    const membership = nodeId === 1 ? ['--quorum', quorum] : ['--from', directoryOf(1), '--node-id', String(nodeId)];
+    await initSecure(directoryOf(nodeId), '--host', host, ...ports, ...membership);
+  }
+  const { ca, name: username, secret: password } = adminOf(directoryOf(1));
+  const login = { ssl: { ca }, auth: { username, password } };
+  const gatewayOf = (nodeId: number) => `${host}:${19200 + nodeId}`;
+  return {
+    nodeIds,
+    ca,
+    gatewayOf,
+    peerOf,
+    dataOf: (nodeId: number) => join(directoryOf(nodeId), 'data'),
+    start: (nodeId: number, ...options: readonly string[]) => startInitialized(directoryOf(nodeId), '--shards', '2', ...options),
+    connect: (nodes: readonly number[]) => connect(nodes.map(gatewayOf), login),
+    registry: (nodes: readonly number[]) =>
+      schemaRegistry(
+        nodes.map((nodeId) => `https://${gatewayOf(nodeId)}`),
+        login,
+      ),
+  };
 }
