@@ -6,7 +6,7 @@ import { topicNameError } from '../../model/topic-name.js';
 import type { Access } from '../authorization/access.js';
 import { auditedCommands } from '../authorization/audited-commands.js';
 import type { Operations } from '../operations/operations.js';
-import { acceptsDeadLetters, checkDeadLetterPrefix, deadLetterTopicConfigs } from '../share/dead-letters.js';
+import { acceptsDeadLetters, checkDeadLetterName, deadLetterTopicConfigs } from '../share/dead-letters.js';
 
 const [nameConfig, copyConfig] = ['errors.deadletterqueue.topic.name', 'errors.deadletterqueue.copy.record.enable'];
 
@@ -28,8 +28,9 @@ export async function ensureDeadLetterTopic(
 ): Promise<Failure | undefined> {
   const { view } = routing;
   const config = view.groupConfigOf(groupId);
-  const message = topics.includes(name) ? 'a queue cannot read its own dead-letter topic' : topicNameError(name);
-  const invalid = message === undefined ? checkDeadLetterPrefix(name, config) : { error: 'invalid-config' as const, message };
+  const message = topicNameError(name);
+  const invalid =
+    message === undefined ? checkDeadLetterName(name, topics, config) : { error: 'invalid-config' as const, message };
   if (invalid !== undefined) return invalid;
 
   // An operator may have turned copying off on purpose.

@@ -41,7 +41,14 @@ export function acceptsDeadLetters(view: ClusterView, topic: string): boolean {
   return effectiveConfig(view.configsOf(topic) ?? {}, 'errors.deadletterqueue.group.enable', view.topicDefaults) === 'true';
 }
 
-export function checkDeadLetterPrefix(topic: string, { deadLetterTopicPrefix: prefix }: GroupConfig): Failure | undefined {
+/** `sources` are topics that the group reads. A dead letter in one of them would be delivered, and could fail again without end. */
+export function checkDeadLetterName(topic: string, sources: readonly string[], config: GroupConfig): Failure | undefined {
+  const prefix = config.deadLetterTopicPrefix;
+  if (sources.includes(topic))
+    return {
+      error: 'invalid-config',
+      message: `a queue cannot read its own dead-letter topic; read '${topic}' with another group`,
+    };
   if (topic.startsWith(prefix)) return undefined;
   const message = `the name of a dead-letter topic must start with '${prefix}' (errors.deadletterqueue.topic.name.prefix); use '${prefix}${topic}' instead of '${topic}'`;
   return { error: 'invalid-config', message };
@@ -97,7 +104,7 @@ export class DeadLetterWriter {
       const config = this.#ports.routing.view.groupConfigOf(request.groupId);
       const name = config.deadLetterTopic;
       if (name !== undefined && !request.isCancelled()) {
-        const topic = yield* this.#findTopic(name, config);
+        const topic = yield* this.#findTopic(name, request.source, config);
         const result = topic.ok ? yield* this.#writeBatch(request, topic.value, config) : topic;
         if (result.ok) written = result.value;
         else this.#ports.events.onWriteFailed(request.groupId, request.source, name, result.error);
@@ -109,10 +116,10 @@ export class DeadLetterWriter {
   }
 
   /** No ACL applies to the write. These checks are what keeps a group's config from directing records into any other topic. */
-  *#findTopic(name: string, config: GroupConfig): Steps<Result<TopicRoute, Failure>> {
+  *#findTopic(name: string, source: RoutedPartition, config: GroupConfig): Steps<Result<TopicRoute, Failure>> {
     const { routing, commands } = this.#ports;
-    const wrongPrefix = checkDeadLetterPrefix(name, config);
-    if (wrongPrefix !== undefined) return failed(wrongPrefix);
+    const wrongName = checkDeadLetterName(name, [source.topic.name], config);
+    if (wrongName !== undefined) return failed(wrongName);
     if (routing.view.topic(name) === undefined && config.createsDeadLetterTopic) {
       const creating = commands.createTopic({ name, configs: deadLetterTopicConfigs }, false);
       const created = yield* waitFor<Awaited<typeof creating>>((done) => void creating.then(done));

@@ -123,6 +123,12 @@ describe('dead letters', () => {
     expect([valuesIn(world), world.logged]).toMatchObject([[], [{ reason: expect.stringContaining(reason) }]]);
   });
 
+  test('none is written to the topic of its own record, where it would be delivered and fail again', async () => {
+    const world = await worldWith(['a'], { deadLetterTopic: 't', deadLetterTopicPrefix: '' }, false);
+    await world.acknowledge('one', 0, 0, 'reject');
+    expect(world.logged).toMatchObject([{ reason: expect.stringContaining('cannot read its own dead-letter topic') }]);
+  });
+
   test.each([true, false])('a missing topic is created only if the broker setting allows it: %s', async (isAllowed) => {
     const world = await worldWith(['a'], { createsDeadLetterTopic: isAllowed }, false);
     await world.acknowledge('one', 0, 0, 'reject');
