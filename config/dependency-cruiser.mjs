@@ -43,6 +43,7 @@ const may = {
 /** Files and subfolders that may import more than their parent folder. */
 const exceptions = [
   { from: 'ts/cli/(commands/connect|connect/)', also: ['connect'] },
+  { from: 'ts/connect/connectors/s3/', also: ['backup/s3'] },
   { from: 'ts/console/connect/', also: ['connect'] },
   { from: 'ts/gateway/(kafka|sockets|websocket/native)/', also: ['native'] },
   { from: 'ts/broker/services/', also: ['sdk', 'services', 'registry', 'mirror', 'backup'] },

@@ -26,6 +26,19 @@ function inject(...faults: Fault[]): void {
   s3.proxy.rule = () => faults.shift();
 }
 
+test('one of several concurrent conditional writes succeeds, and a lost response does not look like a conflict', async () => {
+  const client = proxied('conditional');
+  let etag: string | undefined;
+  for (let round = 0; round < 10; round++) {
+    const results = await Promise.all(Array.from({ length: 6 }, () => client.putIf('key', [randomBytes(5000)], etag)));
+    etag = (await client.getVersion('key'))?.etag;
+    expect(results.filter((result) => result !== undefined)).toEqual([etag]);
+  }
+  inject('cut-response');
+  expect(await client.putIf('key', [content], etag)).toBe((await client.getVersion('key'))?.etag);
+  expect(await client.get('key')).toEqual(content);
+});
+
 test('an object with an awkward key is stored, read in part, listed and deleted', async () => {
   const client = s3.clientOf('a b+c');
   const key = "ü/x&y=<z>'(1)+%20";

@@ -129,6 +129,21 @@ test("a connector cannot use another owner's variables or literal secrets, or co
   for (const name of ['hook', 'bob-own']) await as('admin', 'DELETE', `/connectors/${name}`);
 });
 
+test('the S3 sink reaches only granted endpoints, and gets no variable that is not granted', async () => {
+  received.length = 0;
+  const keys = { 'aws.access.key.id': 'first-key', 'aws.secret.access.key': 'second-key' };
+  const sink = { 'connector.class': 's3-sink', topics: 'bob-in', 's3.bucket.name': 'lake', ...keys };
+  expect(await put('bob', 'lake', sink)).toMatchObject(errorWith('store.url', 'lake.s3.us-east-1.amazonaws.com:443'));
+  for (const host of ['127.0.0.1', 'localhost'])
+    expect(await put('bob', 'wide-1', { ...sink, 'store.url': `http://${host}:${port}` })).toMatchObject(
+      errorWith('store.url', '--allow-host'),
+    );
+  expect(await put('bob', 'lake', { ...sink, 'aws.session.token': `\${env:TOKEN}` })).toMatchObject(
+    errorWith('aws.session.token', '--allow-env'),
+  );
+  expect(received).toEqual([]);
+});
+
 test('a connector reaches no internal address, however it is spelled or resolved', async () => {
   received.length = 0;
   for (const host of ['127.0.0.1', '2130706433', '0x7f.1', '[::ffff:127.0.0.1]', '0', '169.254.169.254'])

@@ -12,6 +12,7 @@ export type Fault =
   | 'cut-response'
   | 'corrupt-request'
   | 'corrupt-response'
+  | 'ignore-conditions'
   | 'hang';
 
 export interface ProxiedRequest {
@@ -81,6 +82,7 @@ export class FaultProxy {
     if (fault === 'cut-request') return response.destroy();
     if (fault === 'slow-down') return response.writeHead(503).end(errorDocument('SlowDown'));
     if (fault === 'error-in-200') return response.writeHead(200).end(errorDocument('InternalError'));
+    if (fault === 'ignore-conditions') return response.writeHead(200, { etag: '"accepted"' }).end();
     const upstream = await this.#forward(request, fault === 'corrupt-request' ? withFlippedBit(body) : body);
     const content = await buffer(upstream);
     response.writeHead(upstream.statusCode ?? 502, upstream.headers);

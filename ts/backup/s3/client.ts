@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto';
+import type { LookupFunction } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { AwsV4Signer } from 'aws4fetch';
 import { type Backoff, backoffMs } from '../../sdk/core/backoff.js';
@@ -15,6 +16,8 @@ export interface S3Options {
   readonly idleTimeoutMs?: number;
   /** The time for signatures, which a server rejects if it is 15 minutes off. The default is the system clock. */
   readonly wallMs?: () => number;
+  /** Resolves the endpoint's host name. The default is the system's resolver. */
+  readonly lookup?: LookupFunction;
   /** Called after every attempt, for metrics and progress. */
   readonly onAttempt?: (method: string, error: S3Error | undefined) => void;
 }
@@ -48,7 +51,11 @@ interface S3Request extends DownloadOptions {
   readonly target: string;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: readonly Uint8Array[];
+  /** Whether a failed condition is a response instead of an error. */
+  readonly isConditional?: boolean;
 }
+
+const preconditionFailed = 412;
 
 /** The operations of a bucket, for code that does not own the connection. */
 export type ObjectStore = Pick<S3Client, 'urlOf' | 'put' | 'get' | 'delete' | 'list'>;
@@ -68,7 +75,7 @@ export class S3Client {
   constructor(settings: S3Settings, options: S3Options = {}) {
     this.#settings = settings;
     this.#options = options;
-    this.#transport = new HttpTransport(settings.bucketUrl.startsWith('https:'), options.idleTimeoutMs ?? 30_000);
+    this.#transport = new HttpTransport(settings.bucketUrl.startsWith('https:'), options.idleTimeoutMs ?? 30_000, options.lookup);
   }
 
   urlOf(key: string): string {
@@ -78,14 +85,32 @@ export class S3Client {
   /** Resolves once the server has verified and stored the bytes. Content-MD5 is the only checksum that every server checks. */
   async put(key: string, content: Uint8Array | readonly Uint8Array[], { signal }: Cancellable = {}): Promise<void> {
     const body = content instanceof Uint8Array ? [content] : content;
-    const md5 = body.reduce((hash, part) => hash.update(part), createHash('md5'));
-    const size = body.reduce((sum, part) => sum + part.length, 0);
-    const headers = {
-      'content-md5': md5.digest('base64'),
-      'content-length': `${size}`,
-      'content-type': 'application/octet-stream',
-    };
-    await this.#send({ ...this.#objectRequest('PUT', key), headers, body, signal });
+    await this.#send({ ...this.#objectRequest('PUT', key), headers: contentHeaders(body), body, signal });
+  }
+
+  /**
+   * Writes the object only if its ETag is `etag`, or, with undefined, only if it does not exist. Returns the new ETag, or undefined if
+   * the condition failed. An object that already has these bytes counts as written, because a lost response makes a retry fail the condition.
+   */
+  async putIf(
+    key: string,
+    body: readonly Uint8Array[],
+    etag: string | undefined,
+    { signal }: Cancellable = {},
+  ): Promise<string | undefined> {
+    const headers = { ...contentHeaders(body), ...(etag === undefined ? { 'if-none-match': '*' } : { 'if-match': etag }) };
+    const response = await this.#send({ ...this.#objectRequest('PUT', key), headers, body, signal, isConditional: true });
+    if (response.status !== preconditionFailed) return this.#requireEtag(key, response);
+    const current = await this.getVersion(key, { signal });
+    return current?.body.equals(Buffer.concat(body)) ? current.etag : undefined;
+  }
+
+  /** Returns an object with the ETag that `putIf` takes, or undefined if it does not exist. */
+  async getVersion(key: string, { signal }: Cancellable = {}): Promise<{ body: Buffer; etag: string } | undefined> {
+    const response = await this.#send({ ...this.#objectRequest('GET', key), signal }).catch((error) => {
+      if (!isMissingObject(error)) throw error;
+    });
+    return response ? { body: response.body, etag: this.#requireEtag(key, response) } : undefined;
   }
 
   async get(
@@ -129,6 +154,11 @@ export class S3Client {
     this.#transport.close();
   }
 
+  #requireEtag(key: string, { etag }: HttpResponse): string {
+    if (etag !== undefined) return etag;
+    throw new S3Error('rejected', `${this.urlOf(key)} has no ETag; check that the endpoint is an S3-compatible server`);
+  }
+
   #listedObject(entry: string, nowMs: number): ListedObject {
     return {
       key: (textOf(entry, 'Key') ?? '').slice(this.#settings.prefix.length),
@@ -156,7 +186,8 @@ export class S3Client {
     }
   }
 
-  async #attempt({ method, action, target, headers = {}, body = [], signal, into }: S3Request): Promise<HttpResponse | S3Error> {
+  async #attempt(request: S3Request): Promise<HttpResponse | S3Error> {
+    const { method, action, target, headers = {}, body = [], signal, into, isConditional } = request;
     const { bucketUrl, region, credentials } = this.#settings;
     const datetime = new Date((this.#options.wallMs ?? Date.now)()).toISOString().replace(/[-:]|\.\d+/g, '');
     const signing = { ...credentials, service: 's3', region, datetime, cache: this.#signingKeys };
@@ -172,6 +203,7 @@ export class S3Client {
         into,
       });
       if (response.status < 300 && !isErrorDocument(response.body)) return response;
+      if (isConditional && response.status === preconditionFailed) return response;
       const xml = response.body.toString('utf8', 0, 4096);
       return responseError(action, response.status, textOf(xml, 'Code'), textOf(xml, 'Message'));
     } catch (error) {
@@ -180,6 +212,12 @@ export class S3Client {
       return new S3Error('unreachable', `${action} failed: ${problem}; check the endpoint and the network`);
     }
   }
+}
+
+function contentHeaders(body: readonly Uint8Array[]): Record<string, string> {
+  const md5 = body.reduce((hash, part) => hash.update(part), createHash('md5'));
+  const size = body.reduce((sum, part) => sum + part.length, 0);
+  return { 'content-md5': md5.digest('base64'), 'content-length': `${size}`, 'content-type': 'application/octet-stream' };
 }
 
 /** Percent-encodes as RFC 3986 does, which is the form that is signed. */

@@ -48,6 +48,7 @@ const verdictsByCode = new Map<string, Verdict>([
   ['BadDigest', ['unavailable', 'the upload was corrupted in transit; check the network']],
   ['IncompleteBody', ['unavailable', tryLater]],
   ['RequestTimeout', ['unavailable', tryLater]],
+  ['ConditionalRequestConflict', ['unavailable', tryLater]],
   ['OperationAborted', ['unavailable', tryLater]],
 ]);
 

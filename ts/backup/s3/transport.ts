@@ -1,5 +1,6 @@
 import http from 'node:http';
 import https from 'node:https';
+import type { LookupFunction } from 'node:net';
 
 export interface HttpRequest {
   readonly method: string;
@@ -14,6 +15,7 @@ export interface HttpResponse {
   readonly status: number;
   /** The server's clock, to the second. */
   readonly dateMs: number;
+  readonly etag: string | undefined;
   readonly body: Buffer;
 }
 
@@ -27,9 +29,9 @@ export class HttpTransport {
   readonly #agent: http.Agent;
   readonly #idleTimeoutMs: number;
 
-  constructor(isTls: boolean, idleTimeoutMs: number) {
+  constructor(isTls: boolean, idleTimeoutMs: number, lookup?: LookupFunction) {
     this.#library = isTls ? https : http;
-    this.#agent = new this.#library.Agent({ keepAlive: true });
+    this.#agent = new this.#library.Agent({ keepAlive: true, ...(lookup && { lookup }) });
     this.#idleTimeoutMs = idleTimeoutMs;
   }
 
@@ -71,7 +73,8 @@ function readResponse(response: http.IncomingMessage, into: Buffer | undefined):
     response.on('error', () => reject(new Error(`the connection closed after ${size} bytes of the response`)));
     response.on('end', () => {
       const dateMs = Date.parse(response.headers.date ?? '') || Date.now();
-      resolve({ status: response.statusCode ?? 0, dateMs, body: target?.subarray(0, size) ?? Buffer.concat(parts, size) });
+      const body = target?.subarray(0, size) ?? Buffer.concat(parts, size);
+      resolve({ status: response.statusCode ?? 0, dateMs, etag: response.headers.etag, body });
     });
   });
 }

@@ -1,4 +1,4 @@
-// Advice for settings that are common in configurations for Kafka Connect, Debezium and the JDBC sinks, and do not exist here.
+// Advice for settings that are common in configurations for Kafka Connect, Debezium and the JDBC and S3 sinks, and do not exist here.
 
 import { suggestion } from '../../model/nearest.js';
 
@@ -15,6 +15,9 @@ const replacements = new Map([
   ['connection.password', 'database.password'],
   ['pk.fields', 'primary.key.fields'],
   ['schema.evolution', 'auto.evolve'],
+  ['rotate.interval.ms', 'rotate.schedule.interval.ms'],
+  ['partition.duration.ms', 'path.format'],
+  ['timestamp.extractor', 'timestamp.field'],
 ]);
 
 const reasonsToRemove = new Map([
@@ -23,6 +26,12 @@ const reasonsToRemove = new Map([
   ['schema.name.adjustment.mode', 'converters always adjust the names of schemas'],
   ['insert.mode', 'postgres-sink upserts if the table has a key, and inserts otherwise'],
   ['pk.mode', "postgres-sink uses the table's primary key, or primary.key.fields"],
+  ['storage.class', 's3-sink always writes to S3'],
+  ['s3.part.size', 's3-sink uploads each file in one request'],
+  ['partitioner.class', 'path.format and partition.field.name decide the directories'],
+  ['locale', 'path.format has only numbers'],
+  ['timezone', 'path.format is always in UTC'],
+  ['schema.compatibility', 's3-sink writes each schema to its own files'],
 ]);
 
 /** Returns what to append to the error for an unknown setting. It may be empty. */

@@ -7,6 +7,7 @@ import { fileSource } from './file/source.js';
 import { httpSink } from './http-sink.js';
 import { postgresSink } from './postgres/sink/connector.js';
 import { postgresSource } from './postgres/source/connector.js';
+import { s3Sink } from './s3/connector.js';
 
 export const builtInConnectors: readonly (SourceConnector | SinkConnector)[] = [
   fileSource,
@@ -14,4 +15,5 @@ export const builtInConnectors: readonly (SourceConnector | SinkConnector)[] = [
   httpSink,
   postgresSource,
   postgresSink,
+  s3Sink,
 ];

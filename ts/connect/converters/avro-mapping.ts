@@ -36,11 +36,21 @@ const connectTypes = new Map<string, SchemaType>([
   ['bytes', 'bytes'],
   ['fixed', 'bytes'],
 ]);
+/** Schema names for Avro's logical types that Kafka Connect lacks. */
+export const avroOnlyTypes = {
+  'time-micros': 'org.apache.avro.TimeMicros',
+  'timestamp-micros': 'org.apache.avro.TimestampMicros',
+  'timestamp-nanos': 'org.apache.avro.TimestampNanos',
+  'local-timestamp-millis': 'org.apache.avro.LocalTimestampMillis',
+  'local-timestamp-micros': 'org.apache.avro.LocalTimestampMicros',
+  'local-timestamp-nanos': 'org.apache.avro.LocalTimestampNanos',
+} as const;
 const logicalTypes = [
   { avro: 'decimal', connect: 'org.apache.kafka.connect.data.Decimal' },
   { avro: 'date', connect: 'org.apache.kafka.connect.data.Date' },
   { avro: 'time-millis', connect: 'org.apache.kafka.connect.data.Time' },
   { avro: 'timestamp-millis', connect: 'org.apache.kafka.connect.data.Timestamp' },
+  ...Object.entries(avroOnlyTypes).map(([avro, connect]) => ({ avro, connect })),
 ];
 const defaultPrecision = 64;
 
@@ -99,14 +109,15 @@ function fromAvro(avro: Avro, named: Map<string, Schema>, outerNamespace: string
 }
 
 function fromObject(
-  { type, fields, items, values, logicalType, scale = 0 }: AvroObject,
+  { type, fields, items, values, logicalType, scale = 0, precision }: AvroObject,
   convert: (inner: Avro) => Schema,
 ): Schema {
   if (fields) return { type: 'struct', fields: fields.map((member) => ({ ...convert(member.type), field: member.name })) };
   if (items) return { type: 'array', items: convert(items) };
   if (values) return mapOf(convert(values));
   const name = logicalTypes.find(({ avro }) => avro === logicalType)?.connect;
-  return { ...convert(type), ...(name && { name }), ...(logicalType === 'decimal' && { parameters: { scale: String(scale) } }) };
+  const parameters = { scale: String(scale), ...(precision && { 'connect.decimal.precision': String(precision) }) };
+  return { ...convert(type), ...(name && { name }), ...(logicalType === 'decimal' && { parameters }) };
 }
 
 function fullName(name: string, namespace: string): string {

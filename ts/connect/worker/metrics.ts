@@ -12,7 +12,9 @@ export const connectMetrics = {
   state: gauge('connect_task_state', 'none', '1 for the state that the task is in, and 0 for the others.', [
     { ...taskLabels, state: '' },
   ]),
-  records: counter('connect_task_records', 'none', 'Records that a source has committed or a sink has written.', [taskLabels]),
+  records: counter('connect_task_records', 'none', 'Records that a source has committed or a sink has written or buffered.', [
+    taskLabels,
+  ]),
   deadLetters: counter('connect_task_dead_letters', 'none', 'Records written to the dead-letter topic.', [taskLabels]),
   failures: counter('connect_task_failures', 'none', 'Failures after which the task was restarted.', [taskLabels]),
 };
@@ -40,6 +42,12 @@ export const builtInTaskMetrics = {
     'none',
     "PostgreSQL's estimate of the rows in the snapshot's current table.",
   ),
+  s3_buffered_bytes: gauge(
+    'connect_task_s3_buffered',
+    'bytes',
+    "Estimated memory of the S3 sink's files that are not yet in the bucket.",
+  ),
+  s3_buffered_records: gauge('connect_task_s3_buffered_records', 'none', 'Records in those files.'),
 };
 const knownGauges = new Map(Object.entries(builtInTaskMetrics));
 

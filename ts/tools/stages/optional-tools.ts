@@ -96,6 +96,10 @@ export const optionalTools = {
     probe: ['sh', '-c', 'micromamba --version && kcat -V'],
     install: 'micromamba, from the Mamba project; apt-get install kcat',
   },
+  micromambaAndPython: {
+    probe: ['sh', '-c', 'micromamba --version && python3 -c "import sys, venv, ensurepip; sys.exit(sys.version_info < (3, 11))"'],
+    install: 'micromamba, from the Mamba project; apt-get install python3-venv, Python 3.11 or later',
+  },
   micromambaAndChromium: {
     probe: ['sh', '-c', 'micromamba --version && "$0" --version', chromiumPath()],
     install: 'micromamba, from the Mamba project; apt-get install chromium',

@@ -1,0 +1,175 @@
+// Turns records into rows, and rows into Parquet files or JSON lines in memory.
+
+import { gzipSync } from 'node:zlib';
+import { ByteWriter, ParquetWriter } from 'hyparquet-writer';
+import type { Schema, SchemaField, SinkRecord } from '../../api/records.js';
+import { perSchema, type Struct } from '../../data/values.js';
+import { logical } from '../postgres/types/names.js';
+import { contentOf } from '../record-format.js';
+import type { S3SinkConfig } from './config.js';
+import { jsonWithDecimals } from './decimals.js';
+import { anyJson, hasFields, ParquetColumns } from './parquet-columns.js';
+
+export interface Row {
+  readonly layout: Layout;
+  readonly content: unknown;
+}
+
+interface Layout {
+  /** Rows can share a file if their layouts have the same ID. */
+  readonly id: string;
+  open(): OpenFile;
+}
+
+interface Encoder {
+  /** Appends rows to the file. */
+  write(rows: readonly unknown[]): void;
+  finish(): void;
+}
+
+/** Rows are encoded once they use this much memory, which limits how long the worker's thread is busy. In Parquet they form a row group. */
+const pendingSizeMax = 8 * 2 ** 20;
+/** Counted for each file, so that the limits on buffered bytes also limit the number of files. */
+const fileOverhead = 16 * 1024;
+const parquetCodecs = { snappy: 'SNAPPY', gzip: 'GZIP', none: 'UNCOMPRESSED' } as const;
+const parquetExtensions = { snappy: '.snappy.parquet', gzip: '.gz.parquet', none: '.parquet' };
+
+export function extensionOf(config: S3SinkConfig): string {
+  if (config['format.class'] === 'parquet') return parquetExtensions[config['parquet.codec']];
+  return config['s3.compression.type'] === 'gzip' ? '.json.gz' : '.json';
+}
+
+export class OpenFile {
+  readonly #output = new ByteWriter();
+  readonly #encoder: Encoder;
+  readonly #overhead: number;
+  #pending: unknown[] = [];
+  #pendingSize = 0;
+
+  constructor(createEncoder: (output: ByteWriter) => Encoder, schemaSize = 0) {
+    this.#encoder = createEncoder(this.#output);
+    this.#overhead = fileOverhead + schemaSize;
+  }
+
+  /** An estimate of the memory that the file uses. */
+  get size(): number {
+    return this.#overhead + this.#output.offset + this.#pendingSize;
+  }
+
+  add(row: unknown): void {
+    this.#pending.push(row);
+    this.#pendingSize += memorySizeOf(row);
+    if (this.#pendingSize >= pendingSizeMax) this.#encodePending();
+  }
+
+  finish(): Uint8Array {
+    if (this.#pending.length > 0) this.#encodePending();
+    this.#encoder.finish();
+    return this.#output.getBytes();
+  }
+
+  #encodePending(): void {
+    this.#encoder.write(this.#pending);
+    this.#pending = [];
+    this.#pendingSize = 0;
+  }
+}
+
+function memorySizeOf(value: unknown): number {
+  if (typeof value === 'string') return 32 + value.length;
+  if (value instanceof Uint8Array) return 192 + value.length;
+  if (typeof value !== 'object' || value === null) return 32;
+  return Object.values(value).reduce((sum: number, member) => sum + memorySizeOf(member), 96);
+}
+
+/** Formats the records of one partition. */
+export class RowFormatter {
+  readonly #config: S3SinkConfig;
+  readonly #parquetLayouts = perSchema((schema) => parquetLayout(schema, this.#config['parquet.codec']));
+  readonly #jsonLayout: Layout;
+  /** A null key or value has no schema. It takes the previous one, so that a tombstone shares a file with the other records. */
+  #keySchema = absent;
+  #valueSchema = absent;
+
+  constructor(config: S3SinkConfig) {
+    this.#config = config;
+    this.#jsonLayout = jsonLayout(config['s3.compression.type'] === 'gzip');
+  }
+
+  /** Throws if the record cannot be written. */
+  format(record: SinkRecord): Row {
+    const { content, 'format.class': format } = this.#config;
+    const keySchema = record.key === null ? this.#keySchema : (record.keySchema ?? anyJson);
+    const valueSchema = record.value === null ? this.#valueSchema : (record.valueSchema ?? anyJson);
+    const schema = content === 'record' ? recordSchemas(keySchema)(valueSchema) : valueSchema;
+    const value = contentOf(record, content);
+    const row = format === 'json' ? this.#jsonRow(value, schema) : this.#parquetRow(value, schema);
+    this.#keySchema = keySchema;
+    this.#valueSchema = valueSchema;
+    return row;
+  }
+
+  #jsonRow(value: unknown, schema: Schema): Row {
+    return { layout: this.#jsonLayout, content: jsonWithDecimals(value, schema) };
+  }
+
+  #parquetRow(value: unknown, schema: Schema): Row {
+    const layout = this.#parquetLayouts(schema);
+    return { layout, content: layout.convert(value) };
+  }
+}
+
+/** The schema of a key or value that has only been null so far. It gets no column, because its type is unknown. */
+const absent: Schema = { type: 'struct' };
+
+/** Describes what `contentOf` returns for `content=record`, by the schemas of the key and the value. */
+const recordSchemas = perSchema((key) =>
+  perSchema((value): Schema => {
+    const column = (field: string, schema: Schema): SchemaField[] => (schema === absent ? [] : [{ ...schema, field }]);
+    const fields: SchemaField[] = [
+      { field: 'topic', type: 'string' },
+      { field: 'partition', type: 'int32' },
+      { field: 'offset', type: 'int64' },
+      { field: 'timestamp', type: 'int64', name: logical.connectTimestamp },
+      ...column('key', key),
+      ...column('value', value),
+      { field: 'headers', type: 'map', keys: { type: 'string' }, values: { type: 'string' } },
+    ];
+    return { type: 'struct', fields };
+  }),
+);
+
+/** Concatenated gzip streams are one valid gzip file. */
+function jsonLayout(isCompressed: boolean): Layout {
+  const createEncoder = (output: ByteWriter): Encoder => ({
+    write(lines) {
+      const bytes = Buffer.from(`${lines.join('\n')}\n`);
+      output.appendBytes(isCompressed ? gzipSync(bytes) : bytes);
+    },
+    finish: () => undefined,
+  });
+  return { id: 'json', open: () => new OpenFile(createEncoder) };
+}
+
+/** A value that is not a struct is written to a column named `value`. */
+function parquetLayout(schema: Schema, codec: S3SinkConfig['parquet.codec']): Layout & Pick<ParquetColumns, 'convert'> {
+  const isRow = hasFields(schema);
+  const columns = new ParquetColumns(isRow ? (schema.fields ?? []) : [{ ...schema, field: 'value' }]);
+  const { elements, names } = columns;
+  const createEncoder = (writer: ByteWriter): Encoder => {
+    const parquet = new ParquetWriter({ writer, schema: elements, codec: parquetCodecs[codec], compressors: { GZIP: gzipSync } });
+    return {
+      write(rows) {
+        const columnData = names.map((name) => ({ name, data: rows.map((row) => (row as Struct)[name]) }));
+        void parquet.write({ columnData, rowGroupSize: rows.length });
+      },
+      finish: () => void parquet.finish(),
+    };
+  };
+  const id = JSON.stringify(elements);
+  return {
+    id,
+    open: () => new OpenFile(createEncoder, id.length),
+    convert: (value) => columns.convert(isRow ? value : { value }),
+  };
+}

@@ -1,0 +1,192 @@
+// Buffers each partition's records as files in memory, and commits them together when they are large or old enough (see commits.ts).
+
+import type { S3Client } from '../../../backup/s3/client.js';
+import type { PartitionOffset, SinkRecord, TopicPartition } from '../../api/records.js';
+import type { SinkBatch, SinkContext, SinkTask } from '../../api/sink.js';
+import { CommitObject, type Position } from './commits.js';
+import type { S3SinkConfig } from './config.js';
+import { extensionOf, type OpenFile, type Row, RowFormatter } from './formats.js';
+import { directoryOf, objectKey } from './paths.js';
+
+/** The records of a partition since its last commit. */
+class Buffered {
+  readonly startedAtMs = performance.now();
+  /** By layout and then by directory, so a change of the schema starts new files. */
+  readonly #files = new Map<string, Map<string, { readonly key: string; readonly file: OpenFile }>>();
+  #size = 0;
+  #recordCount = 0;
+
+  get size(): number {
+    return this.#size;
+  }
+
+  get recordCount(): number {
+    return this.#recordCount;
+  }
+
+  /** `key` is used if the row is the first of its file. */
+  add({ layout, content }: Row, directory: string, key: string): void {
+    const files = this.#files.get(layout.id) ?? new Map();
+    const existing = files.get(directory);
+    const file: OpenFile = existing?.file ?? layout.open();
+    if (existing === undefined) this.#files.set(layout.id, files.set(directory, { key, file }));
+    else this.#size -= file.size;
+    file.add(content);
+    this.#size += file.size;
+    this.#recordCount++;
+  }
+
+  finish() {
+    return [...this.#files.values()].flatMap((files) =>
+      [...files.values()].map(({ key, file }) => ({ key, content: file.finish() })),
+    );
+  }
+}
+
+interface OwnedPartition extends TopicPartition {
+  readonly commits: CommitObject;
+  readonly formatter: RowFormatter;
+  /** The position after the buffered records, and those that were skipped or dead-lettered among them. */
+  position: Position | undefined;
+  buffered: Buffered | undefined;
+}
+
+const keyOf = ({ topic, partition }: TopicPartition) => `${topic}/${partition}`;
+
+export class S3SinkTask implements SinkTask {
+  readonly #context: SinkContext<S3SinkConfig>;
+  readonly #bucket: S3Client;
+  readonly #partitions = new Map<string, OwnedPartition>();
+  /** The size of all partitions' buffers. */
+  #size = 0;
+  #hasReportedSchemaless = false;
+
+  constructor(context: SinkContext<S3SinkConfig>, bucket: S3Client) {
+    this.#context = context;
+    this.#bucket = bucket;
+  }
+
+  async assign(partitions: readonly TopicPartition[]): Promise<readonly PartitionOffset[]> {
+    for (const { topic, partition } of partitions) {
+      const commits = new CommitObject(this.#bucket, this.#context, { topic, partition });
+      await commits.claim();
+      const formatter = new RowFormatter(this.#context.config);
+      const owned = { topic, partition, commits, formatter, position: commits.position, buffered: undefined };
+      this.#partitions.set(keyOf(owned), owned);
+    }
+    return this.#committedOffsets();
+  }
+
+  /** Discards the buffers, which avoids small files. The next owner reads those records again. */
+  async revoke(partitions: readonly TopicPartition[]): Promise<readonly PartitionOffset[]> {
+    const offsets = this.#committedOffsets();
+    for (const key of partitions.map(keyOf)) {
+      this.#size -= this.#partitions.get(key)?.buffered?.size ?? 0;
+      this.#partitions.delete(key);
+    }
+    return offsets;
+  }
+
+  async write(batch: SinkBatch): Promise<void> {
+    const { config } = this.#context;
+    const { topicId, records, nextOffset } = batch;
+    const owned = this.#partitions.get(keyOf(batch)) as OwnedPartition;
+    requireContinuation(owned, batch);
+    for (const record of records) {
+      owned.buffered ??= new Buffered();
+      await this.#add(owned, owned.buffered, record);
+      owned.position = { topicId, nextOffset: record.origin.offset + 1 };
+      const { size, recordCount } = owned.buffered;
+      if (size >= config['flush.bytes'] || recordCount === config['flush.size']) await this.#flush(owned);
+      while (this.#size >= config['buffer.bytes']) await this.#flush(this.#largest());
+    }
+    // An offset that moves without any record is committed on the same schedule as records.
+    if (owned.position?.nextOffset !== nextOffset) owned.buffered ??= new Buffered();
+    owned.position = { topicId, nextOffset };
+  }
+
+  async preCommit(): Promise<readonly PartitionOffset[]> {
+    const { config, gauge } = this.#context;
+    const dueMs = performance.now() - config['rotate.schedule.interval.ms'];
+    let recordCount = 0;
+    for (const owned of this.#partitions.values()) {
+      if (owned.buffered !== undefined && owned.buffered.startedAtMs <= dueMs) await this.#flush(owned);
+      recordCount += owned.buffered?.recordCount ?? 0;
+    }
+    gauge('s3_buffered_bytes', this.#size);
+    gauge('s3_buffered_records', recordCount);
+    return this.#committedOffsets();
+  }
+
+  async close(): Promise<void> {
+    this.#bucket.close();
+  }
+
+  /** Everything that a record can cause to fail happens here, because a record cannot be rejected once it is buffered. */
+  #add({ formatter }: OwnedPartition, buffered: Buffered, record: SinkRecord): Promise<void> | undefined {
+    const { config, reject } = this.#context;
+    if (record.value === null && config.content === 'value') {
+      if (config['behavior.on.null.values'] === 'ignore') return undefined;
+      return reject(record, new Error('it is a tombstone; set behavior.on.null.values=ignore, or content=record to write it'));
+    }
+    let row: Row;
+    let directory: string;
+    let key: string;
+    try {
+      row = formatter.format(record);
+      directory = directoryOf(record, config);
+      key = objectKey(directory, record.origin, extensionOf(config));
+    } catch (error) {
+      return reject(record, error);
+    }
+    this.#reportSchemaless(record);
+    const sizeBefore = buffered.size;
+    buffered.add(row, directory, key);
+    this.#size += buffered.size - sizeBefore;
+    return undefined;
+  }
+
+  #reportSchemaless({ value, valueSchema, origin }: SinkRecord): void {
+    const { config, log } = this.#context;
+    if (this.#hasReportedSchemaless || config['format.class'] !== 'parquet' || value === null || valueSchema !== undefined)
+      return;
+    this.#hasReportedSchemaless = true;
+    log.warn(
+      `values of ${origin.topic} have no schema that Connect can describe, so they are written as JSON in the column "value"`,
+    );
+  }
+
+  async #flush(owned: OwnedPartition): Promise<void> {
+    const { buffered, position } = owned;
+    if (buffered === undefined || position === undefined) throw new Error(`${keyOf(owned)} has no buffer to write`);
+    const files = buffered.finish();
+    this.#size -= buffered.size;
+    owned.buffered = undefined;
+    await owned.commits.commit(position, files);
+  }
+
+  #largest(): OwnedPartition {
+    const sizeOf = ({ buffered }: OwnedPartition) => buffered?.size ?? 0;
+    return [...this.#partitions.values()].reduce((largest, each) => (sizeOf(each) > sizeOf(largest) ? each : largest));
+  }
+
+  #committedOffsets(): PartitionOffset[] {
+    return [...this.#partitions.values()].flatMap(({ topic, partition, commits: { position } }) =>
+      position === undefined ? [] : [{ topic, partition, offset: position.nextOffset }],
+    );
+  }
+}
+
+/** Throws unless the batch follows what the partition has already committed or buffered. */
+function requireContinuation({ position, commits }: OwnedPartition, { topic, topicId, records, nextOffset }: SinkBatch): void {
+  if (position === undefined) return;
+  if (position.topicId !== topicId)
+    throw new Error(
+      `the topic ${topic} was recreated after ${commits.url} was written; use another topics.dir for the new topic`,
+    );
+  const offset = records[0]?.origin.offset ?? nextOffset;
+  if (offset < position.nextOffset)
+    throw new Error(
+      `${topic} went back from offset ${position.nextOffset} to ${offset}; to write it again, use another topics.dir`,
+    );
+}
