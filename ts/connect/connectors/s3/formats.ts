@@ -15,10 +15,13 @@ export interface Row {
   readonly content: unknown;
 }
 
+/** A file format together with the columns, if the format has any. */
 interface Layout {
   /** Rows can share a file if their layouts have the same ID. */
   readonly id: string;
-  open(): OpenFile;
+  /** Throws if the layout cannot hold the value. */
+  convert(value: unknown, schema: Schema): unknown;
+  open(config: S3SinkConfig): OpenFile;
 }
 
 interface Encoder {
@@ -84,38 +87,20 @@ function memorySizeOf(value: unknown): number {
 
 /** Formats the records of one partition. */
 export class RowFormatter {
-  readonly #config: S3SinkConfig;
-  readonly #parquetLayouts = perSchema((schema) => parquetLayout(schema, this.#config['parquet.codec']));
-  readonly #jsonLayout: Layout;
   /** A null key or value has no schema. It takes the previous one, so that a tombstone shares a file with the other records. */
   #keySchema = absent;
   #valueSchema = absent;
 
-  constructor(config: S3SinkConfig) {
-    this.#config = config;
-    this.#jsonLayout = jsonLayout(config['s3.compression.type'] === 'gzip');
-  }
-
   /** Throws if the record cannot be written. */
-  format(record: SinkRecord): Row {
-    const { content, 'format.class': format } = this.#config;
+  format(record: SinkRecord, { content, 'format.class': format }: S3SinkConfig): Row {
     const keySchema = record.key === null ? this.#keySchema : (record.keySchema ?? anyJson);
     const valueSchema = record.value === null ? this.#valueSchema : (record.valueSchema ?? anyJson);
     const schema = content === 'record' ? recordSchemas(keySchema)(valueSchema) : valueSchema;
-    const value = contentOf(record, content);
-    const row = format === 'json' ? this.#jsonRow(value, schema) : this.#parquetRow(value, schema);
+    const layout = format === 'json' ? jsonLayout : parquetLayouts(schema);
+    const row = { layout, content: layout.convert(contentOf(record, content), schema) };
     this.#keySchema = keySchema;
     this.#valueSchema = valueSchema;
     return row;
-  }
-
-  #jsonRow(value: unknown, schema: Schema): Row {
-    return { layout: this.#jsonLayout, content: jsonWithDecimals(value, schema) };
-  }
-
-  #parquetRow(value: unknown, schema: Schema): Row {
-    const layout = this.#parquetLayouts(schema);
-    return { layout, content: layout.convert(value) };
   }
 }
 
@@ -139,37 +124,43 @@ const recordSchemas = perSchema((key) =>
   }),
 );
 
+const jsonLayout: Layout = {
+  id: 'json',
+  convert: jsonWithDecimals,
+  open: (config) => new OpenFile((output) => jsonEncoder(output, config['s3.compression.type'] === 'gzip')),
+};
+
 /** Concatenated gzip streams are one valid gzip file. */
-function jsonLayout(isCompressed: boolean): Layout {
-  const createEncoder = (output: ByteWriter): Encoder => ({
+function jsonEncoder(output: ByteWriter, isCompressed: boolean): Encoder {
+  return {
     write(lines) {
       const bytes = Buffer.from(`${lines.join('\n')}\n`);
       output.appendBytes(isCompressed ? gzipSync(bytes) : bytes);
     },
     finish: () => undefined,
-  });
-  return { id: 'json', open: () => new OpenFile(createEncoder) };
+  };
 }
 
 /** A value that is not a struct is written to a column named `value`. */
-function parquetLayout(schema: Schema, codec: S3SinkConfig['parquet.codec']): Layout & Pick<ParquetColumns, 'convert'> {
+const parquetLayouts = perSchema((schema): Layout => {
   const isRow = hasFields(schema);
   const columns = new ParquetColumns(isRow ? (schema.fields ?? []) : [{ ...schema, field: 'value' }]);
-  const { elements, names } = columns;
-  const createEncoder = (writer: ByteWriter): Encoder => {
-    const parquet = new ParquetWriter({ writer, schema: elements, codec: parquetCodecs[codec], compressors: { GZIP: gzipSync } });
-    return {
-      write(rows) {
-        const columnData = names.map((name) => ({ name, data: rows.map((row) => (row as Struct)[name]) }));
-        void parquet.write({ columnData, rowGroupSize: rows.length });
-      },
-      finish: () => void parquet.finish(),
-    };
-  };
-  const id = JSON.stringify(elements);
+  const id = JSON.stringify(columns.elements);
   return {
     id,
-    open: () => new OpenFile(createEncoder, id.length),
     convert: (value) => columns.convert(isRow ? value : { value }),
+    open: (config) => new OpenFile((output) => parquetEncoder(output, columns, config['parquet.codec']), id.length),
+  };
+});
+
+function parquetEncoder(writer: ByteWriter, { elements, names }: ParquetColumns, codec: S3SinkConfig['parquet.codec']): Encoder {
+  const parquet = new ParquetWriter({ writer, schema: elements, codec: parquetCodecs[codec], compressors: { GZIP: gzipSync } });
+  // These methods return a promise only if the writer is asynchronous, which ByteWriter is not.
+  return {
+    write(rows) {
+      const columnData = names.map((name) => ({ name, data: rows.map((row) => (row as Struct)[name]) }));
+      void parquet.write({ columnData, rowGroupSize: rows.length });
+    },
+    finish: () => void parquet.finish(),
   };
 }

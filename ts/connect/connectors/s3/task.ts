@@ -3,7 +3,7 @@
 import type { S3Client } from '../../../backup/s3/client.js';
 import type { PartitionOffset, SinkRecord, TopicPartition } from '../../api/records.js';
 import type { SinkBatch, SinkContext, SinkTask } from '../../api/sink.js';
-import { CommitObject, type Position } from './commits.js';
+import { CommitObject, type CompleteFile, type Position } from './commits.js';
 import type { S3SinkConfig } from './config.js';
 import { extensionOf, type OpenFile, type Row, RowFormatter } from './formats.js';
 import { directoryOf, objectKey } from './paths.js';
@@ -25,10 +25,10 @@ class Buffered {
   }
 
   /** `key` is used if the row is the first of its file. */
-  add({ layout, content }: Row, directory: string, key: string): void {
+  add({ layout, content }: Row, directory: string, key: string, config: S3SinkConfig): void {
     const files = this.#files.get(layout.id) ?? new Map();
     const existing = files.get(directory);
-    const file: OpenFile = existing?.file ?? layout.open();
+    const file: OpenFile = existing?.file ?? layout.open(config);
     if (existing === undefined) this.#files.set(layout.id, files.set(directory, { key, file }));
     else this.#size -= file.size;
     file.add(content);
@@ -36,7 +36,7 @@ class Buffered {
     this.#recordCount++;
   }
 
-  finish() {
+  finish(): CompleteFile[] {
     return [...this.#files.values()].flatMap((files) =>
       [...files.values()].map(({ key, file }) => ({ key, content: file.finish() })),
     );
@@ -46,7 +46,7 @@ class Buffered {
 interface OwnedPartition extends TopicPartition {
   readonly commits: CommitObject;
   readonly formatter: RowFormatter;
-  /** The position after the buffered records, and those that were skipped or dead-lettered among them. */
+  /** Where the partition continues after the buffered records. Skipped and dead-lettered records also move it. */
   position: Position | undefined;
   buffered: Buffered | undefined;
 }
@@ -70,7 +70,7 @@ export class S3SinkTask implements SinkTask {
     for (const { topic, partition } of partitions) {
       const commits = new CommitObject(this.#bucket, this.#context, { topic, partition });
       await commits.claim();
-      const formatter = new RowFormatter(this.#context.config);
+      const formatter = new RowFormatter();
       const owned = { topic, partition, commits, formatter, position: commits.position, buffered: undefined };
       this.#partitions.set(keyOf(owned), owned);
     }
@@ -122,7 +122,7 @@ export class S3SinkTask implements SinkTask {
     this.#bucket.close();
   }
 
-  /** Everything that a record can cause to fail happens here, because a record cannot be rejected once it is buffered. */
+  /** Checks the record completely before buffering it, because only records of the current batch can be rejected. */
   #add({ formatter }: OwnedPartition, buffered: Buffered, record: SinkRecord): Promise<void> | undefined {
     const { config, reject } = this.#context;
     if (record.value === null && config.content === 'value') {
@@ -133,7 +133,7 @@ export class S3SinkTask implements SinkTask {
     let directory: string;
     let key: string;
     try {
-      row = formatter.format(record);
+      row = formatter.format(record, config);
       directory = directoryOf(record, config);
       key = objectKey(directory, record.origin, extensionOf(config));
     } catch (error) {
@@ -141,7 +141,7 @@ export class S3SinkTask implements SinkTask {
     }
     this.#reportSchemaless(record);
     const sizeBefore = buffered.size;
-    buffered.add(row, directory, key);
+    buffered.add(row, directory, key, config);
     this.#size += buffered.size - sizeBefore;
     return undefined;
   }
