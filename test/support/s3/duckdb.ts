@@ -11,6 +11,7 @@ import { keysOf } from './server.js';
 const requirements = fileURLToPath(new URL('requirements.txt', import.meta.url));
 const printRows = `
 import duckdb, json, sys
+duckdb.sql('SET enable_progress_bar = false')
 result = duckdb.sql(sys.argv[1])
 print(json.dumps([dict(zip(result.columns, row)) for row in result.fetchall()]))`;
 
