@@ -27,6 +27,8 @@ interface Options {
   readonly host?: string;
   /** The folder of the server's programs. The default is the installed version's. */
   readonly programs?: string;
+  /** Makes the server a standby of `primary`, which streams from a new physical slot. */
+  readonly standbyOf?: { readonly primary: TemporaryPostgres; readonly slot: string };
 }
 
 export function randomLoopbackHost(): string {
@@ -38,7 +40,7 @@ export class TemporaryPostgres {
   readonly host: string;
   readonly port = 15432;
   readonly user = 'postgres';
-  readonly password = randomBytes(12).toString('hex');
+  readonly password: string;
   readonly #directory = mkdtempSync(join(parentDirectory, 'millrace-postgres-'));
   readonly #settings: Readonly<Record<string, string>>;
   readonly #programs: string | undefined;
@@ -47,7 +49,7 @@ export class TemporaryPostgres {
   static async start(options: Options = {}): Promise<TemporaryPostgres> {
     const postgres = new TemporaryPostgres(options);
     try {
-      await postgres.#initialize(options.files ?? {});
+      await postgres.#initialize(options);
       await postgres.restart();
       return postgres;
     } catch (cause) {
@@ -56,9 +58,10 @@ export class TemporaryPostgres {
     }
   }
 
-  private constructor({ settings, programs, host = randomLoopbackHost() }: Options) {
+  private constructor({ settings, programs, standbyOf, host = randomLoopbackHost() }: Options) {
     this.#programs = programs;
     this.host = host;
+    this.password = standbyOf?.primary.password ?? randomBytes(12).toString('hex');
     const address = { listen_addresses: host, port: String(this.port), unix_socket_directories: '' };
     // Killing the server loses nothing without fsync, because the kernel keeps running.
     this.#settings = { ...address, wal_level: 'logical', fsync: 'off', dynamic_shared_memory_type: 'mmap', ...settings };
@@ -110,7 +113,7 @@ export class TemporaryPostgres {
     return new Promise((resolve, reject) => {
       createInterface({ input: child.stderr }).on('line', (line) => {
         if (log.length < logLinesMax) log.push(line);
-        if (line.includes('ready to accept connections')) resolve();
+        if (line.includes('ready to accept')) resolve();
       });
       exited.then(() => reject(new Error(log.join('\n'))), reject);
     });
@@ -118,13 +121,15 @@ export class TemporaryPostgres {
 
   /** Sends SIGKILL to every process of the server. */
   async kill(): Promise<void> {
-    const child = this.#server?.child;
-    if (!child?.kill('SIGSTOP')) return;
-    const backends = readFileSync(`/proc/${child.pid}/task/${child.pid}/children`, 'utf8').match(/\d+/g) ?? [];
-    await run('sh', ['-c', 'kill -9 "$@" || true', 'sh', ...backends]);
+    const backends = await this.#signalBackends('KILL');
     await this.#stop('SIGKILL');
     // A new server does not start while an old process is attached to the shared memory.
     for (const pid of backends) while (await hasMemory(pid)) await setTimeout(10);
+  }
+
+  /** Suspends every process of the server, so that its connections stay open and get no response. End it with `kill`. */
+  async freeze(): Promise<void> {
+    await this.#signalBackends('STOP');
   }
 
   /** Performs a fast shutdown, which waits until replication clients have received all WAL. */
@@ -138,17 +143,34 @@ export class TemporaryPostgres {
     rmSync(this.#directory, { recursive: true, force: true });
   }
 
+  /** Suspends the main process, so that it starts no more children, and then signals them. Returns their process IDs. */
+  async #signalBackends(signal: 'KILL' | 'STOP'): Promise<readonly string[]> {
+    const child = this.#server?.child;
+    if (!child?.kill('SIGSTOP')) return [];
+    const backends = readFileSync(`/proc/${child.pid}/task/${child.pid}/children`, 'utf8').match(/\d+/g) ?? [];
+    await run('sh', ['-c', `kill -s ${signal} "$@" || true`, 'sh', ...backends]);
+    return backends;
+  }
+
   async #stop(signal: NodeJS.Signals): Promise<void> {
     if (this.#server?.child.kill(signal)) await this.#server.exited;
     this.#server = undefined;
   }
 
-  async #initialize(files: Readonly<Record<string, string>>): Promise<void> {
+  async #initialize({ files = {}, standbyOf }: Options): Promise<void> {
     if (owner !== undefined) chownSync(this.#directory, owner.uid, owner.gid);
-    this.#writeFile('password', this.password);
-    const login = ['--username', this.user, '--pwfile', 'password', '--auth', 'scram-sha-256'];
-    const args = [...login, '--encoding', 'UTF8', '--no-locale', '--no-sync', 'data'];
-    await run(postgresProgram('initdb', this.#programs), args, { ...owner, cwd: this.#directory });
+    const options = { ...owner, cwd: this.#directory };
+    if (standbyOf === undefined) {
+      this.#writeFile('password', this.password);
+      const login = ['--username', this.user, '--pwfile', 'password', '--auth', 'scram-sha-256'];
+      const args = [...login, '--encoding', 'UTF8', '--no-locale', '--no-sync', 'data'];
+      await run(postgresProgram('initdb', this.#programs), args, options);
+    } else {
+      const streaming = ['--dbname', 'dbname=postgres', '--create-slot', '--slot', standbyOf.slot, '--write-recovery-conf'];
+      const args = [...streaming, '--checkpoint', 'fast', '--no-sync', '--pgdata', 'data'];
+      const env = { ...process.env, ...standbyOf.primary.environment };
+      await run(postgresProgram('pg_basebackup', this.#programs), args, { ...options, env });
+    }
     for (const [name, text] of Object.entries(files)) this.#writeFile(join('data', name), text);
   }
 

@@ -7,17 +7,23 @@ let databasesCount = 0;
 /** A new database on a test server. */
 export class TestDatabase {
   readonly server: TemporaryPostgres;
-  readonly name = `db${++databasesCount}`;
+  readonly name: string;
 
   static async create(server: TemporaryPostgres, sql = ''): Promise<TestDatabase> {
-    const database = new TestDatabase(server);
+    const database = new TestDatabase(server, `db${++databasesCount}`);
     await server.query(`CREATE DATABASE ${database.name} STRATEGY file_copy`);
     await database.query(sql);
     return database;
   }
 
-  private constructor(server: TemporaryPostgres) {
+  private constructor(server: TemporaryPostgres, name: string) {
     this.server = server;
+    this.name = name;
+  }
+
+  /** The copy of this database on a standby. */
+  on(standby: TemporaryPostgres): TestDatabase {
+    return new TestDatabase(standby, this.name);
   }
 
   get config(): Record<string, string> {

@@ -60,6 +60,11 @@ export class ConfigReader {
     return values as ConfigOf<Declared>;
   }
 
+  /** Rejects a setting that is declared but left at its default. */
+  requireExplicit(name: string, message: string): void {
+    if (this.declared.has(name) && !this.#given.has(name)) this.reject(name, message);
+  }
+
   /** Only the first error of each setting is kept. */
   reject(name: string, message: string): void {
     if (!this.#errors.has(name)) this.#errors.set(name, message);

@@ -1,6 +1,7 @@
 // Turns the strings of a connector's configuration into what its tasks run. Validation and task startup use the same code.
 
 import { type ConfigOf, type Fields, field, type RawConfig } from '../api/config.js';
+import type { Logger } from '../api/connector.js';
 import type { SinkConnector } from '../api/sink.js';
 import type { SourceConnector } from '../api/source.js';
 import type { Predicate, Transform } from '../api/transform.js';
@@ -14,7 +15,7 @@ import { chainOf, type TransformStep } from '../transforms/chain.js';
 import { commonSettings, sinkSettings, sourceSettings } from './common-settings.js';
 import { ConfigReader } from './config-reader.js';
 import type { PluginKind, PluginOf, Plugins } from './plugins.js';
-import { Secrets } from './secrets.js';
+import { redactingLogger, Secrets } from './secrets.js';
 
 /** What one connector's configuration is parsed and checked against. */
 export interface ConfigEnvironment {
@@ -23,6 +24,7 @@ export interface ConfigEnvironment {
   readonly access: AccessPolicy;
   readonly permissions: OwnerPermissions;
   readonly cluster: ClusterAddress;
+  readonly log: Logger;
 }
 
 interface SharedConfig {
@@ -82,7 +84,8 @@ export class ConnectorConfigParser {
       connector.kind === 'source' ? await this.#sourcePart(connector) : await this.#sinkPart(connector, deadLetterTopic);
     const keyConverter = await this.#converter('key.converter');
     const valueConverter = await this.#converter('value.converter');
-    const transform = await this.#transforms(common.transforms, await this.#predicates(common.predicates));
+    const log = redactingLogger(this.#environment.log, common.name, reader.secrets);
+    const transform = await this.#transforms(common.transforms, await this.#predicates(common.predicates, log), log);
     reader.rejectUndeclared();
     if (keyConverter === undefined || valueConverter === undefined || reader.errors.length > 0) return undefined;
     return { ...part, common, own, keyConverter, valueConverter, transform, deadLetterTopic, secrets: reader.secrets };
@@ -122,20 +125,24 @@ export class ConnectorConfigParser {
     return this.#create(setting, `${setting}.`, plugin.config, (config) => plugin.create(config, context));
   }
 
-  async #predicates(names: readonly string[]): Promise<ReadonlyMap<string, Predicate | undefined>> {
+  async #predicates(names: readonly string[], log: Logger): Promise<ReadonlyMap<string, Predicate | undefined>> {
     const predicates = new Map<string, Predicate | undefined>();
     for (const name of names) {
       const prefix = `predicates.${name}.`;
       const plugin = await this.#plugin(`${prefix}type`, ['predicate'], prefix);
       predicates.set(
         name,
-        plugin && (await this.#create(`${prefix}type`, prefix, plugin.config, (config) => plugin.create(config))),
+        plugin && (await this.#create(`${prefix}type`, prefix, plugin.config, (config) => plugin.create(config, { log }))),
       );
     }
     return predicates;
   }
 
-  async #transforms(names: readonly string[], predicates: ReadonlyMap<string, Predicate | undefined>): Promise<Transform> {
+  async #transforms(
+    names: readonly string[],
+    predicates: ReadonlyMap<string, Predicate | undefined>,
+    log: Logger,
+  ): Promise<Transform> {
     const steps: TransformStep[] = [];
     for (const name of names) {
       const prefix = `transforms.${name}.`;
@@ -143,7 +150,9 @@ export class ConnectorConfigParser {
       if (plugin === undefined) continue;
       const { predicate = '', negate } = await this.reader.read(conditionSettings, `transforms.${name}`, prefix);
       if (predicate !== '' && !predicates.has(predicate)) this.reader.reject(`${prefix}predicate`, 'is not listed in predicates');
-      const apply = await this.#create(`${prefix}type`, prefix, plugin.config, (config) => plugin.create(config));
+      for (const [setting, advice] of Object.entries(plugin.explicitSettings ?? {}))
+        this.reader.requireExplicit(setting, `is required with the transform ${plugin.name}. ${advice}`);
+      const apply = await this.#create(`${prefix}type`, prefix, plugin.config, (config) => plugin.create(config, { log }));
       if (apply !== undefined)
         steps.push({ name, apply, negate, predicate: predicates.get(predicate), needsData: !plugin.ignoresData });
     }

@@ -21,8 +21,14 @@ export function parseRegex(text: string, ignoresCase = false): RE2JS {
 }
 
 /** A regular expression that must match the whole text, as in Java. */
-export function regexField(description: string): Field<RE2JS> {
-  return { ...field.string(description), default: undefined, parse: (text) => parseRegex(text) };
+export function regexField(description: string, defaultText?: string): Field<RE2JS> {
+  const fallback = defaultText === undefined ? undefined : parseRegex(defaultText);
+  return {
+    ...field.string(description),
+    isRequired: fallback === undefined,
+    default: fallback,
+    parse: (text) => parseRegex(text),
+  };
 }
 
 /**

@@ -1,6 +1,7 @@
 // References to secrets in settings, and their removal from everything that the worker shows.
 
 import { readFile, stat } from 'node:fs/promises';
+import type { Logger } from '../api/connector.js';
 import type { AccessPolicy } from '../security/access.js';
 
 /** What Kafka shows in place of a password. */
@@ -112,4 +113,11 @@ export class Secrets {
     if (value === undefined) throw new Error(`${path} has no line that starts with ${key}=`);
     return value;
   }
+}
+
+export function redactingLogger(log: Logger, subject: string, secrets: Secrets): Logger {
+  return {
+    info: (message) => log.info(`${subject}: ${secrets.redact(message)}`),
+    warn: (message) => log.warn(`${subject}: ${secrets.redact(message)}`),
+  };
 }

@@ -9,6 +9,7 @@ const replacements = new Map([
   ['table.blacklist', 'table.exclude.list'],
   ['drop.tombstones', 'delete.tombstone.handling.mode'],
   ['delete.handling.mode', 'delete.tombstone.handling.mode'],
+  ['table.field.event.payload.id', 'table.field.event.key'],
   ['connection.url', 'database.hostname'],
   ['connection.user', 'database.user'],
   ['connection.username', 'database.user'],
@@ -24,6 +25,7 @@ const reasonsToRemove = new Map([
   ['errors.retry.timeout', 'a failed task always restarts'],
   ['errors.log.include.messages', 'bad records go to the dead-letter topic'],
   ['schema.name.adjustment.mode', 'converters always adjust the names of schemas'],
+  ['table.json.payload.null.behavior', 'an expanded payload always keeps its null fields'],
   ['insert.mode', 'postgres-sink upserts if the table has a key, and inserts otherwise'],
   ['pk.mode', "postgres-sink uses the table's primary key, or primary.key.fields"],
   ['storage.class', 's3-sink always writes to S3'],
@@ -36,9 +38,9 @@ const reasonsToRemove = new Map([
 
 /** Returns what to append to the error for an unknown setting. It may be empty. */
 export function adviceFor(name: string, declared: readonly string[]): string {
-  const reason = reasonsToRemove.get(name);
-  if (reason !== undefined) return `; remove it, because ${reason}`;
   const prefix = /^transforms\.[^.]+\./.exec(name)?.[0] ?? '';
+  const reason = reasonsToRemove.get(name.slice(prefix.length));
+  if (reason !== undefined) return `; remove it, because ${reason}`;
   const replacement = replacements.get(name.slice(prefix.length));
   if (replacement !== undefined && declared.includes(prefix + replacement)) return `; use ${prefix}${replacement}`;
   return suggestion(name, declared);

@@ -1,10 +1,9 @@
 import type { RawConfig } from '../api/config.js';
-import type { Logger } from '../api/connector.js';
 import { messageOf } from '../errors.js';
 import { unlessAborted } from '../waiting.js';
 import type { ConfigReader } from './config-reader.js';
 import { type ConfigEnvironment, type ConnectorConfig, ConnectorConfigParser } from './connector-config.js';
-import type { Secrets } from './secrets.js';
+import { redactingLogger } from './secrets.js';
 
 const validationTimeoutMs = 20_000;
 
@@ -15,10 +14,7 @@ export interface Validation {
 }
 
 /** Checks every setting, and then lets the connector check its external system. */
-export async function validateConfig(
-  raw: RawConfig,
-  environment: ConfigEnvironment & { readonly log: Logger },
-): Promise<Validation> {
+export async function validateConfig(raw: RawConfig, environment: ConfigEnvironment): Promise<Validation> {
   const parser = new ConnectorConfigParser(raw, environment);
   const { reader } = parser;
   const config = await parser.parse();
@@ -41,11 +37,4 @@ export async function validateConfig(
     reader.reject('connector.class', `the connector could not check its settings: ${messageOf(error)}`);
   }
   return { reader, config: reader.errors.length === 0 ? config : undefined };
-}
-
-export function redactingLogger(log: Logger, subject: string, secrets: Secrets): Logger {
-  return {
-    info: (message) => log.info(`${subject}: ${secrets.redact(message)}`),
-    warn: (message) => log.warn(`${subject}: ${secrets.redact(message)}`),
-  };
 }

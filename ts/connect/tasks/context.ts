@@ -1,6 +1,6 @@
 import type { Client } from '../../sdk/node/index.js';
 import type { ConfigOf, Fields } from '../api/config.js';
-import type { Logger, TaskContext } from '../api/connector.js';
+import type { TaskContext } from '../api/connector.js';
 import type { ConfigEnvironment } from '../config/connector-config.js';
 import { type AccessLimits, AccessPolicy } from '../security/access.js';
 import type { NodeApi } from '../security/node-api.js';
@@ -21,7 +21,6 @@ export interface WorkerContext extends Omit<ConfigEnvironment, 'access' | 'permi
   readonly configs: ConfigStore;
   readonly offsets: OffsetStore;
   readonly statuses: StatusStore;
-  readonly log: Logger;
   /** Whether the cluster requires logins. */
   isSecured(): boolean;
 }
@@ -32,7 +31,7 @@ export function environmentOf(
   connector: string,
   owner: Owner | undefined,
   onDenied: (grant: string) => void = () => undefined,
-): ConfigEnvironment & { readonly log: Logger } {
+): ConfigEnvironment {
   const access = new AccessPolicy(limits, { connector, owner: owner?.principal, onDenied });
   return {
     group,

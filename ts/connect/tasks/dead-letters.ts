@@ -1,3 +1,4 @@
+import { topicNameLengthMax } from '../../model/topic-name.js';
 import type { PartitionOffset } from '../api/records.js';
 import type { ConnectorConfig } from '../config/connector-config.js';
 import { DependencyError, messageOf } from '../errors.js';
@@ -35,24 +36,25 @@ export class DeadLetters {
     const isFirst = this.#recordSizeMax === undefined;
     if (isFirst || common['errors.log.enable']) context.log.warn(`${describe(bad)}; such records go to the topic ${topic}`);
     const replicationFactor = common['errors.deadletterqueue.topic.replication.factor'];
-    this.#recordSizeMax ??= await prepareTopic(this.#attempt, topic, { partitions: 1, replicationFactor });
+    this.#recordSizeMax ??= (await prepareTopic(this.#attempt, topic, { partitions: 1, replicationFactor })).sizeMax;
 
     const { key, value, headers = [] } = bad.record;
     const letter = { topic, key, value, headers: [...headers, ...this.#headers(bad)] };
     if (sizeOf(letter) <= this.#recordSizeMax) return letter;
     const truncate = (bytes: Uint8Array | null) => bytes && Buffer.from(bytes.subarray(0, truncatedSize));
+    const keptHeaders = sizeOf({ topic, key: null, value: null, headers }) <= truncatedSize ? headers : [];
     return {
       topic,
       key: truncate(key),
       value: truncate(value),
-      headers: [...this.#headers(bad), header('truncated.from.bytes', sizeOf(bad.record))],
+      headers: [...keptHeaders, ...this.#headers(bad), header('truncated.from.bytes', sizeOf(bad.record))],
     };
   }
 
   #headers({ record, origin, stage, error }: BadRecord) {
     const { config, context } = this.#attempt;
     return [
-      header('topic', record.topic),
+      header('topic', shownTopic(record)),
       ...(origin ? [header('partition', origin.partition), header('offset', origin.offset)] : []),
       header('connector.name', context.name),
       header('task.id', context.taskId),
@@ -67,9 +69,14 @@ function header(name: string, value: string | number): readonly [string, Uint8Ar
   return [`__connect.errors.${name}`, Buffer.from(String(value))];
 }
 
+/** A transform may have taken the topic's name from the data, so it can have any length. */
+function shownTopic({ topic }: EncodedRecord): string {
+  return topic.slice(0, topicNameLengthMax);
+}
+
 function describe({ record, origin, stage, error }: BadRecord): string {
   const subject = origin
     ? `the record at offset ${origin.offset} of ${origin.topic}-${origin.partition}`
-    : `a record for ${record.topic}`;
+    : `a record for ${shownTopic(record)}`;
   return `${subject} failed in ${stage}: ${messageOf(error)}`;
 }

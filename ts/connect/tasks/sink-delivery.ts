@@ -3,6 +3,7 @@ import type { SinkRecord } from '../api/records.js';
 import type { SinkBatch, SinkTask } from '../api/sink.js';
 import type { SinkConfig } from '../config/connector-config.js';
 import type { Data } from '../data/values.js';
+import { withPlainData } from '../transforms/chain.js';
 import type { Attempt } from './context.js';
 import { DeadLetters, type Stage } from './dead-letters.js';
 
@@ -72,7 +73,8 @@ export class SinkDelivery {
         stage = 'TRANSFORMATION';
         const record = sinkRecord(consumed, key, value);
         const result = transform(record);
-        if (result !== null) records.push(result === record ? record : { key: null, ...result, origin: record.origin });
+        if (result !== null)
+          records.push(result === record ? record : { key: null, ...withPlainData(result), origin: record.origin });
       } catch (error) {
         await this.#producer.write(await this.#letterFor(consumed, stage, error));
       }

@@ -1,4 +1,5 @@
 import { topicNameError } from '../../model/topic-name.js';
+import { MillraceError } from '../../sdk/node/index.js';
 import type { SourceRecord } from '../api/records.js';
 import type { SourceBatch, SourceOffset } from '../api/source.js';
 import type { SourceConfig } from '../config/connector-config.js';
@@ -8,7 +9,7 @@ import { BoundedCache } from '../data/values.js';
 import { DependencyError, messageOf } from '../errors.js';
 import type { Attempt } from './context.js';
 import { DeadLetters, type Stage } from './dead-letters.js';
-import { type EncodedRecord, prepareTopic, sizeOf } from './output-topics.js';
+import { type EncodedRecord, prepareTopic, sizeOf, type TopicLimits, whyRejected } from './output-topics.js';
 
 export interface EncodedBatch {
   readonly records: EncodedRecord[];
@@ -24,7 +25,7 @@ const recordOverhead = 200;
 export class SourceEncoder {
   readonly #attempt: Attempt<SourceConfig>;
   readonly #deadLetters: DeadLetters;
-  readonly #recordSizeMaxByTopic = new BoundedCache<string, number>();
+  readonly #limitsByTopic = new BoundedCache<string, TopicLimits>();
 
   constructor(attempt: Attempt<SourceConfig>) {
     this.#attempt = attempt;
@@ -46,7 +47,7 @@ export class SourceEncoder {
         const { topic, key = null, value = null } = record;
         // The topic is checked first, because the converters use its subjects.
         stage = 'KAFKA_PRODUCE';
-        const sizeMax = this.#recordSizeMaxByTopic.get(topic) ?? (await this.#prepareTopic(topic));
+        const limits = this.#limitsByTopic.get(topic) ?? (await this.#prepareTopic(topic));
         stage = 'KEY_CONVERTER';
         let keyBytes = key === null ? null : keyConverter.encode(topic, key, record.keySchema);
         if (keyBytes instanceof Promise) keyBytes = await keyBytes;
@@ -54,11 +55,15 @@ export class SourceEncoder {
         let valueBytes = value === null ? null : valueConverter.encode(topic, value, record.valueSchema);
         if (valueBytes instanceof Promise) valueBytes = await valueBytes;
         stage = 'KAFKA_PRODUCE';
-        append(batch, encodedRecord(this.#withSchemaHeader(record), keyBytes, valueBytes), sizeMax);
+        const encoded = encodedRecord(this.#withSchemaHeader(record), keyBytes, valueBytes);
+        // The limits are read again before a record is rejected, because the topic may have been altered.
+        const problem = whyRejected(encoded, limits) && whyRejected(encoded, await this.#prepareTopic(topic));
+        if (problem !== undefined) throw new Error(problem);
+        append(batch, encoded);
         topics.add(topic);
       } catch (error) {
         const record = encodedRecord(latest, readableBytes(latest.key), readableBytes(latest.value));
-        append(batch, await this.#deadLetters.letterFor({ record, stage, error }), Number.POSITIVE_INFINITY);
+        append(batch, await this.#deadLetters.letterFor({ record, stage, error }));
         batch.deadLetterCount++;
       }
     }
@@ -73,7 +78,7 @@ export class SourceEncoder {
     return { ...record, headers: [...(record.headers ?? []), connector.schemaHeader(record)] };
   }
 
-  async #prepareTopic(topic: string): Promise<number> {
+  async #prepareTopic(topic: string): Promise<TopicLimits> {
     const { worker, config, batching, permissions } = this.#attempt;
     const problem = topicNameError(topic);
     if (problem !== undefined) throw new Error(problem);
@@ -81,28 +86,27 @@ export class SourceEncoder {
     await permissions.require('produce', [topic]).catch((error: unknown) => {
       throw new DependencyError(messageOf(error));
     });
-    const sizeMax = await prepareTopic(this.#attempt, topic, {
+    const limits = await prepareTopic(this.#attempt, topic, {
       partitions: config.source['topic.creation.default.partitions'],
       replicationFactor: config.source['topic.creation.default.replication.factor'],
       cleanupPolicy: config.source['topic.creation.default.cleanup.policy'],
     }).catch((error: unknown) => {
+      // The name differs from that of an existing topic only by "." and "_". That is a problem of the record.
+      if (error instanceof MillraceError && error.code === 'invalid-topic') throw error;
       throw new DependencyError(`cannot create or describe the topic ${topic}: ${messageOf(error)}`);
     });
-    if (sizeMax < batching.sizeMax) {
-      batching.sizeMax = sizeMax;
+    if (limits.sizeMax < batching.sizeMax) {
+      batching.sizeMax = limits.sizeMax;
       throw new DependencyError(`the topic ${topic} has a low max.message.bytes; the task continues with smaller batches`);
     }
-    this.#recordSizeMaxByTopic.set(topic, sizeMax);
-    return sizeMax;
+    this.#limitsByTopic.set(topic, limits);
+    return limits;
   }
 }
 
-function append(batch: EncodedBatch, record: EncodedRecord, sizeMax: number): void {
-  const size = sizeOf(record);
-  if (size > sizeMax)
-    throw new Error(`it has ${size} bytes, and the topic accepts ${sizeMax}; raise the topic's max.message.bytes`);
+function append(batch: EncodedBatch, record: EncodedRecord): void {
   batch.records.push(record);
-  batch.size += size + recordOverhead;
+  batch.size += sizeOf(record) + recordOverhead;
 }
 
 function encodedRecord(

@@ -32,6 +32,10 @@ function schemaAt(envelope: Schema, { name, path }: Addition): SchemaField {
   return { type: 'string', ...path.reduce<Schema | undefined>(fieldOf, envelope), field: name, optional: true };
 }
 
+export function isChangeEvent(value: unknown): value is Struct {
+  return isStruct(value) && 'op' in value && 'source' in value;
+}
+
 export const extractNewRecordState = defineTransform({
   name: 'ExtractNewRecordState',
   aliases: ['io.debezium.transforms.ExtractNewRecordState'],
@@ -70,7 +74,7 @@ export const extractNewRecordState = defineTransform({
     return (record) => {
       const envelope = record.value;
       if (envelope === null) return mode === 'rewrite-with-tombstone' ? record : null;
-      if (!isStruct(envelope) || !('op' in envelope && 'source' in envelope)) return record;
+      if (!isChangeEvent(envelope)) return record;
       const isDelete = envelope['op'] === 'd';
       if (!rowOperations.includes(envelope['op']) || (isDelete && mode === 'drop')) return null;
       const added = addedHeaders.map((addition) => ({ key: addition.name, value: displayText(valueAt(envelope, addition)) }));

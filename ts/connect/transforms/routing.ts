@@ -20,6 +20,19 @@ function rememberingLast<Value>(compute: (topic: string) => Value): (topic: stri
   };
 }
 
+/** Returns a function that replaces a name as Java does. Its result is undefined unless `regex` matches the whole name. */
+export function topicRenamer(regex: RE2JS, replacement: string): (name: string) => string | undefined {
+  // Java writes the whole match and named groups differently.
+  const template = replacement
+    .replaceAll('$0', () => '$&')
+    .replace(/\$\{(\w+)\}/g, (_reference, group) => {
+      if (Object.hasOwn(regex.namedGroups(), group)) return `$<${group}>`;
+      throw new Error(`the replacement refers to the group ${group}, but the regular expression has no (?<${group}>…)`);
+    });
+  const whole = RE2JS.compile(`^(?:${regex.pattern()})$`);
+  return rememberingLast((name) => (regex.testExact(name) ? whole.matcher(name).replaceFirst(template) : undefined));
+}
+
 const regexRouter = defineTransform({
   ...kafkaNames('RegexRouter'),
   ignoresData: true,
@@ -28,11 +41,8 @@ const regexRouter = defineTransform({
     replacement: field.string('The new name, with $1 for the first group.'),
   },
   create({ regex, replacement }) {
-    // Java writes the whole match and named groups differently.
-    const template = replacement.replaceAll('$0', () => '$&').replace(/\$\{(\w+)\}/g, (_reference, name) => `$<${name}>`);
-    const whole = RE2JS.compile(`^(?:${regex.pattern()})$`);
-    const rename = rememberingLast((topic) => whole.matcher(topic).replaceFirst(template));
-    return (record) => ({ ...record, topic: rename(record.topic) });
+    const rename = topicRenamer(regex, replacement);
+    return (record) => ({ ...record, topic: rename(record.topic) ?? record.topic });
   },
 });
 

@@ -3,17 +3,20 @@ import type { RawConfig } from '../api/config.js';
 import { rawJson, type Schema } from '../api/records.js';
 import type { Transform } from '../api/transform.js';
 import { ConnectorConfigParser } from '../config/connector-config.js';
+import { stringifyJson } from '../data/json.js';
 import { InvalidConfigError } from '../errors.js';
 import { AccessPolicy } from '../security/access.js';
 import { OwnerPermissions } from '../security/permissions.js';
 import { loadPlugins } from '../worker/load-plugins.js';
 
+const warnings: string[] = [];
 const environment = {
   group: 'workers',
   plugins: await loadPlugins([]),
   access: new AccessPolicy(),
   permissions: new OwnerPermissions(),
   cluster: { gateways: [] },
+  log: { info: () => undefined, warn: (message: string) => void warnings.push(message) },
 };
 
 async function transformOf(type: string, settings: RawConfig, others: RawConfig = {}): Promise<Transform> {
@@ -142,3 +145,96 @@ test.each<[string, unknown[]]>([
     expect(results[0]?.valueSchema?.fields?.map(({ field }) => field)).toEqual(Object.keys(Object(expected[0])));
   },
 );
+
+const outboxRow = { id: 'e1', aggregatetype: 'order', aggregateid: 7, payload: '{"total": 0.10}', type: 'paid', at: 5_000_999 };
+const outboxSchema: Schema = {
+  type: 'struct',
+  fields: [
+    {
+      field: 'after',
+      type: 'struct',
+      fields: [
+        { field: 'aggregateid', type: 'int32' },
+        { field: 'payload', type: 'string', optional: true },
+        { field: 'type', type: 'string' },
+        { field: 'at', type: 'int64', name: 'io.debezium.time.MicroTimestamp' },
+      ],
+    },
+  ],
+};
+const outboxChange = (op: string, columns: object = {}) => ({
+  topic: 'shop.public.outbox',
+  key: { id: 'e1' },
+  value: { op, source: {}, ts_ms: 9000, after: { ...outboxRow, ...columns } },
+  valueSchema: outboxSchema,
+});
+const placement = 'table.fields.additional.placement';
+const expand = { 'table.expand.json.payload': 'true' };
+const tombstones = { 'route.tombstone.on.empty.payload': 'true', [placement]: 'type:envelope' };
+const idHeader = { key: 'id', value: 'e1' };
+
+test.each<[RawConfig, object, object]>([
+  [{}, {}, { topic: 'outbox.event.order', key: 7, value: outboxRow.payload, timestamp: 9000, headers: [idHeader] }],
+  [{ 'table.field.event.timestamp': 'at', 'table.field.event.key': 'type' }, {}, { timestamp: 5000, key: 'paid' }],
+  [{ 'route.by.field': 'type', 'route.topic.regex': 'p(.*)', 'route.topic.replacement': 'x.$1' }, {}, { topic: 'x.aid' }],
+  [
+    { [placement]: 'type:header:t,aggregateid:partition' },
+    {},
+    { partition: 7, headers: [idHeader, { key: 't', value: 'paid' }] },
+  ],
+  [
+    { [placement]: 'type:envelope:t', 'table.field.event.schema.version': 'aggregateid' },
+    {},
+    {
+      value: { payload: outboxRow.payload, t: 'paid' },
+      valueSchema: { version: 7, fields: [{ field: 'payload' }, { field: 't' }] },
+    },
+  ],
+  [tombstones, { payload: ' ' }, { key: 7, value: null }],
+  [tombstones, { payload: null }, { key: 7, value: null }],
+  [{ [placement]: 'type:envelope' }, { payload: null }, { value: { payload: null, type: 'paid' } }],
+])('EventRouter with %j routes a row with %j', async (settings, columns, expected) => {
+  const route = await transformOf('io.debezium.transforms.outbox.EventRouter', settings);
+  expect(route(outboxChange('c', columns))).toMatchObject(expected);
+});
+
+test('EventRouter expands a payload without changing its numbers', async () => {
+  const textWith = async (settings: RawConfig) =>
+    stringifyJson((await transformOf('EventRouter', settings))(outboxChange('r'))?.value);
+  expect(await textWith(expand)).toBe('{"total": 0.10}');
+  expect(await textWith({ ...expand, [placement]: 'type:envelope' })).toBe('{"payload":{"total": 0.10},"type":"paid"}');
+});
+
+test('EventRouter drops deletions, tombstones and truncations, and warns of an update', async () => {
+  const route = await transformOf('EventRouter', {});
+  expect(
+    [...['d', 't', 'u'].map((op) => outboxChange(op)), { topic: 't', value: null }].flatMap((each) => route(each) ?? []),
+  ).toEqual([]);
+  expect(warnings).toEqual([expect.stringContaining('the outbox row {"id":"e1"} of shop.public.outbox was updated')]);
+  const strict = await transformOf('EventRouter', { 'table.op.invalid.behavior': 'fatal' });
+  expect(() => strict(outboxChange('u'))).toThrow('was updated');
+});
+
+test.each<[RawConfig, object, string]>([
+  [expand, { payload: '{"a":' }, 'the column payload is not valid JSON'],
+  [{}, { aggregatetype: null }, 'it is null and not text'],
+  [
+    { 'route.topic.regex': '(?<routedByValue>(a+)+)' },
+    { aggregatetype: `${'a'.repeat(100)}!` },
+    'does not match route.topic.regex',
+  ],
+  [{ 'table.field.event.id': 'constructor' }, {}, 'the table has no column constructor'],
+  [{ 'table.field.event.timestamp': 'aggregateid' }, {}, 'must be a finite timestamp'],
+  [{ [placement]: 'type:partition' }, {}, 'must be an integer'],
+])('EventRouter with %j rejects a bad row', async (settings, columns, message) => {
+  const route = await transformOf('EventRouter', settings);
+  expect(() => route(outboxChange('c', columns))).toThrow(message);
+});
+
+test.each<[RawConfig, string]>([
+  [{ [placement]: 'type:body' }, 'must be a list such as'],
+  [{ [placement]: 'type:envelope:payload' }, 'already has a field named payload'],
+  [{ 'route.topic.regex': '.*' }, 'refers to the group routedByValue'],
+])('EventRouter rejects the settings %j', async (settings, message) => {
+  await expect(transformOf('EventRouter', settings)).rejects.toThrow(message);
+});

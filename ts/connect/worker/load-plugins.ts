@@ -11,6 +11,7 @@ import { messageOf } from '../errors.js';
 import { conversionTransforms } from '../transforms/conversions.js';
 import { fieldTransforms } from '../transforms/fields.js';
 import { extractNewRecordState } from '../transforms/new-record-state.js';
+import { outboxEventRouter } from '../transforms/outbox.js';
 import { builtInPredicates, routingTransforms } from '../transforms/routing.js';
 
 const builtIn: readonly Plugin[] = [
@@ -21,6 +22,7 @@ const builtIn: readonly Plugin[] = [
   ...conversionTransforms,
   ...routingTransforms,
   extractNewRecordState,
+  outboxEventRouter,
   ...builtInPredicates,
 ];
 

@@ -27,6 +27,11 @@ export const builtInTaskMetrics = {
     "WAL that PostgreSQL keeps for the source's slot.",
   ),
   postgres_lag_bytes: gauge('connect_task_postgres_lag', 'bytes', 'WAL after the position that the source has confirmed.'),
+  postgres_failover_ready: gauge(
+    'connect_task_postgres_failover_ready',
+    'none',
+    'With slot.failover, 1 if the servers in database.hostname are ready for a failover, and otherwise 0.',
+  ),
   postgres_snapshot_tables_remaining: gauge(
     'connect_task_postgres_snapshot_tables_remaining',
     'none',

@@ -6,11 +6,12 @@ import type { ConfigProblems } from '../../api/config.js';
 import type { ConnectorContext } from '../../api/connector.js';
 import { messageOf } from '../../errors.js';
 import { Mutex } from '../../waiting.js';
-import type { ConnectionConfig, connectionFields } from './connection-config.js';
+import { addressOf, type ConnectionConfig, type connectionFields, type Server, serversOf } from './connection-config.js';
 
 type Context = ConnectorContext<ConnectionConfig>;
 
-const connectTimeoutMs = 20_000;
+/** An unreachable standby delays a connection by this long, so it is well below the timeout of a validation. */
+const connectTimeoutMs = 10_000;
 const keepAliveMs = 30_000;
 
 /** The text formats that types/ expects, whatever the defaults of the server and the role are. */
@@ -29,18 +30,36 @@ export function errorCodeOf(error: unknown): string {
 /** One connection to PostgreSQL. It closes when the context's signal is aborted, which fails the query in flight. */
 export class Database {
   readonly client: pg.Client;
+  readonly server: Server;
   readonly #signal: AbortSignal;
   /** The driver expects one query at a time. */
   readonly #queries = new Mutex();
   #failure: Error | undefined;
+  #isStandby = false;
 
+  /** Connects to the one primary among the configured servers. */
   static async connect(context: Context, { isReplication = false } = {}): Promise<Database> {
+    const servers = serversOf(context.config);
+    // Every server needs a grant now, and not only after a failover.
+    for (const { host, port } of servers) context.access.host(host, port);
+    const results = await Promise.allSettled(servers.map((server) => Database.connectTo(context, server, isReplication)));
+    const connected = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
+    const primaries = connected.filter((database) => !database.isStandby);
+    const chosen = primaries.length === 1 ? primaries[0] : undefined;
+    for (const database of connected) if (database !== chosen) database.close();
+    if (chosen !== undefined) return chosen;
+    if (primaries.length === 0) throw noPrimaryError(servers, results);
+    const addresses = primaries.map(({ server }) => addressOf(server)).join(' and ');
+    throw new Error(`${addresses} are each a primary. Stop the former primary, or remove it from database.hostname`);
+  }
+
+  /** Connects to one server, which may be a standby. */
+  static async connectTo(context: Context, server: Server, isReplication = false): Promise<Database> {
     const { config, access, signal } = context;
-    const lookup = access.host(config['database.hostname'], config['database.port']);
+    const lookup = access.host(server.host, server.port);
     const options = {
       stream: () => socketWith(lookup),
-      host: config['database.hostname'],
-      port: config['database.port'],
+      ...server,
       user: config['database.user'],
       // With a function, the driver never falls back to the worker's own PGPASSWORD or .pgpass.
       password: () => config['database.password'] ?? '',
@@ -59,14 +78,15 @@ export class Database {
     }
   }
 
-  static async #open(options: pg.ClientConfig, signal: AbortSignal): Promise<Database> {
+  static async #open(options: pg.ClientConfig & Server, signal: AbortSignal): Promise<Database> {
     // A worker without PostgreSQL connectors does not load the driver.
     const { Client } = (await import('pg')).default;
     signal.throwIfAborted();
-    const database = new Database(new Client(options), signal);
+    const database = new Database(new Client(options), { host: options.host, port: options.port }, signal);
     try {
       await database.client.connect();
       await database.execute(textFormats);
+      database.#isStandby = (await database.execute('SELECT WHERE pg_is_in_recovery()')) > 0;
       return database;
     } catch (error) {
       database.#abort();
@@ -74,13 +94,19 @@ export class Database {
     }
   }
 
-  private constructor(client: pg.Client, signal: AbortSignal) {
+  private constructor(client: pg.Client, server: Server, signal: AbortSignal) {
     this.client = client;
+    this.server = server;
     this.#signal = signal;
     client.on('error', (error) => {
       this.#failure ??= error;
     });
     signal.addEventListener('abort', this.#abort);
+  }
+
+  /** Whether the server was a standby when the connection was made. */
+  get isStandby(): boolean {
+    return this.#isStandby;
   }
 
   async rows<Row>(sql: string, parameters: readonly unknown[] = []): Promise<Row[]> {
@@ -126,6 +152,16 @@ export class Database {
       throw error;
     }
   }
+}
+
+function noPrimaryError(servers: readonly Server[], results: readonly PromiseSettledResult<Database>[]): unknown {
+  const [first] = results;
+  if (servers.length === 1 && first?.status === 'rejected') return first.reason;
+  const states = servers.map((server, index) => {
+    const result = results[index];
+    return `${addressOf(server)} ${result?.status === 'rejected' ? `failed (${messageOf(result.reason)})` : 'is a standby'}`;
+  });
+  return new Error(`no primary was found: ${states.join(', ')}. Promote a standby, or add the primary to database.hostname`);
 }
 
 /**

@@ -29,6 +29,7 @@ export const sourceFields = {
   }),
   'plugin.name': field.choice('The logical decoding plugin.', ['pgoutput'], { default: 'pgoutput' }),
   'slot.name': field.string('The replication slot. Each connector needs its own.', { default: 'debezium', check: checkName }),
+  'slot.failover': field.boolean('Whether PostgreSQL 17 or later may synchronize the slot to its standbys.', { default: false }),
   'publication.name': field.string('The publication to read.', { default: 'dbz_publication', check: checkName }),
   'publication.autocreate.mode': field.choice(
     'Whether the connector publishes the selected tables, all tables, or none.',

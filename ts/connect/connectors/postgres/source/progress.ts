@@ -4,6 +4,7 @@ import type { JsonObject } from '../../../api/records.js';
 import type { SourceBatch, SourceContext, SourceOffset } from '../../../api/source.js';
 import type { SourceConfig } from './config.js';
 import type { Position } from './position.js';
+import type { Timeline } from './timeline.js';
 
 export type TableProgress = {
   /** The rows delivered so far. */
@@ -21,6 +22,8 @@ export class Progress {
   position: Position = { lsn: 0, changes: 0 };
   /** The identifier of the PostgreSQL cluster that the position belongs to. */
   systemId: string | undefined;
+  /** The timeline that the position belongs to. It is unknown until the first stream starts. */
+  timeline: Timeline | undefined;
   readonly #server: string;
   readonly #pending = new Map<number, TableProgress>();
   #changedTables: SourceOffset[] = [];
@@ -62,16 +65,17 @@ export class Progress {
 
   /** Combines records with the current offsets, which must describe the state after them. */
   batchOf(records: SourceBatch['records']): SourceBatch {
-    const offset = { ...this.position, systemId: this.systemId ?? null };
+    const offset = { ...this.position, systemId: this.systemId ?? null, timeline: this.timeline ?? null };
     return { records, offsets: [...this.#changedTables.splice(0), { partition: { server: this.#server }, offset }] };
   }
 
   #restore(stored: JsonObject): void {
-    const { lsn, changes = 0, systemId } = stored;
+    const { lsn, changes = 0, systemId, timeline } = stored;
     if (typeof lsn !== 'number' || typeof changes !== 'number')
       throw new Error(`the stored offset ${JSON.stringify(stored)} is invalid: "lsn" and "changes" must be numbers`);
     this.position = { lsn, changes };
     this.systemId = typeof systemId === 'string' ? systemId : undefined;
+    this.timeline = (timeline ?? undefined) as Timeline | undefined;
     this.#durableLsn = lsn;
   }
 }

@@ -13,9 +13,17 @@ export class Replication extends StreamingQuery<Message> {
   #timer: NodeJS.Timeout | undefined;
   #durableLsn = () => 0;
 
-  /** Streams the transactions whose commit record starts at or after `lsn`. */
-  static async start(context: ConnectorContext<SourceConfig>, lsn: number): Promise<Replication> {
+  /** Streams the transactions whose commit record starts at or after `lsn`. `prepare` runs on the same connection first. */
+  static async start(
+    context: ConnectorContext<SourceConfig>,
+    lsn: number,
+    prepare: (connection: Database) => Promise<void>,
+  ): Promise<Replication> {
     const database = await Database.connect(context, { isReplication: true });
+    await prepare(database).catch((error: unknown) => {
+      database.close();
+      throw error;
+    });
     return database.client.query(new Replication(database, context.config, lsn));
   }
 

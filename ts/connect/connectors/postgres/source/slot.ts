@@ -1,9 +1,10 @@
 import { setTimeout } from 'node:timers/promises';
 import type { TaskContext } from '../../../api/connector.js';
-import type { Database } from '../database.js';
+import { type Database, quoteName } from '../database.js';
 import type { SourceConfig } from './config.js';
 import { formatLsn, parseLsn } from './pgoutput.js';
 import type { Progress } from './progress.js';
+import { findDivergence, readHistory } from './timeline.js';
 
 interface SlotState {
   readonly plugin: string | null;
@@ -78,6 +79,19 @@ export class Slot {
     throw new Error(`the replication slot ${this.#name} ${problem}, so ${consequence}. ${startOverAdvice}`);
   }
 
+  /**
+   * Prepares a replication connection for streaming. It throws unless the server's WAL contains everything that has been read, and
+   * then records the server's timeline. The failover flag is set here, so that a slot that already exists gets it too.
+   */
+  async prepare(connection: Database, progress: Progress): Promise<void> {
+    const history = await readHistory(connection);
+    const problem = progress.timeline && findDivergence(history, progress.timeline, progress.position);
+    if (problem !== undefined) throw new Error(`${problem}. ${startOverAdvice}`);
+    progress.timeline = history.current;
+    if (this.#context.config['slot.failover'])
+      await connection.execute(`ALTER_REPLICATION_SLOT ${quoteName(this.#name)} (FAILOVER true)`);
+  }
+
   async reportGauges(): Promise<void> {
     const slot = await this.#read();
     if (!slot?.restartLsn || !slot.confirmedLsn) return;
@@ -92,9 +106,10 @@ export class Slot {
 }
 
 function gapIn(slot: SlotState | undefined, lsn: number): string | undefined {
-  if (!slot?.confirmedLsn) return 'no longer exists';
+  if (!slot?.confirmedLsn) return 'no longer exists (after a failover, it exists only if slot.failover had synchronized it)';
   if (slot.isLost) return 'was invalidated (see max_slot_wal_keep_size)';
   if (parseLsn(slot.confirmedLsn) > lsn) return `was advanced to ${slot.confirmedLsn} or recreated by another client`;
-  if (parseLsn(slot.currentLsn) < lsn) return `is on a server whose WAL ends at ${slot.currentLsn}, as after a restore`;
+  if (parseLsn(slot.currentLsn) < lsn)
+    return `is on a server whose WAL ends at ${slot.currentLsn}, as after a restore or a failover to a standby that was behind`;
   return undefined;
 }

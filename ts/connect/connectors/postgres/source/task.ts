@@ -4,15 +4,19 @@
 //    snapshot has yet to deliver. catch-up.ts describes the one transient exception.
 // 2. Only a position that the worker has committed is confirmed to PostgreSQL, even when no captured table changes.
 // 3. The slot is therefore never ahead of the stored position. If it is, or if it is gone, the task fails.
+// 4. The server's WAL contains everything up to the position. If a failover has lost some of it, the task fails.
 
+import { setMaxListeners } from 'node:events';
 import { setTimeout } from 'node:timers/promises';
 import type { SourceBatch, SourceContext } from '../../../api/source.js';
 import { Catalog, displayName } from '../catalog.js';
+import { addressOf } from '../connection-config.js';
 import { Database } from '../database.js';
 import { keepDelivered } from './catch-up.js';
 import { ChangeReader } from './change-reader.js';
 import type { SourceConfig } from './config.js';
 import { type Change, EventWriter } from './events.js';
+import { FailoverMonitor } from './failover.js';
 import { PositionTracker } from './position.js';
 import { notStarted, Progress } from './progress.js';
 import { type ListedTable, planPublication, publish, whyUpdatesFail } from './publication.js';
@@ -24,9 +28,25 @@ import { findProblems } from './validation.js';
 
 export async function* capture(context: SourceContext<SourceConfig>): AsyncGenerator<SourceBatch> {
   const database = await Database.connect(context);
+  const stopping = new AbortController();
+  const signal = AbortSignal.any([context.signal, stopping.signal]);
+  setMaxListeners(100, signal);
+  const monitor = new FailoverMonitor({ ...context, signal }, database);
+  // All further connections of this run go to the same server.
+  const config = { ...context.config, 'database.hostname': addressOf(database.server) };
+  const task = new CaptureTask({ ...context, config, signal }, database, monitor);
   try {
-    yield* new CaptureTask(context, database).run();
+    yield* task.start();
+    if (config['slot.failover'])
+      monitor.run().catch((error: unknown) => {
+        stopping.abort(error);
+        database.close();
+      });
+    yield* task.run();
+  } catch (error) {
+    throw stopping.signal.aborted ? stopping.signal.reason : error;
   } finally {
+    stopping.abort();
     database.close();
   }
 }
@@ -37,20 +57,25 @@ class CaptureTask {
   readonly #progress: Progress;
   readonly #slot: Slot;
   readonly #events: EventWriter;
+  readonly #failover: FailoverMonitor;
 
-  constructor(context: SourceContext<SourceConfig>, database: Database) {
+  constructor(context: SourceContext<SourceConfig>, database: Database, failover: FailoverMonitor) {
     this.#context = context;
     this.#database = database;
+    this.#failover = failover;
     this.#progress = new Progress(context);
     this.#slot = new Slot(database, context);
     this.#events = new EventWriter(context.config);
   }
 
-  async *run(): AsyncGenerator<SourceBatch> {
+  async *start(): AsyncGenerator<SourceBatch> {
     // This ends with an error when the connection closes. If that happens early, the task fails too.
     this.#reportGauges().catch(() => undefined);
     if (this.#progress.isFirstStart) yield await this.#setUp();
     else yield* this.#resume();
+  }
+
+  async *run(): AsyncGenerator<SourceBatch> {
     if (this.#progress.pending.size > 0) yield* this.#snapshot();
     this.#context.gauge('postgres_snapshot_tables_remaining', 0);
     for await (const changes of this.#changesUntil(Number.POSITIVE_INFINITY, 'streaming changes')) yield this.#batchOf(changes);
@@ -123,14 +148,17 @@ class CaptureTask {
     const tracker = new PositionTracker(progress.position, endLsn);
     const reader = new ChangeReader(this.#context, new Catalog(this.#database), tracker);
     await this.#slot.waitUntilReleased();
-    const replication = await Replication.start(this.#context, progress.position.lsn);
+    const replication = await Replication.start(this.#context, progress.position.lsn, (connection) =>
+      this.#slot.prepare(connection, progress),
+    );
     try {
       // After the first message this connection holds the slot, so no other client can advance it after the check.
       let messages = await replication.next().finally(() => this.#slot.assertNoGap(progress));
       replication.startConfirming(() => progress.durableLsn);
       for (let dueMs = 0; ; messages = await replication.next()) {
         this.#database.assertConnected();
-        this.#context.heartbeat(activity);
+        const { warning } = this.#failover;
+        this.#context.heartbeat(warning === undefined ? activity : `${activity}, but ${warning}`);
         const changes = await reader.read(messages);
         const isDue = tracker.position.lsn > progress.position.lsn && performance.now() >= dueMs;
         if (changes.length === 0 && !isDue && !tracker.isAtEnd) continue;

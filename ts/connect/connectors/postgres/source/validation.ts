@@ -10,7 +10,6 @@ import { topicOf } from './table-format.js';
 
 interface Server {
   readonly walLevel: string;
-  readonly isStandby: boolean;
   readonly synchronousStandbys: string;
   readonly freeSlots: number;
   readonly isSuperuser: boolean;
@@ -22,7 +21,7 @@ interface Server {
 
 // Amazon RDS grants replication and superuser rights through roles.
 const serverQuery = `
-  SELECT current_setting('wal_level') AS "walLevel", pg_is_in_recovery() AS "isStandby",
+  SELECT current_setting('wal_level') AS "walLevel",
     current_setting('synchronous_standby_names') AS "synchronousStandbys",
     current_setting('max_replication_slots')::int - (SELECT count(*)::int FROM pg_replication_slots) AS "freeSlots",
     rolsuper OR pg_has_role(to_regrole('rds_superuser'), 'USAGE') IS TRUE AS "isSuperuser",
@@ -32,14 +31,18 @@ const serverQuery = `
   FROM pg_roles WHERE rolname = current_user`;
 
 const versionMin = 13;
+const failoverVersionMin = 17;
 const listedTablesMax = 10;
 
 export async function findProblems(database: Database, config: SourceConfig): Promise<ConfigProblems<typeof sourceFields>> {
   const version = await database.version();
   if (version < versionMin)
     return { 'database.hostname': `the server runs PostgreSQL ${version}; ${versionMin} or later is required` };
+  if (config['slot.failover'] && version < failoverVersionMin)
+    return {
+      'slot.failover': `needs PostgreSQL ${failoverVersionMin} or later, and the server runs ${version}. Upgrade it, or remove this setting`,
+    };
   const server = await database.row<Server>(serverQuery, [config['publication.name']]);
-  if (server.isStandby) return { 'database.hostname': 'the server is a standby. Connect to the primary' };
   const plan = await planPublication(database, config);
   const problems = {
     'database.hostname': walProblem(server),
