@@ -158,11 +158,22 @@ export interface DecodedRecord {
 /** Why a record produced no result: its window had closed, it had no key or value, or the error policy handled it. */
 export type DropReason = 'late' | 'null' | 'skipped' | 'dead-letter';
 
+/** What the broker accepts in a topic. Infinity means no limit. */
+export interface TopicLimits {
+  readonly batchSizeMax: number;
+  readonly needsKeys: boolean;
+  /** How far a timestamp may be before and after the current time. */
+  readonly timestampBeforeMaxMs: number;
+  readonly timestampAfterMaxMs: number;
+}
+
 /** An error thrown by a host or a store bypasses the error policy and propagates out of the task. */
 export interface TaskHost {
   readonly partition: number;
-  /** Whether the runner calls `setWatermark`. A runner that keeps records in order through repartition topics need not. */
-  readonly setsWatermarks?: boolean;
+  /** Whether `now` and the timestamps of input records are real times, against which event times can be checked. */
+  readonly hasRealClock?: boolean;
+  /** The limits of a topic that the task writes, including a changelog. Absent if there is no broker. */
+  limits?(topic: string): TopicLimits | undefined;
   store(spec: StoreSpec): Store;
   globalStore(spec: GlobalTableSpec): GlobalStore;
   /** Writes a record. Without `partition`, it goes where `partitionForKey` says, or anywhere if the key is null. */
@@ -201,6 +212,8 @@ export interface Task {
   setWatermark(topic: string, time: number): void;
   /** The highest timestamp that those windows have seen in this task, or -1. A higher watermark would close no more of them. */
   awaitedTime(topic: string): number;
+  /** The lowest timestamp among the asynchronous calls whose results have not been forwarded, or Infinity. */
+  readonly pendingTime: number;
   /** Whether `mapAsync` holds as many records as it may. The runner then processes none until a `poll` clears this. */
   readonly isFull: boolean;
   /** Whether asynchronous calls may depend on state or timers, so that replaying the input would not repeat them. */

@@ -1,3 +1,4 @@
+import type { ConsumerHeader } from '../sdk/node/index.js';
 import type { InputRecord } from './contract.js';
 
 /** The topology is invalid. Thrown while it is built or compiled. */
@@ -8,26 +9,37 @@ export class TopologyError extends Error {
 /** What to do with a record that fails: stop the application, skip the record, or write it to a dead-letter topic. */
 export type ErrorPolicy = 'stop' | 'skip' | { readonly deadLetterTopic: string };
 
-/** A record could not be deserialized, or made user code throw. `cause` is the original error. */
+/**
+ * A record could not be deserialized, made user code throw, or led to a record that cannot be written. `cause` is the original
+ * error. The message and the record's fields are those of the SDK's `RecordError`, but here the record may be absent.
+ */
 export class RecordError extends Error {
   override readonly name = 'RecordError';
   readonly stage: 'deserialize' | 'process';
   /** The name of the operator that failed, as `describe()` shows it. */
   readonly operator: string;
-  /** The input record that was being processed. Undefined if a wall-clock timer or a commit caused the work. */
-  readonly topic: string | undefined;
   readonly partition: number;
+  /** This and the next fields describe the input record. They are undefined if a timer, a watermark or a commit caused the work. */
+  readonly topic: string | undefined;
   readonly offset: number | undefined;
+  readonly timestamp: number | undefined;
+  readonly key: Uint8Array | null | undefined;
+  readonly value: Uint8Array | null | undefined;
+  readonly headers: readonly ConsumerHeader[] | undefined;
 
   constructor(stage: RecordError['stage'], operator: string, partition: number, input: InputRecord | undefined, cause: unknown) {
-    const what = stage === 'deserialize' ? 'cannot deserialize the record' : `${operator} failed`;
-    const where = input === undefined ? `in partition ${partition}` : `at ${input.topic}-${partition} offset ${input.offset}`;
-    super(`${what} ${where}: ${cause instanceof Error ? cause.message : String(cause)}`, { cause });
+    const what = stage === 'deserialize' ? 'cannot read the record' : `${operator} failed`;
+    const where = input === undefined ? `partition ${partition}` : `${input.topic}-${partition} at offset ${input.offset}`;
+    super(`${where}: ${what}: ${cause instanceof Error ? cause.message : String(cause)}`, { cause });
     this.stage = stage;
     this.operator = operator;
-    this.topic = input?.topic;
     this.partition = partition;
+    this.topic = input?.topic;
     this.offset = input?.offset;
+    this.timestamp = input?.timestamp;
+    this.key = input?.key;
+    this.value = input?.value;
+    this.headers = input?.headers;
   }
 }
 

@@ -165,6 +165,34 @@ function copyJson(value: unknown): unknown {
   return copy;
 }
 
+/** Returns a size that the serialized value does not exceed. Returns Infinity if only serializing can tell, or if that may fail. */
+export function sizeBound(serde: AnySerde, value: unknown): number {
+  return serde === json ? jsonSizeBound(value, 0) : Infinity;
+}
+
+/** Deeper values may be circular, or may overflow the stack in JSON.stringify. */
+const boundedDepthMax = 64;
+const numberLengthMax = 25;
+/** A character takes at most six bytes, as an escape sequence. */
+const stringSizeBound = (value: string) => 2 + 6 * value.length;
+
+function jsonSizeBound(value: unknown, depth: number): number {
+  if (typeof value === 'string') return stringSizeBound(value);
+  if (typeof value === 'number' || typeof value === 'boolean' || value == null) return numberLengthMax;
+  if (depth > boundedDepthMax) return Infinity;
+  let size = 2;
+  if (Array.isArray(value)) {
+    for (let index = 0; index < value.length && size < Infinity; index++) size += 1 + jsonSizeBound(value[index], depth + 1);
+    return size;
+  }
+  if (Object.getPrototypeOf(value) !== Object.prototype) return Infinity;
+  for (const name in value) {
+    size += 2 + stringSizeBound(name) + jsonSizeBound((value as Record<string, unknown>)[name], depth + 1);
+    if (size === Infinity) break;
+  }
+  return size;
+}
+
 /** Serializes an array whose items have the given serdes. Each item is a 4-byte size, or -1 for null, and its bytes. */
 export function tupleSerde(...items: readonly AnySerde[]): AnySerde {
   const deserialize: Deserializer<unknown> = (serialized, topic) =>

@@ -1,4 +1,5 @@
 import { once } from 'node:events';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { type Application, type Stream, session, sliding, Topology, tumbling } from '../../../ts/streams/index.js';
 import { runCommand } from '../../support/cli/command.js';
@@ -127,4 +128,19 @@ test('an empty input does not stall a join in a task that reads its own repartit
   await application.ready();
   await fill(fixture, 'in', 0, 3000);
   await expect.poll(async () => Object.keys(await fixture.latest('out')).length, patience).toBe(2000);
+});
+
+test.each(guarantees)('%s: no record is late because other results of mapAsync overtook it', long, async (guarantee) => {
+  const fixture = await StreamsFixture.create({ in: 4 });
+  await fill(fixture, 'in', 0, 6000);
+  // The slow calls outlast several commits.
+  const call = (value: unknown, key: string) => sleep(Number(key) % 1000 === 500 ? 1000 : 0, value);
+  const topology = topologyOf((input) => {
+    const results = input.mapAsync(call);
+    results.groupByKey().windowedBy(second).count({ emit: 'final' }).to('same-task');
+  });
+  const direct = await fixture.start(topology, { guarantee });
+  await expectTotal(fixture, 'same-task', 5000, direct);
+  const regrouping = topologyOf((input) => countPerSecond(input.mapAsync(call)).to('regrouped'));
+  await expectTotal(fixture, 'regrouped', 5000, await fixture.start(regrouping, { guarantee, applicationId: 'other' }));
 });

@@ -28,7 +28,9 @@ test('a record that is not JSON fails with advice on serdes', () => {
   const topology = new Topology();
   topology.stream('in').to('out');
   const input = new TestDriver(topology).input('in', { value: serdes.string });
-  expect(() => input.send('k', 'text')).toThrow('in-0 offset 0: not valid JSON; if the topic has another format, pass a serde');
+  expect(() => input.send('k', 'text')).toThrow(
+    'in-0 at offset 0: cannot read the record: not valid JSON; if the topic has another format, pass a serde',
+  );
 });
 
 test('a join rejects a side or an option that it cannot use', () => {

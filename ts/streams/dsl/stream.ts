@@ -103,8 +103,10 @@ export class Stream<Key, Value> {
   ): Stream<Key, Result> {
     checkInteger('concurrency', concurrency, 1);
     checkInteger('maxBuffered', maxBuffered, concurrency);
-    const settings = { mapper: mapper as AnyMapper, keySerde: this.#flow.key, concurrency, maxBuffered };
-    return new Stream(step(this.#flow, 'mapAsync', (name) => mapAsync({ name, ...settings }), newValues));
+    const flow = this.#flow;
+    const name = flow.graph.name(undefined, `${flow.lineage}-mapAsync`);
+    const operator = mapAsync({ name, mapper: mapper as AnyMapper, keySerde: flow.key, concurrency, maxBuffered });
+    return new Stream({ ...flow, ...newValues, port: flow.graph.add({ name, inputs: [flow.port], operator, isAsync: true }) });
   }
 
   /** Calls `action` for each record and passes the record on. After a failure, it may be called again for the same record. */

@@ -207,7 +207,7 @@ test('by default, an error stops processing and names the record', () => {
     .to('out');
   const input = new TestDriver(topology, { partitions: 2 }).input('in');
   input.send('k', 1, { partition: 1 });
-  expect(() => input.send('k', 0, { partition: 1 })).toThrow('in-mapValues failed at in-1 offset 1: zero');
+  expect(() => input.send('k', 0, { partition: 1 })).toThrow('in-1 at offset 1: in-mapValues failed: zero');
   expect(() => input.send('k', 0)).toThrow(RecordError);
 });
 

@@ -1,5 +1,5 @@
 import type { Plan } from '../contract.js';
-import { type ErrorPolicy, TopologyError } from '../errors.js';
+import { checkInteger, type ErrorPolicy, TopologyError } from '../errors.js';
 import { compile } from '../graph/compile.js';
 import type { Formats, Source } from '../graph/definitions.js';
 import { describe } from '../graph/describe.js';
@@ -10,7 +10,7 @@ import { defaultKeySerde, defaultValueSerde, erased, type Serde } from '../serde
 import { GlobalTable, Stream, type Table } from './stream.js';
 
 export interface TopologyOptions {
-  /** What happens to a record that cannot be deserialized or makes user code throw. Default: `stop`. */
+  /** What happens to a record that cannot be deserialized, makes user code throw, or has a result that cannot be written. Default: `stop`. */
   readonly onError?: ErrorPolicy;
   /** A separate policy for records that cannot be deserialized or have no valid timestamp. Default: `onError`. */
   readonly onDeserializationError?: ErrorPolicy;
@@ -26,7 +26,12 @@ export interface Serdes<Key, Value> {
 export interface SourceOptions<Key, Value> extends Serdes<Key, Value> {
   /** Returns a record's event time in milliseconds. Default, and for tombstones: the record's timestamp. */
   readonly timestamp?: (value: NonNullable<NoInfer<Value>>, key: NoInfer<Key>, recordTimestamp: number) => number;
+  /** An event time further ahead of the record's timestamp or of the clock is invalid. May be Infinity. Default: one hour. */
+  readonly maxAheadMs?: number;
 }
+
+/** The default of `message.timestamp.after.max.ms`, above which an output topic would reject the record. */
+const defaultMaxAheadMs = 3_600_000;
 
 /** The name of a table's store, which queries refer to. Default: `TOPIC-table`. */
 type TableName = { readonly name?: string };
@@ -43,7 +48,9 @@ export class Topology {
     const graph = this.#graph;
     const name = { name: topic, isInternal: false };
     const formats = formatsOf(options);
-    const port = graph.addSource({ topic: name, ...formats, timestamp: options.timestamp as Source['timestamp'] });
+    const { maxAheadMs = defaultMaxAheadMs } = options;
+    if (maxAheadMs !== Infinity) checkInteger('maxAheadMs', maxAheadMs, 0);
+    const port = graph.addSource({ topic: name, ...formats, maxAheadMs, timestamp: options.timestamp as Source['timestamp'] });
     return new Stream({ graph, port, ...formats, lineage: topic, topics: [name], isRekeyed: false });
   }
 

@@ -2,7 +2,7 @@ import type { Prepare } from '../../sdk/node/index.js';
 import type { GlobalTableSpec, Plan, SinkSpec, StoreSpec, Subtopology, WatermarkedTopic } from '../contract.js';
 import { TopologyError } from '../errors.js';
 import { bufferOf, KeyCodec, prepareItems, toBytes } from '../serde.js';
-import { type GlobalDefinition, type StoreDefinition, type TopicName, topicNameOf } from './definitions.js';
+import { entryHeaderSize, type GlobalDefinition, type StoreDefinition, type TopicName, topicNameOf } from './definitions.js';
 import type { Graph } from './graph.js';
 import type { Node } from './node.js';
 import { GraphTask } from './task.js';
@@ -12,10 +12,16 @@ export function compile(graph: Graph, applicationId: string): Plan {
     throw new TopologyError('the topology reads no topic; call stream() or table() first');
   const nameOf = (topic: TopicName) => topicNameOf(topic, applicationId);
   const globals = new Map(graph.globals.map((global) => [global, globalSpecOf(global)]));
-  const sources = sourcesOf(graph);
+  const sources = collectUpstream(graph, ({ source }) => source?.topic);
+  const asyncOperators = collectUpstream(graph, ({ name, isAsync }) => (isAsync ? name : undefined));
   const repartitionedInputs = (node: Node) => sources(node).filter(({ isInternal }) => isInternal);
   const windowed = graph.nodes.filter(({ hasWindows }) => hasWindows);
-  const clockTopics = new Map(windowed.map((node) => [node.name, repartitionedInputs(node).map(nameOf)]));
+  const upstreams = new Map(
+    graph.nodes.map((node) => [
+      node.name,
+      { repartitionTopics: repartitionedInputs(node).map(nameOf), asyncOperators: asyncOperators(node) },
+    ]),
+  );
   const groups = subtopologiesOf(graph);
   const subtopologies = groups.map((nodes, id): Subtopology => {
     const stores = new Map(nodes.flatMap((node) => node.stores ?? []).map((store) => [store, storeSpecOf(store, applicationId)]));
@@ -25,7 +31,7 @@ export function compile(graph: Graph, applicationId: string): Plan {
       sourceTopics: nodes.flatMap(({ source }) => (source ? [nameOf(source.topic)] : [])),
       sinks: [...new Map([...sinks, ...deadLetterSinks(graph)].map((sink) => [sink.topic, sink])).values()],
       stores: [...stores.values()],
-      createTask: (host) => new GraphTask(nodes, { applicationId, policies: graph.policies, stores, globals, clockTopics }, host),
+      createTask: (host) => new GraphTask(nodes, { applicationId, policies: graph.policies, stores, globals, upstreams }, host),
     };
   });
   const internal = graph.nodes.flatMap(({ source }) => (source?.topic.isInternal ? [source.topic] : []));
@@ -68,13 +74,18 @@ function prepareInput({ nodes }: Graph, nameOf: (topic: TopicName) => string): P
   };
 }
 
-/** Returns a function that lists the topics from which records can reach a node within its task. */
-function sourcesOf({ nodes }: Graph): (node: Node) => TopicName[] {
-  const found = new Map<Node, TopicName[]>();
-  const sources = (node: Node) => found.get(node) as TopicName[];
-  for (const node of nodes)
-    found.set(node, node.source ? [node.source.topic] : [...new Set(node.inputs.flatMap((input) => sources(input.node)))]);
-  return sources;
+/** Returns a function that lists what `pick` finds in a node, and in the nodes of its task from which records can reach it. */
+function collectUpstream<T>({ nodes }: Graph, pick: (node: Node) => T | undefined): (node: Node) => T[] {
+  const found = new Map<Node, T[]>();
+  const collected = (node: Node) => found.get(node) as T[];
+  for (const node of nodes) {
+    const all = new Set([pick(node), ...node.inputs.flatMap((input) => collected(input.node))]);
+    found.set(
+      node,
+      [...all].filter((item) => item !== undefined),
+    );
+  }
+  return collected;
 }
 
 /** Splits the nodes into sets that share no edge and no store. Nodes keep the order in which they were added. */
@@ -116,9 +127,6 @@ function deadLetterSinks({ policies }: Graph): SinkSpec[] {
     typeof policy === 'string' ? [] : [{ topic: policy.deadLetterTopic, kind: 'dead-letter' as const }],
   );
 }
-
-/** An entry is stored as its timestamp (a big-endian double), a byte that is 1 if a value follows, and the value. */
-const entryHeaderSize = 9;
 
 function storeSpecOf({ name, key, value, queries }: StoreDefinition, applicationId: string): StoreSpec {
   const changelogTopic = `${applicationId}-${name}-changelog`;

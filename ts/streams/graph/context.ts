@@ -1,8 +1,10 @@
 import type { ConsumerHeader } from '../../sdk/node/index.js';
-import type { GlobalTableSpec, InputRecord, Store, StoreSpec, TaskHost } from '../contract.js';
+import type { GlobalTableSpec, InputRecord, Store, StoreEntry, StoreKey, StoreSpec, TaskHost } from '../contract.js';
 import { RecordError } from '../errors.js';
-import { copyOf, KeyCodec } from '../serde.js';
-import type { ErrorPolicies, GlobalDefinition, StoreDefinition } from './definitions.js';
+import { copyOf, KeyCodec, sizeBound } from '../serde.js';
+import { deadLetterOf } from './dead-letter.js';
+import { type ErrorPolicies, entryHeaderSize, type GlobalDefinition, type StoreDefinition } from './definitions.js';
+import { payloadSizeMax, recordProblem, sizeProblem, unwritable } from './limits.js';
 import { PendingOffsets } from './pending-offsets.js';
 import { Timers } from './timers.js';
 
@@ -12,13 +14,21 @@ export interface Compiled {
   readonly policies: ErrorPolicies;
   readonly stores: ReadonlyMap<StoreDefinition, StoreSpec>;
   readonly globals: ReadonlyMap<GlobalDefinition, GlobalTableSpec>;
-  /** The watermarked topics that feed each operator with windows, by its name. */
-  readonly clockTopics: ReadonlyMap<string, readonly string[]>;
+  /** By operator name. */
+  readonly upstreams: ReadonlyMap<string, Upstream>;
+}
+
+/** The places in an operator's task where its input can get out of order. Each of them has a watermark. */
+export interface Upstream {
+  readonly repartitionTopics: readonly string[];
+  /** The names of `mapAsync` operators. The watermark of one is its `pendingTime`. */
+  readonly asyncOperators: readonly string[];
 }
 
 /** The stream time of one operator, as far as watermarks hold it back. */
 export interface HeldClock {
-  setWatermark(topic: string, time: number): void;
+  /** `source` names a repartition topic or a `mapAsync` operator. */
+  setWatermark(source: string, time: number): void;
   awaitedTime(topic: string): number;
 }
 
@@ -27,10 +37,15 @@ export interface OpenStore {
   readonly keys: KeyCodec;
   /** Returns a deep copy of a value. */
   readonly copy: (value: unknown) => unknown;
+  /** Throws if the changelog could not take the entry. `put` does the same, and then changes nothing. */
+  readonly check: (key: StoreKey, entry: StoreEntry) => void;
 }
 
 /** The asynchronous calls of one operator. */
 export interface AsyncCalls {
+  readonly name: string;
+  /** The lowest timestamp among the calls whose results have not been forwarded, or Infinity. */
+  readonly pendingTime: number;
   readonly isFull: boolean;
   readonly isIdle: boolean;
   forwardFinished(): void;
@@ -46,7 +61,7 @@ export class TaskContext {
   /** The input record that caused the current work, if any. */
   input: InputRecord | undefined;
   headers = noHeaders;
-  /** The highest timestamp that this task has processed since it was created, or -1. */
+  /** The stream time that processors see, or -1. */
   streamTime = -1;
   readonly streamTimers = new Timers();
   readonly wallClockTimers = new Timers();
@@ -73,20 +88,16 @@ export class TaskContext {
     this.headers = headers;
   }
 
-  /** The topics whose watermarks hold back an operator's stream time. */
-  clockTopics(operator: string): readonly string[] {
-    return this.host.setsWatermarks ? (this.#compiled.clockTopics.get(operator) as readonly string[]) : [];
+  upstreamOf(operator: string): Upstream {
+    return this.#compiled.upstreams.get(operator) as Upstream;
+  }
+
+  setWatermark(source: string, time: number): void {
+    for (const clock of this.clocks) clock.setWatermark(source, time);
   }
 
   open(definition: StoreDefinition): OpenStore {
-    const known = this.#stores.get(definition);
-    if (known !== undefined) return known;
-    const spec = this.#compiled.stores.get(definition) as StoreSpec;
-    const opened = {
-      store: this.#guarded(this.host.store(spec)),
-      keys: new KeyCodec(definition.key, spec.changelogTopic),
-      copy: (value: unknown) => copyOf(value, definition.value, spec.changelogTopic),
-    };
+    const opened = this.#stores.get(definition) ?? this.#openStore(definition);
     this.#stores.set(definition, opened);
     return opened;
   }
@@ -98,8 +109,12 @@ export class TaskContext {
     return (key) => spec.get(guarded, key);
   }
 
+  /** Throws an error for the error policy if the broker would reject the record. */
   emit(topic: string, key: Uint8Array | null, value: Uint8Array | null, timestamp: number, partition?: number): void {
-    this.#vital(() => this.host.emit(topic, key, value, timestamp, this.headers, partition));
+    const { host, headers } = this;
+    const problem = recordProblem({ key, value, timestamp, headers }, host.limits?.(topic), host.now());
+    if (problem !== undefined) throw unwritable(topic, key, problem);
+    this.#vital(() => host.emit(topic, key, value, timestamp, headers, partition));
   }
 
   wake(): void {
@@ -123,24 +138,42 @@ export class TaskContext {
     if (this.#fatal !== undefined) throw this.#fatal.error;
   }
 
-  /** Writes the input record unchanged, with the headers that Kafka Streams adds to dead letters (KIP-1034). */
-  #writeDeadLetter(topic: string, { cause, operator, partition, message }: RecordError): void {
-    const { input } = this;
-    const exception = cause instanceof Error ? cause.name : typeof cause;
-    const details = { exception, message, operator, topic: input?.topic, partition, offset: input?.offset };
-    const added = Object.entries(details).flatMap(([name, value]) =>
-      value === undefined ? [] : [{ name: `__streams.errors.${name}`, value: Buffer.from(String(value).slice(0, 4096)) }],
-    );
-    const timestamp = input === undefined || input.timestamp < 0 ? this.host.now() : input.timestamp;
-    this.host.emit(topic, input?.key ?? null, input?.value ?? null, timestamp, [...(input?.headers ?? []), ...added]);
+  #writeDeadLetter(topic: string, error: RecordError): void {
+    const { host } = this;
+    const record = deadLetterOf(this.input, error, host.limits?.(topic), host.now());
+    if (record === undefined) {
+      error.message += `; its dead letter does not fit in ${topic}, so raise that topic's max.message.bytes`;
+      throw error;
+    }
+    host.emit(topic, record.key, record.value, record.timestamp, record.headers);
   }
 
-  #guarded(store: Store): Store {
+  #openStore(definition: StoreDefinition): OpenStore {
+    const spec = this.#compiled.stores.get(definition) as StoreSpec;
+    const topic = spec.changelogTopic;
+    const store = this.host.store(spec);
+    const limits = this.host.limits?.(topic);
+    const sizeMax = payloadSizeMax(limits);
+    // The store serializes an entry only at the next commit. A failure then could not be traced to an input record.
+    const check = (key: StoreKey, entry: StoreEntry) => {
+      if (key.length + entryHeaderSize + sizeBound(definition.value, entry.value) < sizeMax) return;
+      const problem = sizeProblem(key.length + spec.encode(entry).length, limits);
+      if (problem !== undefined) throw unwritable(topic, null, problem);
+    };
     return {
-      get: (key) => this.#vital(() => store.get(key)),
-      range: (from, to, limit) => this.#vital(() => store.range(from, to, limit)),
-      put: (key, entry) => this.#vital(() => store.put(key, entry)),
-      delete: (key) => this.#vital(() => store.delete(key)),
+      store: {
+        get: (key) => this.#vital(() => store.get(key)),
+        range: (from, to, limit) => this.#vital(() => store.range(from, to, limit)),
+        put: (key, entry) => {
+          check(key, entry);
+          this.#vital(() => store.put(key, entry));
+        },
+        // A longer key cannot have been stored, and its tombstone would not fit.
+        delete: (key) => key.length <= sizeMax && this.#vital(() => store.delete(key)),
+      },
+      keys: new KeyCodec(definition.key, topic),
+      copy: (value) => copyOf(value, definition.value, topic),
+      check,
     };
   }
 

@@ -18,12 +18,17 @@ export interface Formats {
 export interface Source extends Formats {
   readonly topic: TopicName;
   readonly timestamp?: ((value: unknown, key: unknown, recordTimestamp: number) => number) | undefined;
+  /** Absent for a repartition topic, whose records were checked when they were first read. */
+  readonly maxAheadMs?: number;
 }
 
 export interface StoreDefinition extends Formats {
   readonly name: string;
   readonly queries?: (keys: KeyCodec) => StoreQueries;
 }
+
+/** An entry is stored as its timestamp (a big-endian double), a byte that is 1 if a value follows, and the value. */
+export const entryHeaderSize = 9;
 
 export interface GlobalDefinition extends Formats {
   readonly name: string;

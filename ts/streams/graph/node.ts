@@ -34,6 +34,8 @@ export interface Node {
   readonly global?: GlobalDefinition;
   /** Whether the node can emit records that no input record caused. */
   readonly emitsByItself?: boolean;
+  /** Whether it is a `mapAsync`, whose results can overtake each other. */
+  readonly isAsync?: boolean;
   /** Whether stream time closes its windows. Its operator then has a `WindowClock` of the node's name. */
   readonly hasWindows?: boolean;
 }

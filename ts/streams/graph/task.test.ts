@@ -79,7 +79,7 @@ test('a rejected call stops the task with its own offset, before the next call o
   const { task, send, finish, calls } = setUp((stream, call) => stream.mapAsync(call).to('out'));
   send('a0', 'a1');
   await finish('a0', new Error('no route'));
-  expect(() => task.poll()).toThrow('in-mapAsync failed at in-3 offset 0: no route');
+  expect(() => task.poll()).toThrow('in-3 at offset 0: in-mapAsync failed: no route');
   expect(calls()).toEqual([]);
 });
 
@@ -139,7 +139,6 @@ test.each([tumbling({ sizeMs: 10 }), sliding({ sizeMs: 10 }), session({ gapMs: 1
     const start = () =>
       reader.createTask({
         partition: 0,
-        setsWatermarks: true,
         store: () => store,
         globalStore: () => ({ get: () => undefined }),
         emit: (_topic, _key, _value, timestamp) => void closed.push(timestamp),

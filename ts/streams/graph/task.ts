@@ -1,7 +1,7 @@
 import { type RecordPart, schemaIdHeaders } from '../../sdk/node/index.js';
 import type { DecodedRecord, InputRecord, Task, TaskHost } from '../contract.js';
 import { checkTimestamp } from '../errors.js';
-import { type Compiled, TaskContext } from './context.js';
+import { type AsyncCalls, type Compiled, TaskContext } from './context.js';
 import { type Source, topicNameOf } from './definitions.js';
 import type { Handler, Node } from './node.js';
 
@@ -16,6 +16,9 @@ export class GraphTask implements Task {
   readonly mustDrain: boolean;
   readonly #context: TaskContext;
   readonly #entries = new Map<string, Entry>();
+  /** The calls whose results can reach a processor. The processors' stream time stays below their timestamps. */
+  readonly #awaitedCalls: readonly AsyncCalls[];
+  #highestTimestamp = -1;
 
   constructor(nodes: readonly Node[], compiled: Compiled, host: TaskHost) {
     const context = new TaskContext(compiled, host);
@@ -31,6 +34,8 @@ export class GraphTask implements Task {
       const { name, source } = node;
       if (source) this.#entries.set(topicNameOf(source.topic, compiled.applicationId), { name, source, handler: handlerOf(0) });
     }
+    const awaited = nodes.flatMap((node) => (node.emitsByItself ? context.upstreamOf(node.name).asyncOperators : []));
+    this.#awaitedCalls = context.asyncCalls.filter(({ name }) => awaited.includes(name));
     this.mustDrain = context.asyncCalls.length > 0 && (compiled.stores.size > 0 || nodes.some((node) => node.emitsByItself));
   }
 
@@ -39,13 +44,20 @@ export class GraphTask implements Task {
     return false;
   }
 
+  get pendingTime(): number {
+    return pendingTimeOf(this.#context.asyncCalls);
+  }
+
   decode(input: InputRecord): DecodedRecord {
     const { source } = this.#entries.get(input.topic) as Entry;
+    const { host } = this.#context;
     try {
       const key = source.key.deserialize(input.key, input.topic, input.headers, 'key');
       const value = source.value.deserialize(input.value, input.topic, input.headers, 'value');
       const timestamp = source.timestamp && value != null ? source.timestamp(value, key, input.timestamp) : input.timestamp;
-      return { input, timestamp: checkTimestamp(timestamp), key, value, failure: undefined };
+      checkTimestamp(timestamp);
+      if (host.hasRealClock && source.maxAheadMs !== undefined) checkNotAhead(timestamp, input, host.now(), source.maxAheadMs);
+      return { input, timestamp, key, value, failure: undefined };
     } catch (cause) {
       return { input, timestamp: -1, key: null, value: null, failure: { cause } };
     }
@@ -59,11 +71,10 @@ export class GraphTask implements Task {
       context.fail(name, failure.cause, 'deserialize');
       return;
     }
-    if (timestamp > context.streamTime) context.streamTime = timestamp;
+    if (timestamp > this.#highestTimestamp) this.#highestTimestamp = timestamp;
+    if (this.#awaitedCalls.length === 0) context.streamTime = this.#highestTimestamp;
     handler(key, value, timestamp);
-    context.setRecord(undefined);
-    context.streamTimers.fire(context.streamTime);
-    context.checkAlive();
+    this.#advanceStreamTime();
   }
 
   poll(): void {
@@ -76,7 +87,7 @@ export class GraphTask implements Task {
   setWatermark(topic: string, time: number): void {
     const context = this.#context;
     context.setRecord(undefined);
-    for (const clock of context.clocks) clock.setWatermark(topic, time);
+    context.setWatermark(topic, time);
     context.checkAlive();
   }
 
@@ -119,9 +130,36 @@ export class GraphTask implements Task {
 
   #forwardFinished(): void {
     for (const calls of this.#context.asyncCalls) calls.forwardFinished();
-    this.#context.setRecord(undefined);
-    this.#context.checkAlive();
+    this.#advanceStreamTime();
   }
+
+  #advanceStreamTime(): void {
+    const context = this.#context;
+    context.setRecord(undefined);
+    context.streamTime = Math.max(context.streamTime, Math.min(this.#highestTimestamp, pendingTimeOf(this.#awaitedCalls) - 1));
+    context.streamTimers.fire(context.streamTime);
+    context.checkAlive();
+  }
+}
+
+function pendingTimeOf(operators: readonly AsyncCalls[]): number {
+  let time = Infinity;
+  for (const { pendingTime } of operators) time = Math.min(time, pendingTime);
+  return time;
+}
+
+/**
+ * One event time in the future would close the windows of all other records. It is also compared with the record's own
+ * timestamp, because in a backlog it may be in the past by now.
+ */
+function checkNotAhead(eventTime: number, { timestamp }: InputRecord, now: number, maxAheadMs: number): void {
+  const isOlder = timestamp >= 0 && timestamp < now;
+  const aheadMs = eventTime - (isOlder ? timestamp : now);
+  if (aheadMs <= maxAheadMs) return;
+  const reference = isOlder ? "the record's timestamp" : 'the clock';
+  throw new RangeError(
+    `its event time ${eventTime} is ${aheadMs} ms ahead of ${reference}; if that is valid, raise the source's maxAheadMs (${maxAheadMs})`,
+  );
 }
 
 function fanOut(handlers: readonly Handler[]): Handler {

@@ -37,6 +37,8 @@ export function mapAsync(settings: AsyncMap): Operator {
 
 /** Runs calls concurrently, but one at a time for each key. Results wait for the task's next poll. */
 class OrderedCalls implements AsyncCalls {
+  readonly name: string;
+  pendingTime = Infinity;
   readonly #settings: AsyncMap;
   readonly #context: TaskContext;
   readonly #forward: Handler;
@@ -49,9 +51,10 @@ class OrderedCalls implements AsyncCalls {
   #finished: Outcome[] = [];
   #runningCount = 0;
   /** Calls that were added and whose results have not been forwarded. */
-  #heldCount = 0;
+  readonly #held = new Set<Call>();
 
   constructor(settings: AsyncMap, context: TaskContext, forward: Handler) {
+    this.name = settings.name;
     this.#settings = settings;
     this.#context = context;
     this.#forward = forward;
@@ -60,18 +63,19 @@ class OrderedCalls implements AsyncCalls {
   }
 
   get isFull(): boolean {
-    return this.#heldCount >= this.#settings.maxBuffered;
+    return this.#held.size >= this.#settings.maxBuffered;
   }
 
   get isIdle(): boolean {
-    return this.#heldCount === 0 || this.#abort.signal.aborted;
+    return this.#held.size === 0 || this.#abort.signal.aborted;
   }
 
   add(key: unknown, value: unknown, timestamp: number): void {
     const { input, headers, pending } = this.#context;
     const id = key == null ? undefined : this.#keys.encode(key);
     const call: Call = { key, value, timestamp, input, headers, id, next: undefined };
-    this.#heldCount++;
+    this.#held.add(call);
+    if (timestamp < this.pendingTime) this.#setPendingTime(timestamp);
     if (input !== undefined) pending.retain(input);
     const tail = id === undefined ? undefined : this.#tails.get(id);
     if (id !== undefined) this.#tails.set(id, call);
@@ -83,18 +87,23 @@ class OrderedCalls implements AsyncCalls {
   forwardFinished(): void {
     const context = this.#context;
     const finished = this.#finished;
+    if (finished.length === 0) return;
     this.#finished = [];
     for (const outcome of finished) {
       const { key, timestamp, input, headers, id, next } = outcome.call;
       context.setRecord(input, headers);
-      if ('error' in outcome) context.fail(this.#settings.name, outcome.error);
+      if ('error' in outcome) context.fail(this.name, outcome.error);
       else this.#forward(key, outcome.result, timestamp);
       // Released after forwarding, so the offset stays pending if a later operator has started a call of its own.
       if (input !== undefined) context.pending.release(input);
-      this.#heldCount--;
+      this.#held.delete(outcome.call);
       if (next !== undefined) this.#ready.add(next);
       else if (id !== undefined) this.#tails.delete(id);
     }
+    let lowest = Infinity;
+    for (const { timestamp } of this.#held) lowest = Math.min(lowest, timestamp);
+    context.setRecord(undefined);
+    this.#setPendingTime(lowest);
     this.#startReady();
   }
 
@@ -102,6 +111,12 @@ class OrderedCalls implements AsyncCalls {
     this.#abort.abort();
     this.#ready.clear();
     this.#finished = [];
+  }
+
+  /** Windows downstream close no further than this time, so a result is not late because other keys overtook it. */
+  #setPendingTime(time: number): void {
+    this.pendingTime = time;
+    this.#context.setWatermark(this.name, time);
   }
 
   #startReady(): void {

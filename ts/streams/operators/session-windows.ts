@@ -27,16 +27,17 @@ export function sessionWindows(aggregation: WindowedAggregation, gapMs: number):
       const start = Math.min(timestamp, ...near.map((session) => session.start));
       const end = Math.max(timestamp, ...near.map((session) => session.end));
       if (end < open) return context.host.dropped('late', definition.name);
-      // User code runs before the first write, so an error leaves the sessions as they were.
+      // User code and checks run before the first write, so an error leaves the sessions as they were.
       let merged: unknown = null;
       for (const session of near)
         merged = merged == null ? copy(session.value) : aggregator.merge?.(merged, copy(session.value), key);
-      const aggregate = aggregator.add(merged, value, key) ?? null;
+      const result = { start, end, value: aggregator.add(merged, value, key) ?? null, timestamp: end };
+      windows.check(keyBytes, result);
       longestMs.raise(end - start);
       // Like Kafka Streams, delete the old session first even if its bounds stay, unless it is a single point in time.
       const isInPlace = start === end;
       if (!isInPlace) for (const session of near) windows.remove(key, keyBytes, session);
-      windows.put(key, keyBytes, { start, end, value: aggregate, timestamp: end }, isInPlace ? near[0]?.value : undefined);
+      windows.put(key, keyBytes, result, isInPlace ? near[0]?.value : undefined);
     });
   };
 }

@@ -30,11 +30,12 @@ export function slidingWindows(aggregation: WindowedAggregation, sizeMs: number)
       if (time + sizeMs < open) return;
       const near = windows.endingBetween(keyBytes, Math.max(time - sizeMs, open - sizeMs - 1), time + 1 + sizeMs);
       const changes = changesFor(time, sizeMs, near).filter(({ start }) => start + sizeMs >= open);
-      // User code runs before the first write, so an error leaves the windows consistent with each other.
+      // User code and checks run before the first write, so an error leaves the windows consistent with each other.
       const results = changes.map(({ start, base }): StoredWindow => {
         const aggregate = start > time ? base?.value : aggregator.add(copy(base?.value ?? null), value, key);
         return { start, end: start + sizeMs, value: aggregate ?? null, timestamp: Math.max(time, base?.timestamp ?? 0) };
       });
+      for (const result of results) windows.check(keyBytes, result);
       for (const [index, { base, isNew }] of changes.entries()) {
         windows.put(key, keyBytes, results[index] as StoredWindow, isNew ? undefined : base?.value);
       }

@@ -34,16 +34,16 @@ export class Timeline {
   }
 
   get(slot: Slot): StoreEntry | undefined {
-    return this.#store.get(this.#keyOf(slot));
+    return this.#store.get(this.keyOf(slot));
   }
 
   put(slot: Slot, entry: StoreEntry): void {
+    this.#store.put(this.keyOf(slot), entry);
     this.#latest.raise(slot.time);
-    this.#store.put(this.#keyOf(slot), entry);
   }
 
   delete(slot: Slot): void {
-    this.#store.delete(this.#keyOf(slot));
+    this.#store.delete(this.keyOf(slot));
   }
 
   /** Returns a key's entries with `from <= time <= to`, oldest first. */
@@ -74,12 +74,12 @@ export class Timeline {
     this.#firstSegment = segment;
   }
 
-  #segmentOf(time: number): number {
-    return Math.floor(time / this.#segmentMs);
+  keyOf({ key, time, suffix }: Slot): StoreKey {
+    return encodeNumber(this.#segmentOf(time)) + sized(key) + encodeNumber(time) + encodeNumber(suffix);
   }
 
-  #keyOf({ key, time, suffix }: Slot): StoreKey {
-    return encodeNumber(this.#segmentOf(time)) + sized(key) + encodeNumber(time) + encodeNumber(suffix);
+  #segmentOf(time: number): number {
+    return Math.floor(time / this.#segmentMs);
   }
 }
 

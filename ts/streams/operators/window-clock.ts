@@ -4,18 +4,21 @@ import { Counter } from './store-layout.js';
 
 /**
  * Decides how far an operator may close its windows: up to the highest timestamp that it has seen, but not beyond the watermark
- * of any repartition topic that feeds it.
+ * of any repartition topic or `mapAsync` that feeds it.
  */
 export class WindowClock implements HeldClock {
   readonly #watermarks: Map<string, number>;
-  #lowestWatermark = -1;
+  #lowestWatermark: number;
   /** Saved, so that held windows close after a restart without another record. Undefined if no watermark applies. */
   readonly #highestSeen: Counter | undefined;
   readonly #close: (time: number) => void;
 
   /** `close` is called when a watermark moves. Its time, like that of `observe`, may be below an earlier one. */
   constructor(context: TaskContext, name: string, store: Store, close: (time: number) => void) {
-    this.#watermarks = new Map(context.clockTopics(name).map((topic) => [topic, -1]));
+    const { repartitionTopics, asyncOperators } = context.upstreamOf(name);
+    this.#watermarks = new Map(repartitionTopics.map((topic) => [topic, -1]));
+    for (const operator of asyncOperators) this.#watermarks.set(operator, Infinity);
+    this.#lowestWatermark = Math.min(...this.#watermarks.values());
     this.#close = close;
     if (this.#watermarks.size === 0) return;
     this.#highestSeen = new Counter(context, store, 'seen');
@@ -27,9 +30,9 @@ export class WindowClock implements HeldClock {
     return this.#highestSeen === undefined ? timestamp : Math.min(this.#highestSeen.raise(timestamp), this.#lowestWatermark);
   }
 
-  setWatermark(topic: string, time: number): void {
-    if (!this.#watermarks.has(topic)) return;
-    this.#lowestWatermark = Math.min(...this.#watermarks.set(topic, time).values());
+  setWatermark(source: string, time: number): void {
+    if (!this.#watermarks.has(source)) return;
+    this.#lowestWatermark = Math.min(...this.#watermarks.set(source, time).values());
     this.#close(this.observe(0));
   }
 

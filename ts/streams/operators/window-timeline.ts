@@ -50,6 +50,11 @@ export class WindowTimeline {
     return rows.map(({ time, suffix, entry }) => ({ start: suffix, end: time, value: entry.value, timestamp: entry.timestamp }));
   }
 
+  /** Throws if `put` would. */
+  check(keyBytes: StoreKey, window: StoredWindow): void {
+    this.#opened.check(this.#timeline.keyOf({ key: keyBytes, time: window.end, suffix: window.start }), window);
+  }
+
   /** `old` is undefined if the window is new. */
   put(key: unknown, keyBytes: StoreKey, { start, end, value, timestamp }: StoredWindow, old: unknown): void {
     const slot: Slot = { key: keyBytes, time: end, suffix: start };

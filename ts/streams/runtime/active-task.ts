@@ -177,11 +177,11 @@ export class ActiveTask {
     const task = this.#task;
     if (task === undefined || this.#written.size + this.watermarks.size === 0) return;
     const { plan, topics } = this.#host.context;
-    const timesOf = (times: ReadonlyMap<string, { time: number }>) =>
-      Object.fromEntries([...times].map(([topic, { time }]) => [topic, time]));
+    const timesOf = (times: ReadonlyMap<string, { time: number }>, timeMax = Infinity) =>
+      Object.fromEntries([...times].map(([topic, { time }]) => [topic, Math.min(time, timeMax)]));
     const progress: Progress = {
       offsets: Object.fromEntries(offsets.map(({ topic, offset }) => [topic, offset])),
-      written: timesOf(this.#written),
+      written: timesOf(this.#written, task.pendingTime),
       watermarks: timesOf(this.watermarks),
       awaited: Object.fromEntries([...this.watermarks.keys()].map((topic) => [topic, task.awaitedTime(topic)])),
     };
@@ -242,7 +242,8 @@ export class ActiveTask {
     const { context, wake, globalStore } = this.#host;
     return {
       partition: this.partition,
-      setsWatermarks: true,
+      hasRealClock: true,
+      limits: (topic) => context.topics.limits(topic),
       store: (spec) => this.stores.get(spec) as CachedStore,
       globalStore,
       emit: (topic, key, value, timestamp, headers, partition) => {

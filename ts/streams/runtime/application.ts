@@ -45,7 +45,7 @@ export async function start(topology: Topology, options: ApplicationOptions): Pr
     if (directory.wasDiscarded) warn({ settings }, 'rebuilding the local state, because the machine stopped while it was in use');
     const clientId = `${instanceNameOf(applicationId, directory.instanceId)}@${server.address}`;
     client = await connect(settings.bootstrap, { ...settings.client, clientId });
-    const topics = new Topics(client.admin, plan, settings);
+    const topics = new Topics(client, plan, settings);
     await topics.prepare();
     application = new Application({ settings, plan, client, topics, directory, metrics: createMetrics(applicationId) }, server);
   } catch (error) {

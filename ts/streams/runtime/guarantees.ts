@@ -7,6 +7,7 @@ import type {
   TransactionalProducer,
 } from '../../sdk/node/index.js';
 import type { Context } from './context.js';
+import type { Topics } from './topics.js';
 
 export interface Output {
   write(record: ProducerRecord): unknown;
@@ -30,7 +31,11 @@ export interface OutputListener {
 }
 
 /** Tasks write synchronously and cannot wait for space. The task runner bounds the buffer instead, by committing early. */
-const producerOptions = { maxBufferedBytes: 2 ** 31 - 1, maxBatchSize: 256 * 1024 };
+const maxBufferedBytes = 2 ** 31 - 1;
+
+function producerOptions({ batchSizeMax }: Topics) {
+  return { maxBufferedBytes, maxBatchSize: Math.max(256, Math.min(256 * 1024, batchSizeMax)) };
+}
 
 export const instanceNameOf = (applicationId: string, instanceId: string) => `${applicationId}-${instanceId}`;
 
@@ -43,10 +48,10 @@ class AtLeastOnce implements Guarantee {
   readonly #producer: Producer;
   #isClosed = false;
 
-  constructor({ client }: Context, consumer: GroupConsumer, { onDelivery, onFailed }: OutputListener) {
+  constructor({ client, topics }: Context, consumer: GroupConsumer, { onDelivery, onFailed }: OutputListener) {
     this.#consumer = consumer;
     this.#producer = client.producer({
-      ...producerOptions,
+      ...producerOptions(topics),
       onDelivery,
       onError: ({ error }) => this.#isClosed || onFailed(error),
     });
@@ -74,11 +79,11 @@ class ExactlyOnce implements Guarantee {
   readonly #producer: TransactionalProducer;
   readonly #listener: OutputListener;
 
-  constructor({ client, settings, directory }: Context, consumer: GroupConsumer, listener: OutputListener) {
+  constructor({ client, settings, directory, topics }: Context, consumer: GroupConsumer, listener: OutputListener) {
     this.#consumer = consumer;
     this.#listener = listener;
     this.#producer = client.producer({
-      ...producerOptions,
+      ...producerOptions(topics),
       transactionalId: instanceNameOf(settings.applicationId, directory.instanceId),
       transactionTimeoutMs: settings.transactionTimeoutMs,
       onDelivery: listener.onDelivery,

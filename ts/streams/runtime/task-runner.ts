@@ -1,5 +1,5 @@
 import { setImmediate as yieldToIo } from 'node:timers/promises';
-import type { BatchMetadata, GroupOffset } from '../../sdk/node/index.js';
+import { type BatchMetadata, BatchRejectedError, type GroupOffset } from '../../sdk/node/index.js';
 import type { ActiveTask } from './active-task.js';
 import { Assignment, type Input } from './assignment.js';
 import { AssignmentChangedError, type Context, isFatal, messageOf, pause, rootCauseOf } from './context.js';
@@ -219,7 +219,7 @@ export class TaskRunner {
 
   /** Throws if the instance must stop. */
   async #rollBack(thrown: unknown): Promise<void> {
-    const { metrics, settings } = this.#context;
+    const { metrics, settings, topics } = this.#context;
     const guarantee = this.#guarantee;
     this.fail(thrown);
     this.#closeTasks(() => true);
@@ -229,7 +229,10 @@ export class TaskRunner {
     this.#failure = undefined;
     this.#writtenEnds.clear();
     this.#outputSize = 0;
-    if (isFatal(error)) throw rootCauseOf(error);
+    const cause = rootCauseOf(error);
+    // With the new limits of a topic, the error policy gets the record that the broker has rejected.
+    const mayRetry = cause instanceof BatchRejectedError && (await topics.reviseLimits().catch(() => false));
+    if (isFatal(error) && !mayRetry) throw cause;
     metrics.rollbacks.add();
     settings.onEvent({ type: 'rolled-back', message: `returning to the last commit: ${messageOf(error)}`, error });
   }

@@ -1,15 +1,31 @@
-import type { Admin, TopicDetails } from '../../sdk/node/index.js';
-import type { Plan, Subtopology } from '../contract.js';
+import { isDeepStrictEqual } from 'node:util';
+import type { Admin, Client, TopicDetails } from '../../sdk/node/index.js';
+import type { Plan, Subtopology, TopicLimits } from '../contract.js';
 import { TopologyError } from '../errors.js';
 import type { Settings } from './options.js';
 
-/** Records stay until the application deletes them. Small segments let that free disk space soon. */
-const repartitionConfigs = { 'cleanup.policy': 'delete', 'retention.ms': '-1', 'segment.bytes': String(50 * 1024 * 1024) };
+const unlimited = String(2n ** 63n - 1n);
+/**
+ * Records stay until the application deletes them. Small segments let that free disk space soon. Their timestamps are event times,
+ * which the broker must neither replace nor reject.
+ */
+const repartitionConfigs = {
+  'cleanup.policy': 'delete',
+  'retention.ms': '-1',
+  'segment.bytes': String(50 * 1024 * 1024),
+  'message.timestamp.type': 'CreateTime',
+  'message.timestamp.before.max.ms': unlimited,
+  'message.timestamp.after.max.ms': unlimited,
+};
 /** The open segment is never compacted, so its size bounds the outdated records that a restore reads. */
 const compactedConfigs = { 'cleanup.policy': 'compact', 'segment.bytes': String(50 * 1024 * 1024) };
 /** Every instance reads the whole progress topic when it starts. */
 const progressConfigs = { ...compactedConfigs, 'segment.bytes': String(1024 * 1024) };
 
+/** The broker's default limits. */
+const defaultLimits = { 'max.message.bytes': '1048588', 'message.timestamp.after.max.ms': '3600000' };
+
+type Configs = Readonly<Record<string, string>>;
 type Counts = ReadonlyMap<string, number>;
 
 const taskCountOf = ({ sourceTopics }: Subtopology, counts: Counts) =>
@@ -56,14 +72,19 @@ export function partitionCounts(plan: Plan, existing: Counts): Counts {
 
 /** The topics of an application. */
 export class Topics {
+  readonly #client: Client;
   readonly #admin: Admin;
   readonly #plan: Plan;
   readonly #settings: Settings;
   #counts: Counts = new Map();
   #details = new Map<string, TopicDetails>();
+  #limits: ReadonlyMap<string, TopicLimits> = new Map();
+  /** Stands in for the configs of a topic on which the application lacks `describe-configs`. */
+  #assumedConfigs: Configs = {};
 
-  constructor(admin: Admin, plan: Plan, settings: Settings) {
-    this.#admin = admin;
+  constructor(client: Client, plan: Plan, settings: Settings) {
+    this.#client = client;
+    this.#admin = client.admin;
     this.#plan = plan;
     this.#settings = settings;
   }
@@ -89,6 +110,26 @@ export class Topics {
     return Number(configOf(this.#details.get(topic), 'delete.retention.ms'));
   }
 
+  limits(topic: string): TopicLimits | undefined {
+    return this.#limits.get(topic);
+  }
+
+  /** The largest batch that every written topic accepts. */
+  get batchSizeMax(): number {
+    return Math.min(...[...this.#limits.values()].map(({ batchSizeMax }) => batchSizeMax));
+  }
+
+  /**
+   * Call it when the broker has rejected a batch. Reads the limits again, and from now on assumes the defaults for those that it
+   * may not read. Returns whether any limit has changed.
+   */
+  async reviseLimits(): Promise<boolean> {
+    const before = this.#limits;
+    this.#assumedConfigs = defaultLimits;
+    await this.prepare();
+    return !isDeepStrictEqual(before, this.#limits);
+  }
+
   /** Creates the internal and output topics that are missing, and checks the others. */
   async prepare(): Promise<void> {
     const { subtopologies, repartitionTopics, globalTables, progressTopic } = this.#plan;
@@ -99,23 +140,30 @@ export class Topics {
     const outputs = subtopologies.flatMap((subtopology) =>
       subtopology.sinks
         .filter(({ topic }) => !counts.has(topic))
-        .map(({ topic, kind }) => {
+        .map(async ({ topic, kind }) => {
           const partitions = this.#settings.partitions ?? taskCountOf(subtopology, counts);
-          return this.#ensure(topic, partitions, kind === 'table' ? compactedConfigs : {});
+          await this.#ensure(topic, partitions, kind === 'table' ? compactedConfigs : {});
+          return this.#admin.describeTopic(topic);
         }),
     );
-    const described = Promise.all([
+    const inputsWritten = subtopologies.flatMap(({ sinks }) =>
+      sinks.filter(({ topic, kind }) => kind !== 'repartition' && counts.has(topic)),
+    );
+    const details = await Promise.all([
       ...repartitionTopics.map(({ topic }) => this.#ensureInternal(topic, counts, repartitionConfigs)),
       ...changelogs.map((topic) => this.#ensureInternal(topic, counts, compactedConfigs)),
       ...(counts.has(progressTopic) ? [this.#ensureInternal(progressTopic, counts, progressConfigs)] : []),
-      ...globals.map((topic) => this.#admin.describeTopic(topic)),
+      ...[...globals, ...inputsWritten.map(({ topic }) => topic)].map((topic) => this.#admin.describeTopic(topic)),
+      ...outputs,
     ]);
-    const [details] = await Promise.all([described, ...outputs]);
     this.#details = new Map(details.map((topic) => [topic.name, topic]));
+    const producer = this.#client.producer();
+    this.#limits = new Map(details.map((topic) => [topic.name, limitsOf(topic, this.#assumedConfigs, producer.batchSizeLimit)]));
+    producer.destroy();
     this.#counts = counts;
   }
 
-  #ensure(topic: string, partitions: number, configs: Readonly<Record<string, string>>): Promise<unknown> {
+  #ensure(topic: string, partitions: number, configs: Configs): Promise<unknown> {
     const { replicationFactor } = this.#settings;
     return this.#admin.ensureTopic(topic, { partitions, configs, ...(replicationFactor && { replicationFactor }) });
   }
@@ -140,3 +188,14 @@ export class Topics {
 }
 
 const configOf = (topic: TopicDetails | undefined, name: string) => topic?.configs.find((config) => config.name === name)?.value;
+
+function limitsOf(topic: TopicDetails, assumed: Configs, nodeSizeMax: number): TopicLimits {
+  const limit = (name: string) => Number(configOf(topic, name) ?? assumed[name] ?? Infinity);
+  const keepsTimestamps = configOf(topic, 'message.timestamp.type') !== 'LogAppendTime';
+  return {
+    batchSizeMax: Math.min(nodeSizeMax, limit('max.message.bytes')),
+    needsKeys: configOf(topic, 'cleanup.policy')?.includes('compact') === true,
+    timestampBeforeMaxMs: keepsTimestamps ? limit('message.timestamp.before.max.ms') : Infinity,
+    timestampAfterMaxMs: keepsTimestamps ? limit('message.timestamp.after.max.ms') : Infinity,
+  };
+}

@@ -19,7 +19,7 @@ type ByTopic = Readonly<Record<string, number>>;
 export interface Progress {
   /** The next offset to process in each source topic. */
   readonly offsets: ByTopic;
-  /** The highest timestamp that it has written to each watermarked topic since it started. */
+  /** The highest timestamp that it has written to each watermarked topic since it started, but at most its `pendingTime`. */
   readonly written: ByTopic;
   /** For each watermarked topic that it reads: the watermark that it has applied, and its `awaitedTime`. */
   readonly watermarks: ByTopic;

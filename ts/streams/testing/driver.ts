@@ -79,6 +79,7 @@ export class TestDriver {
     }
     for (const { topic } of this.#plan.globalTables) this.#globals.set(topic, new Map());
     this.#tasks = this.#createTasks();
+    this.#run();
   }
 
   input<Key = string, Value = unknown>(topic: string, serdes: Serdes<Key, Value> = {}): TestInput<Key, Value> {
@@ -147,8 +148,9 @@ export class TestDriver {
   /** Waits for all asynchronous calls and forwards all held updates, as a commit does. */
   async commit(): Promise<void> {
     for (let isBusy = true; isBusy; ) {
+      const hadCalls = this.#pendingTime < Infinity;
       for (const task of this.#tasks.flat()) await task.drain();
-      isBusy = this.#queue.length > 0;
+      isBusy = hadCalls || this.#queue.length > 0;
       this.#run();
     }
   }
@@ -158,6 +160,11 @@ export class TestDriver {
     await this.commit();
     for (const task of this.#tasks.flat()) task.close();
     this.#tasks = this.#createTasks();
+    this.#run();
+  }
+
+  get #pendingTime(): number {
+    return Math.min(...this.#tasks.flat().map(({ pendingTime }) => pendingTime));
   }
 
   #createTasks(): Task[][] {
@@ -203,7 +210,19 @@ export class TestDriver {
     return this.#plan.subtopologies.findIndex(({ sourceTopics }) => sourceTopics.includes(topic));
   }
 
+  /** The queue keeps records in order through repartition topics, so only unfinished calls hold a watermark back. */
   #run(): void {
+    this.#processQueue();
+    for (const { id, sourceTopics } of this.#plan.subtopologies) {
+      for (const { topic } of this.#plan.watermarkedTopics.filter((each) => sourceTopics.includes(each.topic))) {
+        const time = this.#pendingTime;
+        for (const task of this.#tasks[id] ?? []) task.setWatermark(topic, time);
+        this.#processQueue();
+      }
+    }
+  }
+
+  #processQueue(): void {
     for (let record = this.#queue.shift(); record !== undefined; record = this.#queue.shift()) {
       const task = this.#tasks[this.#readerOf(record.topic)]?.[record.partition];
       if (task === undefined) throw new Error(`partition ${record.partition} does not exist; the driver has ${this.#partitions}`);

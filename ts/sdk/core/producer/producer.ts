@@ -366,11 +366,9 @@ export class Producer<Key = Bytes, Value = Bytes> {
   }
 
   /** The largest batch that the server accepts and that fits in one message. */
-  get #batchSizeLimit(): number {
+  get batchSizeLimit(): number {
     const { limits } = this.#context.connection;
-    const batchLimit = limits?.batchSizeMax || Number.POSITIVE_INFINITY;
-    const messageLimit = (limits?.messageSizeMax || Number.POSITIVE_INFINITY) - messageOverhead;
-    return Math.min(batchLimit, messageLimit);
+    return Math.min(limits?.batchSizeMax || Infinity, (limits?.messageSizeMax || Infinity) - messageOverhead);
   }
 
   #queueFor(topic: TopicQueues, requested: number | undefined, key: Uint8Array | null): PartitionQueue {
@@ -394,7 +392,7 @@ export class Producer<Key = Bytes, Value = Bytes> {
   }
 
   #checkBatchSize(size: number, what: string): number {
-    const limit = this.#batchSizeLimit;
+    const limit = this.batchSizeLimit;
     if (size > limit)
       throw errorForName('batch-too-large', `${what} of ${size} bytes exceeds the maximum batch size of ${limit} bytes`);
     return limit;

@@ -1,0 +1,36 @@
+import type { InputRecord, TopicLimits } from '../contract.js';
+import type { RecordError } from '../errors.js';
+import { type OutputRecord, recordProblem, timestampProblem } from './limits.js';
+
+const headerOf = (name: string, value: unknown) => ({
+  name: `__streams.errors.${name}`,
+  value: Buffer.from(String(value).slice(0, 4096)),
+});
+
+/**
+ * Returns the input record with the headers that Kafka Streams adds to dead letters (KIP-1034), changed only as far as the topic's
+ * limits require. The header `omitted` lists the parts that did not fit. Returns undefined if not even the added headers fit.
+ */
+export function deadLetterOf(
+  input: InputRecord | undefined,
+  { cause, message, operator, topic, partition, offset }: RecordError,
+  limits: TopicLimits | undefined,
+  now: number,
+): OutputRecord | undefined {
+  const exception = cause instanceof Error ? cause.name : typeof cause;
+  const details = Object.entries({ exception, message, operator, topic, partition, offset });
+  const added = details.flatMap(([name, value]) => (value === undefined ? [] : [headerOf(name, value)]));
+  const { key = null, value = null, timestamp = -1, headers = [] } = input ?? {};
+  const substituteKey = limits?.needsKeys ? Buffer.from(`${topic ?? operator}-${partition}-${offset ?? now}`) : null;
+  const whole: OutputRecord = {
+    key: key ?? substituteKey,
+    value,
+    timestamp: timestamp >= 0 && timestampProblem(timestamp, limits, now) === undefined ? timestamp : now,
+    headers: [...headers, ...added],
+  };
+  return [
+    whole,
+    { ...whole, value: null, headers: [...whole.headers, headerOf('omitted', 'value')] },
+    { ...whole, key: substituteKey, value: null, headers: [...added, headerOf('omitted', 'key,value,headers')] },
+  ].find((record) => recordProblem(record, limits, now) === undefined);
+}

@@ -1,0 +1,50 @@
+import { type ConsumerHeader, maxRecordSize } from '../../sdk/node/index.js';
+import type { TopicLimits } from '../contract.js';
+
+// The broker rejects a whole batch, long after the input record that caused it was processed, and would reject it again after
+// every restart. So each record is checked before it is written, while the error policy can still handle its input.
+
+export interface OutputRecord {
+  readonly key: Uint8Array | null;
+  readonly value: Uint8Array | null;
+  readonly timestamp: number;
+  readonly headers: readonly ConsumerHeader[];
+}
+
+/** The most that a batch of one record adds to the record's key, value and headers: the batch header and the record's fields. */
+const batchOverhead = 61 + maxRecordSize(null, null);
+const headerOverhead = 10;
+
+/** The bytes that are left for the key, value and headers of one record. */
+export const payloadSizeMax = (limits: TopicLimits | undefined) => (limits?.batchSizeMax ?? Infinity) - batchOverhead;
+
+export function sizeProblem(size: number, limits: TopicLimits | undefined): string | undefined {
+  if (size <= payloadSizeMax(limits)) return undefined;
+  const settings = "the topic's max.message.bytes and the nodes' message-size-max";
+  return `it has ${size} bytes, and ${settings} leave room for ${payloadSizeMax(limits)}`;
+}
+
+export function timestampProblem(timestamp: number, limits: TopicLimits | undefined, now: number): string | undefined {
+  if (limits === undefined) return undefined;
+  const { timestampAfterMaxMs: afterMs, timestampBeforeMaxMs: beforeMs } = limits;
+  if (timestamp - now > afterMs)
+    return `its timestamp is ${timestamp - now} ms in the future, and message.timestamp.after.max.ms is ${afterMs}`;
+  if (now - timestamp > beforeMs)
+    return `its timestamp is ${now - timestamp} ms in the past, and message.timestamp.before.max.ms is ${beforeMs}`;
+  return undefined;
+}
+
+/** Returns why the broker would reject the record, if it would. */
+export function recordProblem(record: OutputRecord, limits: TopicLimits | undefined, now: number): string | undefined {
+  const { key, value, timestamp, headers } = record;
+  if (key === null && limits?.needsKeys) return 'it has no key, and the topic is compacted';
+  let size = (key?.length ?? 0) + (value?.length ?? 0);
+  for (const header of headers) size += headerOverhead + Buffer.byteLength(header.name) + (header.value?.length ?? 0);
+  return sizeProblem(size, limits) ?? timestampProblem(timestamp, limits, now);
+}
+
+/** The message has the start of the key, because a window's final result has no input record of its own. */
+export function unwritable(topic: string, key: Uint8Array | null, problem: string): RangeError {
+  const keyText = key === null ? '' : ` with the key ${JSON.stringify(Buffer.from(key.subarray(0, 100)).toString())}`;
+  return new RangeError(`cannot write a record${keyText} to ${topic}: ${problem}`);
+}
