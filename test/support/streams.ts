@@ -32,6 +32,7 @@ export class StreamsFixture {
   static readonly #open: StreamsFixture[] = [];
   readonly client: Client;
   readonly gateway: string;
+  readonly kafka: string;
   readonly stateDirectory: string;
   readonly events: ApplicationEvent[] = [];
   readonly #applications: Application[] = [];
@@ -50,20 +51,21 @@ export class StreamsFixture {
   /** `topics` gives the partition count of each. */
   static async create(topics: Readonly<Record<string, number>>, isSecured = false): Promise<StreamsFixture> {
     const directory = await newDirectory();
-    const { gateway } = await startNode(join(directory, 'node'), [
+    const { gateway, kafka } = await startNode(join(directory, 'node'), [
       ...smallInternalTopics,
       ...(isSecured ? await securityOptions() : []),
     ]);
     const client = await connect(gateway, { auth: isSecured ? { username: 'admin', password } : undefined });
-    const fixture = new StreamsFixture(client, gateway, join(directory, 'state'));
+    const fixture = new StreamsFixture(client, gateway, kafka, join(directory, 'state'));
     StreamsFixture.#open.push(fixture);
     for (const [name, partitions] of Object.entries(topics)) await fixture.client.admin.createTopic(name, { partitions });
     return fixture;
   }
 
-  private constructor(client: Client, gateway: string, stateDirectory: string) {
+  private constructor(client: Client, gateway: string, kafka: string, stateDirectory: string) {
     this.client = client;
     this.gateway = gateway;
+    this.kafka = kafka;
     this.stateDirectory = stateDirectory;
   }
 

@@ -1,6 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { type Application, RecordError, serdes, Topology, tumbling } from '../../../ts/streams/index.js';
@@ -378,4 +379,22 @@ test('the program in running.md keeps its state through kill -9, ends on SIGTERM
   await fixture.client.admin.createPartitions('word-count-lines-group-repartition', 5);
   expect(await third.exited).toEqual([1, null]);
   expect(third.output).toContain('millrace streams reset word-count');
+});
+
+test('Streams and a Connect worker say that they do not run against a Kafka port', long, async () => {
+  const fixture = await StreamsFixture.create({ lines: 1 });
+  const hint = "Streams, Connect and the CLI need Millrace's gateway, and do not run against Apache Kafka";
+  const started = fixture.start(wordCount(), { bootstrap: fixture.kafka, client: { connectTimeoutMs: 200 } });
+  await expect(started).rejects.toThrow(`${fixture.kafka} is a Kafka port, not a Millrace gateway (the SDK, ${hint})`);
+  // Like Apache Kafka, this answers ApiVersions and knows of no gateway.
+  const kafka = createServer((socket) => {
+    socket.on('error', () => undefined);
+    socket.once('data', (request: Buffer) =>
+      socket.end(request[0] === 0 ? Buffer.concat([Buffer.of(0, 0, 0, 4), request.subarray(8, 12)]) : ''),
+    );
+  }).listen(0, '127.0.0.1');
+  await once(kafka, 'listening');
+  const bootstrap = `127.0.0.1:${(kafka.address() as AddressInfo).port}`;
+  const { stderr } = await runCommand(['connect', '--bootstrap', bootstrap]).finally(() => kafka.close());
+  expect(stderr).toContain(hint);
 });

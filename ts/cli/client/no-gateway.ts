@@ -1,9 +1,9 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { formatAddress, parseAddress } from '../../model/quantities.js';
+import { apacheKafkaHint, findGatewayViaKafka } from '../../sdk/node/kafka-port.js';
 import { dataDirectory } from '../settings.js';
 import { defaultGateway, type GatewayAddress } from './bootstrap.js';
-import { findGatewayViaKafka } from './kafka-port.js';
 import { type ProbeResult, probe } from './probe.js';
 
 /** Builds the message that explains why an address is not a usable gateway, and what to try instead. */
@@ -51,7 +51,8 @@ function describeProbeResult(
 
 function defaultHint(kind: ProbeResult['kind']): string {
   if (kind === 'unreachable') return 'start a node with: millrace start';
-  return `a node prints its gateway address when it is ready (default: ${defaultGateway})`;
+  const hint = `a node prints its gateway address when it is ready (default: ${defaultGateway})`;
+  return kind === 'kafka' ? `${apacheKafkaHint}; ${hint}` : hint;
 }
 
 /**

@@ -1,9 +1,9 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { connect } from 'node:tls';
 import { rejectedHeader } from '../../model/rejected-header.js';
+import { speaksKafka } from '../../sdk/node/kafka-port.js';
 import type { GatewayAddress } from './bootstrap.js';
 import { requestGateway } from './http-request.js';
-import { speaksKafka } from './kafka-port.js';
 import { accessErrorIn, parseJsonObject } from './rest.js';
 
 /** The kind of service found at an address. */

@@ -1,4 +1,4 @@
-import { type AvroType, nameOf, parseAvro } from '../../sdk/registry/formats/avro/types.js';
+import { type AvroType, logicalOf, nameOf, parseAvro } from '../../sdk/registry/formats/avro/types.js';
 import type { SchemaSource } from '../../sdk/registry/formats/format.js';
 import { type ProtoField, type ProtoMessage, parseProtobuf } from '../../sdk/registry/formats/protobuf/types.js';
 import type { SchemaType } from '../../sdk/registry/node.js';
@@ -32,6 +32,7 @@ function declareAvro(declarations: Declarations, source: SchemaSource, options: 
   const wrapped = (branch: AvroType) =>
     branch.kind === 'null' ? 'null' : `{ ${propertyName(nameOf(branch))}: ${typeOf(branch)} }`;
   const bodyOf = (type: AvroType): string => {
+    if (logicalOf(type) !== undefined) return 'string';
     switch (type.kind) {
       case 'record':
         return objectOf([...type.fields.values()].map((field) => ({ ...field, type: typeOf(field.type) })));

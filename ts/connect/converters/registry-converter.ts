@@ -48,7 +48,7 @@ export class RegistryConverter implements Converter {
 
   constructor(options: RegistryConverterOptions) {
     this.#options = options;
-    this.#deserialize = options.registry.deserializer();
+    this.#deserialize = options.registry.deserializer({ logicalTypes: false });
     this.#textOf = perSchema((schema) => options.mapping.write(this.#storedForm(schema)));
   }
 

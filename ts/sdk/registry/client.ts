@@ -5,7 +5,7 @@ import { createDeserializer, type DeserializerOptions, deserializerShape, type S
 import { schemaOf } from './schema.js';
 import { createSerializer, type SchemaSerializer, type SerializerOptions, serializerShape } from './serializer.js';
 
-export type SerdeOptions = SerializerOptions & Pick<DeserializerOptions, 'longs'>;
+export type SerdeOptions = SerializerOptions & Pick<DeserializerOptions, 'longs' | 'logicalTypes'>;
 
 export interface SchemaSerde<T> {
   readonly serialize: SchemaSerializer<T>;
@@ -31,7 +31,8 @@ export class SchemaRegistry extends RegistryApi {
    * subject are fetched now, because a state store on disk may hold any of them.
    */
   async serde<T = unknown>(options: SerdeOptions): Promise<SchemaSerde<T>> {
-    checkOptions('serde', options, { ...serializerShape, longs: deserializerShape.longs });
+    const { longs, logicalTypes } = deserializerShape;
+    checkOptions('serde', options, { ...serializerShape, longs, logicalTypes });
     const serialize = await createSerializer<T>(this, options);
     const decoders = new Decoders(this, options, serialize.schema);
     for (const version of await this.listVersions(serialize.subject, { deleted: true })) {

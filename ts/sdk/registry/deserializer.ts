@@ -21,6 +21,7 @@ export const deserializerShape: Shape<DeserializerOptions> = {
   readerSchema: anObject,
   longs: oneOf('bigint', 'number'),
   json: aBoolean,
+  logicalTypes: aBoolean,
 };
 
 /** Reads values of any registered schema. Null stays null. A value that cannot be read throws a `CorruptDataError`. */

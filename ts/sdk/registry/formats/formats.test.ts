@@ -63,13 +63,98 @@ describe('Avro', () => {
       colors: fc.dictionary(fc.constantFrom('', 'a', 'é'), fc.array(color)),
       either: fc.constantFrom(null, { int: 1 }, { long: 1 }),
     });
-    const [theirs, ours] = [avsc.Type.forSchema(schema as avsc.Schema), codec(avro, schema, { longs: 'number' })];
+    const [theirs, ours] = [
+      avsc.Type.forSchema(schema as avsc.Schema),
+      codec(avro, schema, { longs: 'number', logicalTypes: false }),
+    ];
     fc.assert(
       fc.property(values, (value) => {
         expect(hex(ours.encode(value))).toBe(hex(theirs.toBuffer(value)));
         expect(ours.roundTrip(value)).toEqual(value);
       }),
     );
+  });
+
+  describe('logical types', () => {
+    const logical = (type: string, logicalType: string, more = {}) => ({ type, logicalType, ...more });
+    const decimal = (precision: number, scale: number) => logical('bytes', 'decimal', { precision, scale });
+    const fixedDecimal = logical('fixed', 'decimal', { name: 'Money', size: 4, precision: 9, scale: 2 });
+    const [date, millis, micros] = [
+      logical('int', 'date'),
+      logical('long', 'timestamp-millis'),
+      logical('long', 'timestamp-micros'),
+    ];
+    const uuid = '123e4567-e89b-12d3-a456-426614174000';
+
+    test.each<[object, string, unknown]>([
+      [decimal(10, 2), '19.99', Uint8Array.of(0x07, 0xcf)],
+      [decimal(10, 2), '-0.01', Uint8Array.of(0xff)],
+      [decimal(10, 0), '128', Uint8Array.of(0, 0x80)],
+      [decimal(10, 0), '-128', Uint8Array.of(0x80)],
+      [decimal(2, 2), '0.00', Uint8Array.of(0)],
+      [fixedDecimal, '-19.99', Uint8Array.of(0xff, 0xff, 0xf8, 0x31)],
+      [date, '2024-01-31', 19_753],
+      [date, '1969-12-31', -1],
+      [logical('int', 'time-millis'), '23:59:59.500', 86_399_500],
+      [logical('long', 'time-micros'), '00:00:00.000001', 1n],
+      [millis, '2024-01-31T00:00:00.007Z', 1_706_659_200_007n],
+      [millis, '9223372036854775807', 2n ** 63n - 1n],
+      [micros, '1969-12-31T23:59:59.999999Z', -1n],
+      [logical('long', 'timestamp-nanos'), '2262-04-11T23:47:16.854775807Z', 2n ** 63n - 1n],
+      [logical('long', 'local-timestamp-micros'), '2024-01-31T00:00:00.000001', 1_706_659_200_000_001n],
+      [logical('string', 'uuid'), uuid, uuid],
+      [logical('fixed', 'uuid', { name: 'Id', size: 16 }), uuid, new Uint8Array(Buffer.from(uuid.replaceAll('-', ''), 'hex'))],
+    ])('%j holds %s', (schema, text, underlying) => {
+      const bytes = codec(avro, { ...schema, logicalType: undefined }).encode(underlying);
+      for (const { encode, decode } of [codec(avro, schema), codec(avro, schema, { json: true })])
+        expect([decode(bytes), encode(text), encode(underlying)]).toEqual([text, bytes, bytes]);
+      expect(codec(avro, schema, { logicalTypes: false }).decode(bytes)).toEqual(underlying);
+    });
+
+    test('every stored value is written again unchanged', () => {
+      const longs = ['time-micros', 'timestamp-millis', 'timestamp-micros', 'local-timestamp-millis', 'local-timestamp-nanos'];
+      const anyLong = fc.tuple(int64, fc.bigInt(0n, 40n)).map(([value, shift]) => value >> shift);
+      const cases: [object, fc.Arbitrary<unknown>][] = [
+        ...longs.map((name): [object, typeof anyLong] => [logical('long', name), anyLong]),
+        [date, anyLong.map((value) => value >> 32n)],
+        [{ ...fixedDecimal, size: 16, precision: 39 }, fc.uint8Array({ minLength: 16, maxLength: 16 })],
+      ];
+      for (const [schema, values] of cases) {
+        const { encode, decode } = codec(avro, schema);
+        fc.assert(fc.property(values, (value) => hex(encode(decode(encode(value)))) === hex(encode(value))));
+      }
+    });
+
+    test.each<[object, unknown, string]>([
+      [decimal(10, 2), '19.999', 'at most 2 digits after the point'],
+      [decimal(4, 2), '100', 'at most 2 digits before the point'],
+      [decimal(30, 20), 0.1 + 0.2, 'may have been rounded'],
+      [decimal(10, 2), 'B88=', 'a decimal such as'],
+      [{ ...fixedDecimal, size: 1 }, '1.28', '1 bytes'],
+      [millis, '2024-01-31T00:00:00.0001Z', 'at most 3 digits'],
+      [millis, '2024-01-31T00:00:00', 'a timestamp such as'],
+      [date, '2023-02-30', 'a date such as'],
+      [date, new Date(1), 'an integer'],
+    ])('%j rejects %s', (schema, value, message) => {
+      expect(() => codec(avro, schema).encode(value)).toThrow(message);
+    });
+
+    test('accepts numbers, Dates and time zones, and reads defaults and unions', () => {
+      const fields = { price: decimal(10, 2), at: ['null', micros], either: ['string', millis] };
+      const schema = record('Order', fields, { name: 'tax', type: decimal(10, 2), default: '\u0007\u00cf' });
+      expect(codec(avro, schema).roundTrip({ price: 19.9, at: '1970-01-01T01:00:00+01:00', either: new Date(5) })).toEqual({
+        price: '19.90',
+        at: '1970-01-01T00:00:00.000000Z',
+        either: { long: '1970-01-01T00:00:00.005Z' },
+        tax: '19.99',
+      });
+    });
+
+    test('a reader with another scale or unit gets the same amount or time', () => {
+      expect(codec(avro, decimal(10, 2), { reader: decimal(12, 4) }).roundTrip('19.99')).toBe('19.99');
+      expect(codec(avro, millis, { reader: micros }).roundTrip(1000)).toBe('1970-01-01T00:00:01.000Z');
+      expect(() => codec(avro, date, { reader: millis }).roundTrip(1)).toThrow('a date cannot be read as a timestamp');
+    });
   });
 
   test('never rounds a long', () => {

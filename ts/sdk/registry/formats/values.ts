@@ -9,6 +9,8 @@ export interface ValueOptions {
   readonly longs?: 'bigint' | 'number' | undefined;
   /** Uses values that JSON can hold. Longs are numbers, or strings beyond 2^53. Bytes (in base64), NaN and infinities are strings. */
   readonly json?: boolean | undefined;
+  /** Whether Avro's decimals, dates, times, timestamps and UUIDs are read as strings, and not as their underlying types. Default: true. */
+  readonly logicalTypes?: boolean | undefined;
 }
 
 export type Fields = Record<string, unknown>;

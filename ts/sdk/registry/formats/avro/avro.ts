@@ -2,14 +2,18 @@ import { ByteReader, ByteWriter } from '../binary.js';
 import type { Format } from '../format.js';
 import { expectBytes } from '../values.js';
 import { Resolver } from './decode.js';
-import { AvroWriter } from './encode.js';
+import { AvroWriter, toUnderlying } from './encode.js';
 import { parseAvro } from './types.js';
 
 /** If the whole schema is `"bytes"`, Confluent's serializers leave out the size that Avro would write. So does this. */
 export const avro: Format = {
   encoder(source, options) {
     const type = parseAvro(source);
-    if (type.kind === 'bytes') return { recordName: undefined, encode: (out, value) => out.bytes(expectBytes(value, options)) };
+    if (type.kind === 'bytes')
+      return {
+        recordName: undefined,
+        encode: (out, value) => out.bytes(expectBytes(toUnderlying(type, value, options), options)),
+      };
     return {
       recordName: 'name' in type ? type.name : undefined,
       encode: (out, value) => new AvroWriter(out, options).write(type, value),

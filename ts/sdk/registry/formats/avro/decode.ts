@@ -1,7 +1,7 @@
 import { ByteReader } from '../binary.js';
 import { type Fields, inField, presentBytes, presentFloat, presentLong, setField, type ValueOptions } from '../values.js';
 import { encodedDefault } from './encode.js';
-import { type AvroEnum, type AvroField, type AvroRecord, type AvroType, type AvroUnion, nameOf } from './types.js';
+import { type AvroEnum, type AvroField, type AvroRecord, type AvroType, type AvroUnion, logicalOf, nameOf } from './types.js';
 
 // Avro's binary decoding and schema resolution. The parts of a schema are resolved when data first reaches them. That handles
 // recursive types, and a union branch that the reader lacks fails only the values that use it, as the specification requires.
@@ -52,6 +52,8 @@ export class Resolver {
     if (!isSameType(writer, reader) && !isPromotable(writer, reader))
       throw new Error(`${nameOf(writer)} cannot be read as ${nameOf(reader)}`);
     const options = this.#options;
+    const readLogical = options.logicalTypes === false ? undefined : logicalReader(writer, reader);
+    if (readLogical !== undefined) return readLogical;
     switch (reader.kind) {
       case 'null':
         return () => null;
@@ -104,7 +106,7 @@ export class Resolver {
     const steps = [...writer.fields.values()].map(({ name, type }) => {
       const target = reader.fields.get(name) ?? [...unwritten].find(({ aliases }) => aliases.includes(name));
       if (target === undefined) {
-        this.#skipper ??= new Resolver({});
+        this.#skipper ??= new Resolver({ logicalTypes: false });
         return { name, read: this.#skipper.resolve(type, type), isKept: false };
       }
       unwritten.delete(target);
@@ -142,6 +144,24 @@ function recordReader(steps: readonly FieldStep[]): Read {
     }
     input.leave();
     return fields;
+  };
+}
+
+/** Uses the writer's scale or unit, so that a reader with another one gets the same amount or time. */
+function logicalReader(writer: AvroType, reader: AvroType): Read | undefined {
+  const wanted = logicalOf(reader);
+  if (wanted === undefined) return undefined;
+  const { family, present } = logicalOf(writer) ?? wanted;
+  if (family !== wanted.family) throw new Error(`a ${family} cannot be read as a ${wanted.family}`);
+  const readUnderlying = (input: ByteReader) => {
+    if (writer.kind === 'int') return readInt(input);
+    return writer.kind === 'long' ? input.zigzag() : input.bytes('size' in writer ? writer.size : input.zigzag());
+  };
+  return (input) => {
+    const text = present(readUnderlying(input) as never);
+    // With a large scale, one byte becomes thousands of digits.
+    input.countValues(text.length >> 6);
+    return text;
   };
 }
 

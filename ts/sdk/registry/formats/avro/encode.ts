@@ -16,7 +16,7 @@ import {
   mismatch,
   type ValueOptions,
 } from '../values.js';
-import { type AvroField, type AvroRecord, type AvroType, type AvroUnion, nameOf } from './types.js';
+import { type AvroField, type AvroRecord, type AvroType, type AvroUnion, logicalOf, nameOf } from './types.js';
 
 interface EncodeOptions extends ValueOptions {
   /** The value is a default from a schema, where bytes are Latin-1 strings and unions are never wrapped. */
@@ -41,6 +41,12 @@ export function encodedDefault(field: AvroField): Uint8Array {
   return bytes;
 }
 
+/** A default is always written as the underlying type. */
+export function toUnderlying(type: AvroType, value: unknown, { isDefault }: EncodeOptions): unknown {
+  const logical = isDefault ? undefined : logicalOf(type);
+  return logical === undefined ? value : logical.toUnderlying(value);
+}
+
 /** Writes one value in Avro's binary encoding. */
 export class AvroWriter {
   readonly #out: ByteWriter;
@@ -52,8 +58,9 @@ export class AvroWriter {
     this.#options = options;
   }
 
-  write(type: AvroType, value: unknown): unknown {
+  write(type: AvroType, given: unknown): unknown {
     const [out, options] = [this.#out, this.#options];
+    const value = toUnderlying(type, given, options);
     switch (type.kind) {
       case 'null':
         return value === null || value === undefined || mismatch('null', value);

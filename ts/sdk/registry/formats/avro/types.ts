@@ -1,9 +1,9 @@
 import { describe } from '../../../core/arguments.js';
 import type { SchemaSource } from '../format.js';
 import { expectArray, expectObject, expectString, type Fields, inField } from '../values.js';
+import { type LogicalType, logicalTypeOf } from './logical.js';
 
-// Parses Avro schemas into a graph of types. The registry validates schemas, so this checks only what it needs. A logical type is
-// treated as its underlying type.
+// Parses Avro schemas into a graph of types. The registry validates schemas, so this checks only what it needs.
 
 const primitives = ['null', 'boolean', 'int', 'long', 'float', 'double', 'bytes', 'string'] as const;
 
@@ -22,7 +22,8 @@ export interface AvroField extends Named {
 
 export type AvroRecord = Named & { readonly kind: 'record'; readonly fields: Map<string, AvroField> };
 export type AvroEnum = Named & { readonly kind: 'enum'; readonly symbols: readonly string[]; readonly default: unknown };
-type AvroFixed = Named & { readonly kind: 'fixed'; readonly size: number };
+type Annotated = { readonly logical?: LogicalType | undefined };
+type AvroFixed = Named & Annotated & { readonly kind: 'fixed'; readonly size: number };
 
 export interface AvroUnion {
   readonly kind: 'union';
@@ -32,7 +33,7 @@ export interface AvroUnion {
 }
 
 export type AvroType =
-  | { readonly kind: (typeof primitives)[number] }
+  | (Annotated & { readonly kind: (typeof primitives)[number] })
   | { readonly kind: 'array' | 'map'; readonly items: AvroType }
   | AvroRecord
   | AvroEnum
@@ -40,6 +41,7 @@ export type AvroType =
   | AvroUnion;
 
 export const nameOf = (type: AvroType) => ('name' in type ? type.name : type.kind);
+export const logicalOf = (type: AvroType) => ('logical' in type ? type.logical : undefined);
 
 export function parseAvro({ text, references }: SchemaSource): AvroType {
   const parser = new Parser();
@@ -95,12 +97,14 @@ class Parser {
         });
       case 'fixed':
         if (!Number.isInteger(json['size'])) throw new Error(`the size of ${named().name} is not an integer`);
-        return this.#define({ kind: 'fixed', ...named(), size: Number(json['size']) });
+        return this.#define({ kind: 'fixed', ...named(), size: Number(json['size']), logical: logicalTypeOf(json) });
       case 'record':
       case 'error':
         return this.#parseRecord(named(), expectArray(json['fields']).map(expectObject));
-      default:
-        return this.parse(json['type'], namespace);
+      default: {
+        const [type, logical] = [this.parse(json['type'], namespace), logicalTypeOf(json)];
+        return logical === undefined ? type : ({ ...type, logical } as AvroType);
+      }
     }
   }
 

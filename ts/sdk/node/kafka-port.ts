@@ -8,6 +8,9 @@ const timeoutMs = 3_000;
 const responseSizeMax = 64 << 10;
 const correlationId = 0x6d72;
 
+export const apacheKafkaHint =
+  "the SDK, Streams, Connect and the CLI need Millrace's gateway, and do not run against Apache Kafka";
+
 /** Checks for a Kafka listener by sending ApiVersions, as every Kafka client does first. */
 export async function speaksKafka(address: Address, signal?: AbortSignal): Promise<boolean> {
   return (await sendRequest(address, 18, 0, Buffer.alloc(0), signal)) !== undefined;
