@@ -26,7 +26,8 @@ export type InboxItem =
 
 /** A consumer's FIFO queue of unread pushes, events and failures. Its size is bounded by the credit granted to the server. */
 export class Inbox {
-  #items: InboxItem[] = [];
+  /** The slots before `#head` are cleared. A push can hold a megabyte, and with a backlog the queue is never empty. */
+  #items: (InboxItem | undefined)[] = [];
   #head = 0;
   #size = 0;
   #wake: (() => void) | undefined;
@@ -45,11 +46,8 @@ export class Inbox {
   take(): InboxItem | undefined {
     const item = this.#items[this.#head];
     if (item === undefined) return undefined;
-    this.#head++;
-    if (this.#head === this.#items.length) {
-      this.#items = [];
-      this.#head = 0;
-    } else if (this.#head >= 1024) {
+    this.#items[this.#head++] = undefined;
+    if (this.#head === this.#items.length || this.#head >= 1024) {
       this.#items = this.#items.slice(this.#head);
       this.#head = 0;
     }
@@ -63,9 +61,10 @@ export class Inbox {
   }
 
   removeOwnedBy(owner: ItemOwner): void {
-    this.#items = this.#items.slice(this.#head).filter((item) => item.owner !== owner);
+    const kept = [...this.queued()].filter((item) => item.owner !== owner);
+    this.#items = kept;
     this.#head = 0;
-    this.#size = this.#items.reduce((sum, item) => sum + (item.kind === 'push' ? item.push.batches.length : 0), 0);
+    this.#size = kept.reduce((sum, item) => sum + (item.kind === 'push' ? item.push.batches.length : 0), 0);
   }
 
   /** Resolves when an item is added or `notify` is called. */
