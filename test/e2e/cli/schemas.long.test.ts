@@ -93,6 +93,21 @@ test.each(schemaTypes)('%s: produce encodes keys and values, and stops at a line
   expect(await out([...consume, '--raw'])).not.toContain('decoded');
 });
 
+const price = { type: 'bytes', logicalType: 'decimal', precision: 10, scale: 2 };
+
+test("produce and consume use the text of Avro's logical types", async () => {
+  const { out } = commandsAt(gateway);
+  const fields = [
+    { name: 'price', type: price },
+    { name: 'at', type: { type: 'long', logicalType: 'timestamp-micros' } },
+  ];
+  await registry.register('sales-value', { type: 'AVRO', schema: { type: 'record', name: 'Sale', fields } });
+  const sale = { price: '19.99', at: '2024-01-31T23:59:59.000001Z' };
+  await out(['produce', 'sales', '--subject', 'sales-value'], JSON.stringify(sale));
+  const consumed = await out(['consume', 'sales', '--from', 'beginning', '--max', '1', '--json']);
+  expect(jsonLinesOf(consumed)).toMatchObject([{ decodedValue: sale }]);
+});
+
 test('the compiler accepts deserialized values as the generated types, and rejects other values', async () => {
   const fields = [{ name: 'item', type: ['null', 'long', 'bytes', { type: 'array', items: ['null', 'Order'] }] }];
   const item = { type: 'array', items: [{ const: 'a' }, { oneOf: [{ $ref: '#' }, { type: 'null' }] }] };
@@ -106,6 +121,7 @@ test('the compiler accepts deserialized values as the generated types, and rejec
       { item: ['a', { 'a-b': 1 }] },
     ],
     [await orderSchema(registry, 'PROTOBUF'), {}],
+    [{ type: 'AVRO', schema: { type: 'record', name: 'Order', fields: [{ name: 'item', type: price }] } }, { item: '19.99' }],
   ];
   for (const type of schemaTypes) cases.push([await orderSchema(registry, type), order]);
   const files: string[] = [];

@@ -114,7 +114,7 @@ export class Topics {
     return this.#limits.get(topic);
   }
 
-  /** The largest batch that every written topic accepts. */
+  /** The largest batch that all these topics accept. */
   get batchSizeMax(): number {
     return Math.min(...[...this.#limits.values()].map(({ batchSizeMax }) => batchSizeMax));
   }

@@ -134,6 +134,7 @@ describe('Avro', () => {
       [millis, '2024-01-31T00:00:00.0001Z', 'at most 3 digits'],
       [millis, '2024-01-31T00:00:00', 'a timestamp such as'],
       [date, '2023-02-30', 'a date such as'],
+      [date, '20240131', 'a date such as'],
       [date, new Date(1), 'an integer'],
     ])('%j rejects %s', (schema, value, message) => {
       expect(() => codec(avro, schema).encode(value)).toThrow(message);

@@ -103,21 +103,23 @@ function temporal(family: TemporalFamily, digits: number): LogicalType {
   const { before, after, example } = temporalForms[family];
   const perSecond = 10n ** BigInt(digits);
   const secondsPerUnit = family === 'date' ? secondsPerDay : 1;
+  const present = (underlying: Long) => {
+    const units = BigInt(underlying);
+    const fraction = ((units % perSecond) + perSecond) % perSecond;
+    const seconds = Number((units - fraction) / perSecond) * secondsPerUnit;
+    const date = new Date(seconds * 1000);
+    if (Number.isNaN(date.getTime()) || (family === 'time' && (seconds < 0 || seconds >= secondsPerDay))) return String(units);
+    const text = date.toISOString().replace('.000', digits === 0 ? '' : `.${String(fraction).padStart(digits, '0')}`);
+    return text.slice(before.length, text.length - after.length);
+  };
   return {
     family,
-    present(underlying: Long) {
-      const units = BigInt(underlying);
-      const fraction = ((units % perSecond) + perSecond) % perSecond;
-      const seconds = Number((units - fraction) / perSecond) * secondsPerUnit;
-      const date = new Date(seconds * 1000);
-      if (Number.isNaN(date.getTime()) || (family === 'time' && (seconds < 0 || seconds >= secondsPerDay))) return String(units);
-      const text = date.toISOString().replace('.000', digits === 0 ? '' : `.${String(fraction).padStart(digits, '0')}`);
-      return text.slice(before.length, text.length - after.length);
-    },
+    present,
     toUnderlying(given) {
       const value = given instanceof Date && family === 'timestamp' ? given.toISOString() : given;
       if (typeof value !== 'string') return value;
-      if (/^-?\d{1,19}$/.test(value)) return BigInt(value);
+      // Other digits, such as "20240131", are more likely a date in another format.
+      if (/^-?\d{1,19}$/.test(value) && present(BigInt(value)) === value) return BigInt(value);
       const [, local = '', fraction = '', zone] = timestampPattern.exec(before + value + after) ?? [];
       const seconds = Date.parse(local + zone) / 1000;
       // Date.parse takes February 30 for a day in March.
