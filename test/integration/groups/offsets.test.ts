@@ -225,5 +225,6 @@ test('a commit of thousands of offsets reports each in its place, and stores the
   });
   const codes = topics.flatMap(({ partitions }) => partitions.map(({ errorCode }) => errorCode));
   expect(codes).toEqual(partitions.map(({ partitionIndex }) => (partitionIndex === 3 ? 3 : 0)));
-  expect((await consumer.fetch('orders', [0, 1, 2])).map(([, offset]) => offset)).toEqual([2996, 2997, 2998]);
+  const fetched = (await consumer.fetch('orders', [0, 1, 2])) as readonly unknown[][];
+  expect(fetched.map(([, offset]) => offset)).toEqual([2996, 2997, 2998]);
 });
