@@ -274,12 +274,14 @@ export class KafkaServer implements NetEvents, TrafficSource {
     const sequenceGuard = new ProducerSequenceGuard(clock, (isBroken) =>
       isBroken ? this.fastPath?.forceSlowPath(number) : this.fastPath?.admit(number),
     );
+    // A request may continue after its connection has closed. A grant that it made then would never be removed.
+    const principalOf = () => (this.#connections.has(number) ? identity.principal : undefined);
     const context = {
       operations,
       listener: { protocol, index, advertised },
       clientHost: transport.host,
       identity,
-      grants: this.fastPath?.grants.of({ protocol: 'kafka', number }, () => identity.principal) ?? noGrants,
+      grants: this.fastPath?.grants.of({ protocol: 'kafka', number }, principalOf) ?? noGrants,
       throttle: this.#throttleOf(number),
       assignment: new VisibleAssignment(),
       fetchSession: this.fastPath?.fetchSessionOf(number) ?? new FetchSession(undefined, number),
