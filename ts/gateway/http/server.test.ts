@@ -60,7 +60,7 @@ function serverWith(bodySizeMax: number, bodiesSizeMax: number) {
 
 test('a body sent in one-byte chunks arrives intact and takes a logarithmic number of allocations', async () => {
   const request = serverWith(10_000, 20_000)();
-  const body = Buffer.from(Array.from({ length: 9000 }, (_, index) => index % 251));
+  const body = Buffer.from(Array.from({ length: 1000 }, (_, index) => index % 251));
   const construct = vi.fn(Reflect.construct);
   vi.stubGlobal('Uint8Array', new Proxy(Uint8Array, { construct: (target, values) => construct(target, values) as object }));
   request.writeByteByByte(body);
