@@ -94,9 +94,8 @@ describe.each(['native', 'library'])('with --websocket-implementation %s', (sock
     alice.destroy();
   });
 
-  test.runIf(isNative)(
-    'deadLetterTopic needs the permissions of the changes that it makes, and none once they are made',
-    async () => {
+  if (isNative)
+    test('deadLetterTopic needs the permissions of the changes that it makes, and none once they are made', async () => {
       const worker = [aclOf('topic', 'prices', 'read'), aclOf('group', 'jobs', 'read')];
       const owner = [...worker, aclOf('group', 'jobs', 'alter-configs')];
       const configurer = [...owner, aclOf('topic', 'dlq.jobs', 'write'), aclOf('topic', 'dlq.foreign', 'write')];
@@ -129,8 +128,7 @@ describe.each(['native', 'library'])('with --websocket-implementation %s', (sock
       const { records } = await admin.fetch({ topic: 'dlq.jobs', partition: 0, offset: 0, minBytes: 1, maxWaitMs: 10_000 });
       expect(Array.from(records, ({ value }) => Buffer.from(value ?? []).toString())).toEqual(['first']);
       alice.destroy();
-    },
-  );
+    });
 
   test('revoking access ends a live subscription and a waiting fetch, and stops writes on the fast path', async () => {
     await setAcls(acls, [aclOf('topic', 'prices', 'all')]);
