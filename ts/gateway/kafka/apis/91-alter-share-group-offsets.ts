@@ -2,6 +2,7 @@ import type { GroupResponse } from '../../../model/group-requests.js';
 import { isOffset, offsetMax } from '../../../model/offset.js';
 import { ok } from '../../../model/result.js';
 import { actions } from '../../../model/security/actions.js';
+import { partitionKeyOf } from '../../../model/share-records.js';
 import type { ShareOffset } from '../../../model/share-requests.js';
 import { slicesOf } from '../../../model/slices.js';
 import { mapNested, mapStepwise } from '../../../model/stepwise.js';
@@ -16,7 +17,8 @@ import { type Outcome, outcomeOf, succeeded } from './outcome.js';
 export const alterShareGroupOffsetsHandler = apiHandler(
   alterShareGroupOffsets,
   function* ({ operations, access }, { groupId, topics }, respond) {
-    const offsets: ShareOffset[] = [];
+    /** A partition that is listed twice gets its last offset. */
+    const byPartition = new Map<string, ShareOffset>();
     const responses = yield* mapNested(topics, function* ({ topicName, partitions }) {
       const denial = access.check(actions.consume(topicName));
       const topic = denial === undefined ? operations.routing.topic(topicName) : undefined;
@@ -27,7 +29,8 @@ export const alterShareGroupOffsetsHandler = apiHandler(
         // The decoder clamps larger values to `offsetMax`.
         if (!isOffset(startOffset) || startOffset === offsetMax)
           return outcomeOf({ error: 'invalid-request', message: `the start offset ${startOffset} is invalid` });
-        offsets.push({ topic: topicName, topicId: topic.topicId, partition, startOffset });
+        const offset = { topic: topicName, topicId: topic.topicId, partition, startOffset };
+        byPartition.set(partitionKeyOf(offset), offset);
         return succeeded;
       };
       return {
@@ -39,6 +42,7 @@ export const alterShareGroupOffsetsHandler = apiHandler(
         })),
       };
     });
+    const offsets = [...byPartition.values()];
     // A request without offsets still creates the group.
     const slices = offsets.length === 0 ? [[]] : slicesOf(offsets, partitionsPerRequestMax);
     const alter = (slice: readonly ShareOffset[], done: (response: GroupResponse<'alterShareOffsets'>) => void) =>
