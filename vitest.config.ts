@@ -14,7 +14,7 @@ const diskTests = 'test/fault/disk';
 const withoutExtraCertificates = { NODE_EXTRA_CA_CERTS: '' };
 const projectsThatDownload = ['conformance', 'packages'];
 
-/** The examples import the SDK by the name of its package. */
+/** Resolves `@millrace/client` to the SDK's sources, because the examples' tests import it as an application would. */
 const clientPackage = {
   '@millrace/client/testing': fileURLToPath(new URL('ts/sdk/testing/index.ts', import.meta.url)),
   '@millrace/client': fileURLToPath(new URL('ts/sdk/node/index.ts', import.meta.url)),

@@ -27,8 +27,9 @@ export interface GroupConfig {
   readonly shareAutoOffsetReset: ShareOffsetReset;
   readonly deadLetterTopic: string | undefined;
   readonly deadLettersCopyRecords: boolean;
-  /** These two come from broker settings, which a group cannot override. */
+  /** The broker setting `errors.deadletterqueue.topic.name.prefix`. A group cannot override it. */
   readonly deadLetterTopicPrefix: string;
+  /** The broker setting `errors.deadletterqueue.auto.create.topics.enable`. A group cannot override it. */
   readonly createsDeadLetterTopic: boolean;
 }
 

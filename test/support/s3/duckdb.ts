@@ -15,7 +15,7 @@ duckdb.sql('SET enable_progress_bar = false')
 result = duckdb.sql(sys.argv[1])
 print(json.dumps([dict(zip(result.columns, row)) for row in result.fetchall()]))`;
 
-/** Returns a Python interpreter that has DuckDB. */
+/** Installs the `duckdb` Python package on first use, and returns the path of the Python executable that can import it. */
 export async function installedDuckDb(): Promise<string> {
   const home = await installed('duckdb', [requirements], async (draft) => {
     await installPython(draft, requirements);

@@ -56,9 +56,9 @@ export function checkDeadLetterName(topic: string, sources: readonly string[], c
 
 /** How many batches of dead letters a thread builds or writes at a time. */
 const writesMax = 8;
-/** A batch ends at this size. Only a single dead letter can make it larger. */
+/** The most bytes in one record batch of dead letters. A dead letter that is larger than this gets a batch of its own. */
 const batchSizeTarget = 512 << 10;
-/** The size of one read of the records to copy, and the most reads for one batch. */
+/** Limits on reading the source partition for one batch of dead letters: bytes per read, and the number of reads. */
 const reads = { sizeMax: 64 << 10, countMax: 64 };
 const produceRequest = {
   acks: 'all',

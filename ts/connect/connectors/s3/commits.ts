@@ -35,7 +35,7 @@ export interface Position {
 }
 
 interface CommitHeader {
-  /** Random, which makes the ETag of each version unique. */
+  /** A random ID, so that every version of the commit object has a different ETag. */
   readonly id: string;
   readonly connector: string;
   /** Undefined before the first commit. */
@@ -45,7 +45,7 @@ interface CommitHeader {
 
 /** Query engines skip directories whose names start with an underscore. */
 const directory = '_commits';
-/** No topic has a plus sign in its name. */
+/** The S3 key for testing conditional writes. It cannot collide with a topic's keys, because topic names have no plus sign. */
 export const probeKey = `${directory}/+probe`;
 const concurrentUploadsMax = 8;
 

@@ -130,7 +130,7 @@ const jsonLayout: Layout = {
   open: (config) => new OpenFile((output) => jsonEncoder(output, config['s3.compression.type'] === 'gzip')),
 };
 
-/** Concatenated gzip streams are one valid gzip file. */
+/** Encodes rows as JSON lines. Each write is compressed separately, since concatenated gzip streams form a valid gzip file. */
 function jsonEncoder(output: ByteWriter, isCompressed: boolean): Encoder {
   return {
     write(lines) {
@@ -141,7 +141,7 @@ function jsonEncoder(output: ByteWriter, isCompressed: boolean): Encoder {
   };
 }
 
-/** A value that is not a struct is written to a column named `value`. */
+/** Returns the Parquet layout for a record schema: one column per field of a struct, or else a single column named `value`. */
 const parquetLayouts = perSchema((schema): Layout => {
   const isRow = hasFields(schema);
   const columns = new ParquetColumns(isRow ? (schema.fields ?? []) : [{ ...schema, field: 'value' }]);

@@ -15,12 +15,12 @@ import { type TimeType, timeTypeOf } from './time-types.js';
 type Convert = (value: unknown) => unknown;
 type ElementType = Omit<SchemaElement, 'name'>;
 
-/** Stands for the schema of a value that has none. */
+/** The placeholder schema for schemaless values, which are written as JSON text. */
 export const anyJson: Schema = { type: 'string', name: 'millrace.AnyJson' };
 
 /** The most digits that Spark, Trino and DuckDB read as a decimal. */
 const precisionMax = 38;
-/** A small schema can describe a huge tree by reusing named types. */
+/** Limits the size of a Parquet schema, because a small record schema can expand hugely by reusing named types. */
 const elementCountMax = 4_000;
 const depthMax = 100;
 /** Each element of a collection takes a slot in every column below it, even if it is null. A small record could need gigabytes. */
@@ -69,7 +69,7 @@ const scalars = new Map<string, readonly [ElementType, Convert]>([
   ['bytes', [{ type: 'BYTE_ARRAY' }, toBytes]],
 ]);
 
-/** Parquet has no groups without fields. */
+/** Whether the schema can become a Parquet group, which must have at least one field. */
 export const hasFields = (schema: Schema): boolean =>
   schema.type === 'struct' && !isDecimal(schema) && (schema.fields?.length ?? 0) > 0;
 
@@ -166,7 +166,10 @@ export class ParquetColumns {
   }
 }
 
-/** A type that Parquet has no equivalent for is written as a string of JSON. For its JSON type, the library rounds large integers. */
+/**
+ * Returns the Parquet type and the value converter for a scalar schema. A schema without a Parquet equivalent becomes a string column
+ * that holds JSON text. Parquet's own JSON type is not used, because hyparquet-writer rounds large integers in it.
+ */
 function scalarOf(schema: Schema): readonly [ElementType, Convert] {
   if (isDecimal(schema)) return decimalOf(schema);
   const scalar = schema.name === anyJson.name ? undefined : scalars.get(schema.type);

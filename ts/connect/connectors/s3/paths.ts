@@ -18,7 +18,7 @@ const keyLengthMax = 768;
 const nameLengthMax = 255;
 const year10000Ms = Date.UTC(10_000, 0);
 
-/** Throws if the record cannot be placed. */
+/** Returns the S3 directory for a record. Throws if the record lacks a usable value for a part of the path. */
 export function directoryOf(record: SinkRecord, config: PathSettings): string {
   const { 'partition.field.name': fields, 'path.format': format, 'timestamp.field': timeField } = config;
   // A transform can set any topic.

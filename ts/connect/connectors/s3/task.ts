@@ -11,7 +11,7 @@ import { directoryOf, objectKey } from './paths.js';
 /** The records of a partition since its last commit. */
 class Buffered {
   readonly startedAtMs = performance.now();
-  /** By layout and then by directory, so a change of the schema starts new files. */
+  /** The open files, by layout ID and then by directory. A new schema has a new layout, and so starts new files. */
   readonly #files = new Map<string, Map<string, { readonly key: string; readonly file: OpenFile }>>();
   #size = 0;
   #recordCount = 0;
@@ -24,7 +24,7 @@ class Buffered {
     return this.#recordCount;
   }
 
-  /** `key` is used if the row is the first of its file. */
+  /** Adds a row to the open file for its layout and directory. If there is none, it starts one with the S3 key `key`. */
   add({ layout, content }: Row, directory: string, key: string, config: S3SinkConfig): void {
     const files = this.#files.get(layout.id) ?? new Map();
     const existing = files.get(directory);

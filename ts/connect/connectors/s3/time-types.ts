@@ -9,7 +9,7 @@ type Unit = 'MILLIS' | 'MICROS' | 'NANOS';
 export interface TimeType {
   readonly kind: 'DATE' | 'TIME' | 'TIMESTAMP';
   readonly type: 'int32' | 'int64';
-  /** Undefined for a date. */
+  /** The unit of a time or timestamp. A date has none. */
   readonly unit?: Unit;
   /** False for a time on a wall clock, without a zone. */
   readonly isAdjustedToUTC: boolean;

@@ -108,7 +108,7 @@ function valuesOf(event: SinkEvent, target: Target, fields: Struct, names: reado
   return values;
 }
 
-/** The schema of a captured value that JSON shows as it is. */
+/** The schema assumed for a source column whose JSON value needs no scale or unit to be interpreted. */
 const literalSchema: Schema = { type: 'string' };
 
 function schemaOf(event: SinkEvent, target: Target, { name, assumedSchema }: TargetColumn, value: unknown): Schema | undefined {

@@ -24,7 +24,7 @@ export function losesPrecision(text: string, schema: Schema, { name, modifier }:
       // The lower 16 bits hold the precision. They are all set if there is none.
       return significantScale(/\.\d+/.exec(text)?.[0] ?? '') > (modifier & 0xffff);
     case 'varchar':
-      // Only spaces are cut. The modifier is the length plus 4.
+      // PostgreSQL silently truncates a string only if the excess is spaces. The type modifier is the maximum length plus 4.
       return modifier >= 0 && text.endsWith(' ') && [...text].length > modifier - 4;
     default:
       return false;

@@ -17,7 +17,7 @@ export interface History {
   readonly current: Timeline;
 }
 
-/** Needs a replication connection. */
+/** Reads the server's timeline history. `connection` must be a replication connection. */
 export async function readHistory(connection: Database): Promise<History> {
   const id = Number((await connection.row<{ timeline: unknown }>('IDENTIFY_SYSTEM')).timeline);
   const file = id === 1 ? '' : String((await connection.row<{ content: unknown }>(`TIMELINE_HISTORY ${id}`)).content);

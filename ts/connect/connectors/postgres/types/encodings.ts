@@ -7,11 +7,11 @@ import { logical } from './names.js';
 
 export const encodingsHeader = '__millrace.encodings';
 
-/** The header lists a key that is not a struct under this name. */
+/** The field name that the encodings header uses for a record key that is a single value instead of a struct. */
 export const wholeKey = '';
 
 interface Encoding extends Pick<Schema, 'type' | 'name'> {
-  /** The schema parameter whose value follows the colon. */
+  /** The schema parameter, such as a decimal's scale, whose value the header writes after the encoding's name and a colon. */
   readonly parameter?: string;
 }
 
@@ -33,7 +33,7 @@ const encodings = new Map<string, Encoding>([
   ['float', { type: 'float' }],
 ]);
 
-/** Returns undefined for a value that JSON shows as it is. */
+/** Returns the header's text for this schema, or undefined if its JSON values need no scale or unit to be interpreted. */
 function formatEncoding(schema: Schema): string | undefined {
   if (schema.items !== undefined) return formatEncoding(schema.items)?.concat('[]');
   const [label, encoding] = [...encodings].find(([, { type, name }]) => type === schema.type && name === schema.name) ?? [];
@@ -65,7 +65,7 @@ export function encodingsHeaderOf({ keySchema = noFields, valueSchema = noFields
   return headerBySchemas(valueSchema)(keySchema);
 }
 
-/** Consecutive records nearly always have the same header. */
+/** Caches the last parsed encodings header, because consecutive records nearly always have the same one. */
 let lastParsed: { readonly text: string; readonly schemas: ReadonlyMap<string, Schema> } | undefined;
 
 /** Returns the schemas of the columns that a header lists. Throws if it is invalid. */
