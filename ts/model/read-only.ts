@@ -1,6 +1,6 @@
 // A read-only partition accepts imports instead of producers' batches. Its leader epoch says so: epochs alternate between writable
 // and read-only ranges, and a change of `read.only` moves the partition to the next range. The store therefore needs no setting,
-// and every stored batch shows whether it was imported (docs/decisions/0111-imports.md).
+// and every stored batch shows whether it was imported (decision 0111).
 
 import { isServiceTopic } from './internal-topics.js';
 import type { TopicConfigs } from './topic-config.js';

@@ -1,4 +1,4 @@
-//! Protects the metadata log from a disk that loses entries which it has reported as synced (decision 0128).
+//! Protects the metadata log from a disk that loses entries which it has reported as synced (decision 0127).
 //!
 //! Raft assumes that a voter keeps what it has acknowledged. Suppose that an entry is committed on voters A and B, and that A's
 //! disk forgets it in a power cut. A and C are then a majority without the entry, and their leader would overwrite it on B.

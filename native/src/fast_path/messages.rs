@@ -1,5 +1,4 @@
-//! Fast path for the produce messages of WebSocket clients, from frame to response. See docs/decisions/0034 for the
-//! rationale.
+//! Fast path for the produce messages of WebSocket clients, from frame to response (decision 0024).
 //!
 //! ```text
 //!   frame ─► dispatch ─┬─ eligible, and JavaScript is idle on this connection ─► rings ─► log ─► response

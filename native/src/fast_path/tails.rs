@@ -1,4 +1,4 @@
-//! Published tails: each partition's offsets and newest batches, in a form that every data thread can read (decision 0126).
+//! Published tails: each partition's offsets and newest batches, in a form that every data thread can read (decision 0024).
 //!
 //! ```text
 //!   shard's thread:  store ─► TailPublisher ─► PublishedTail ◄─ fetches and feeds of any thread

@@ -9,8 +9,8 @@
 //! ```
 //! Each JavaScript wake-up runs one bounded tick: connections receive in round-robin order, at most `tick_size_max` bytes
 //! each. Before a tick, and often instead of one, [`Net::poll_io`] does the I/O that needs no decision from JavaScript. No
-//! I/O is in flight between calls, and nothing is read unless there is memory for it. The rules are in
-//! docs/decisions/0015-native-sockets.md.
+//! I/O is in flight between calls, and nothing is read unless there is memory for it. Decision 0015 gives the
+//! reasons.
 //!
 //! Runs on one data thread. The caller supplies the time. JavaScript must keep the receive memory that it provided alive
 //! until the `Net` is dropped.

@@ -485,8 +485,7 @@ impl AppendPath {
 }
 
 /// With thousands of partitions, their state does not stay in the CPU caches, and each append takes about ten dependent
-/// cache misses. Prefetching a whole group, one pointer level at a time, overlaps those misses
-/// (docs/decisions/0041-appends-are-prefetched-in-groups.md).
+/// cache misses. Prefetching a whole group, one pointer level at a time, overlaps those misses.
 fn prefetch_for(cx: &Context<'_>, group: &[(u32, PendingAppend)]) {
     let states = || group.iter().filter_map(|(partition, _)| Some((*partition, cx.partitions.get(*partition)?)));
     states().for_each(|(_, state)| prefetch(state));

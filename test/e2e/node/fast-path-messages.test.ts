@@ -12,7 +12,7 @@ import { killAll, type RunningNode, startNode } from '../../support/node-process
 import { batchOf } from '../../support/store.js';
 
 // Differential test of two nodes. One handles eligible WebSocket messages and live pushes on the native fast path, the other
-// in TypeScript. Their output must be byte-identical (docs/decisions/0034-websocket-messages-without-javascript.md).
+// in TypeScript. Their output must be byte-identical (decision 0024).
 
 removeDirectoriesAfterwards();
 

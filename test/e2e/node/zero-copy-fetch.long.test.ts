@@ -25,7 +25,7 @@ import { KafkaSocket } from '../../support/kafka/socket.js';
 import { currentMetricsOf, totalOf } from '../../support/metrics.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
 
-// Tests zero-copy fetches from segment files to Kafka clients (decision 0018).
+// Tests zero-copy fetches from segment files to Kafka clients (decision 0044).
 
 removeDirectoriesAfterwards();
 afterEach(killAll);

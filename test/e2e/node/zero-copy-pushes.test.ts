@@ -8,8 +8,7 @@ import { batchOf } from '../../support/gateway/test-gateway.js';
 import { currentMetricsOf, totalOf } from '../../support/metrics.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
 
-// Tests zero-copy pushes from segment files to WebSocket subscribers that are catching up
-// (docs/decisions/0031-websockets-over-our-own-sockets.md).
+// Tests zero-copy pushes from segment files to WebSocket subscribers that are catching up (decision 0031).
 
 removeDirectoriesAfterwards();
 let clients: Client[] = [];

@@ -75,7 +75,7 @@ const maxYoungGenerationSizeMb = 8;
  */
 export function prepareThreads(count: number, workerData: DataThreadData): readonly Worker[] {
   // Applies to heaps created after this call. V8 treats a thread that allocates little as idle, which is true of ours even
-  // under load, and pauses it for 20 ms to free a few MiB. See decision 0046.
+  // under load, and pauses it for 20 ms to free a few MiB. See decision 0013.
   setFlagsFromString('--no-memory-reducer');
   // By default, V8 lets a heap grow to four times what the last full collection kept. If that ran during a large request, the
   // garbage of the next ones would exceed the memory bound in docs/SECURITY.md.

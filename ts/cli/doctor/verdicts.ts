@@ -70,7 +70,7 @@ function pageCacheRow({ directory }: Facts): Row {
   return row(check, 'buffered (through the page cache)', 'warn', advice);
 }
 
-// Device I/O is set up page by page, so huge pages make it cheaper. See docs/decisions/0029-large-pages.md.
+// Device I/O is set up page by page, so huge pages make it cheaper. See decision 0023.
 function hugePagesRow(mode: string | undefined): Row {
   const check = 'huge pages';
   if (mode === 'always' || mode === 'madvise') return row(check, mode);

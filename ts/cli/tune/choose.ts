@@ -184,7 +184,7 @@ function ioChoice(ioBackends: readonly StorePoint[]): readonly Choice[] {
     : [{ setting: 'io', reason: `${reason}; no reason to change it` }];
 }
 
-/** Settings whose default is best on every machine measured so far (docs/decisions/0027-hardware-profiles.md). */
+/** Settings whose default is best on every machine measured so far (decision 0027). */
 const socketChoices: readonly Choice[] = [
   { setting: 'websocket-implementation', reason: 'the native implementation used less CPU in every comparison' },
   {

@@ -131,8 +131,7 @@ export async function runIngest(client: Client, durationMs: number): Promise<Wor
 
 /**
  * Reads the records that `runIngest` wrote. The first partition is read repeatedly as warm-up. The others are read only
- * once, because a node serves already verified data by a different path
- * (docs/decisions/0025-what-left-memory-is-checked-once-more.md).
+ * once, because a node serves already verified data by a different path (decision 0044).
  */
 export async function runCatchUp(client: Client, durationMs: number): Promise<WorkloadResult> {
   const ends = await client.admin.listOffsets(topic, 'end');

@@ -25,7 +25,7 @@ export interface NodeRegistration
   readonly hasStoppedCleanly?: boolean | undefined;
   /**
    * Set if committed metadata may have been lost while this node was down, because the voters elected a controller without an
-   * absent voter that may have had a longer log (decision 0138).
+   * absent voter that may have had a longer log (decision 0127).
    */
   readonly mayHaveLostMetadata?: boolean | undefined;
   /** The topic defaults in the node's own settings. */

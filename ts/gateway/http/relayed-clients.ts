@@ -1,4 +1,4 @@
-// Tells the HTTP server which client is behind a relayed connection (docs/decisions/0080-tls.md).
+// Tells the HTTP server which client is behind a relayed connection (decision 0080).
 //
 // The relay starts each connection with a PROXY protocol header, which is the only per-connection state that uWebSockets.js
 // reveals for a Unix socket. That library also accepts such a header from the client, in front of a later request, so the

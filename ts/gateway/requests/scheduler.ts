@@ -1,4 +1,4 @@
-// Bounds what a request may cost a data thread, in every protocol (docs/decisions/0134-bounded-requests.md).
+// Bounds what a request may cost a data thread, in every protocol (decision 0134).
 //
 // Work is counted in elements: one for each item of a list, and one for every 256 bytes that are not records.
 //

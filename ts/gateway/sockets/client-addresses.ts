@@ -1,4 +1,4 @@
-// Limits per client address, and finding a client's address behind a proxy (docs/decisions/0135-addresses.md).
+// Limits per client address, and finding a client's address behind a proxy (decision 0085).
 
 import type { ClientTransport } from '../../model/listeners.js';
 import type { ConnectionLimiter } from '../../model/ports.js';

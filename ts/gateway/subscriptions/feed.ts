@@ -110,8 +110,7 @@ export interface FeedPorts {
 export type FeedIsolation = Isolation | 'mixed';
 
 /**
- * Native code that publishes on a feed's behalf while no flow control decision is needed
- * (docs/decisions/0034-websocket-messages-without-javascript.md).
+ * Native code that publishes on a feed's behalf while no flow control decision is needed (decision 0024).
  */
 export interface FeedDelegate {
   /** The fewest bytes worth delegating. With fewer, the feed would be recalled too soon to pay off. */

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { cliMain, dist, root } from './paths.mjs';
 
 // Bundles the program that runs and ships, so that each thread loads only a few files. Loading one file per module took
-// longer than the rest of startup (docs/decisions/0033-a-program-of-few-files.md). The compiler's per-module output is used
+// longer than the rest of startup (decision 0096). The compiler's per-module output is used
 // only by tests and tools.
 
 export const programFolder = join(dist, 'program', '/');

@@ -14,7 +14,7 @@ export const folderMap: Rule = function* (tree) {
   }
 };
 
-/** Checks the relative links and the source paths in documents. Decision records describe the past, so they are exempt. */
+/** Checks the relative links and the source paths in documents. */
 export const documentedPathsExist: Rule = function* (tree) {
   const folders = foldersOf(tree);
   // The tree holds only text files, so links to images cannot be checked.
@@ -23,7 +23,7 @@ export const documentedPathsExist: Rule = function* (tree) {
       ? folders.has(target.replace(/\/$/, '')) || tree.has(target)
       : tree.has(target) || !isText.test(target);
   for (const [path, content] of tree) {
-    if (!path.endsWith('.md') || path.startsWith('docs/decisions/')) continue;
+    if (!path.endsWith('.md')) continue;
     const sources = [...content.matchAll(/`((?:ts|native\/src|test)\/[\w./-]*)`/g)].map(([, source = '']) => source);
     const links = [...content.matchAll(/\]\(([\w./-]+)[)#]/g)].map(([, link = '']) => posix.join(posix.dirname(path), link));
     for (const target of [...sources, ...links]) if (!exists(target)) yield { path, text: `${target} does not exist` };
@@ -36,7 +36,7 @@ export const documentedPathsExist: Rule = function* (tree) {
  */
 export const citedTestsExist: Rule = function* (tree) {
   for (const [path, content] of tree) {
-    if (!path.endsWith('.md') || path.startsWith('docs/decisions/')) continue;
+    if (!path.endsWith('.md')) continue;
     for (const [, file = '', names = ''] of content.matchAll(/`([\w./-]+\.(?:ts|rs))`((?:,? "[^"]+")+)/g)) {
       const source = tree.get(file);
       if (source === undefined) continue;

@@ -125,7 +125,6 @@ const cases: Readonly<Record<string, Case>> = {
     allowed: {
       'ts/a/b.ts': '',
       'docs/d.md': '`ts/a/` [b](../ts/a/b.ts) [c](https://example.com)',
-      'docs/decisions/1.md': '`ts/gone/`',
     },
   },
   nothingLeftForLater: {

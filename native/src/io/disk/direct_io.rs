@@ -1,5 +1,5 @@
 //! Direct I/O for whole blocks of a buffered file, through a second descriptor opened with O_DIRECT. Worker threads write
-//! from their own bounce buffers (docs/decisions/0023-whole-blocks-go-around-the-page-cache.md).
+//! from their own bounce buffers (decision 0023).
 
 use super::calls::c_string;
 use crate::io::{FileId, RawSlice};

@@ -1,4 +1,4 @@
-//! Decides whether large buffered writes stay in the page cache (docs/decisions/0019-writes-pass-the-page-cache.md).
+//! Decides whether large buffered writes stay in the page cache (decision 0023).
 //!
 //! A page that is never read again still has to be faulted in and later reclaimed. On a VM whose free memory is returned to
 //! the host, that costs several times as much as the copy. A page that is dropped as soon as it reaches the disk is reused,

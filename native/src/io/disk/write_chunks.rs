@@ -1,4 +1,4 @@
-//! Splits a large buffered write into chunks (docs/decisions/0009-large-writes-go-in-strips.md).
+//! Splits a large buffered write into chunks (decision 0023).
 //!
 //! A file system with large folios allocates folios as large as the write. On a VM, the allocator usually has small free
 //! pages at hand, while large ones must first be supplied by the host. The chunks are submitted together, and the kernel

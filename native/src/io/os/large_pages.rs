@@ -1,4 +1,4 @@
-//! Transparent huge pages: 2 MiB instead of 4 KiB, where the kernel has them available (docs/decisions/0029-large-pages.md).
+//! Transparent huge pages: 2 MiB instead of 4 KiB, where the kernel has them available (decision 0023).
 
 /// Size and alignment of a huge page.
 pub const LARGE_PAGE_SIZE: usize = 2 << 20;

@@ -13,7 +13,7 @@ use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// How file data is sent to a client (decision 0018).
+/// How file data is sent to a client (decision 0044).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SendMethod {
     Sendfile,

@@ -1,5 +1,4 @@
-//! Chooses the TCP congestion control: Reno for local peers, the system default for remote ones
-//! (docs/decisions/0021-local-congestion-control.md).
+//! Chooses the TCP congestion control: Reno for local peers, the system default for remote ones (decision 0015).
 //!
 //! The listener is set to Reno, which accepted sockets inherit, and remote peers are then switched back to the system
 //! default. The reverse would leave local connections paced, because once BBR has enabled pacing on a socket, the kernel

@@ -114,7 +114,7 @@ pub trait Sockets {
     fn receive(&mut self, receives: &mut [Receive]);
     fn send(&mut self, slices: &[RawSlice], sends: &mut [Send]);
     /// Sends from files. Plain connections use sendfile, because an io_uring splice goes to a worker thread and costs
-    /// more (decision 0018).
+    /// more (decision 0044).
     fn send_spans(&mut self, sends: &mut [SendSpan]);
     /// Shuts down the sending side, so that the peer sees EOF.
     fn shutdown_write(&mut self, socket: SocketId);
@@ -138,7 +138,7 @@ pub trait Sockets {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SocketsChoice {
-    /// io_uring where the machine allows it, because it measured cheaper (docs/decisions/0015-native-sockets.md); otherwise
+    /// io_uring where the machine allows it, because it measured cheaper (decision 0015); otherwise
     /// epoll.
     Auto,
     Uring,

@@ -1,7 +1,7 @@
 //! Sockets that use epoll for readiness and io_uring for transfers. The receives or sends of one call are submitted together
 //! with MSG_DONTWAIT, so they complete within the same system call. The ring carries nothing else and is never used for
 //! wake-ups, because with deferred completions, kernels signal socket readiness on the ring's eventfd many milliseconds late
-//! (docs/decisions/0015-native-sockets.md).
+//! (decision 0015).
 
 use super::epoll::{bytes_accepted, message_of, send_flags};
 use super::{BufferSizes, EpollSockets, Readiness, Receive, Send, SendSpan, SocketId, SocketNumber, Sockets};

@@ -1,5 +1,5 @@
 //! Validates the records of producers' batches, and shares the shard thread's time between partitions while doing so
-//! (docs/decisions/0139-bytes-and-records-are-bounded.md).
+//! (decision 0048).
 //!
 //! A 2 KB batch can decompress to 64 MiB, and one request can carry thousands of them. Three limits apply to compressed batches:
 //!

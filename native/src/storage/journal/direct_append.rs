@@ -1,5 +1,5 @@
 //! Direct append descriptors. When a batch bypasses the journal and is written straight to its segment as part of a journal
-//! write, the journal stores a descriptor instead of the batch (docs/decisions/0037-large-commits-write-segments.md).
+//! write, the journal stores a descriptor instead of the batch (decision 0037).
 //!
 //! ```text
 //!   segment u64 · write position u64 · batch position u64 · size in segment u32 · batch header 61 · rest of the batch · CRC of these u32

@@ -1,7 +1,7 @@
 //! Memory owned by journal writes: header blocks, edge blocks, and full copies of small writes.
 //!
 //! A small write is copied into one of a few reusable slots, so that the device sees one contiguous range instead of one per
-//! batch (`docs/decisions/0010-small-commits-are-copied.md`). A large write references its batches in place and needs a
+//! batch (decision 0037). A large write references its batches in place and needs a
 //! buffer only for its header and edge blocks.
 
 use crate::io::{AlignedBuffer, RawSlice, LARGE_PAGE_SIZE};
@@ -29,7 +29,7 @@ impl WriteMemory {
         // One slot per in-flight write, plus one for a commit marker written alongside them.
         let count = depth + 1;
         // A huge page is one contiguous range for the device. Without it, each block of a small write is a separate one
-        // (docs/decisions/0029-large-pages.md). A tiny journal, as in the simulators, is not worth zeroing one.
+        // (decision 0023). A tiny journal, as in the simulators, is not worth zeroing one.
         let slots = AlignedBuffer::new((count * SLOT_SIZE).max(LARGE_PAGE_SIZE.min(journal_size as usize)));
         Self { slots, free: (0..count).map(|slot| slot * SLOT_SIZE).collect(), spare: Vec::new(), spare_count_max: count }
     }

@@ -1,5 +1,4 @@
-//! Direct appends: batches that a journal write sends straight to their segments, bypassing the journal
-//! (docs/decisions/0037-large-commits-write-segments.md).
+//! Direct appends: batches that a journal write sends straight to their segments, bypassing the journal (decision 0037).
 //!
 //! ```text
 //!   segment        |####|####|####|##xx|xxxx|xxxx|xxx.|   # = written earlier, x = batches of this write, | = block boundary

@@ -40,7 +40,7 @@ const selectionFor = ({ selection }: FeedMember) => selection as Selection;
 /**
  * Follows one partition for the subscribers that have a filter or want latest values. It decodes each new batch once, looks each
  * record up in the topic's filter index, and hands it to the audiences that match. While a subscriber wants latest values, it also
- * keeps those. See docs/decisions/0141-filters-and-latest-values.md.
+ * keeps those. See decision 0141.
  *
  * Everything below `next` has been handed out and is reflected in the latest values. As with `Feed`, a reader that reaches `next`
  * becomes live, a reader that cannot accept a push catches up by offset, and the feed fails when its leader epoch ends.

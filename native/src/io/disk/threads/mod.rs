@@ -1,5 +1,5 @@
 //! Worker threads for blocking system calls. They run all operations of the fallback `Io`. For the io_uring `Io` they run
-//! synced writes (docs/decisions/0028-commits-have-threads.md), direct writes and read-aheads.
+//! synced writes (decision 0037), direct writes and read-aheads.
 
 mod bounce_buffers;
 mod call;

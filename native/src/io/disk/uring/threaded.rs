@@ -1,8 +1,7 @@
 //! Runs the io_uring `Io`'s device-bound work on worker threads: synced writes, direct writes and read-aheads.
 //!
 //! io_uring can link a write to its sync, but then our thread must wake up between the two, and kernel workers are involved
-//! that a busy machine delays (docs/decisions/0028-commits-have-threads.md). Direct writes may need a copy first, which must
-//! not delay acknowledgements (docs/decisions/0039-segments-are-written-by-threads.md).
+//! that a busy machine delays (decision 0037). Direct writes may need a copy first, which must not delay acknowledgements.
 
 use crate::io::disk::busy_time::BusyTime;
 use crate::io::disk::threads::{Call, Finished, Job, Pool, BOUNCE_BUFFER_COUNT};

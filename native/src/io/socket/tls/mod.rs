@@ -1,4 +1,4 @@
-//! A TLS layer over any `Sockets` (docs/decisions/0080-tls.md). A socket is plain until [`TlsSockets::start`] gives it a
+//! A TLS layer over any `Sockets` (decision 0080). A socket is plain until [`TlsSockets::start`] gives it a
 //! session, as a server or as a client. From then on, receives decrypt and sends encrypt, and the contract of `Sockets`
 //! holds for the plaintext. Plain sockets are passed through in batches, and keep sendfile.
 

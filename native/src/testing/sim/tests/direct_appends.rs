@@ -1,5 +1,5 @@
 //! Direct appends, where a journal write sends batches straight to their segment
-//! (docs/decisions/0037-large-commits-write-segments.md). Acknowledged data must survive every kind of crash, and a journal
+//! (decision 0037). Acknowledged data must survive every kind of crash, and a journal
 //! write whose direct appends did not reach the disk must be discarded.
 
 use super::fixture::{batch_of, buffered, id, Fixture, Response};

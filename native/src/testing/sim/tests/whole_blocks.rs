@@ -1,4 +1,4 @@
-//! Segment writes with direct I/O (docs/decisions/0023-whole-blocks-go-around-the-page-cache.md). Reaching the device does
+//! Segment writes with direct I/O (decision 0023). Reaching the device does
 //! not make them durable, and space preallocated after them may be freed by a power loss.
 
 use super::fixture::{batch_of, id, Fixture};
