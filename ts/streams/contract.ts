@@ -205,6 +205,11 @@ export interface TaskHost {
 export interface Task {
   /** Has no side effects and never throws, so the runner may decode records ahead of their turn. */
   decode(input: InputRecord): DecodedRecord;
+  /**
+   * Whether the record would overtake an unfinished asynchronous call for its key on the way to a store, such as the table of a
+   * join. The runner then processes no record until a `poll` has cleared this.
+   */
+  mustWait(record: DecodedRecord): boolean;
   process(record: DecodedRecord): void;
   /** Forwards the results of finished asynchronous calls and fires due wall-clock timers. Call it at least every 100 ms. */
   poll(): void;

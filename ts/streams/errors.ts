@@ -10,11 +10,11 @@ export class TopologyError extends Error {
 export type ErrorPolicy = 'stop' | 'skip' | { readonly deadLetterTopic: string };
 
 /**
- * A record could not be deserialized, made user code throw, or led to a record that cannot be written. `cause` is the original
- * error. The message and the record's fields are those of the SDK's `RecordError`, but here the record may be absent.
+ * An operator failed: a record could not be deserialized, user code threw, or a result cannot be written. `cause` is the original
+ * error. Unlike the SDK's `RecordError`, it does not always have a record, because timers and closing windows can fail too.
  */
-export class RecordError extends Error {
-  override readonly name = 'RecordError';
+export class ProcessingError extends Error {
+  override readonly name = 'ProcessingError';
   readonly stage: 'deserialize' | 'process';
   /** The name of the operator that failed, as `describe()` shows it. */
   readonly operator: string;
@@ -27,7 +27,7 @@ export class RecordError extends Error {
   readonly value: Uint8Array | null | undefined;
   readonly headers: readonly ConsumerHeader[] | undefined;
 
-  constructor(stage: RecordError['stage'], operator: string, partition: number, input: InputRecord | undefined, cause: unknown) {
+  constructor(stage: ProcessingError['stage'], operator: string, partition: number, input: InputRecord | undefined, cause: unknown) {
     const what = stage === 'deserialize' ? 'cannot read the record' : `${operator} failed`;
     const where = input === undefined ? `partition ${partition}` : `${input.topic}-${partition} at offset ${input.offset}`;
     super(`${where}: ${what}: ${cause instanceof Error ? cause.message : String(cause)}`, { cause });

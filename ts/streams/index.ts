@@ -16,7 +16,7 @@ export type {
 } from './dsl/stream.js';
 export { type Serdes, type SourceOptions, Topology, type TopologyOptions } from './dsl/topology.js';
 export { hopping, type SessionWindows, session, sliding, type TimeWindows, tumbling } from './dsl/windows.js';
-export { type ErrorPolicy, RecordError, TopologyError } from './errors.js';
+export { type ErrorPolicy, ProcessingError, TopologyError } from './errors.js';
 export type { KeyValueStore, Processor, ProcessorContext, ProcessorRecord, StateStore } from './operators/processor.js';
 export { type Application, type ApplicationStatus, start } from './runtime/application.js';
 export type { TaskStatus } from './runtime/metrics.js';

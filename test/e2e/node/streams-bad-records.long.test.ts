@@ -166,7 +166,7 @@ test('with the policy stop the error names the input record, and with skip the a
   await expect(failed).rejects.toThrow(
     'in-0 at offset 1: out-sink failed: cannot write a record with the key "k" to out: it has 20000003',
   );
-  await expect(failed).rejects.toMatchObject({ name: 'RecordError', topic: 'in', partition: 0, offset: 1 });
+  await expect(failed).rejects.toMatchObject({ name: 'ProcessingError', topic: 'in', partition: 0, offset: 1 });
   await fixture.start(copying({ onError: 'skip' }), { guarantee: 'exactly-once' });
   await expect.poll(() => valuesIn(fixture, 'out'), patience).toEqual(['"x"', '"x"']);
 });

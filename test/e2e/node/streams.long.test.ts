@@ -4,7 +4,7 @@ import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
-import { type Application, RecordError, serdes, Topology, tumbling } from '../../../ts/streams/index.js';
+import { type Application, ProcessingError, serdes, Topology, tumbling } from '../../../ts/streams/index.js';
 import { runCommand } from '../../support/cli/command.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { password } from '../../support/security/secured-node.js';
@@ -269,7 +269,7 @@ test.each(guarantees)('%s: a bad record stops the application, or goes to the de
     ['b', '{'],
     ['c', '3'],
   ]);
-  expect(await failure).toBeInstanceOf(RecordError);
+  expect(await failure).toBeInstanceOf(ProcessingError);
   expect(await failure).toMatchObject({ topic: 'in', partition: 0, offset: 1 });
   await fixture.start(copy(new Topology({ onError: { deadLetterTopic: 'dead' } })), { guarantee });
   await expect.poll(() => fixture.latest('out'), patience).toEqual({ a: 1, c: 3 });

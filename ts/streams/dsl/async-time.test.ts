@@ -2,10 +2,10 @@ import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { type Stream, session, sliding, TestDriver, Topology, tumbling } from '../index.js';
 
-// Results of `mapAsync` overtake each other. Whatever depends on stream time must give the same results as without it.
+// Results of `mapAsync` overtake each other. Whatever depends on stream time or on the order of updates must give the same results as without it.
 
 type Numbers = Stream<string, number>;
-type Build = (delayed: Numbers, other: Numbers) => { to(topic: string): void };
+type Build = (delayed: Numbers, other: Numbers, topology: Topology) => { to(topic: string): void };
 
 /** The key `k0` is slow. */
 async function slowCall(value: number, key: string): Promise<number> {
@@ -15,7 +15,7 @@ async function slowCall(value: number, key: string): Promise<number> {
 
 async function resultsOf(build: Build, delay: (input: Numbers) => Numbers) {
   const topology = new Topology();
-  build(delay(topology.stream('in')), topology.stream('other')).to('out');
+  build(delay(topology.stream('in')), topology.stream('other'), topology).to('out');
   const driver = new TestDriver(topology);
   for (let timestamp = 0; timestamp < 100; timestamp++)
     for (const topic of ['in', 'other']) driver.input(topic).send(`k${timestamp % 7}`, timestamp, { timestamp });
@@ -26,6 +26,9 @@ async function resultsOf(build: Build, delay: (input: Numbers) => Numbers) {
 
 const final = { emit: 'final' } as const;
 const windows = tumbling({ sizeMs: 10 });
+const pair = (left: unknown, right: unknown) => `${left} ${right}`;
+/** A reducer whose result depends on the order of its inputs. */
+const sequence = (all: number, next: number) => (31 * all + next) % 1_000_003;
 
 test.each<[string, Build]>([
   ['tumbling windows', (input) => input.groupByKey().windowedBy(windows).count(final)],
@@ -55,7 +58,32 @@ test.each<[string, Build]>([
         .windowedBy(windows)
         .count(final),
   ],
-  ['an outer join', (input, other) => input.outerJoin(other, (left, right) => `${left} ${right}`, { withinMs: 2 })],
+  ['an outer join', (input, other) => input.outerJoin(other, pair, { withinMs: 2 })],
+  ['a join with a table', (input, other) => input.join(other.toTable(), pair)],
+  ['a join with a mapped table', (input, other) => input.leftJoin(other.toTable().mapValues(String), pair)],
+  ['a join whose table it feeds', (input, other) => other.join(input.toTable(), pair)],
+  ['a table that another topic feeds too', (input, other) => input.merge(other).groupByKey().reduce(sequence)],
+  [
+    'windows after a join with a table and a repartition topic',
+    (input, other) =>
+      input
+        .join(other.toTable(), pair)
+        .groupBy(() => 'all')
+        .windowedBy(windows)
+        .count(final),
+  ],
+  [
+    'processors that share a store',
+    (input, other, topology) => {
+      const store = topology.store<string, number>('latest');
+      const options = { stores: [store] };
+      other.process((context) => (record) => context.store(store).put(record.key, record.value), options);
+      return input.process<string, string>(
+        (context) => (record) => context.forward(record.key, pair(record.value, context.store(store).get(record.key))),
+        options,
+      );
+    },
+  ],
 ])('mapAsync does not change the results of %s', async (_, build) => {
   const { records } = await resultsOf(build, (input) => input);
   expect(records.length).toBeGreaterThan(0);
@@ -73,4 +101,21 @@ test('a stream-time timer after mapAsync fires only when every record up to its 
     });
   const { records } = await resultsOf(build, (input) => input.mapAsync(slowCall));
   expect(new Set(records)).toEqual(new Set(['missing 0']));
+});
+
+test('an update of a joined table waits only for the calls with its own key', async () => {
+  const started: string[] = [];
+  const topology = new Topology();
+  const call = async (_: unknown, key: string | null) => started.push(String(key));
+  topology.stream('in').mapAsync(call).join(topology.table('table'), pair).to('out');
+  const driver = new TestDriver(topology);
+  const [input, table] = [driver.input('in'), driver.input('table')];
+  input.send('a', 0);
+  table.send('b', 0);
+  input.send('b', 0);
+  table.send('a', 0);
+  input.send('c', 0);
+  expect(started).toEqual(['a', 'b']);
+  await driver.commit();
+  expect(started).toEqual(['a', 'b', 'c']);
 });

@@ -1,7 +1,7 @@
 import { expect, expectTypeOf, test } from 'vitest';
 import {
   hopping,
-  RecordError,
+  ProcessingError,
   type Stream,
   serdes,
   session,
@@ -208,7 +208,7 @@ test('by default, an error stops processing and names the record', () => {
   const input = new TestDriver(topology, { partitions: 2 }).input('in');
   input.send('k', 1, { partition: 1 });
   expect(() => input.send('k', 0, { partition: 1 })).toThrow('in-1 at offset 1: in-mapValues failed: zero');
-  expect(() => input.send('k', 0)).toThrow(RecordError);
+  expect(() => input.send('k', 0)).toThrow(ProcessingError);
 });
 
 test('dead letters hold the input bytes and where they came from', () => {

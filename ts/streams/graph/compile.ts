@@ -22,6 +22,10 @@ export function compile(graph: Graph, applicationId: string): Plan {
       { repartitionTopics: repartitionedInputs(node).map(nameOf), asyncOperators: asyncOperators(node) },
     ]),
   );
+  const waitingTopics = new Map(
+    graph.nodes.filter(({ isAsync }) => isAsync).map((node) => [node.name, bypassingTopics(graph, node).map(nameOf)]),
+  );
+  const shared = { applicationId, policies: graph.policies, globals, upstreams, waitingTopics };
   const groups = subtopologiesOf(graph);
   const subtopologies = groups.map((nodes, id): Subtopology => {
     const stores = new Map(nodes.flatMap((node) => node.stores ?? []).map((store) => [store, storeSpecOf(store, applicationId)]));
@@ -31,7 +35,7 @@ export function compile(graph: Graph, applicationId: string): Plan {
       sourceTopics: nodes.flatMap(({ source }) => (source ? [nameOf(source.topic)] : [])),
       sinks: [...new Map([...sinks, ...deadLetterSinks(graph)].map((sink) => [sink.topic, sink])).values()],
       stores: [...stores.values()],
-      createTask: (host) => new GraphTask(nodes, { applicationId, policies: graph.policies, stores, globals, upstreams }, host),
+      createTask: (host) => new GraphTask(nodes, { ...shared, stores }, host),
     };
   });
   const internal = graph.nodes.flatMap(({ source }) => (source?.topic.isInternal ? [source.topic] : []));
@@ -74,12 +78,33 @@ function prepareInput({ nodes }: Graph, nameOf: (topic: TopicName) => string): P
   };
 }
 
+/**
+ * Returns the source topics whose records can bypass a `mapAsync` and then use the same store as its results. An example is the
+ * table in `stream.mapAsync().join(table)`: an update that overtook a call would change the row that the call's result is joined with.
+ */
+function bypassingTopics(graph: Graph, mapAsync: Node): TopicName[] {
+  const feedersOf = (node: Node) => [...inputsOf(node), ...(node.reads ? [node.reads] : [])];
+  const upstreamCalls = collectUpstream(graph, (node) => (node === mapAsync ? node : undefined), feedersOf);
+  const otherSources = collectUpstream(
+    graph,
+    ({ source }) => source?.topic,
+    (node) => (node === mapAsync ? [] : feedersOf(node)),
+  );
+  // A join with two inputs keeps both sides in stores, so it finds the same matches in any order.
+  const stateful = graph.nodes.filter(({ inputs, stores, reads }) => inputs.length === 1 && (reads || stores?.length));
+  const reached = stateful.filter((node) => upstreamCalls(node).length > 0);
+  const sharing = stateful.filter(({ stores }) => stores?.some((store) => reached.some((node) => node.stores?.includes(store))));
+  return [...reached, ...sharing].flatMap(otherSources);
+}
+
+const inputsOf = ({ inputs }: Node) => inputs.map(({ node }) => node);
+
 /** Returns a function that lists what `pick` finds in a node, and in the nodes of its task from which records can reach it. */
-function collectUpstream<T>({ nodes }: Graph, pick: (node: Node) => T | undefined): (node: Node) => T[] {
+function collectUpstream<T>({ nodes }: Graph, pick: (node: Node) => T | undefined, parentsOf = inputsOf): (node: Node) => T[] {
   const found = new Map<Node, T[]>();
   const collected = (node: Node) => found.get(node) as T[];
   for (const node of nodes) {
-    const all = new Set([pick(node), ...node.inputs.flatMap((input) => collected(input.node))]);
+    const all = new Set([pick(node), ...parentsOf(node).flatMap(collected)]);
     found.set(
       node,
       [...all].filter((item) => item !== undefined),
@@ -92,7 +117,7 @@ function collectUpstream<T>({ nodes }: Graph, pick: (node: Node) => T | undefine
 export function subtopologiesOf({ nodes }: Graph): Node[][] {
   const links = nodes.map((node): object[] => [
     node,
-    ...node.inputs.map((input) => input.node),
+    ...inputsOf(node),
     ...(node.reads ? [node.reads] : []),
     ...(node.stores ?? []),
   ]);

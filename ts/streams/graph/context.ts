@@ -1,6 +1,6 @@
 import type { ConsumerHeader } from '../../sdk/node/index.js';
 import type { GlobalTableSpec, InputRecord, Store, StoreEntry, StoreKey, StoreSpec, TaskHost } from '../contract.js';
-import { RecordError } from '../errors.js';
+import { ProcessingError } from '../errors.js';
 import { copyOf, KeyCodec, sizeBound } from '../serde.js';
 import { deadLetterOf } from './dead-letter.js';
 import { type ErrorPolicies, entryHeaderSize, type GlobalDefinition, type StoreDefinition } from './definitions.js';
@@ -16,6 +16,8 @@ export interface Compiled {
   readonly globals: ReadonlyMap<GlobalDefinition, GlobalTableSpec>;
   /** By operator name. */
   readonly upstreams: ReadonlyMap<string, Upstream>;
+  /** For each `mapAsync` operator, the source topics whose records must not overtake its calls. */
+  readonly waitingTopics: ReadonlyMap<string, readonly string[]>;
 }
 
 /** The places in an operator's task where its input can get out of order. Each of them has a watermark. */
@@ -48,6 +50,8 @@ export interface AsyncCalls {
   readonly pendingTime: number;
   readonly isFull: boolean;
   readonly isIdle: boolean;
+  /** Whether a call with this key is waiting or running, or has a result that has not been forwarded. */
+  hasCall(key: unknown): boolean;
   forwardFinished(): void;
   close(): void;
 }
@@ -123,9 +127,9 @@ export class TaskContext {
   }
 
   /** Applies the error policy. Returns if processing goes on. */
-  fail(operator: string, cause: unknown, stage: RecordError['stage'] = 'process'): void {
+  fail(operator: string, cause: unknown, stage: ProcessingError['stage'] = 'process'): void {
     this.checkAlive();
-    const error = new RecordError(stage, operator, this.host.partition, this.input, cause);
+    const error = new ProcessingError(stage, operator, this.host.partition, this.input, cause);
     const policy = this.#compiled.policies[stage];
     this.#vital(() => {
       if (policy === 'stop') throw error;
@@ -138,7 +142,7 @@ export class TaskContext {
     if (this.#fatal !== undefined) throw this.#fatal.error;
   }
 
-  #writeDeadLetter(topic: string, error: RecordError): void {
+  #writeDeadLetter(topic: string, error: ProcessingError): void {
     const { host } = this;
     const record = deadLetterOf(this.input, error, host.limits?.(topic), host.now());
     if (record === undefined) {

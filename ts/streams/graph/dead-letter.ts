@@ -1,5 +1,5 @@
 import type { InputRecord, TopicLimits } from '../contract.js';
-import type { RecordError } from '../errors.js';
+import type { ProcessingError } from '../errors.js';
 import { type OutputRecord, recordProblem, timestampProblem } from './limits.js';
 
 const headerOf = (name: string, value: unknown) => ({
@@ -13,7 +13,7 @@ const headerOf = (name: string, value: unknown) => ({
  */
 export function deadLetterOf(
   input: InputRecord | undefined,
-  { cause, message, operator, topic, partition, offset }: RecordError,
+  { cause, message, operator, topic, partition, offset }: ProcessingError,
   limits: TopicLimits | undefined,
   now: number,
 ): OutputRecord | undefined {

@@ -9,6 +9,8 @@ interface Entry {
   readonly name: string;
   readonly source: Source;
   readonly handler: Handler;
+  /** The `mapAsync` operators whose calls this source's records must not overtake. */
+  readonly earlierCalls: readonly AsyncCalls[];
 }
 
 /** The operators of one sub-topology for one partition. A record passes through them depth first. */
@@ -24,6 +26,7 @@ export class GraphTask implements Task {
     const context = new TaskContext(compiled, host);
     this.#context = context;
     const outputsOf = new Map(nodes.map((node) => [node, Array.from({ length: node.outputCount ?? 1 }, (): Handler[] => [])]));
+    const sources: Omit<Entry, 'earlierCalls'>[] = [];
     for (const node of nodes.toReversed()) {
       const outputs = (outputsOf.get(node) ?? []).map(fanOut);
       const created = node.operator(context, outputs[0] as Handler, outputs);
@@ -32,7 +35,12 @@ export class GraphTask implements Task {
         outputsOf.get(port.node)?.[port.index]?.unshift(withErrorPolicy(context, node.name, handlerOf(input)));
       }
       const { name, source } = node;
-      if (source) this.#entries.set(topicNameOf(source.topic, compiled.applicationId), { name, source, handler: handlerOf(0) });
+      if (source) sources.push({ name, source, handler: handlerOf(0) });
+    }
+    for (const entry of sources) {
+      const topic = topicNameOf(entry.source.topic, compiled.applicationId);
+      const earlierCalls = context.asyncCalls.filter(({ name }) => compiled.waitingTopics.get(name)?.includes(topic));
+      this.#entries.set(topic, { ...entry, earlierCalls });
     }
     const awaited = nodes.flatMap((node) => (node.emitsByItself ? context.upstreamOf(node.name).asyncOperators : []));
     this.#awaitedCalls = context.asyncCalls.filter(({ name }) => awaited.includes(name));
@@ -61,6 +69,11 @@ export class GraphTask implements Task {
     } catch (cause) {
       return { input, timestamp: -1, key: null, value: null, failure: { cause } };
     }
+  }
+
+  mustWait({ input, key }: DecodedRecord): boolean {
+    if (this.#context.asyncCalls.length === 0) return false;
+    return (this.#entries.get(input.topic) as Entry).earlierCalls.some((calls) => calls.hasCall(key));
   }
 
   process({ input, timestamp, key, value, failure }: DecodedRecord): void {

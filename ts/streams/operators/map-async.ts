@@ -70,6 +70,16 @@ class OrderedCalls implements AsyncCalls {
     return this.#held.size === 0 || this.#abort.signal.aborted;
   }
 
+  hasCall(key: unknown): boolean {
+    if (key == null || this.#tails.size === 0) return false;
+    try {
+      return this.#tails.has(this.#keys.encode(key));
+    } catch {
+      // No call can have a key that this operator's serde rejects.
+      return false;
+    }
+  }
+
   add(key: unknown, value: unknown, timestamp: number): void {
     const { input, headers, pending } = this.#context;
     const id = key == null ? undefined : this.#keys.encode(key);

@@ -1,5 +1,5 @@
 import type { GroupOffset, ProducerRecord } from '../../sdk/node/index.js';
-import type { GlobalStore, GlobalTableSpec, StoreSpec, Subtopology, Task, TaskHost } from '../contract.js';
+import type { DecodedRecord, GlobalStore, GlobalTableSpec, StoreSpec, Subtopology, Task, TaskHost } from '../contract.js';
 import { CachedStore } from '../state/cached-store.js';
 import type { Assignment, Input } from './assignment.js';
 import { type Context, warn } from './context.js';
@@ -100,7 +100,7 @@ export class ActiveTask {
     let hasMore = false;
     while (!hasMore && !task.isFull) {
       const queue = this.#nextQueue(task);
-      if (queue === undefined) break;
+      if (queue === undefined || task.mustWait(queue.peek(task) as DecodedRecord)) break;
       deadline ??= performance.now() + sliceMs;
       task.process(queue.take());
       hasMore = ++count % 16 === 0 && performance.now() >= deadline;

@@ -24,7 +24,10 @@ export interface TestDriverOptions {
 }
 
 export interface TestInput<Key, Value> {
-  /** Processes a record and all that follows from it, except asynchronous calls. The timestamp defaults to the wall clock. */
+  /**
+   * Processes a record and all that follows from it. Asynchronous calls, and records that must wait for one, are finished by
+   * `commit`. The timestamp defaults to the wall clock.
+   */
   send(key: Key | null, value: Value | null, options?: SendOptions): void;
 }
 
@@ -197,6 +200,8 @@ export class TestDriver {
     headers: readonly ConsumerHeader[],
     partition = key === null ? 0 : partitionForKey(key, this.#partitions),
   ): InputRecord {
+    if (!(Number.isInteger(partition) && partition >= 0 && partition < this.#partitions))
+      throw new Error(`partition ${partition} does not exist; the driver has ${this.#partitions}`);
     const offset = this.#nextOffsets.get(`${topic} ${partition}`) ?? 0;
     this.#nextOffsets.set(`${topic} ${partition}`, offset + 1);
     const record = { topic, partition, offset, timestamp, key, value, headers };
@@ -210,12 +215,15 @@ export class TestDriver {
     return this.#plan.subtopologies.findIndex(({ sourceTopics }) => sourceTopics.includes(topic));
   }
 
-  /** The queue keeps records in order through repartition topics, so only unfinished calls hold a watermark back. */
+  /**
+   * Processes the queue, and then moves the watermarks. The queue keeps records in order through repartition topics, so a watermark
+   * is held back only by unfinished calls, and by records that wait in the queue for such a call.
+   */
   #run(): void {
     this.#processQueue();
     for (const { id, sourceTopics } of this.#plan.subtopologies) {
       for (const { topic } of this.#plan.watermarkedTopics.filter((each) => sourceTopics.includes(each.topic))) {
-        const time = this.#pendingTime;
+        const time = this.#queue.length > 0 ? -1 : this.#pendingTime;
         for (const task of this.#tasks[id] ?? []) task.setWatermark(topic, time);
         this.#processQueue();
       }
@@ -223,10 +231,12 @@ export class TestDriver {
   }
 
   #processQueue(): void {
-    for (let record = this.#queue.shift(); record !== undefined; record = this.#queue.shift()) {
-      const task = this.#tasks[this.#readerOf(record.topic)]?.[record.partition];
-      if (task === undefined) throw new Error(`partition ${record.partition} does not exist; the driver has ${this.#partitions}`);
-      task.process(task.decode(record));
+    for (let record = this.#queue[0]; record !== undefined; record = this.#queue[0]) {
+      const task = this.#tasks[this.#readerOf(record.topic)]?.[record.partition] as Task;
+      const decoded = task.decode(record);
+      if (task.mustWait(decoded)) return;
+      this.#queue.shift();
+      task.process(decoded);
     }
   }
 }
