@@ -34,6 +34,17 @@ export interface TopicCompression {
 /** Codec names, indexed by codec ID. */
 export const compressionNames = ['uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'];
 
+/** The configs that decide whether a topic accepts a record. */
+export const recordLimitConfigs: readonly string[] = [
+  'max.message.bytes',
+  'cleanup.policy',
+  'message.timestamp.type',
+  'message.timestamp.before.max.ms',
+  'message.timestamp.after.max.ms',
+  'confluent.key.schema.validation',
+  'confluent.value.schema.validation',
+] satisfies TopicConfigKey[];
+
 export function produceRulesOf(configs: TopicConfigs, defaults: TopicDefaults): ProduceRules {
   const text = (key: TopicConfigKey) => effectiveConfig(configs, key, defaults);
   const isLogAppendTime = text('message.timestamp.type') === 'LogAppendTime';

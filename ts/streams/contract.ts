@@ -1,4 +1,4 @@
-import type { ConsumerHeader, Prepare } from '../sdk/node/index.js';
+import type { ConsumerHeader, Prepare, RecordPart } from '../sdk/node/index.js';
 
 // The boundary between a topology and whatever runs it: the runtime on a cluster, or the test driver.
 //
@@ -158,13 +158,18 @@ export interface DecodedRecord {
 /** Why a record produced no result: its window had closed, it had no key or value, or the error policy handled it. */
 export type DropReason = 'late' | 'null' | 'skipped' | 'dead-letter';
 
-/** What the broker accepts in a topic. Infinity means no limit. */
+/** The records that the broker accepts in a topic. Infinity means no limit. */
 export interface TopicLimits {
   readonly batchSizeMax: number;
+  /** True for a compacted topic. */
   readonly needsKeys: boolean;
   /** How far a timestamp may be before and after the current time. */
   readonly timestampBeforeMaxMs: number;
   readonly timestampAfterMaxMs: number;
+  /** The parts of a record that must carry a registered schema ID. */
+  readonly validatedParts: readonly RecordPart[];
+  /** The schema IDs that the broker has recently rejected, as `schemaIdsOf` returns them, each with the broker's message. */
+  readonly invalidSchemaIds?: ReadonlyMap<string, string>;
 }
 
 /** An error thrown by a host or a store bypasses the error policy and propagates out of the task. */

@@ -108,7 +108,9 @@ export const defaultValueSerde = json;
 
 /** Null and undefined are stored as null without calling the serializer. */
 export function toBytes(serde: AnySerde, value: unknown, topic: string): Uint8Array | null {
-  return value == null ? null : serde.serialize(value, topic);
+  const bytes = value == null ? null : serde.serialize(value, topic);
+  if (bytes === null || bytes instanceof Uint8Array) return bytes;
+  throw new TypeError(`a serializer must return a Uint8Array or null, but the one for ${topic} returned ${typeof bytes}`);
 }
 
 export function bufferOf(view: Uint8Array): Buffer {

@@ -1,7 +1,11 @@
-import { expect, test } from 'vitest';
-import { text } from '../../../ts/sdk/node/index.js';
+import { randomBytes } from 'node:crypto';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { recordLimitConfigs } from '../../../ts/model/produce-rules.js';
+import { connect, text } from '../../../ts/sdk/node/index.js';
 import { type Stream, serdes, session, Topology, type TopologyOptions, tumbling } from '../../../ts/streams/index.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
+import { avroRecord, RegistryRest } from '../../support/registry/rest.js';
+import { validatedConfigs, withSchemaId } from '../../support/registry/schema-validation.js';
 import { password } from '../../support/security/secured-node.js';
 import { patience, StreamsFixture } from '../../support/streams.js';
 
@@ -180,17 +184,103 @@ test('a limit that is lowered while the application runs applies to its records 
   expect(await deadLetters(fixture)).toEqual(['in 0']);
 });
 
-test('an application that may not read the configs of its output still skips a record above the default size', long, async () => {
-  const fixture = await StreamsFixture.create({ in: 1, out: 1 }, true);
+test('an application that may only write to its outputs still applies their limits', long, async () => {
+  const fixture = await StreamsFixture.create({ in: 1 }, true);
+  const { admin } = fixture.client;
+  const outputs = {
+    out: { 'max.message.bytes': '2000', 'cleanup.policy': 'compact', 'message.timestamp.before.max.ms': String(hourMs) },
+    large: { 'max.message.bytes': String(2 ** 22) },
+  };
+  for (const [name, configs] of Object.entries(outputs)) await admin.createTopic(name, { partitions: 1, configs });
   const principal = 'User:alice';
   const own = { principal, operation: 'all', resourceName: 'app', patternType: 'prefixed' } as const;
-  await fixture.client.admin.createAcls([
+  const onTopic = { principal, resourceType: 'topic' } as const;
+  await admin.createAcls([
     ...(['group', 'transactional-id'] as const).map((resourceType) => ({ ...own, resourceType })),
-    { principal, operation: 'read', resourceType: 'topic', resourceName: 'in' },
-    { principal, operation: 'write', resourceType: 'topic', resourceName: 'out' },
+    { ...onTopic, operation: 'read', resourceName: 'in' },
+    ...Object.keys(outputs).map((resourceName) => ({ ...onTopic, operation: 'write' as const, resourceName })),
   ]);
-  await send(fixture, 'in', [{}, { size: 2 ** 21 }, {}]);
+  await send(fixture, 'in', [{}, { size: 3000 }, { size: 2 ** 21 }, { at: Date.now() - 2 * hourMs }]);
+  await fixture.send('in', [
+    [null, '{}'],
+    ['k', '{}'],
+  ]);
+  const topology = new Topology({ onError: 'skip' });
+  const texts = source(topology, 'in').mapValues(textOf);
+  texts.to('out');
+  texts.filter(({ length }) => length > 2 ** 20).to('large');
   const client = { auth: { username: 'alice', password } };
-  const application = await fixture.start(copying({ onError: 'skip' }), { guarantee: 'exactly-once', client });
+  const application = await fixture.start(topology, { guarantee: 'exactly-once', client });
   await Promise.race([application.closed, expect.poll(() => valuesIn(fixture, 'out'), patience).toEqual(['"x"', '"x"'])]);
+  await expect.poll(async () => (await read(fixture, 'large')).length, patience).toBe(1);
+  expect(application.status().rollbacks).toBe(0);
+
+  const alice = await connect(fixture.gateway, client);
+  const configsOf = async (topic: string) => (await alice.admin.describeTopic(topic)).configs.map(({ name }) => name).sort();
+  expect([await configsOf('in'), await configsOf('out')]).toEqual([[], recordLimitConfigs.toSorted()]);
+  await alice.close();
+});
+
+/** Copies the bytes of `in` to `out`. */
+function copyingBytes(options: TopologyOptions): Topology {
+  const topology = new Topology(options);
+  topology.stream('in', { value: serdes.bytes }).to('out');
+  return topology;
+}
+
+test.each(['exactly-once', 'at-least-once'] as const)('%s: schema validation makes dead letters', long, async (guarantee) => {
+  const fixture = await StreamsFixture.create({ in: 1 });
+  for (const topic of ['out', 'dead']) await fixture.client.admin.createTopic(topic, { partitions: 1, configs: validatedConfigs });
+  const { id } = await new RegistryRest(`http://${fixture.gateway}`).register('out-value', avroRecord('A'));
+  const good = (text: string) => withSchemaId(id) + text;
+  const values = [good('a'), 'plain', good('b'), withSchemaId(99), 'other', `${withSchemaId(99)}x`, withSchemaId(98), good('c')];
+  await fixture.send(
+    'in',
+    values.map((value) => ['k', value]),
+  );
+  const stopped = fixture.start(copyingBytes({}), { guarantee }).then(({ closed }) => closed);
+  await expect(stopped).rejects.toThrow(/^in-0 at offset 1: .*schema validation.*has no schema ID/);
+
+  const application = await fixture.start(copyingBytes(toDeadLetters), { guarantee });
+  const seen = <T>(all: T[]) => (guarantee === 'exactly-once' ? all : [...new Set(all)]);
+  const output = async () => seen(await valuesIn(fixture, 'out'));
+  await Promise.race([application.closed, expect.poll(output, patience).toEqual(['a', 'b', 'c'].map(good))]);
+  // The dead-letter topic rejects these values too.
+  const expected = [1, 3, 4, 5, 6].map((offset) => `in ${offset} value`);
+  await Promise.race([application.closed, expect.poll(async () => seen(await deadLetters(fixture)), patience).toEqual(expected)]);
+});
+
+test("a record that exceeds the size limit only after the topic's compression is skipped", long, async () => {
+  const fixture = await StreamsFixture.create({ in: 1 });
+  const sizeMax = 1_000_000;
+  const configs = { 'max.message.bytes': String(sizeMax), 'compression.type': 'gzip' };
+  await fixture.client.admin.createTopic('out', { partitions: 1, configs });
+  const producer = fixture.client.producer();
+  for (const value of [randomBytes(sizeMax - 100), 'small']) await producer.send({ topic: 'in', value });
+  const application = await fixture.start(copyingBytes({ onError: 'skip' }), { guarantee: 'exactly-once' });
+  await Promise.race([application.closed, expect.poll(() => valuesIn(fixture, 'out'), patience).toEqual(['small'])]);
+});
+
+test("a timestamp that is too old only by the broker's clock is skipped", long, async () => {
+  const fixture = await StreamsFixture.create({ in: 1 });
+  const configs = { 'message.timestamp.before.max.ms': String(hourMs) };
+  await fixture.client.admin.createTopic('out', { partitions: 1, configs });
+  // The application's clock stands still, so it is behind the node's.
+  const now = Date.now();
+  const clock = vi.spyOn(Date, 'now').mockReturnValue(now - 1000);
+  onTestFinished(() => clock.mockRestore());
+  await send(fixture, 'in', [{ at: now - hourMs - 1 }, { size: 2 }], now);
+  const application = await fixture.start(copying({ onError: 'skip' }), { guarantee: 'exactly-once' });
+  await Promise.race([application.closed, expect.poll(() => valuesIn(fixture, 'out'), patience).toEqual(['"xx"'])]);
+});
+
+test('a serializer that returns no bytes fails its record, and not the producer', long, async () => {
+  const fixture = await StreamsFixture.create({ in: 1 });
+  const topology = new Topology({ onError: 'skip' });
+  source(topology, 'in')
+    .mapValues(({ size }) => (size ?? Buffer.from('x')) as Uint8Array)
+    .to('out', { value: serdes.bytes });
+  await send(fixture, 'in', [{ size: 1 }, {}]);
+  const application = await fixture.start(topology);
+  await Promise.race([application.closed, expect.poll(() => valuesIn(fixture, 'out'), patience).toEqual(['x'])]);
 });

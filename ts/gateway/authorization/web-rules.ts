@@ -5,6 +5,7 @@ import type { ClusterStatus } from '../../model/cluster-status.js';
 import type { Failure } from '../../model/errors.js';
 import type { GroupStatus, GroupSummary } from '../../model/group-status.js';
 import type { ClusterView, NodeView, TopicRoute } from '../../model/ports.js';
+import { recordLimitConfigs } from '../../model/produce-rules.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import type { NodeScrubStatus } from '../../model/scrub.js';
 import { type Action, actions } from '../../model/security/actions.js';
@@ -34,8 +35,14 @@ export function ofVisibleTopics<T extends { readonly topic: string }>(access: Ac
   return access.isEnforced ? items.filter(({ topic }) => access.allows(actions.describeTopic(topic))) : items;
 }
 
+/**
+ * Returns the configs in a topic's description. A principal that may write to the topic always sees its limits on records, so that
+ * it can check records before sending them. Rejected writes would reveal those limits anyway.
+ */
 export function visibleConfigs(access: Access, node: NodeView, topic: string): ReturnType<NodeView['configsOf']> {
-  return access.allows(actions.describeTopicConfigs(topic)) ? node.configsOf(topic) : [];
+  if (access.allows(actions.describeTopicConfigs(topic))) return node.configsOf(topic);
+  if (!access.allows(actions.produce(topic))) return [];
+  return node.configsOf(topic).filter(({ name }) => recordLimitConfigs.includes(name));
 }
 
 export function visibleCluster(access: Access, cluster: ClusterStatus): ClusterStatus {

@@ -92,6 +92,8 @@ export class UnavailableError extends MillraceError {
 /** The server rejected a batch. None of its records were stored. */
 export class BatchRejectedError extends MillraceError {
   override readonly name = 'BatchRejectedError';
+  /** The position in the batch of the first invalid record. Undefined if the server named no record. */
+  recordIndex: number | undefined;
 }
 
 /** The server has lost this producer's state, or another producer has fenced it. */
@@ -365,6 +367,7 @@ export function fromWireError(wire: WireError, resource?: string): MillraceError
     return new ServerError('unknown-error', text, retry !== 'never', 'unrecognized error code; upgrade the client');
   const error = new errorClasses[name](name, text, retry !== 'never', hintFor(name, retry));
   error.retryAfterMs = wire.retryAfterMs;
+  if (error instanceof BatchRejectedError) error.recordIndex = wire.recordIndex ?? undefined;
   return error;
 }
 

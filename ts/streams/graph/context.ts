@@ -144,9 +144,11 @@ export class TaskContext {
 
   #writeDeadLetter(topic: string, error: ProcessingError): void {
     const { host } = this;
-    const record = deadLetterOf(this.input, error, host.limits?.(topic), host.now());
-    if (record === undefined) {
-      error.message += `; its dead letter does not fit in ${topic}, so raise that topic's max.message.bytes`;
+    const [limits, now] = [host.limits?.(topic), host.now()];
+    const record = deadLetterOf(this.input, error, limits, now);
+    const problem = recordProblem(record, limits, now);
+    if (problem !== undefined) {
+      error.message += `; its dead letter cannot be written to ${topic} either, because ${problem}`;
       throw error;
     }
     host.emit(topic, record.key, record.value, record.timestamp, record.headers);

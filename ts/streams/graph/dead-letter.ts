@@ -8,15 +8,16 @@ const headerOf = (name: string, value: unknown) => ({
 });
 
 /**
- * Returns the input record with the headers that Kafka Streams adds to dead letters (KIP-1034), changed only as far as the topic's
- * limits require. The header `omitted` lists the parts that did not fit. Returns undefined if not even the added headers fit.
+ * Returns the input record with the headers that Kafka Streams adds to dead letters (KIP-1034). If the topic would reject that, the
+ * value is left out, and then the key and the original headers too. The header `omitted` says so. The caller must still check
+ * the result, because the topic may reject even the smallest form.
  */
 export function deadLetterOf(
   input: InputRecord | undefined,
   { cause, message, operator, topic, partition, offset }: ProcessingError,
   limits: TopicLimits | undefined,
   now: number,
-): OutputRecord | undefined {
+): OutputRecord {
   const exception = cause instanceof Error ? cause.name : typeof cause;
   const details = Object.entries({ exception, message, operator, topic, partition, offset });
   const added = details.flatMap(([name, value]) => (value === undefined ? [] : [headerOf(name, value)]));
@@ -28,9 +29,7 @@ export function deadLetterOf(
     timestamp: timestamp >= 0 && timestampProblem(timestamp, limits, now) === undefined ? timestamp : now,
     headers: [...headers, ...added],
   };
-  return [
-    whole,
-    { ...whole, value: null, headers: [...whole.headers, headerOf('omitted', 'value')] },
-    { ...whole, key: substituteKey, value: null, headers: [...added, headerOf('omitted', 'key,value,headers')] },
-  ].find((record) => recordProblem(record, limits, now) === undefined);
+  const withoutValue = { ...whole, value: null, headers: [...whole.headers, headerOf('omitted', 'value')] };
+  const smallest = { ...withoutValue, key: substituteKey, headers: [...added, headerOf('omitted', 'key,value,headers')] };
+  return [whole, withoutValue].find((record) => recordProblem(record, limits, now) === undefined) ?? smallest;
 }

@@ -1,4 +1,5 @@
 import type {
+  BatchFailure,
   BatchMetadata,
   GroupConsumer,
   GroupOffset,
@@ -26,6 +27,8 @@ export interface Guarantee {
 
 export interface OutputListener {
   onDelivery(batch: BatchMetadata): void;
+  /** Called for each batch that was not stored. */
+  onError(failure: BatchFailure): void;
   /** The commit will fail, so `work` should stop. */
   onFailed(error: unknown): void;
 }
@@ -48,12 +51,16 @@ class AtLeastOnce implements Guarantee {
   readonly #producer: Producer;
   #isClosed = false;
 
-  constructor({ client, topics }: Context, consumer: GroupConsumer, { onDelivery, onFailed }: OutputListener) {
+  constructor({ client, topics }: Context, consumer: GroupConsumer, { onDelivery, onError, onFailed }: OutputListener) {
     this.#consumer = consumer;
     this.#producer = client.producer({
       ...producerOptions(topics),
       onDelivery,
-      onError: ({ error }) => this.#isClosed || onFailed(error),
+      onError: (failure) => {
+        if (this.#isClosed) return;
+        onError(failure);
+        onFailed(failure.error);
+      },
     });
   }
 
@@ -87,6 +94,7 @@ class ExactlyOnce implements Guarantee {
       transactionalId: instanceNameOf(settings.applicationId, directory.instanceId),
       transactionTimeoutMs: settings.transactionTimeoutMs,
       onDelivery: listener.onDelivery,
+      onError: listener.onError,
     });
   }
 

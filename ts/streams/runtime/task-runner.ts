@@ -1,5 +1,5 @@
 import { setImmediate as yieldToIo } from 'node:timers/promises';
-import { type BatchMetadata, BatchRejectedError, type GroupOffset } from '../../sdk/node/index.js';
+import { type BatchFailure, type BatchMetadata, BatchRejectedError, type GroupOffset } from '../../sdk/node/index.js';
 import type { ActiveTask } from './active-task.js';
 import { Assignment, type Input } from './assignment.js';
 import { AssignmentChangedError, type Context, isFatal, messageOf, pause, rootCauseOf } from './context.js';
@@ -53,6 +53,8 @@ export class TaskRunner {
   /** The offset after the last record that this cycle wrote, by topic and partition. */
   readonly #writtenEnds = new Map<string, number>();
   #failure: { readonly error: unknown } | undefined;
+  /** The first batch of this cycle that the broker rejected. */
+  #rejection: BatchFailure | undefined;
   #isAssignmentChanged = true;
   #isAwake = false;
   #resume: (() => void) | undefined;
@@ -99,7 +101,8 @@ export class TaskRunner {
           isLast = await this.#cycle(failuresCount > 0);
           failuresCount = 0;
         } catch (error) {
-          await this.#rollBack(error);
+          const hasNewLimits = await this.#rollBack(error);
+          if (hasNewLimits) failuresCount = 0;
           await pause(Math.min(backoffMsMax, 50 * (2 ** failuresCount++ - 1)), this.#stopping.signal);
         }
       }
@@ -126,7 +129,7 @@ export class TaskRunner {
 
   /** Returns whether it was the last. */
   async #cycle(isAfterFailure: boolean): Promise<boolean> {
-    const { metrics, settings } = this.#context;
+    const { metrics, settings, topics } = this.#context;
     if (this.#guarantee === undefined && this.#stopping.signal.aborted) return true;
     const guarantee = this.#guarantee ?? (await this.#prepare(isAfterFailure));
     let isLast = false;
@@ -153,6 +156,7 @@ export class TaskRunner {
     }
     this.#closeTasks(isRevoked);
     this.tasks.balanceCache();
+    topics.expireRejections();
     return isLast;
   }
 
@@ -164,6 +168,9 @@ export class TaskRunner {
     };
     const guarantee = createGuarantee(this.#context, this.assignment.consumer, {
       onDelivery,
+      onError: (failure) => {
+        if (failure.error instanceof BatchRejectedError) this.#rejection ??= failure;
+      },
       onFailed: (error) => this.fail(error),
     });
     this.#guarantee = guarantee;
@@ -217,24 +224,34 @@ export class TaskRunner {
     return offsets;
   }
 
-  /** Throws if the instance must stop. */
-  async #rollBack(thrown: unknown): Promise<void> {
+  /**
+   * Discards the work since the last commit, and throws if the instance must stop. Returns whether a rejected batch has changed the
+   * limits of a topic, in which case the work can be repeated without a pause.
+   */
+  async #rollBack(thrown: unknown): Promise<boolean> {
     const { metrics, settings, topics } = this.#context;
     const guarantee = this.#guarantee;
     this.fail(thrown);
     this.#closeTasks(() => true);
     await guarantee?.close();
     const error = this.#failure?.error;
+    const rejection = this.#rejection;
     this.#guarantee = undefined;
     this.#failure = undefined;
+    this.#rejection = undefined;
     this.#writtenEnds.clear();
     this.#outputSize = 0;
     const cause = rootCauseOf(error);
-    // With the new limits of a topic, the error policy gets the record that the broker has rejected.
-    const mayRetry = cause instanceof BatchRejectedError && (await topics.reviseLimits().catch(() => false));
-    if (isFatal(error) && !mayRetry) throw cause;
+    // With the new limits, the task rejects the record itself, and the error policy handles it. If the limits cannot be read right
+    // now, the broker rejects the batch again, and they are read then.
+    const hasNewLimits =
+      rejection !== undefined &&
+      cause instanceof BatchRejectedError &&
+      (await topics.reviseLimits(rejection).catch((failure: unknown) => !isFatal(failure)));
+    if (isFatal(error) && !hasNewLimits) throw cause;
     metrics.rollbacks.add();
     settings.onEvent({ type: 'rolled-back', message: `returning to the last commit: ${messageOf(error)}`, error });
+    return hasNewLimits;
   }
 
   #closeTasks(isClosed: (task: ActiveTask) => boolean): void {

@@ -1,8 +1,9 @@
 import { isDeepStrictEqual } from 'node:util';
-import type { Admin, Client, TopicDetails } from '../../sdk/node/index.js';
+import type { Admin, BatchFailure, Client, TopicDetails } from '../../sdk/node/index.js';
 import type { Plan, Subtopology, TopicLimits } from '../contract.js';
 import { TopologyError } from '../errors.js';
 import type { Settings } from './options.js';
+import { Rejections } from './rejections.js';
 
 const unlimited = String(2n ** 63n - 1n);
 /**
@@ -21,9 +22,6 @@ const repartitionConfigs = {
 const compactedConfigs = { 'cleanup.policy': 'compact', 'segment.bytes': String(50 * 1024 * 1024) };
 /** Every instance reads the whole progress topic when it starts. */
 const progressConfigs = { ...compactedConfigs, 'segment.bytes': String(1024 * 1024) };
-
-/** The broker's default limits. */
-const defaultLimits = { 'max.message.bytes': '1048588', 'message.timestamp.after.max.ms': '3600000' };
 
 type Configs = Readonly<Record<string, string>>;
 type Counts = ReadonlyMap<string, number>;
@@ -78,9 +76,11 @@ export class Topics {
   readonly #settings: Settings;
   #counts: Counts = new Map();
   #details = new Map<string, TopicDetails>();
+  /** The limits that the topics' configs set. */
+  #configuredLimits: ReadonlyMap<string, TopicLimits> = new Map();
+  readonly #rejections = new Rejections();
+  /** The configured limits, tightened by the rejections. */
   #limits: ReadonlyMap<string, TopicLimits> = new Map();
-  /** Stands in for the configs of a topic on which the application lacks `describe-configs`. */
-  #assumedConfigs: Configs = {};
 
   constructor(client: Client, plan: Plan, settings: Settings) {
     this.#client = client;
@@ -120,14 +120,21 @@ export class Topics {
   }
 
   /**
-   * Call it when the broker has rejected a batch. Reads the limits again, and from now on assumes the defaults for those that it
-   * may not read. Returns whether any limit has changed.
+   * Updates the limits after the broker has rejected a batch. Returns whether any have changed, so that the work is worth repeating.
    */
-  async reviseLimits(): Promise<boolean> {
-    const before = this.#limits;
-    this.#assumedConfigs = defaultLimits;
+  async reviseLimits(rejection: BatchFailure): Promise<boolean> {
+    const before = this.#configuredLimits;
     await this.prepare();
-    return !isDeepStrictEqual(before, this.#limits);
+    if (!isDeepStrictEqual(before, this.#configuredLimits)) return true;
+    const limits = before.get(rejection.topic);
+    if (limits === undefined || !this.#rejections.add(rejection, limits, performance.now())) return false;
+    this.#tightenLimits();
+    return true;
+  }
+
+  /** Returns to the configured limits if the rejections are old enough. Call it after a commit. */
+  expireRejections(): void {
+    if (this.#rejections.expire(performance.now())) this.#tightenLimits();
   }
 
   /** Creates the internal and output topics that are missing, and checks the others. */
@@ -158,9 +165,14 @@ export class Topics {
     ]);
     this.#details = new Map(details.map((topic) => [topic.name, topic]));
     const producer = this.#client.producer();
-    this.#limits = new Map(details.map((topic) => [topic.name, limitsOf(topic, this.#assumedConfigs, producer.batchSizeLimit)]));
+    this.#configuredLimits = new Map(details.map((topic) => [topic.name, limitsOf(topic, producer.batchSizeLimit)]));
     producer.destroy();
+    this.#tightenLimits();
     this.#counts = counts;
+  }
+
+  #tightenLimits(): void {
+    this.#limits = new Map([...this.#configuredLimits].map(([topic, limits]) => [topic, this.#rejections.tighten(topic, limits)]));
   }
 
   #ensure(topic: string, partitions: number, configs: Configs): Promise<unknown> {
@@ -189,13 +201,14 @@ export class Topics {
 
 const configOf = (topic: TopicDetails | undefined, name: string) => topic?.configs.find((config) => config.name === name)?.value;
 
-function limitsOf(topic: TopicDetails, assumed: Configs, nodeSizeMax: number): TopicLimits {
-  const limit = (name: string) => Number(configOf(topic, name) ?? assumed[name] ?? Infinity);
+function limitsOf(topic: TopicDetails, nodeSizeMax: number): TopicLimits {
+  const limit = (name: string) => Number(configOf(topic, name) ?? Infinity);
   const keepsTimestamps = configOf(topic, 'message.timestamp.type') !== 'LogAppendTime';
   return {
     batchSizeMax: Math.min(nodeSizeMax, limit('max.message.bytes')),
     needsKeys: configOf(topic, 'cleanup.policy')?.includes('compact') === true,
     timestampBeforeMaxMs: keepsTimestamps ? limit('message.timestamp.before.max.ms') : Infinity,
     timestampAfterMaxMs: keepsTimestamps ? limit('message.timestamp.after.max.ms') : Infinity,
+    validatedParts: (['key', 'value'] as const).filter((part) => configOf(topic, `confluent.${part}.schema.validation`) === 'true'),
   };
 }

@@ -7,9 +7,9 @@ import { abbreviate } from '../../abbreviate.js';
 
 const retryAfterMs = 200;
 
-export function wireError({ error, message, retry: retryOverride }: Failure): Draft<WireError> {
+export function wireError({ error, message, retry: retryOverride, recordIndex }: Failure): Draft<WireError> {
   const { code, retry: defaultRetry, text } = errorRow(error);
   const retry = retryOverride ?? defaultRetry;
   const wait = retry === 'later' ? { retryAfterMs } : {};
-  return { code, text: abbreviate(message ?? text), retry: retries[retry], ...wait };
+  return { code, text: abbreviate(message ?? text), retry: retries[retry], ...wait, ...(recordIndex !== undefined && { recordIndex }) };
 }

@@ -196,10 +196,10 @@ export function deserializeRecord(
 
 export function rawRecord(stored: BatchRecord, { topic, partition }: TopicPartition): RawRecord {
   const { offset, timestamp, key, value } = stored;
-  return { topic, partition, offset, timestamp, key, value, headers: headersOf(stored) };
+  return { topic, partition, offset, timestamp, key, value, headers: decodeHeaders(stored) };
 }
 
-function headersOf({ headers }: BatchRecord): readonly ConsumerHeader[] {
+export function decodeHeaders({ headers }: BatchRecord): readonly ConsumerHeader[] {
   if (headers.length === 0) return noHeaders;
   return headers.map(({ name, value }: RecordHeader) => ({ name: nameDecoder.decode(name), value }));
 }

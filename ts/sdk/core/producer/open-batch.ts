@@ -1,6 +1,9 @@
 import { BatchWriter } from '../../../wire/records/batch-writer.js';
-import type { RecordHeader } from '../../../wire/records/iterate.js';
+import { BatchHeader } from '../../../wire/records/header.js';
+import { iterateRecords, type RecordHeader } from '../../../wire/records/iterate.js';
+import { decodeHeaders } from '../consumer/batch.js';
 import type { MillraceError } from '../errors.js';
+import type { SerializedRecord } from '../serde.js';
 import type { SentBatch } from './partition-sender.js';
 import type { RecordMetadata } from './record.js';
 
@@ -58,6 +61,14 @@ export class OpenBatch implements SentBatch {
   /** Whether some records have no promise waiting for them. */
   get hasUnawaitedRecords(): boolean {
     return this.#waiters.length < this.count;
+  }
+
+  /** Decodes one record of the closed batch. */
+  recordAt(index: number, topic: string): SerializedRecord | undefined {
+    const header = this.bytes && BatchHeader.parse(this.bytes);
+    const found = header?.ok ? [...iterateRecords(header.value, this.writer.records())][index] : undefined;
+    if (!found?.ok) return undefined;
+    return { topic, key: found.value.key, value: found.value.value, headers: decodeHeaders(found.value) };
   }
 
   settle(delivery: BatchMetadata): void {

@@ -12,7 +12,7 @@ import {
   timerMsMax,
 } from '../arguments.js';
 import { invalidArgument, type MillraceError } from '../errors.js';
-import { type Bytes, defaultSerializer, type Serializer } from '../serde.js';
+import { type Bytes, defaultSerializer, type SerializedRecord, type Serializer } from '../serde.js';
 import type { BatchMetadata } from './open-batch.js';
 import type { Partitioner } from './partitioner.js';
 
@@ -22,6 +22,8 @@ export interface BatchFailure {
   readonly partition: number | undefined;
   readonly count: number;
   readonly error: MillraceError;
+  /** The record because of which the server rejected the batch, if it named one: for example, a value without a valid schema ID. */
+  readonly record?: SerializedRecord;
 }
 
 export interface ProducerCallbacks {

@@ -6,6 +6,7 @@ import { invokeCallback } from '../callbacks.js';
 import { whenDisconnectedFor } from '../connection/disconnect-timeout.js';
 import type { Context } from '../context.js';
 import {
+  BatchRejectedError,
   ConnectionError,
   closedError,
   deliveryUncertain,
@@ -455,7 +456,9 @@ export class Producer<Key = Bytes, Value = Bytes> {
     if (batch.hasUnawaitedRecords) this.#failure = moreSevere(this.#failure, error);
     this.#context.observe('producer.failed', { topic, partition, records: batch.count, code: error.code });
     batch.fail(error);
-    invokeCallback(this.#callbacks.onError, { topic, partition, count: batch.count, error });
+    const index = error instanceof BatchRejectedError ? error.recordIndex : undefined;
+    const record = index === undefined ? undefined : batch.recordAt(index, topic);
+    invokeCallback(this.#callbacks.onError, { topic, partition, count: batch.count, error, ...(record && { record }) });
   }
 
   #waitForSpace(): Promise<void> {
