@@ -8,7 +8,7 @@ import type { ConsumerHeader, Prepare, RecordPart } from '../sdk/node/index.js';
 
 /** A compiled topology. All topic names are complete: those of internal topics start with the application id. */
 export interface Plan {
-  /** A sub-topology comes after those that write its repartition topics, except where a foreign-key join forms a cycle. */
+  /** The sub-topologies. Each comes after those that write its repartition topics, except in the cycle of a foreign-key join. */
   readonly subtopologies: readonly Subtopology[];
   readonly repartitionTopics: readonly RepartitionTopic[];
   /** Each group lists source topics, external or internal, that must have the same number of partitions. */
@@ -17,7 +17,7 @@ export interface Plan {
   readonly watermarkedTopics: readonly WatermarkedTopic[];
   /** The compacted topic in which tasks report their progress. Used only if there are watermarked topics. */
   readonly progressTopic: string;
-  /** Must be awaited for each batch of input before a task decodes it. Undefined if no serde needs that. */
+  /** Loads what the serdes need, such as schemas, before a task decodes a batch of input. Undefined if they need nothing. */
   readonly prepare?: Prepare | undefined;
 }
 
@@ -26,13 +26,13 @@ export interface WatermarkedTopic {
   readonly topic: string;
   /** The id of the sub-topology that writes it. */
   readonly writer: number;
-  /** The writer's source topics from which records can reach it. These links form no cycle, even where sub-topologies do. */
+  /** The writer's source topics whose records can reach this topic. These links form no cycle, even where sub-topologies do. */
   readonly sources: readonly string[];
 }
 
 export interface Subtopology {
   readonly id: number;
-  /** Task N reads partition N of each of these topics. No topic is read by two sub-topologies. */
+  /** The input topics. Task N reads partition N of each. No topic is read by two sub-topologies. */
   readonly sourceTopics: readonly string[];
   /** Every topic that the tasks may write, including repartition and dead-letter topics, but not changelogs. */
   readonly sinks: readonly SinkSpec[];
@@ -47,8 +47,8 @@ export interface SinkSpec {
 }
 
 /**
- * Its partition count is that of its co-partition group, or else `partitions`, or else the largest task count among the
- * sub-topologies that write it.
+ * An internal topic that moves records to the task of their key. Its partition count is that of its co-partition group, or else
+ * `partitions`, or else the largest task count among the sub-topologies that write it.
  */
 export interface RepartitionTopic {
   readonly topic: string;
@@ -57,11 +57,11 @@ export interface RepartitionTopic {
   readonly writers: readonly number[];
 }
 
-/** Every instance reads all partitions of the topic and keeps the latest value of each key, as bytes. */
+/** A global table. Every instance reads all partitions of its topic, and keeps the latest value of each key as bytes. */
 export interface GlobalTableSpec {
   readonly name: string;
   readonly topic: string;
-  /** Must be awaited for the topic's values before they are stored. */
+  /** Loads what the value serde needs, such as schemas. The runner awaits it before it stores the topic's values. */
   readonly prepare?: Prepare | undefined;
   /** Answers a query by key. */
   get(table: GlobalStore, key: unknown): unknown;
@@ -74,7 +74,10 @@ export interface GlobalStore {
 /** A byte string: each character code is one byte (Buffer's `latin1`), so `<` compares keys in byte order. May be empty. */
 export type StoreKey = string;
 
-/** What a store holds under a key. Never modified after `put`, unless it is put again before the next commit. */
+/**
+ * The value and timestamp under a key. An entry must not be modified after `put`, unless it is put again before the next
+ * commit.
+ */
 export interface StoreEntry<Value = unknown> {
   readonly value: Value;
   readonly timestamp: number;
@@ -101,9 +104,9 @@ export interface StoreSpec {
   readonly changelogTopic: string;
   encode(entry: StoreEntry): Uint8Array;
   decode(bytes: Uint8Array): StoreEntry;
-  /** Must be awaited for the changelog's values before they are restored. */
+  /** Loads what the value serde needs, such as schemas. The runner awaits it before it restores the changelog's values. */
   readonly prepare?: Prepare | undefined;
-  /** Undefined for the buffers of joins and suppression, which cannot be queried. */
+  /** How the store answers interactive queries. Undefined for the internal stores of joins, which cannot be queried. */
   readonly queries: StoreQueries | undefined;
 }
 
@@ -172,7 +175,7 @@ export interface TopicLimits {
   readonly invalidSchemaIds?: ReadonlyMap<string, string>;
 }
 
-/** An error thrown by a host or a store bypasses the error policy and propagates out of the task. */
+/** What a runner provides to a task. An error thrown by the host or by a store bypasses the error policy and ends the task. */
 export interface TaskHost {
   readonly partition: number;
   /** Whether `now` and the timestamps of input records are real times, against which event times can be checked. */
@@ -190,7 +193,7 @@ export interface TaskHost {
     headers: readonly ConsumerHeader[],
     partition?: number,
   ): void;
-  /** `error` is set for the reasons `skipped` and `dead-letter`. */
+  /** Reports a record that produced no result. `error` is set for the reasons `skipped` and `dead-letter`. */
   dropped(reason: DropReason, operator: string, error?: Error): void;
   /** Wall-clock time in milliseconds since the Unix epoch. */
   now(): number;
@@ -199,7 +202,7 @@ export interface TaskHost {
 }
 
 /**
- * A commit takes these steps:
+ * The operators of one sub-topology for one partition. The runner commits a task in these steps:
  *
  * 1. `await drain()`, if the guarantee is exactly-once or `mustDrain` is set. No record may be processed meanwhile.
  * 2. `flush()`.
@@ -208,7 +211,7 @@ export interface TaskHost {
  * After `process`, `poll`, `setWatermark`, `drain` or `flush` has thrown, the task must be closed without a commit.
  */
 export interface Task {
-  /** Has no side effects and never throws, so the runner may decode records ahead of their turn. */
+  /** Deserializes a record. It has no side effects and never throws, so the runner may decode records ahead of their turn. */
   decode(input: InputRecord): DecodedRecord;
   /**
    * Whether the record would overtake an unfinished asynchronous call for its key on the way to a store, such as the table of a
@@ -220,13 +223,19 @@ export interface Task {
   poll(): void;
   /** Lets the windows that a watermarked topic feeds close as far as stream time `time`, and forwards their results. */
   setWatermark(topic: string, time: number): void;
-  /** The highest timestamp that those windows have seen in this task, or -1. A higher watermark would close no more of them. */
+  /**
+   * The highest timestamp seen by this task's windows after `topic`, or -1. A watermark beyond it would close no more
+   * windows.
+   */
   awaitedTime(topic: string): number;
   /** The lowest timestamp among the asynchronous calls whose results have not been forwarded, or Infinity. */
   readonly pendingTime: number;
   /** Whether `mapAsync` holds as many records as it may. The runner then processes none until a `poll` clears this. */
   readonly isFull: boolean;
-  /** Whether asynchronous calls may depend on state or timers, so that replaying the input would not repeat them. */
+  /**
+   * Whether every commit must wait for the asynchronous calls. True if state or timers can start calls, which a replay might
+   * not.
+   */
   readonly mustDrain: boolean;
   /** Resolves when no asynchronous call is left and all results have been forwarded. */
   drain(): Promise<void>;

@@ -19,7 +19,10 @@ export class ProcessingError extends Error {
   /** The name of the operator that failed, as `describe()` shows it. */
   readonly operator: string;
   readonly partition: number;
-  /** This and the next fields describe the input record. They are undefined if a timer, a watermark or a commit caused the work. */
+  /**
+   * This and the next fields describe the input record. They are undefined if a timer, a watermark or a commit caused the
+   * work.
+   */
   readonly topic: string | undefined;
   readonly offset: number | undefined;
   readonly timestamp: number | undefined;
@@ -48,7 +51,7 @@ export function checkInteger(name: string, value: number, min: number): number {
   throw new TopologyError(`${name} must be an integer of at least ${min}, but is ${value}`);
 }
 
-/** A promise would count as true in a predicate, and as a value anywhere else. */
+/** Throws if a callback is an async function. Its promise would count as true in a predicate, and as the result anywhere else. */
 export function checkSynchronous(operator: string, ...callbacks: readonly unknown[]): void {
   if (callbacks.some((callback) => callback?.constructor?.name === 'AsyncFunction'))
     throw new TopologyError(`${operator} cannot wait for an async function; use mapAsync for asynchronous work`);

@@ -106,7 +106,7 @@ export function erased<T>(serde: Serde<T> | undefined, fallback: AnySerde): AnyS
 export const defaultKeySerde = string as AnySerde;
 export const defaultValueSerde = json;
 
-/** Null and undefined are stored as null without calling the serializer. */
+/** Serializes a key or value. Null and undefined become null without a call to the serializer. */
 export function toBytes(serde: AnySerde, value: unknown, topic: string): Uint8Array | null {
   const bytes = value == null ? null : serde.serialize(value, topic);
   if (bytes === null || bytes instanceof Uint8Array) return bytes;
@@ -167,12 +167,18 @@ function copyJson(value: unknown): unknown {
   return copy;
 }
 
-/** Returns a size that the serialized value does not exceed. Returns Infinity if only serializing can tell, or if that may fail. */
+/**
+ * Returns a size that the serialized value does not exceed. Returns Infinity if only serializing can tell, or if that may
+ * fail.
+ */
 export function sizeBound(serde: AnySerde, value: unknown): number {
   return serde === json ? jsonSizeBound(value, 0) : Infinity;
 }
 
-/** Deeper values may be circular, or may overflow the stack in JSON.stringify. */
+/**
+ * The deepest nesting whose size is estimated. A deeper value may be circular or overflow the stack, so it is serialized
+ * instead.
+ */
 const boundedDepthMax = 64;
 const numberLengthMax = 25;
 /** A character takes at most six bytes, as an escape sequence. */
@@ -255,7 +261,10 @@ export interface Windowed<Key> {
   readonly end: number;
 }
 
-/** JSON if the inner key is text or JSON, so that any consumer can read it. Otherwise a tuple of key, start and end. */
+/**
+ * Returns the serde of windowed keys: JSON if the inner key is text or JSON, and otherwise a binary tuple of key, start and
+ * end.
+ */
 export function windowedSerde(inner: AnySerde): AnySerde {
   if (inner === json || inner === defaultKeySerde) return json;
   const tuple = tupleSerde(inner, long as AnySerde, long as AnySerde);

@@ -11,16 +11,16 @@ import { type AnySerde, toBytes } from '../serde.js';
 export interface Flow extends Formats {
   readonly graph: Graph;
   readonly port: Port;
-  /** The start of derived names: the source topic, or the last name that the user gave. */
+  /** The prefix of generated operator and store names: the source topic, or the last name that the user gave. */
   readonly lineage: string;
   /** The topics whose partitions the records come from. */
   readonly topics: readonly TopicName[];
-  /** Whether the key may have changed since then, so that equal keys can be in different tasks. */
+  /** Whether the key may have changed since the records were read from `topics`, so that equal keys can be in different tasks. */
   readonly isRekeyed: boolean;
 }
 
 export interface TableFlow extends Flow {
-  /** Undefined if the table cannot be read by key: its windows expire, or its updates are held back. */
+  /** Reads the table by key. Undefined for a windowed table, and for one whose updates `coalesce` holds back. */
   readonly lookup: Lookup | undefined;
 }
 
@@ -79,7 +79,10 @@ export function tableStep(
   return { ...flow, port, value, lookup: storeLookup(store) };
 }
 
-/** Reserves the name of an operator with state. A name that the user gave starts a new lineage. */
+/**
+ * Reserves the name of a stateful operator. If the user gave it, it also becomes the prefix of the generated names
+ * downstream.
+ */
 export function named(flow: Flow, given: string | undefined, kind: string): [string, Flow] {
   return [flow.graph.name(given, `${flow.lineage}-${kind}`), { ...flow, lineage: given ?? flow.lineage }];
 }

@@ -8,17 +8,17 @@ export interface StoreOptions<Value> {
 }
 
 /** The options of an operator that changes the key. A key that is not a string needs a serde. */
-// The compiler counts the arguments once before it has inferred the key, which is `unknown` then and must pass too.
+// TypeScript checks the number of arguments before it has inferred the key type, so `unknown` must not need a serde either.
 export type KeyArguments<Key, Others = unknown> = [unknown extends Key ? string : NonNullable<Key>] extends [string]
   ? [options?: Others & { readonly key?: Serde<NonNullable<Key>> }]
   : [options: Others & { readonly key: Serde<NonNullable<Key>> }];
 
-/** `KeyArguments` as an implementation sees them. */
+/** Returns the options object from a list of `KeyArguments`, or an empty one. */
 export function keyOptions<Others>(args: readonly unknown[]): Partial<Others> & { readonly key?: Serde<unknown> } {
   return args[0] ?? {};
 }
 
-/** A serde of which only the writing half matters, so it may accept more than the stream holds. */
+/** The serializing half of a serde. A sink needs no more, so it accepts a serde for a wider type than the stream's. */
 export type Writer<T> = Pick<Serde<NonNullable<T>>, 'serialize'>;
 
 export interface SinkOptions<Key, Value> {

@@ -67,7 +67,7 @@ export function compile(graph: Graph, applicationId: string): Plan {
   };
 }
 
-/** Hands each batch, whose records all have one topic, to the serdes of that topic. */
+/** Returns the plan's `prepare`, which passes each batch to the serdes of its topic. */
 function prepareInput({ nodes }: Graph, nameOf: (topic: TopicName) => string): Prepare | undefined {
   const sources = nodes.flatMap(({ source }) => source ?? []);
   if (!sources.some(({ key, value }) => key.deserialize.prepare ?? value.deserialize.prepare)) return undefined;

@@ -14,22 +14,22 @@ export interface Compiled {
   readonly policies: ErrorPolicies;
   readonly stores: ReadonlyMap<StoreDefinition, StoreSpec>;
   readonly globals: ReadonlyMap<GlobalDefinition, GlobalTableSpec>;
-  /** By operator name. */
+  /** The upstream of each operator, by operator name. */
   readonly upstreams: ReadonlyMap<string, Upstream>;
   /** For each `mapAsync` operator, the source topics whose records must not overtake its calls. */
   readonly waitingTopics: ReadonlyMap<string, readonly string[]>;
 }
 
-/** The places in an operator's task where its input can get out of order. Each of them has a watermark. */
+/** The repartition topics and `mapAsync` operators that feed an operator. Each can reorder records, so each has a watermark. */
 export interface Upstream {
   readonly repartitionTopics: readonly string[];
   /** The names of `mapAsync` operators. The watermark of one is its `pendingTime`. */
   readonly asyncOperators: readonly string[];
 }
 
-/** The stream time of one operator, as far as watermarks hold it back. */
+/** The stream time of a windowed operator that must wait for watermarks. `WindowClock` implements it. */
 export interface HeldClock {
-  /** `source` names a repartition topic or a `mapAsync` operator. */
+  /** Sets the watermark of `source`, which names a repartition topic or a `mapAsync` operator. */
   setWatermark(source: string, time: number): void;
   awaitedTime(topic: string): number;
 }
@@ -39,7 +39,10 @@ export interface OpenStore {
   readonly keys: KeyCodec;
   /** Returns a deep copy of a value. */
   readonly copy: (value: unknown) => unknown;
-  /** Throws if the changelog could not take the entry. `put` does the same, and then changes nothing. */
+  /**
+   * Throws if the entry cannot be serialized or is too large for the changelog. `put` makes this check before it stores
+   * anything.
+   */
   readonly check: (key: StoreKey, entry: StoreEntry) => void;
 }
 
@@ -74,7 +77,7 @@ export class TaskContext {
   readonly asyncCalls: AsyncCalls[] = [];
   readonly clocks: HeldClock[] = [];
   readonly beforeCommit: (() => void)[] = [];
-  /** Set while the task drains. */
+  /** Resumes `drain`, which waits for the next asynchronous call to finish. */
   onWake: (() => void) | undefined;
   readonly #compiled: Compiled;
   readonly #stores = new Map<StoreDefinition, OpenStore>();
@@ -113,7 +116,7 @@ export class TaskContext {
     return (key) => spec.get(guarded, key);
   }
 
-  /** Throws an error for the error policy if the broker would reject the record. */
+  /** Writes a record. If the broker would reject it, this throws instead, and the error policy handles that error. */
   emit(topic: string, key: Uint8Array | null, value: Uint8Array | null, timestamp: number, partition?: number): void {
     const { host, headers } = this;
     const problem = recordProblem({ key, value, timestamp, headers }, host.limits?.(topic), host.now());
@@ -126,7 +129,7 @@ export class TaskContext {
     this.host.wake();
   }
 
-  /** Applies the error policy. Returns if processing goes on. */
+  /** Applies the error policy to the current record. Throws if the task must stop. */
   fail(operator: string, cause: unknown, stage: ProcessingError['stage'] = 'process'): void {
     this.checkAlive();
     const error = new ProcessingError(stage, operator, this.host.partition, this.input, cause);
@@ -160,7 +163,7 @@ export class TaskContext {
     const store = this.host.store(spec);
     const limits = this.host.limits?.(topic);
     const sizeMax = payloadSizeMax(limits);
-    // The store serializes an entry only at the next commit. A failure then could not be traced to an input record.
+    // The cache serializes entries at the next commit, when a failure could not be traced to its input record. So check them now.
     const check = (key: StoreKey, entry: StoreEntry) => {
       if (key.length + entryHeaderSize + sizeBound(definition.value, entry.value) < sizeMax) return;
       const problem = sizeProblem(key.length + spec.encode(entry).length, limits);
@@ -174,7 +177,7 @@ export class TaskContext {
           check(key, entry);
           this.#vital(() => store.put(key, entry));
         },
-        // A longer key cannot have been stored, and its tombstone would not fit.
+        // A key above the size limit was never stored, and the changelog would reject its tombstone.
         delete: (key) => key.length <= sizeMax && this.#vital(() => store.delete(key)),
       },
       keys: new KeyCodec(definition.key, topic),
@@ -183,7 +186,7 @@ export class TaskContext {
     };
   }
 
-  /** Runs an action whose failure ends the task, whatever the policy. */
+  /** Runs an action whose failure must end the task, whatever the error policy is. */
   #vital<T>(action: () => T): T {
     try {
       return action();

@@ -4,7 +4,7 @@ import type { AnySerde, KeyCodec } from '../serde.js';
 
 // The topics, stores and policies that a topology declares.
 
-/** An internal topic's name lacks the application id until the topology is compiled. */
+/** The name of a topic. For an internal topic, `topicNameOf` puts the application id in front of it. */
 export interface TopicName {
   readonly name: string;
   readonly isInternal: boolean;
@@ -18,7 +18,7 @@ export interface Formats {
 export interface Source extends Formats {
   readonly topic: TopicName;
   readonly timestamp?: ((value: unknown, key: unknown, recordTimestamp: number) => number) | undefined;
-  /** Absent for a repartition topic, whose records were checked when they were first read. */
+  /** How far in the future an event time may be. Absent for a repartition topic, whose records were checked at their source. */
   readonly maxAheadMs?: number;
 }
 

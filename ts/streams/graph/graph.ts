@@ -49,7 +49,7 @@ export class Graph {
     return this.add({ name, inputs: [], source, operator: (_, forward) => forward });
   }
 
-  /** Processors that share a store must read co-partitioned topics. */
+  /** Records that a processor on `topics` uses a store. All topics whose processors share the store must be co-partitioned. */
   shareStore(store: StoreDefinition, topics: readonly TopicName[]): void {
     const all = [...(this.#storeTopics.get(store) ?? []), ...topics];
     this.#storeTopics.set(store, all);

@@ -29,13 +29,13 @@ export interface Node {
   readonly source?: Source;
   readonly sink?: { readonly topic: TopicName; readonly kind: SinkSpec['kind'] };
   readonly stores?: readonly StoreDefinition[];
-  /** A table whose state this node reads, which must therefore be in the same task. */
+  /** The table that this node looks rows up in. It is placed in the same sub-topology. */
   readonly reads?: Node;
   readonly global?: GlobalDefinition;
   /** Whether the node can emit records that no input record caused. */
   readonly emitsByItself?: boolean;
   /** Whether it is a `mapAsync`, whose results can overtake each other. */
   readonly isAsync?: boolean;
-  /** Whether stream time closes its windows. Its operator then has a `WindowClock` of the node's name. */
+  /** Whether the node has windows that stream time closes. Its operator then creates a `WindowClock` with the node's name. */
   readonly hasWindows?: boolean;
 }

@@ -2,7 +2,7 @@ import type { InputRecord } from '../contract.js';
 
 /** Counts the unfinished asynchronous calls of each input record. */
 export class PendingOffsets {
-  /** By topic and offset. Records arrive in offset order and a Map keeps insertion order, so the first key is the lowest. */
+  /** Counts by topic and offset. Offsets are added in order and a Map keeps insertion order, so the first key is the lowest. */
   readonly #counts = new Map<string, Map<number, number>>();
 
   retain({ topic, offset }: InputRecord): void {

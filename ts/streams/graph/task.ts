@@ -18,7 +18,7 @@ export class GraphTask implements Task {
   readonly mustDrain: boolean;
   readonly #context: TaskContext;
   readonly #entries = new Map<string, Entry>();
-  /** The calls whose results can reach a processor. The processors' stream time stays below their timestamps. */
+  /** The `mapAsync` operators that feed a processor. Stream time stays below the timestamps of their unfinished calls. */
   readonly #awaitedCalls: readonly AsyncCalls[];
   #highestTimestamp = -1;
 
@@ -112,7 +112,7 @@ export class GraphTask implements Task {
     const context = this.#context;
     for (;;) {
       this.#forwardFinished();
-      // Held updates can start more calls.
+      // The updates that `flush` forwards can start more calls.
       if (this.#isIdle()) this.flush();
       if (this.#isIdle()) return;
       await new Promise<void>((resolve) => {
@@ -162,8 +162,8 @@ function pendingTimeOf(operators: readonly AsyncCalls[]): number {
 }
 
 /**
- * One event time in the future would close the windows of all other records. It is also compared with the record's own
- * timestamp, because in a backlog it may be in the past by now.
+ * Throws if an event time is too far in the future, because it would close the windows of all other records. It is compared with
+ * the earlier of the clock and the record's timestamp, so that a bad time is also caught when a backlog is read much later.
  */
 function checkNotAhead(eventTime: number, { timestamp }: InputRecord, now: number, maxAheadMs: number): void {
   const isOlder = timestamp >= 0 && timestamp < now;
@@ -182,7 +182,10 @@ function fanOut(handlers: readonly Handler[]): Handler {
   };
 }
 
-/** An error ends the work of the operator that threw it. The operators upstream and beside it go on. */
+/**
+ * Applies the error policy to a handler's errors. Only that operator drops the record; upstream operators and other branches
+ * go on.
+ */
 function withErrorPolicy(context: TaskContext, name: string, handler: Handler): Handler {
   return (key, value, timestamp, old) => {
     try {
@@ -193,7 +196,7 @@ function withErrorPolicy(context: TaskContext, name: string, handler: Handler): 
   };
 }
 
-/** A schema ID in a header describes the input's bytes. It would be wrong for a key or value that is serialized anew. */
+/** Returns an input record's headers without its schema IDs, which would be wrong once the key or value is serialized again. */
 function forwardedHeaders({ headers }: InputRecord, source: Entry['source']): InputRecord['headers'] {
   if (headers.length === 0) return headers;
   const isStale = (name: string, part: RecordPart) =>

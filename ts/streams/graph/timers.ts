@@ -17,7 +17,7 @@ export class Timers {
 
   fire(time: number): void {
     if (this.#timers.size === 0) return;
-    // A copy, so that a timer added by a callback waits for the next call.
+    // The loop runs over a copy, so that a timer added by a callback waits for the next call.
     for (const timer of [...this.#timers]) {
       if (timer.due > time || !this.#timers.has(timer)) continue;
       timer.due += (Math.floor((time - timer.due) / timer.intervalMs) + 1) * timer.intervalMs;

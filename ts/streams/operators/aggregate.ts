@@ -6,9 +6,9 @@ import type { Handler, Lookup, Operator } from '../graph/node.js';
 /** Count, reduce and aggregate in one form. A null aggregate means that there is none yet. */
 export interface Aggregator {
   add(aggregate: unknown, value: unknown, key: unknown): unknown;
-  /** Only for tables. */
+  /** Removes a row's old value from the aggregate. Only aggregations of tables have it. */
   subtract?(aggregate: unknown, value: unknown, key: unknown): unknown;
-  /** Only for sessions. */
+  /** Combines the aggregates of two sessions. Only session windows use it. */
   merge?(earlier: unknown, later: unknown, key: unknown): unknown;
 }
 
@@ -50,7 +50,7 @@ export function aggregateStream(definition: StoreDefinition, aggregator: Aggrega
   return aggregateWith(definition, (aggregate, value, key) => aggregator.add(aggregate, value, key));
 }
 
-/** The input values are pairs of a row to add and a row to subtract. Either may be null. */
+/** Aggregates a grouped table. Each input value is a pair of a row to add and a row to subtract, and either may be null. */
 export function aggregateTable(definition: StoreDefinition, aggregator: Aggregator): Operator {
   return aggregateWith(definition, (aggregate, pair, key) => {
     const [added, removed] = pair as unknown[];

@@ -27,7 +27,7 @@ interface Subscription {
   readonly key: string;
   /** The left row's partition, which need not be the one that the default partitioner gives. */
   readonly partition: number;
-  /** Null if the left row was deleted. */
+  /** A hash of the left row. Null if the row was deleted. */
   readonly hash: string | null;
   readonly isActive: boolean;
   readonly respond: 'always' | 'if-found' | 'never';
@@ -67,7 +67,7 @@ export function subscribe(join: ForeignKeyJoin): Operator {
   };
 }
 
-/** Its inputs are the subscriptions and the updates of the right table. */
+/** Step 2. The operator's two inputs are the subscriptions and the updates of the right table. */
 export function respond(join: ForeignKeyJoin): Operator {
   const leftKeys = new KeyCodec(join.left.key, join.name);
   return (context, forward) => {

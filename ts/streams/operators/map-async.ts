@@ -104,7 +104,7 @@ class OrderedCalls implements AsyncCalls {
       context.setRecord(input, headers);
       if ('error' in outcome) context.fail(this.name, outcome.error);
       else this.#forward(key, outcome.result, timestamp);
-      // Released after forwarding, so the offset stays pending if a later operator has started a call of its own.
+      // The offset is released after forwarding, so that it stays pending if a later `mapAsync` has started a call of its own.
       if (input !== undefined) context.pending.release(input);
       this.#held.delete(outcome.call);
       if (next !== undefined) this.#ready.add(next);
@@ -123,7 +123,7 @@ class OrderedCalls implements AsyncCalls {
     this.#finished = [];
   }
 
-  /** Windows downstream close no further than this time, so a result is not late because other keys overtook it. */
+  /** Sets this operator's watermark. Windows downstream close only up to it, so a slow call's result is not dropped as late. */
   #setPendingTime(time: number): void {
     this.pendingTime = time;
     this.#context.setWatermark(this.name, time);

@@ -131,7 +131,7 @@ class ProcessorScope implements ProcessorContext<unknown, unknown> {
     return clock === 'stream' ? streamTimers.add(0, everyMs, fire) : wallClockTimers.add(host.now() + everyMs, everyMs, fire);
   }
 
-  /** Work outside a record or timer would not be part of any commit. */
+  /** Returns the time of the current record or timer. Throws if there is none, because such work would be part of no commit. */
   #now(): number {
     if (this.#time !== undefined) return this.#time;
     throw new Error(

@@ -5,7 +5,7 @@ import { parseTimelineKey, type Slot } from './timeline.js';
 
 type Window = NonNullable<StoreRow['window']>;
 
-/** Where a windowed store keeps the rows of a key, below each leading number. */
+/** The key format of a windowed store. Each store key starts with a number, which is a window's start or a timeline's segment. */
 interface WindowLayout {
   rangeOf(prefix: string, key: StoreKey): [StoreKey, StoreKey];
   parse(storeKey: StoreKey): [StoreKey, Window];
@@ -13,7 +13,7 @@ interface WindowLayout {
 
 const queryOptions = ['key', 'from', 'to', 'fromTime', 'toTime', 'limit'] satisfies (keyof StoreQuery)[] as string[];
 
-/** An empty query selects the whole store, so a malformed one must not pass for empty. */
+/** Throws if a query is malformed. It would otherwise be taken for an empty query, which selects the whole store. */
 export function checkQuery(query: StoreQuery): void {
   if (typeof query !== 'object' || query === null)
     throw new TypeError(`a query must be an object such as { key: 'a' }, but is ${JSON.stringify(query)}`);
@@ -54,7 +54,7 @@ export function timeWindowQueries(sizeMs: number): (keys: KeyCodec) => StoreQuer
   });
 }
 
-/** For sliding and session windows, whose slots hold the end as the time and the start as the suffix. */
+/** Queries of sliding and session windows. Their slots hold the window's end as the time, and its start as the suffix. */
 export const timelineQueries = windowQueries({
   rangeOf: (prefix, key) => [prefix + sized(key), afterPrefix(prefix + sized(key))],
   parse: (storeKey) => {

@@ -25,7 +25,7 @@ function mapAgain(mapper: RowMapper, value: unknown, key: unknown): unknown {
   }
 }
 
-/** A mapper that returns null removes the row. `isFilter` drops the deletions of rows that were already absent. */
+/** Maps or filters a table. A result of null removes the row. With `isFilter`, removing an absent row forwards nothing. */
 export function mapRows(name: string, mapper: RowMapper, isFilter: boolean): Operator {
   return (context, forward) => (key, value, timestamp, old) => {
     const mapped = value == null ? null : mapNew(context, name, () => mapper(value, key));
@@ -101,7 +101,7 @@ export function lookupJoin(
   };
 }
 
-/** Above this many keys, held updates are forwarded before the commit. */
+/** The most keys that `coalesce` holds. At this number it forwards their updates without waiting for the commit. */
 const heldKeysMax = 10_000;
 
 /** Holds back updates until the next commit, and forwards only the latest of each key. */

@@ -91,7 +91,7 @@ export function parseTimelineKey(key: StoreKey): Slot {
 /** The slots of a timeline that wait for stream time to pass them, in time order. */
 export class TimeIndex {
   readonly #store: Store;
-  /** No slot has a lower time. This saves a range read for most records. */
+  /** A lower bound on the times of all slots. It saves a range read for most records. */
   #earliest = 0;
 
   constructor(store: Store) {

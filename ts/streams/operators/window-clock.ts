@@ -9,11 +9,11 @@ import { Counter } from './store-layout.js';
 export class WindowClock implements HeldClock {
   readonly #watermarks: Map<string, number>;
   #lowestWatermark: number;
-  /** Saved, so that held windows close after a restart without another record. Undefined if no watermark applies. */
+  /** The highest timestamp seen. It is stored, so that windows can close after a restart. Undefined if no watermark applies. */
   readonly #highestSeen: Counter | undefined;
   readonly #close: (time: number) => void;
 
-  /** `close` is called when a watermark moves. Its time, like that of `observe`, may be below an earlier one. */
+  /** `close` is called when a watermark moves. The times given to `close` and returned by `observe` can go backwards. */
   constructor(context: TaskContext, name: string, store: Store, close: (time: number) => void) {
     const { repartitionTopics, asyncOperators } = context.upstreamOf(name);
     this.#watermarks = new Map(repartitionTopics.map((topic) => [topic, -1]));

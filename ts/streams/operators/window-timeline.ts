@@ -50,12 +50,15 @@ export class WindowTimeline {
     return rows.map(({ time, suffix, entry }) => ({ start: suffix, end: time, value: entry.value, timestamp: entry.timestamp }));
   }
 
-  /** Throws if `put` would. */
+  /** Throws if the window cannot be stored, for example because it is too large for the changelog. */
   check(keyBytes: StoreKey, window: StoredWindow): void {
     this.#opened.check(this.#timeline.keyOf({ key: keyBytes, time: window.end, suffix: window.start }), window);
   }
 
-  /** `old` is undefined if the window is new. */
+  /**
+   * Stores a window, and forwards it unless only final results are wanted. `old` is its previous value, or undefined if it
+   * is new.
+   */
   put(key: unknown, keyBytes: StoreKey, { start, end, value, timestamp }: StoredWindow, old: unknown): void {
     const slot: Slot = { key: keyBytes, time: end, suffix: start };
     this.#timeline.put(slot, { value, timestamp });

@@ -26,10 +26,10 @@ export class ActiveTask {
   readonly subtopology: Subtopology;
   readonly partition: number;
   readonly inputs: readonly Input[];
-  /** Undefined if the task has no stores. */
+  /** Restores the stores from their changelogs. Undefined if the task has no stores. */
   readonly restorer: Restorer | undefined;
   readonly stores = new Map<StoreSpec, CachedStore>();
-  /** For each watermarked topic that it reads. */
+  /** The watermark of each watermarked topic that the task reads. */
   readonly watermarks = new Map<string, PartitionWatermark>();
   /** The highest timestamp in each watermarked topic that it writes. */
   readonly #written = new Map<string, { time: number }>();
@@ -82,7 +82,7 @@ export class ActiveTask {
       this.stores.set(spec, store);
     }
     this.#queues = this.inputs.map((input) => this.#host.assignment.open(input));
-    // The first batch may wait behind other partitions, and the lag would be 0 until then. Several inputs are looked up on demand.
+    // Without the end offset, the lag would show as 0 until the first batch. With several inputs, `#nextQueue` looks the ends up.
     if (this.#queues.length === 1) this.#lookUpEnd(this.#queues[0] as InputQueue);
     this.#task = subtopology.createTask(this.#taskHost());
     const restoredRecords = restorer?.restoredRecords ?? 0;
@@ -111,7 +111,7 @@ export class ActiveTask {
     return hasMore;
   }
 
-  /** The first step of a commit. */
+  /** Waits for the asynchronous calls, if the caller or the topology requires that. This is the first step of a commit. */
   drain(isRequired: boolean): Promise<void> | undefined {
     return isRequired || this.#task?.mustDrain ? this.#task?.drain() : undefined;
   }
@@ -135,7 +135,10 @@ export class ActiveTask {
     return this.#committing;
   }
 
-  /** The cluster has committed. `changelogEnd` gives the offset after the last record that this commit wrote to a changelog. */
+  /**
+   * Commits the local state once the cluster has committed. `changelogEnd` gives the offset after this commit's changelog
+   * records.
+   */
   confirm(changelogEnd: (topic: string, partition: number) => number | undefined): void {
     for (const [index, { offset }] of this.#committing.entries()) (this.inputs[index] as Input).committedOffset = offset;
     this.#committing = [];
@@ -191,7 +194,10 @@ export class ActiveTask {
     this.#write({ topic: plan.progressTopic, partition: 0, key: Buffer.from(this.id), value: Buffer.from(report) });
   }
 
-  /** Chooses the oldest record. An empty queue whose partition has more records may hold an older one, so the task waits for it. */
+  /**
+   * Chooses the oldest record. An empty queue whose partition has more records may hold an older one, so the task waits for
+   * it.
+   */
   #nextQueue(task: Task): InputQueue | undefined {
     const queues = this.#queues;
     if (queues.length === 1) return queues[0]?.peek(task) && queues[0];
@@ -210,7 +216,10 @@ export class ActiveTask {
     return undefined;
   }
 
-  /** A batch reports the high watermark, but the records of an open transaction below it are not readable yet. */
+  /**
+   * Looks up a partition's last stable offset. The high watermark in a batch also counts the unreadable records of open
+   * transactions.
+   */
   #lookUpEnd(queue: InputQueue): void {
     if (this.#lookups.has(queue)) return;
     this.#lookups.add(queue);

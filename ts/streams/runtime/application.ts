@@ -16,7 +16,7 @@ import { TaskRunner } from './task-runner.js';
 import { Topics } from './topics.js';
 
 export interface ApplicationStatus {
-  /** Stays the same across restarts with the same state directory. */
+  /** Identifies the instance. It stays the same across restarts with the same state directory. */
   readonly instanceId: string;
   /** The `host:port` of `/metrics` and of queries from other instances. */
   readonly address: string;
@@ -70,7 +70,7 @@ export class Application {
   readonly #runner: TaskRunner;
   readonly #housekeeping: Housekeeping;
   readonly #queries: Queries;
-  /** Waiting for `closed` itself would mark its rejection as handled. */
+  /** The promise behind `closed`, for internal use. Awaiting `closed` itself would mark its rejection as handled. */
   readonly #running: Promise<void>;
   #closeTimer: NodeJS.Timeout | undefined;
   #hasStopped = false;

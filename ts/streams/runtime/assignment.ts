@@ -16,7 +16,7 @@ export interface Input extends TopicPartition {
 interface AssignmentListener {
   /** Partitions were added or revoked. */
   onChange(): void;
-  /** The partition may already have another owner. */
+  /** A partition was lost without a handover, so it may already have another owner. */
   onLost(input: Input): void;
   onRecords(): void;
   onFailed(error: unknown): void;
@@ -54,7 +54,7 @@ export class Assignment {
       assignor: 'copartitioned',
       onPartitionsAssigned: (partitions) => this.#add(partitions),
       onPartitionsRevoked: (partitions) => this.#revoke(partitions),
-      // The partitions' signals report this. Unlike the callback, they also cover a loss during a handover.
+      // `#add` watches each partition's abort signal instead, because that also reports a loss during a handover.
       onPartitionsLost: () => undefined,
       onSkip: (skip) => this.#moveTo(skip, skip.nextOffset),
       onEvent: (event) => this.#handleEvent(event),

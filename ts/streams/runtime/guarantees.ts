@@ -16,9 +16,9 @@ export interface Output {
   barrier(): Promise<void> | undefined;
 }
 
-/** Writes and commits. After any failure, it is closed and replaced. */
+/** A processing guarantee: how an instance writes records and commits offsets. After any failure, it is closed and replaced. */
 export interface Guarantee {
-  /** Settles whatever an earlier producer of this instance left open. */
+  /** Ends any transaction that an earlier producer of this instance left open. */
   prepare(): Promise<void>;
   /** Runs `work`, and commits its records and the offsets that it returns. It never settles before `work` has. */
   commit(work: (output: Output) => Promise<readonly GroupOffset[]>): Promise<void>;
@@ -33,7 +33,10 @@ export interface OutputListener {
   onFailed(error: unknown): void;
 }
 
-/** Tasks write synchronously and cannot wait for space. The task runner bounds the buffer instead, by committing early. */
+/**
+ * The producer's buffer has no real limit, because tasks cannot wait for space. The task runner bounds it by committing
+ * early.
+ */
 const maxBufferedBytes = 2 ** 31 - 1;
 
 function producerOptions({ batchSizeMax }: Topics) {

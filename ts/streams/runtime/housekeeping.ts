@@ -6,7 +6,7 @@ import type { TaskRunner } from './task-runner.js';
 
 const reviewIntervalMs = 3000;
 const purgeIntervalMs = 30_000;
-/** As Kafka's `state.cleanup.delay.ms`. */
+/** How long the state of a task that has moved away is kept, like Kafka's `state.cleanup.delay.ms`. */
 const unusedStateDelayMs = 600_000;
 
 /** Background work of an instance. Correctness depends on none of it, so a failure is only reported, and tried again later. */
@@ -32,7 +32,7 @@ export class Housekeeping {
     for (const timer of this.#timers) clearInterval(timer);
   }
 
-  /** Reacts to the group's current members. */
+  /** Deletes unused state, chooses the standby tasks, and aborts the transactions of instances that have left the group. */
   async review(): Promise<void> {
     this.#isReviewDue = true;
     if (this.#isReviewing) return;
@@ -72,7 +72,7 @@ export class Housekeeping {
     if (isTransactional) await this.#abortOrphans(instances);
   }
 
-  /** A dead instance's open transaction would hold back restores and readers until its timeout. */
+  /** Aborts the open transactions of dead instances, which would otherwise block restores and readers until they time out. */
   async #abortOrphans(instances: readonly Instance[]): Promise<void> {
     const { client, settings } = this.#context;
     const names = instances.map(({ name }) => name).sort();

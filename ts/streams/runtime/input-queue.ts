@@ -16,7 +16,7 @@ export class InputQueue {
   endOffset: number | undefined;
   readonly #setPaused: (isPaused: boolean) => void;
   readonly #batches: InputRecord[][] = [];
-  /** In the first batch. */
+  /** The index of the next record in the first batch. */
   #index = 0;
   #head: DecodedRecord | undefined;
   #size = 0;
@@ -37,7 +37,7 @@ export class InputQueue {
     return this.endOffset === undefined || this.receivedOffset < this.endOffset;
   }
 
-  /** Returns the size by which the queue grew. */
+  /** Appends a batch, and returns the number of bytes by which the queue grew. */
   add({ records, nextOffset, highWatermark }: ConsumerBatch): number {
     if (nextOffset <= this.receivedOffset) return 0;
     const sizeBefore = this.#size;

@@ -75,7 +75,10 @@ export class ProgressFollower {
     for (const task of tasks) served.add(task);
   }
 
-  /** Committed records can lie after an open transaction, so the last stable offset would be too low. */
+  /**
+   * Looks up high watermarks. The last stable offset would be too low, because committed records can follow an open
+   * transaction.
+   */
   async #endOffsets(topics: readonly string[]): Promise<EndOffsets> {
     const lookups = [...new Set(topics)].map(async (topic) => {
       const listed = await this.#context.client.admin.listOffsets(topic, 'end', [], { isolation: 'read_uncommitted' });

@@ -32,7 +32,7 @@ export interface TaskQuery {
   readonly query: StoreQuery;
 }
 
-/** A query blocks its instance while it runs, so a larger result must be asked for with `limit`. */
+/** The most rows that a query without `limit` may return, because a query blocks its instance while it runs. */
 const unlimitedRowsMax = 10_000;
 const retryMs = 100;
 
@@ -43,7 +43,7 @@ const retryMs = 100;
 export class Queries {
   readonly #context: Context;
   readonly #runner: TaskRunner;
-  /** Cleared when it leads to the wrong instance. */
+  /** The cached list of instances and their tasks. It is cleared when a query reaches the wrong instance. */
   #instances: Promise<readonly Instance[]> | undefined;
 
   constructor(context: Context, runner: TaskRunner) {
@@ -68,7 +68,7 @@ export class Queries {
     return rows;
   }
 
-  /** Returns undefined if the task is not running here. */
+  /** Answers one task's part of a query. Returns undefined if the task is not running here. */
   runLocal({ store, partition, query }: TaskQuery): StoreRow[] | undefined {
     const { subtopology, spec, queries } = this.#find(store);
     const task = this.#runner.tasks.active.get(taskIdOf(subtopology, partition));

@@ -33,7 +33,7 @@ function splitAddress(option: string, address: string): { readonly host: string;
 }
 
 export class QueryServer {
-  /** Until they are set, every request gets status 503. */
+  /** The request handlers. Until they are set, every request gets status 503. */
   handlers: Handlers | undefined;
   readonly #settings: Settings;
   readonly #server: Server;

@@ -20,7 +20,7 @@ export const changelogsOf = ({ stores }: Subtopology, partition: number): Feed[]
 const progressIntervalMs = 2000;
 const retryMs = 1000;
 const openTransactionPollMs = 50;
-/** Without new records, a checkpoint's time is renewed this often. */
+/** How often a checkpoint's time is renewed while its topic gets no new records. */
 export const checkpointRenewalMs = 60_000;
 
 /**
@@ -77,7 +77,7 @@ export class Restorer {
     }
   }
 
-  /** Returns false if it had to discard the database. */
+  /** Reads each feed to its current end. Returns false if the database was out of date and had to be discarded. */
   async #attempt(awaitsTransactions: boolean): Promise<boolean> {
     const startedAtMs = Date.now();
     const ends = await this.#endOffsets(awaitsTransactions);
@@ -116,7 +116,7 @@ export class Restorer {
 
   #problemOf(feed: Feed): string | undefined {
     const checkpoint = this.#checkpointOf(feed);
-    // On an unbroken run, a short retention would otherwise cause one rebuild after another.
+    // While following a topic, allow two checkpoint renewals. A shorter retention would cause one rebuild after another.
     const retentionMs = Math.max(
       this.#context.topics.tombstoneRetentionMs(feed.topic),
       this.isComplete ? 2 * checkpointRenewalMs : 0,
@@ -126,7 +126,10 @@ export class Restorer {
     return `it is older than the delete.retention.ms of ${feed.topic}, so it may have missed deletions`;
   }
 
-  /** Fetches at least once, because only a fetch shows whether the checkpoint is still in the log. */
+  /**
+   * Reads one feed up to `end`. The first call always fetches, because only that shows whether the checkpoint is still in
+   * the log.
+   */
   async #read(feed: Feed, end: number, startedAtMs: number, onProgress: () => void): Promise<boolean> {
     const { client, metrics } = this.#context;
     const { topic, partition } = feed;

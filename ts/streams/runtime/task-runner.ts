@@ -46,7 +46,7 @@ export class TaskRunner {
   readonly #onAssignment: () => void;
   /** Aborts when the current cycle is to be the last. */
   readonly #stopping = new AbortController();
-  /** Undefined before the first cycle, and after a failure. */
+  /** The current producer and its way of committing. Undefined before the first cycle, and after a failure. */
   #guarantee: Guarantee | undefined;
   #output: Output | undefined;
   #outputSize = 0;
@@ -127,7 +127,7 @@ export class TaskRunner {
     this.#wake();
   }
 
-  /** Returns whether it was the last. */
+  /** Processes records for one commit interval, and commits. Returns whether the instance is stopping, so no cycle follows. */
   async #cycle(isAfterFailure: boolean): Promise<boolean> {
     const { metrics, settings, topics } = this.#context;
     if (this.#guarantee === undefined && this.#stopping.signal.aborted) return true;
@@ -137,7 +137,7 @@ export class TaskRunner {
     let offsets: readonly GroupOffset[] = [];
     await guarantee.commit(async (output) => {
       this.#output = output;
-      // Slow commits would otherwise leave almost no time for processing.
+      // The interval grows to the duration of the last commit. Slow commits would otherwise leave almost no time for processing.
       const stretchedMs = Math.min(this.#lastCommitMs, settings.transactionTimeoutMs / 10);
       await this.#process(performance.now() + Math.max(settings.commitIntervalMs, stretchedMs));
       pausedAt = performance.now();
@@ -206,7 +206,7 @@ export class TaskRunner {
     }
   }
 
-  /** Steps 1 and 2. */
+  /** Runs steps 1 and 2 of a commit, as numbered at the top of this file, and returns the offsets to commit. */
   async #flush(output: Output, isLast: boolean): Promise<readonly GroupOffset[]> {
     const tasks = [...this.tasks.active.values()];
     const drainsAll = isLast || this.#context.settings.guarantee === 'exactly-once';

@@ -87,7 +87,7 @@ export class Tasks {
     this.#areStandbysClosed = true;
   }
 
-  /** Call it after a commit, when no store has changes. The largest stores shrink first, so that small ones stay fully cached. */
+  /** Divides the cache among the stores after a commit. The largest stores shrink first, so that small ones stay fully cached. */
   balanceCache(): void {
     const { settings, metrics } = this.#host.context;
     const stores = [...this.active.values()].flatMap((task) => [...task.stores.values()]).sort((a, b) => a.size - b.size);

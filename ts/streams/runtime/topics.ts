@@ -7,8 +7,8 @@ import { Rejections } from './rejections.js';
 
 const unlimited = String(2n ** 63n - 1n);
 /**
- * Records stay until the application deletes them. Small segments let that free disk space soon. Their timestamps are event times,
- * which the broker must neither replace nor reject.
+ * The configs of repartition topics. Records stay until the application deletes them, and small segments free that disk space
+ * soon. The timestamps are event times, which the broker must neither replace nor reject.
  */
 const repartitionConfigs = {
   'cleanup.policy': 'delete',
@@ -18,9 +18,12 @@ const repartitionConfigs = {
   'message.timestamp.before.max.ms': unlimited,
   'message.timestamp.after.max.ms': unlimited,
 };
-/** The open segment is never compacted, so its size bounds the outdated records that a restore reads. */
+/**
+ * The configs of changelogs. The active segment is never compacted, so its size bounds the outdated records that a restore
+ * reads.
+ */
 const compactedConfigs = { 'cleanup.policy': 'compact', 'segment.bytes': String(50 * 1024 * 1024) };
-/** Every instance reads the whole progress topic when it starts. */
+/** The configs of the progress topic. Its segments are small, because every instance reads all of it when it starts. */
 const progressConfigs = { ...compactedConfigs, 'segment.bytes': String(1024 * 1024) };
 
 type Configs = Readonly<Record<string, string>>;
@@ -97,7 +100,10 @@ export class Topics {
     return taskCountOf(subtopology, this.#counts);
   }
 
-  /** Changes when a watermarked topic is recreated, so that progress from before a partial reset is ignored. */
+  /**
+   * A fingerprint of the watermarked topics' ids. Progress reports carry it, so those from before a topic was recreated are
+   * ignored.
+   */
   get generation(): string {
     return this.#plan.watermarkedTopics
       .map(({ topic }) => this.#details.get(topic)?.topicId.slice(-8))

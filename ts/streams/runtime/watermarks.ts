@@ -29,11 +29,17 @@ export interface Progress {
 /** High watermarks of the log, by topic and partition. */
 export type EndOffsets = ReadonlyMap<string, ReadonlyMap<number, number>>;
 
-/** A task that reaches these end offsets and watermarks has no backlog from before `time` was seen. */
+/**
+ * A point that a writing task must reach. Once it has, it has processed all input that existed when event time `time` was
+ * seen.
+ */
 interface Target {
   readonly time: number;
   readonly ends: EndOffsets;
-  /** The highest that any writer had applied. A task with a lower one may still hold results that the others have written. */
+  /**
+   * The highest watermarks that any writer had applied. A writer with a lower one may not have forwarded its final results
+   * yet.
+   */
   readonly watermarks: ByTopic;
 }
 
@@ -46,7 +52,10 @@ export class WatermarkTracker {
   /** This topic, and the watermarked topics that its records can reach. */
   readonly #downstream: Set<string>;
   readonly #watermarkedSources: readonly string[];
-  /** By writing task. A target stays until it is reached, because a busy task never reaches the current end. */
+  /**
+   * The state of each writing task, by partition. A target stays until it is reached, since a busy task never reaches the
+   * latest end.
+   */
   readonly #writers = new Map<number, { target: Target; reachedTime: number }>();
 
   constructor(spec: WatermarkedTopic, all: readonly WatermarkedTopic[]) {

@@ -16,11 +16,11 @@ interface Cached {
   isNew: boolean;
 }
 
-/** The objects and map entries behind one cached key. */
+/** The estimated bytes of the objects and map entries behind one cached key. */
 const entryOverhead = 200;
 /** Decoded values take about twice their encoded size. */
 const sizeOf = (encodedSize: number) => entryOverhead + 2 * encodedSize;
-/** Loading more than this at once would stall the instance. */
+/** The largest store that is loaded into the cache in one step. Loading more would stall the instance. */
 const loadSizeMax = 16 * 1024 * 1024;
 
 /**
@@ -34,16 +34,16 @@ export class CachedStore implements Store {
   size = 0;
   readonly #spec: Pick<StoreSpec, 'encode' | 'decode'>;
   readonly #table: Table;
-  /** In the order of insertion, which is the order of eviction. */
+  /** The cached entries, in the order of insertion, which is also the order of eviction. */
   readonly #cache = new Map<StoreKey, Cached>();
   /** The same keys in order. It is built for the first range of a complete cache, because most stores have none. */
   #sorted: SortedMap<Cached> | undefined;
   #isComplete = false;
-  /** A key may appear again after its deletion. The later one counts. */
+  /** The entries that the changelog lacks. A key that was deleted and put again appears twice, and the later entry wins. */
   #dirty: Cached[] = [];
-  /** Used only while the cache is incomplete. */
+  /** The entries that must be written to the table before a range read. Used only while the cache is incomplete. */
   #unwritten: Cached[] = [];
-  /** A moving average, which stands in for entries that have not been encoded yet. */
+  /** A moving average of encoded sizes. It is the estimate for entries that have not been encoded yet. */
   #typicalSize = 64;
 
   constructor(spec: Pick<StoreSpec, 'encode' | 'decode'>, table: Table) {

@@ -6,7 +6,7 @@ export interface Checkpoint {
   readonly topicId: string;
   /** The next offset to read. */
   readonly offset: number;
-  /** Every record from `offset` on was written after this time. Compaction keeps a tombstone only for a limited time. */
+  /** When the table was last up to date. If that is longer ago than `delete.retention.ms`, it may have missed tombstones. */
   readonly currentAtMs: number;
 }
 

@@ -29,7 +29,7 @@ export class StateDirectory {
   readonly wasDiscarded: boolean;
   readonly #lock: Lock;
   readonly #statePath: string;
-  /** Without a boot id, every commit is synced. */
+  /** Whether every commit is synced. That is needed where the system has no boot id to reveal a crash. */
   readonly #isSynced: boolean;
   readonly #databases = new Map<string, StateDatabase>();
   /** When each database was first found to be unused, on the monotonic clock. */
@@ -61,7 +61,7 @@ export class StateDirectory {
     });
   }
 
-  /** Returns the same object until it is removed. */
+  /** Opens a database, or returns the one that is already open under this name. */
   database(name: string, tableNames: readonly string[]): StateDatabase {
     const database = this.#databases.get(name) ?? new StateDatabase(join(this.#statePath, name), tableNames, this.#isSynced);
     this.#databases.set(name, database);
@@ -69,7 +69,10 @@ export class StateDirectory {
     return database;
   }
 
-  /** Deletes the databases that have not been in use for `delayMs`. Until then, a task that returns need not restore everything. */
+  /**
+   * Deletes the databases that have not been in use for `delayMs`. Until then, a task that returns need not restore
+   * everything.
+   */
   removeUnused(inUse: ReadonlySet<string>, delayMs: number): void {
     const now = performance.now();
     for (const name of this.#names()) {

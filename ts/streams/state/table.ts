@@ -43,7 +43,7 @@ export class Table {
     return isLong(key) ? value?.subarray(4 + key.length) : value;
   }
 
-  /** A null value deletes the key. */
+  /** Writes an entry. A null value deletes the key. */
   set(key: StoreKey, value: Uint8Array | null): void {
     this.#beginWrite();
     if (value === null) this.#database.removeSync(storedKey(key));

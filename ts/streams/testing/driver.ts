@@ -58,15 +58,15 @@ export class TestDriver {
   readonly dropped: Record<DropReason, number> = { late: 0, null: 0, skipped: 0, 'dead-letter': 0 };
   readonly #plan: Plan;
   readonly #partitions: number;
-  /** By store and partition. */
+  /** The contents of each store, by partition. */
   readonly #stores = new Map<StoreSpec, Store[]>();
-  /** By topic. */
+  /** The contents of each global table, by topic. */
   readonly #globals = new Map<string, Map<StoreKey, Uint8Array>>();
   readonly #written = new Map<string, InputRecord[]>();
   readonly #nextOffsets = new Map<string, number>();
   /** Records that a task has yet to process. */
   readonly #queue: InputRecord[] = [];
-  /** By sub-topology and partition. */
+  /** The tasks, by sub-topology and partition. */
   #tasks: Task[][];
   #now: number;
 
