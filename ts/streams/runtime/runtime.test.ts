@@ -1,12 +1,14 @@
 import { expect, test } from 'vitest';
 import { divideNumbers } from '../../model/copartitioning.js';
-import type { ConsumerBatch } from '../../sdk/node/index.js';
-import type { DecodedRecord, InputRecord } from '../contract.js';
+import { BatchRejectedError, type ConsumerBatch } from '../../sdk/node/index.js';
+import type { DecodedRecord, InputRecord, TopicLimits } from '../contract.js';
 import { Topology } from '../dsl/topology.js';
+import { recordProblem } from '../graph/limits.js';
 import { InputQueue } from './input-queue.js';
 import { standbyNumbers } from './instances.js';
 import { type ApplicationOptions, settingsOf } from './options.js';
 import { QueryServer, sendQuery } from './query-server.js';
+import { Rejections } from './rejections.js';
 import { partitionCounts } from './topics.js';
 
 function countsOf(build: (topology: Topology) => unknown, existing: Record<string, number>) {
@@ -108,4 +110,43 @@ test('an instance answers only queries that are signed with its secret', async (
   expect(await ask({ applicationId: 'other' })).toMatchObject({ status: 401 });
   expect([await post({}), await post({ origin: 'http://example.com' })]).toEqual([401, 403]);
   server.close();
+});
+
+const limits: TopicLimits = {
+  batchSizeMax: 100_000,
+  needsKeys: false,
+  timestampBeforeMaxMs: Infinity,
+  timestampAfterMaxMs: Infinity,
+  validatedParts: ['value'],
+};
+const rejected = (code: BatchRejectedError['code']) => ({
+  topic: 'out',
+  partition: 0,
+  count: 1,
+  error: new BatchRejectedError(code, 'rejected'),
+});
+
+test('a rejected schema ID fails only the records that carry it, and only for a minute', () => {
+  const recordOf = (id: number, headers: InputRecord['headers'] = []) => ({
+    topic: 'out',
+    key: null,
+    value: Uint8Array.of(0, 0, 0, 0, id),
+    timestamp: 0,
+    headers,
+  });
+  const rejections = new Rejections();
+  const failure = { ...rejected('invalid-batch'), record: recordOf(7) };
+  expect([rejections.add(failure, limits, 0), rejections.add(failure, limits, 0)]).toEqual([true, false]);
+  const records = [recordOf(7), recordOf(8), recordOf(7, [{ name: '__value_schema_id', value: recordOf(8).value }])];
+  const accepted = () => records.map((record) => recordProblem(record, rejections.tighten('out', limits), 0) === undefined);
+  rejections.expire(59_999);
+  expect(accepted()).toEqual([false, true, true]);
+  rejections.expire(60_000);
+  expect(accepted()).toEqual([true, true, true]);
+});
+
+test.each(['invalid-timestamp', 'batch-too-large'] as const)('the margins after %s are bounded', (code) => {
+  const rejections = new Rejections();
+  const results = Array.from({ length: 8 }, () => rejections.add(rejected(code), limits, 0));
+  expect(results.indexOf(false)).toBe(7);
 });
