@@ -30,7 +30,13 @@ export class ProcessingError extends Error {
   readonly value: Uint8Array | null | undefined;
   readonly headers: readonly ConsumerHeader[] | undefined;
 
-  constructor(stage: ProcessingError['stage'], operator: string, partition: number, input: InputRecord | undefined, cause: unknown) {
+  constructor(
+    stage: ProcessingError['stage'],
+    operator: string,
+    partition: number,
+    input: InputRecord | undefined,
+    cause: unknown,
+  ) {
     const what = stage === 'deserialize' ? 'cannot read the record' : `${operator} failed`;
     const where = input === undefined ? `partition ${partition}` : `${input.topic}-${partition} at offset ${input.offset}`;
     super(`${where}: ${what}: ${cause instanceof Error ? cause.message : String(cause)}`, { cause });

@@ -230,7 +230,8 @@ function copyingBytes(options: TopologyOptions): Topology {
 
 test.each(['exactly-once', 'at-least-once'] as const)('%s: schema validation makes dead letters', long, async (guarantee) => {
   const fixture = await StreamsFixture.create({ in: 1 });
-  for (const topic of ['out', 'dead']) await fixture.client.admin.createTopic(topic, { partitions: 1, configs: validatedConfigs });
+  for (const topic of ['out', 'dead'])
+    await fixture.client.admin.createTopic(topic, { partitions: 1, configs: validatedConfigs });
   const { id } = await new RegistryRest(`http://${fixture.gateway}`).register('out-value', avroRecord('A'));
   const good = (text: string) => withSchemaId(id) + text;
   const values = [good('a'), 'plain', good('b'), withSchemaId(99), 'other', `${withSchemaId(99)}x`, withSchemaId(98), good('c')];

@@ -178,7 +178,9 @@ export class Topics {
   }
 
   #tightenLimits(): void {
-    this.#limits = new Map([...this.#configuredLimits].map(([topic, limits]) => [topic, this.#rejections.tighten(topic, limits)]));
+    this.#limits = new Map(
+      [...this.#configuredLimits].map(([topic, limits]) => [topic, this.#rejections.tighten(topic, limits)]),
+    );
   }
 
   #ensure(topic: string, partitions: number, configs: Configs): Promise<unknown> {
@@ -215,6 +217,8 @@ function limitsOf(topic: TopicDetails, nodeSizeMax: number): TopicLimits {
     needsKeys: configOf(topic, 'cleanup.policy')?.includes('compact') === true,
     timestampBeforeMaxMs: keepsTimestamps ? limit('message.timestamp.before.max.ms') : Infinity,
     timestampAfterMaxMs: keepsTimestamps ? limit('message.timestamp.after.max.ms') : Infinity,
-    validatedParts: (['key', 'value'] as const).filter((part) => configOf(topic, `confluent.${part}.schema.validation`) === 'true'),
+    validatedParts: (['key', 'value'] as const).filter(
+      (part) => configOf(topic, `confluent.${part}.schema.validation`) === 'true',
+    ),
   };
 }

@@ -11,5 +11,11 @@ export function wireError({ error, message, retry: retryOverride, recordIndex }:
   const { code, retry: defaultRetry, text } = errorRow(error);
   const retry = retryOverride ?? defaultRetry;
   const wait = retry === 'later' ? { retryAfterMs } : {};
-  return { code, text: abbreviate(message ?? text), retry: retries[retry], ...wait, ...(recordIndex !== undefined && { recordIndex }) };
+  return {
+    code,
+    text: abbreviate(message ?? text),
+    retry: retries[retry],
+    ...wait,
+    ...(recordIndex !== undefined && { recordIndex }),
+  };
 }

@@ -621,6 +621,8 @@ export interface Error {
   readonly text: string;
   readonly retry: number;
   readonly retryAfterMs: number;
+  /** The position in its batch of the record that made a produce fail, counted from 0. Absent if the error names no record. */
+  readonly recordIndex: number | null;
 }
 
 export interface DescribeClusterRequest {}

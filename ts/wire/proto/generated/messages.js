@@ -5556,6 +5556,17 @@ export const millrace = $root.millrace = (() => {
             Error.prototype.text = "";
             Error.prototype.retry = 0;
             Error.prototype.retryAfterMs = 0;
+            Error.prototype.recordIndex = null;
+
+            // Virtual OneOf for proto3 optional field
+            $Object.defineProperty(Error.prototype, "_recordIndex", {
+                get: function () { return this.$_recordIndex; },
+                set: function (member) {
+                    if (this.$_recordIndex !== $undefined && this.$_recordIndex !== member)
+                        delete this[this.$_recordIndex];
+                    this.$_recordIndex = member;
+                }
+            });
 
             Error.encode = function (message, writer, _depth) {
                 if (!writer)
@@ -5572,6 +5583,8 @@ export const millrace = $root.millrace = (() => {
                     writer.uint32(24).int32(message.retry);
                 if (message.retryAfterMs != null && $Object.hasOwnProperty.call(message, "retryAfterMs") && message.retryAfterMs !== 0)
                     writer.uint32(32).uint32(message.retryAfterMs);
+                if (message.recordIndex != null && $Object.hasOwnProperty.call(message, "recordIndex"))
+                    writer.uint32(40).uint32(message.recordIndex);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -5639,6 +5652,13 @@ export const millrace = $root.millrace = (() => {
                                 message.retryAfterMs = value;
                             else
                                 delete message.retryAfterMs;
+                            continue;
+                        }
+                    case 5: {
+                            if (wireType !== 0)
+                                break;
+                            message.recordIndex = reader.uint32();
+                            message._recordIndex = "recordIndex";
                             continue;
                         }
                     }
