@@ -38,7 +38,7 @@ export function timestampProblem(timestamp: number, limits: TopicLimits | undefi
   return undefined;
 }
 
-/** A schema ID is a zero byte and four more. In a header, it can also be a one byte and a GUID of sixteen. */
+/** In Confluent's wire format, a schema ID is the byte 0 and a 4-byte number. A header may have the byte 1 and a 16-byte GUID. */
 const schemaIdSize = 5;
 const headerSchemaIdSizeMax = 17;
 

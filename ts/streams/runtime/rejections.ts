@@ -17,6 +17,7 @@ const lifetimeMs = 60_000;
 const timestampMarginsMs = { first: 1000, last: 64_000 };
 const sizeMargins = { first: 256, last: 16_384 };
 
+/** How much stricter than its configs a topic is treated. */
 interface Tightening {
   readonly timestampMarginMs: number;
   readonly sizeMargin: number;
@@ -30,7 +31,7 @@ export class Rejections {
   readonly #byTopic = new Map<string, Tightening>();
   #expiresAt = 0;
 
-  /** Returns whether the rejection has tightened the topic's limits. If not, repeating the work would fail in the same way. */
+  /** Records a rejection. Returns whether it has tightened the limits. If not, repeating the work would fail in the same way. */
   add(failure: BatchFailure, limits: TopicLimits, now: number): boolean {
     const known = this.#byTopic.get(failure.topic) ?? none;
     const change = changeFor(failure, limits, known);
@@ -40,20 +41,26 @@ export class Rejections {
     return true;
   }
 
-  /** Call it only after a commit, so that the rejected records are behind the instance. Returns whether anything was forgotten. */
+  /**
+   * Forgets the rejections if their time is up, and returns whether it did. Call it only after a commit, so that the instance makes
+   * progress before the same records can be rejected again.
+   */
   expire(now: number): boolean {
     if (this.#byTopic.size === 0 || now < this.#expiresAt) return false;
     this.#byTopic.clear();
     return true;
   }
 
+  /** Returns the limits that tasks apply to a topic. */
   tighten(topic: string, limits: TopicLimits): TopicLimits {
     const { timestampMarginMs, sizeMargin, invalidSchemaIds } = this.#byTopic.get(topic) ?? none;
+    // A margin takes at most half of a limit. With a small limit, it would otherwise make every record fail.
+    const reduce = (limit: number, margin: number) => limit - Math.min(margin, Math.floor(limit / 2));
     return {
       ...limits,
-      batchSizeMax: limits.batchSizeMax - sizeMargin,
-      timestampBeforeMaxMs: limits.timestampBeforeMaxMs - timestampMarginMs,
-      timestampAfterMaxMs: limits.timestampAfterMaxMs - timestampMarginMs,
+      batchSizeMax: reduce(limits.batchSizeMax, sizeMargin),
+      timestampBeforeMaxMs: reduce(limits.timestampBeforeMaxMs, timestampMarginMs),
+      timestampAfterMaxMs: reduce(limits.timestampAfterMaxMs, timestampMarginMs),
       invalidSchemaIds,
     };
   }

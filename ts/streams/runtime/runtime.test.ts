@@ -145,8 +145,14 @@ test('a rejected schema ID fails only the records that carry it, and only for a 
   expect(accepted()).toEqual([true, true, true]);
 });
 
-test.each(['invalid-timestamp', 'batch-too-large'] as const)('the margins after %s are bounded', (code) => {
-  const rejections = new Rejections();
-  const results = Array.from({ length: 8 }, () => rejections.add(rejected(code), limits, 0));
-  expect(results.indexOf(false)).toBe(7);
-});
+test.each(['invalid-timestamp', 'batch-too-large'] as const)(
+  'the margins after %s are bounded, and spare ordinary records',
+  (code) => {
+    const rejections = new Rejections();
+    const results = Array.from({ length: 8 }, () => rejections.add(rejected(code), limits, 0));
+    expect(results.indexOf(false)).toBe(7);
+    const small = { ...limits, batchSizeMax: 1000, timestampBeforeMaxMs: 500, timestampAfterMaxMs: 0 };
+    const current = { key: null, value: Buffer.from('small'), timestamp: 0, headers: [] };
+    expect(recordProblem(current, rejections.tighten('out', small), 0)).toBeUndefined();
+  },
+);

@@ -22,7 +22,7 @@ export interface BatchFailure {
   readonly partition: number | undefined;
   readonly count: number;
   readonly error: MillraceError;
-  /** The record because of which the server rejected the batch, if it named one: for example, a value without a valid schema ID. */
+  /** The invalid record in a rejected batch, such as one without a valid schema ID. Absent if the server named none. */
   readonly record?: SerializedRecord;
 }
 

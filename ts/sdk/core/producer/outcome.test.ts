@@ -21,7 +21,7 @@ test('a batch is retried exactly when its error is retriable', () => {
 });
 
 test('an unknown error code follows the retry hint and counts as possibly stored', () => {
-  const wire = (retry: number) => ({ code: 999, text: 'new', retry, retryAfterMs: 7 });
+  const wire = (retry: number) => ({ code: 999, text: 'new', retry, retryAfterMs: 7, recordIndex: null });
   expect(outcomeOfError(fromWireError(wire(retries.later)))).toMatchObject({ kind: 'retry', isMaybeStored: true });
   expect(outcomeOfError(fromWireError(wire(retries.never)))).toMatchObject({ kind: 'rejected', isMaybeStored: true });
   expect(outcomeOfError(fromWireError(wire(77)))).toMatchObject({ kind: 'rejected' });
@@ -29,7 +29,7 @@ test('an unknown error code follows the retry hint and counts as possibly stored
 
 test('the retry hint decides whether limit-exceeded is retried', () => {
   const { code } = errors['limit-exceeded'];
-  const wire = (retry: number) => ({ code, text: 'too many', retry, retryAfterMs: 70 });
+  const wire = (retry: number) => ({ code, text: 'too many', retry, retryAfterMs: 70, recordIndex: null });
   expect(outcomeOfError(fromWireError(wire(retries.never)))).toMatchObject({ kind: 'rejected', isMaybeStored: false });
   const later = outcomeOfError(fromWireError(wire(retries.later)));
   expect(later).toMatchObject({ kind: 'retry', isMaybeStored: false, error: { retryAfterMs: 70 } });
@@ -37,7 +37,7 @@ test('the retry hint decides whether limit-exceeded is retried', () => {
 
 test('an error carries its class name, code and hint', () => {
   const { code } = errors['disk-full'];
-  const error = fromWireError({ code, text: 'full', retry: retries.later, retryAfterMs: 50 });
+  const error = fromWireError({ code, text: 'full', retry: retries.later, retryAfterMs: 50, recordIndex: null });
   expect(error).toBeInstanceOf(MillraceError);
   expect(error).toMatchObject({ name: 'StorageError', code: 'disk-full', retriable: true, retryAfterMs: 50 });
   expect(error.message).toContain(error.hint);
