@@ -309,3 +309,9 @@ groups:
         annotations:
           summary: "PostgreSQL keeps more than 10 GiB of WAL for a connector, which can fill the database's disk."
           runbook: docs/OPERATING.md#millraceconnectwalretained
+      - alert: MillraceConnectTableUnwritable
+        expr: max by (job, connector) (millrace_connect_task_postgres_unwritable_tables) > 0
+        labels: { severity: page }
+        annotations:
+          summary: "PostgreSQL rejects UPDATE and DELETE on a table that a connector captures."
+          runbook: docs/OPERATING.md#millraceconnecttableunwritable

@@ -28,7 +28,9 @@ type Members = Record<string, unknown>;
 function comparable(text: string, prefix: string): unknown {
   // Debezium declares the elements of enum arrays as required, although they can be null.
   const relaxed = text.replace(/("items":\{"type":"string","optional":)false/g, '$1true');
-  const parsed = parseJson(relaxed.replaceAll(`"${prefix}`, '"PREFIX') || 'null') as { payload: Members } | null;
+  // Only our row schemas tell a sink which columns it may add by itself.
+  const common = relaxed.replace(/,"parameters":\{"millrace\.initially\.null\.columns":"\[.*?\]"\}/g, '');
+  const parsed = parseJson(common.replaceAll(`"${prefix}`, '"PREFIX') || 'null') as { payload: Members } | null;
   const source = parsed?.payload['source'] as Members | undefined;
   if (parsed === null || source === undefined) return parsed;
   const times = ['ts_ms', 'ts_us', 'ts_ns'];

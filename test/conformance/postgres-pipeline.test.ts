@@ -1,12 +1,12 @@
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, onTestFailed, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFailed, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '../../ts/sdk/node/index.js';
 import { commandsAt } from '../support/cli/command.js';
 import { committedRecords, killWorkers, type RunningWorker, startWorker } from '../support/connect.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { killAll, startNode } from '../support/node-process.mjs';
 import { createSamples, insertSamples, largeText } from '../support/postgres/column-samples.js';
-import { useDatabases } from '../support/postgres/database.js';
+import { type TestDatabase, useDatabases } from '../support/postgres/database.js';
 
 // The PostgreSQL source and sink in a real worker, with each converter that carries schemas.
 
@@ -45,7 +45,7 @@ test.each([
     ...{ 'topics.regex': `${origin.name}\\..*`, 'table.name.format': `\${table}`, 'auto.create': 'true', 'auto.evolve': 'true' },
   });
   await expect.poll(() => copy.dump('samples'), patiently).toEqual(await origin.dump('samples'));
-  await origin.query('ALTER TABLE notes ADD day date NOT NULL DEFAULT now(); UPDATE notes SET id = 2');
+  await origin.query('ALTER TABLE notes ADD day date; UPDATE notes SET id = 2, day = now()');
   await expect.poll(() => copy.dump('notes'), patiently).toEqual(await origin.dump('notes'));
   const metrics = async () => (await fetch(`${worker.url}/metrics`)).text();
   await expect.poll(metrics, patiently).toContain(`millrace_connect_task_postgres_retained_wal_bytes{connector="${origin.name}"`);
@@ -102,16 +102,113 @@ test('column names are adjusted for Avro, and two that become the same fail the 
   await expect.poll(() => worker.log.join('\n'), patiently).toContain('would become the field full_name');
 });
 
-test('an incompatible change of a type stops an Avro source with advice, and it continues once that is followed', async () => {
-  const origin = await newDatabase('CREATE TABLE items (id integer PRIMARY KEY, n integer); INSERT INTO items VALUES (1, 1)');
-  const topic = `${origin.name}.public.items`;
-  const config = { 'connector.class': 'postgres-source', 'value.converter': 'avro', 'errors.retry.delay.max.ms': '200' };
-  await worker.put(origin.name, { ...config, ...origin.sourceConfig });
-  await expect.poll(() => committedRecords(client, topic), patiently).toHaveLength(1);
-  await origin.query(`ALTER TABLE items ALTER n TYPE text; INSERT INTO items VALUES (2, 'two')`);
-  await expect.poll(() => worker.tasks(origin.name), patiently).toMatchObject([{ trace: expect.stringContaining('--set NONE') }]);
-  await commandsAt(gateway).out(['schema', 'compatibility', `${topic}-value`, '--set', 'NONE']);
-  await expect.poll(() => committedRecords(client, topic), patiently).toHaveLength(2);
+/** Copies the table `items` from one database to another. */
+async function copyItems(origin: TestDatabase, copy: TestDatabase, sourceSettings: object, sinkSettings: object): Promise<void> {
+  const retry = { 'errors.retry.delay.max.ms': '200' };
+  const table = { topics: `${origin.name}.public.items`, 'table.name.format': 'items' };
+  await worker.put(origin.name, { 'connector.class': 'postgres-source', ...origin.sourceConfig, ...retry, ...sourceSettings });
+  await worker.put(copy.name, { 'connector.class': 'postgres-sink', ...copy.config, ...table, ...retry, ...sinkSettings });
+  onTestFailed(() => console.error(worker.log.slice(-10).join('\n')));
+  onTestFinished(async () => {
+    for (const { name } of [origin, copy]) await worker.request('DELETE', `/connectors/${name}`);
+  });
+}
+
+const expectFailure = ({ name }: TestDatabase, text: string) =>
+  expect.poll(() => worker.tasks(name), patiently).toMatchObject([{ state: 'FAILED', trace: expect.stringContaining(text) }]);
+const expectEqualItems = async (origin: TestDatabase, copy: TestDatabase) =>
+  expect.poll(() => copy.dump('items'), patiently).toEqual(await origin.dump('items'));
+const unwrap = { transforms: 'unwrap', 'transforms.unwrap.type': 'ExtractNewRecordState' };
+
+describe.each(['avro', 'protobuf', 'json-schema'])('in %s', (format) => {
+  const table = 'CREATE TABLE items (id integer PRIMARY KEY, n integer)';
+  const converter = { 'value.converter': format };
+
+  test('an incompatible change of a type stops the source with the command that lets it continue', async () => {
+    const [origin, copy] = [await newDatabase(`${table}; INSERT INTO items VALUES (1, 1)`), await newDatabase(table)];
+    await copyItems(origin, copy, converter, converter);
+    await expectEqualItems(origin, copy);
+    for (const database of [copy, origin]) await database.query('ALTER TABLE items ALTER n TYPE text');
+    await origin.query(`INSERT INTO items VALUES (2, 'two')`);
+    const command = `schema compatibility ${origin.name}.public.items-value --set NONE`;
+    await expectFailure(origin, `millrace ${command}`);
+    await commandsAt(gateway).out(command.split(' '));
+    await expectEqualItems(origin, copy);
+  });
+
+  test.each([
+    ['change events', {}],
+    ['unwrapped rows', unwrap],
+  ])('auto.evolve adds a column for %s only if it is null in the existing rows', async (_, transforms) => {
+    const [origin, copy] = [await newDatabase(`${table}; INSERT INTO items VALUES (1, 1)`), await newDatabase(table)];
+    await copyItems(origin, copy, { ...converter, ...transforms }, { ...converter, 'auto.evolve': 'true' });
+    await expectEqualItems(origin, copy);
+    await origin.query(`ALTER TABLE items ADD note text; INSERT INTO items VALUES (2, 2, 'two')`);
+    await expectEqualItems(origin, copy);
+    const migration = 'ALTER TABLE items ADD price numeric DEFAULT 1.5';
+    await origin.query(`${migration}; INSERT INTO items VALUES (3)`);
+    await expectFailure(copy, 'may have values for price');
+    await copy.query(migration);
+    await expectEqualItems(origin, copy);
+  });
+});
+
+test.each([
+  ['without schemas', {}],
+  ['with schemas', { 'key.converter.schemas.enable': 'true', 'value.converter.schemas.enable': 'true' }],
+])("a sink's transforms keep the scales and units of JSON %s", async (_, converters) => {
+  const origin = await newDatabase(`
+    CREATE TABLE items (id numeric(4,1) PRIMARY KEY, at timestamp, day date, price numeric(10,2), tax numeric(6,4), data bytea);
+    INSERT INTO items SELECT id, '2024-02-29 12:00:00.123', '2024-02-29', 19.99, 0.19, 'ab' FROM generate_series(1, 2) id`);
+  const copy = await newDatabase(
+    'CREATE TABLE items (id numeric(4,1) PRIMARY KEY, at timestamp, day text, price text, rate numeric, content bytea)',
+  );
+  await copyItems(origin, copy, converters, {
+    ...converters,
+    ...unwrap,
+    transforms: 'unwrap,at,day,cast,rename',
+    'transforms.at.type': 'TimestampConverter$Value',
+    'transforms.at.field': 'at',
+    'transforms.at.target.type': 'Timestamp',
+    'transforms.at.unix.precision': 'microseconds',
+    'transforms.day.type': 'TimestampConverter$Value',
+    'transforms.day.field': 'day',
+    'transforms.day.target.type': 'string',
+    'transforms.day.format': 'yyyy-MM-dd',
+    'transforms.cast.type': 'Cast$Value',
+    'transforms.cast.spec': 'price:string',
+    'transforms.rename.type': 'ReplaceField$Value',
+    'transforms.rename.renames': 'tax:rate,data:content',
+  });
+  await expectEqualItems(origin, copy);
+  await origin.query('DELETE FROM items WHERE id = 1');
+  await expectEqualItems(origin, copy);
+});
+
+test('deleting a source warns of its slot, and purging drops the slot, the offsets and a publication that is not shared', async () => {
+  const database = await newDatabase('CREATE TABLE items (id integer PRIMARY KEY); INSERT INTO items VALUES (1)');
+  const [first, second] = [database.name, `${database.name}_other`];
+  const { run, out } = commandsAt(gateway);
+  async function create(name: string, recordCount: number): Promise<void> {
+    await worker.put(name, { 'connector.class': 'postgres-source', ...database.config, 'topic.prefix': name, 'slot.name': name });
+    await expect.poll(() => committedRecords(client, `${name}.public.items`), patiently).toHaveLength(recordCount);
+  }
+  const remains = () =>
+    database.dump(`(SELECT slot_name FROM pg_replication_slots WHERE database = current_database() AND NOT temporary
+      UNION SELECT pubname FROM pg_publication)`);
+  await create(first, 1);
+  await create(second, 1);
+  expect(await run(['connector', 'delete', first])).toMatchObject({
+    status: 0,
+    stderr: expect.stringContaining(`pg_drop_replication_slot('${first}')`),
+  });
+  expect(await out(['connector', 'delete', second, '--purge'])).toContain(`the replication slot ${first} may use it`);
+  expect(await remains()).toEqual([`(${first})`, '(dbz_publication)']);
+  await create(first, 1);
+  await out(['connector', 'delete', first, '--purge']);
+  expect(await remains()).toEqual([]);
+  // Without offsets, a connector of the same name takes a new snapshot.
+  await create(first, 2);
 });
 
 test('a sink fails if records left its topic while it was paused, until it is told to skip them', async () => {

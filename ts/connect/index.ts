@@ -16,7 +16,14 @@ export {
   type TopicPartition,
 } from './api/records.js';
 export { defineSink, type SinkBatch, type SinkConnector, type SinkContext, type SinkTask } from './api/sink.js';
-export { defineSource, type SourceBatch, type SourceConnector, type SourceContext, type SourceOffset } from './api/source.js';
+export {
+  defineSource,
+  type ExternalState,
+  type SourceBatch,
+  type SourceConnector,
+  type SourceContext,
+  type SourceOffset,
+} from './api/source.js';
 export { defineTransform, type Transform, type TransformPlugin, type TransformRecord } from './api/transform.js';
 export { stringifyJson } from './data/json.js';
 export { parseSettings, type TestOptions, validateSettings } from './testing/context.js';

@@ -221,6 +221,32 @@ test('a sink resumes at the offset that it has stored, and is stalled while it i
   await eventually(() => writesOf('stuck')).toMatchObject([{ offset: 2 }, { offset: 3 }]);
 });
 
+test('a sink whose offsets have expired fails if records have left its topic, until its offsets are reset', async () => {
+  const group = 'millrace-connect-expiring';
+  await produce('expiring', ['0']);
+  const config = { 'connector.class': 'file-sink', topics: 'expiring', file: pathOf('expiring.txt') };
+  await worker.put('expiring', config);
+  await eventually(() => client.admin.describeGroup(group)).toMatchObject({ partitions: [{ lag: 0 }] });
+  await worker.request('PUT', '/connectors/expiring/stop');
+  await eventually(() => client.admin.describeGroup(group)).toMatchObject({ members: [] });
+  // Expiry deletes an empty group with its offsets in the same way.
+  await client.admin.deleteGroup(group);
+  await produce('expiring', ['1', '2']);
+  await client.admin.deleteRecords('expiring', 0, 2);
+  await worker.request('PUT', '/connectors/expiring/resume');
+  await eventually(async () => (await taskOf('expiring'))?.failures).toBeGreaterThan(1);
+  expect(await taskOf('expiring')).toMatchObject({
+    state: 'FAILED',
+    trace: expect.stringMatching(/expiring-0 has expired.*=earliest/),
+  });
+  expect(linesOf('expiring.txt')).toEqual(['0']);
+
+  await worker.request('PUT', '/connectors/expiring/stop');
+  await worker.request('DELETE', '/connectors/expiring/offsets');
+  await worker.request('PUT', '/connectors/expiring/resume');
+  await eventually(() => linesOf('expiring.txt')).toEqual(['0', '2']);
+});
+
 test('the worker commits only the offsets that a buffering sink reports, from preCommit and when a partition is revoked', async () => {
   await client.admin.createTopic('held', { partitions: 2 });
   const producer = client.producer();

@@ -105,6 +105,14 @@ test('a worker without grants gives a connector no variable, file or host', asyn
   expect(await save({ headers: `A: \${file:/etc/hostname}` })).toMatchObject(errorWith('headers', '--allow-secrets'));
 });
 
+test('only the owner or an administrator can purge a source', async () => {
+  const source = { 'connector.class': 'file-source', file: at('*.purged'), topic: 'shared' };
+  expect(await put('admin', 'purged', source)).toMatchObject({ status: 201 });
+  const purgeAs = (user: string) => as(user, 'DELETE', '/connectors/purged?purge=true');
+  expect(await purgeAs('bob')).toMatchObject({ status: 403 });
+  expect(await purgeAs('admin')).toMatchObject({ status: 200 });
+});
+
 test("a connector cannot use another owner's variables or literal secrets, or copy a secret into records", async () => {
   const headers = `Authorization: \${env:TOKEN}`;
   expect(await put('admin', 'hook', httpSink({ headers }))).toMatchObject({ status: 201 });

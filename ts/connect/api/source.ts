@@ -1,7 +1,7 @@
 // Source connectors copy records from an external system into topics.
 
 import type { ConfigOf, Fields } from './config.js';
-import type { ConnectorDefinition, TaskContext } from './connector.js';
+import type { ConnectorContext, ConnectorDefinition, TaskContext } from './connector.js';
 import type { Header, JsonObject, SourceRecord } from './records.js';
 
 export interface SourceOffset {
@@ -31,8 +31,17 @@ export interface SourceContext<Config> extends TaskContext<Config> {
   onCommit(listener: (offsets: readonly SourceOffset[]) => void): void;
 }
 
+/** What a source creates in its external system and what remains there after the connector is deleted, such as a replication slot. */
+export interface ExternalState<Config> {
+  /** Returns the warning that a user sees when deleting the connector: what remains, what it costs, and how to remove it. */
+  warning(config: Config): string;
+  /** Removes it, for `millrace connector delete --purge`, and returns a report for the user. It is called again if it fails. */
+  purge(context: ConnectorContext<Config>): Promise<string>;
+}
+
 export interface SourceConnector<Declared extends Fields = Fields> extends ConnectorDefinition<Declared> {
   readonly kind: 'source';
+  readonly externalState?: ExternalState<ConfigOf<Declared>>;
   /**
    * Returns a header with what readers need to know from a record's schemas, such as the scale of a decimal. The worker adds it after the
    * transforms, and only if the converter writes no schema.

@@ -9,7 +9,7 @@ export interface DeclaredSetting {
   readonly group: string;
 }
 
-/** Only the first errors suggest a similar setting name, because finding one is slow. */
+/** How many errors get a suggestion of a similar setting name. Finding one is slow. */
 const advisedErrorCountMax = 10;
 
 /** Parses a configuration section by section, and collects every error instead of stopping at the first. */
@@ -34,7 +34,7 @@ export class ConfigReader {
     return [...this.#errors.keys()].some((name) => name.startsWith(prefix));
   }
 
-  /** The given settings without their secrets. An unknown setting may be a misspelled password. */
+  /** The given settings with their secrets hidden. Unknown settings are hidden too, because one may be a misspelled password. */
   get shown(): RawConfig {
     const isSecret = (name: string) => (this.declared.get(name)?.field.type ?? 'PASSWORD') === 'PASSWORD';
     return Object.fromEntries([...this.#given].map(([name, text]) => [name, shownValue(text, isSecret(name))]));
@@ -44,7 +44,10 @@ export class ConfigReader {
     for (const [name, text] of Object.entries(defaults)) this.#defaults.set(name, text);
   }
 
-  /** An invalid setting has its default in the result, or is undefined despite its type. Check `errors` before relying on it. */
+  /**
+   * Parses the declared settings. An invalid one has its default in the result, or is undefined despite its type, so check
+   * `errors` before using the result.
+   */
   async read<Declared extends Fields>(fields: Declared, group: string, prefix = ''): Promise<ConfigOf<Declared>> {
     const values: Record<string, unknown> = {};
     for (const [key, field] of Object.entries(fields)) {
@@ -65,7 +68,7 @@ export class ConfigReader {
     if (this.declared.has(name) && !this.#given.has(name)) this.reject(name, message);
   }
 
-  /** Only the first error of each setting is kept. */
+  /** Records an error for a setting, unless it already has one. */
   reject(name: string, message: string): void {
     if (!this.#errors.has(name)) this.#errors.set(name, message);
   }

@@ -12,6 +12,7 @@ import type { AccessPolicy } from '../security/access.js';
 import type { ClusterAddress } from '../security/node-api.js';
 import type { OwnerPermissions } from '../security/permissions.js';
 import { chainOf, type TransformStep } from '../transforms/chain.js';
+import { updatingEncodings } from '../transforms/encodings-header.js';
 import { commonSettings, sinkSettings, sourceSettings } from './common-settings.js';
 import { ConfigReader } from './config-reader.js';
 import type { PluginKind, PluginOf, Plugins } from './plugins.js';
@@ -34,7 +35,7 @@ interface SharedConfig {
   readonly keyConverter: Converter;
   readonly valueConverter: Converter;
   readonly transform: Transform;
-  /** Undefined if a bad record fails the task. */
+  /** The topic for bad records. It is undefined if a bad record fails the task. */
   readonly deadLetterTopic: string | undefined;
   readonly secrets: Secrets;
 }
@@ -68,7 +69,7 @@ export class ConnectorConfigParser {
     this.#environment = environment;
   }
 
-  /** Returns undefined if `reader` has errors. */
+  /** Parses all settings. Returns undefined if any is invalid, and `reader` then has the errors. */
   async parse(): Promise<ConnectorConfig | undefined> {
     const { reader } = this;
     const connector = await this.#plugin('connector.class', ['source', 'sink'], '');
@@ -85,7 +86,9 @@ export class ConnectorConfigParser {
     const keyConverter = await this.#converter('key.converter');
     const valueConverter = await this.#converter('value.converter');
     const log = redactingLogger(this.#environment.log, common.name, reader.secrets);
-    const transform = await this.#transforms(common.transforms, await this.#predicates(common.predicates, log), log);
+    const steps = await this.#transforms(common.transforms, await this.#predicates(common.predicates, log), log);
+    const changesSinkData = connector.kind === 'sink' && steps.some((step) => step.needsData);
+    const transform = changesSinkData ? updatingEncodings(chainOf(steps)) : chainOf(steps);
     reader.rejectUndeclared();
     if (keyConverter === undefined || valueConverter === undefined || reader.errors.length > 0) return undefined;
     return { ...part, common, own, keyConverter, valueConverter, transform, deadLetterTopic, secrets: reader.secrets };
@@ -142,7 +145,7 @@ export class ConnectorConfigParser {
     names: readonly string[],
     predicates: ReadonlyMap<string, Predicate | undefined>,
     log: Logger,
-  ): Promise<Transform> {
+  ): Promise<readonly TransformStep[]> {
     const steps: TransformStep[] = [];
     for (const name of names) {
       const prefix = `transforms.${name}.`;
@@ -156,10 +159,10 @@ export class ConnectorConfigParser {
       if (apply !== undefined)
         steps.push({ name, apply, negate, predicate: predicates.get(predicate), needsData: !plugin.ignoresData });
     }
-    return chainOf(steps);
+    return steps;
   }
 
-  /** Reads a setting that names a plugin. If there is no such plugin, its settings under `prefix` cannot be judged. */
+  /** Reads a setting that names a plugin. If there is no such plugin, the settings under `prefix` are not checked. */
   async #plugin<Kind extends PluginKind>(
     setting: string,
     kinds: readonly Kind[],

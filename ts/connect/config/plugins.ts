@@ -39,7 +39,7 @@ export class Plugins {
   }
 }
 
-/** As in Kafka Connect, a Java class can be named without its package. */
+/** Returns all names that select a plugin. As in Kafka Connect, a Java class can be named without its package. */
 function namesOf({ name, aliases = [] }: Plugin): ReadonlySet<string> {
   return new Set([name, ...aliases, ...aliases.map((alias) => alias.slice(alias.lastIndexOf('.') + 1))]);
 }

@@ -8,7 +8,7 @@ import type { AccessPolicy } from '../security/access.js';
 export const hiddenText = '[hidden]';
 
 const referencePattern = /\$\{(env|file):([^{}]+)\}/g;
-/** The password in a URL ends at the last "@" before its path. */
+/** Matches the password and the host of a URL together, because the password ends at the last "@" before the path. */
 const passwordAndHost = /(:\/\/[^\s/:@]*:)([^\s/]+)/g;
 const secretParameter = /([?&](?:password|token|secret|api_?key)=)([^&\s]+)/gi;
 const fileSizeMax = 1024 * 1024;
@@ -91,7 +91,7 @@ export class Secrets {
     return longestFirst.reduce((pieces, value) => pieces.flatMap((piece) => piece.split(value)), [text]).join(hiddenText);
   }
 
-  /** Errors may quote a secret in an escaped form, or only a part of it, such as the token of "Bearer TOKEN". */
+  /** Adds a secret to redact, with its escaped forms and its parts. An error may quote only the token of "Bearer TOKEN". */
   #add(secret: string): void {
     const parts = secret.split(/[\s,:|?&=]+/).filter((part) => part.length >= 8);
     const escaped = [JSON.stringify(secret).slice(1, -1), encodeURIComponent(secret)];
@@ -101,7 +101,7 @@ export class Secrets {
     }
   }
 
-  /** `PATH` is a whole file, and `PATH:KEY` is the line `KEY=value` in it. */
+  /** Reads a secret from a file. The location `PATH` means the whole file, and `PATH:KEY` means its line `KEY=value`. */
   async #readFile(location: string): Promise<string> {
     const [path = '', key] = location.split(':');
     const real = await this.#access.secretPath(path);

@@ -26,6 +26,7 @@ const reasonsToRemove = new Map([
   ['errors.log.include.messages', 'bad records go to the dead-letter topic'],
   ['schema.name.adjustment.mode', 'converters always adjust the names of schemas'],
   ['table.json.payload.null.behavior', 'an expanded payload always keeps its null fields'],
+  ['slot.drop.on.stop', 'a restart would lose changes; millrace connector delete --purge drops the slot'],
   ['insert.mode', 'postgres-sink upserts if the table has a key, and inserts otherwise'],
   ['pk.mode', "postgres-sink uses the table's primary key, or primary.key.fields"],
   ['storage.class', 's3-sink always writes to S3'],

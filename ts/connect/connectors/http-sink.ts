@@ -38,14 +38,14 @@ const settings = {
   'max.retries': field.integer('How often a request is repeated before the task fails and restarts.', { default: 5, min: 0 }),
 };
 
-/** The statuses that blame the records. Others, such as 401 and 404, would send every record to the dead-letter topic. */
+/** The statuses that mean a bad record. Counting others, such as 401 and 404, would send every record to the dead-letter topic. */
 const badRecordStatuses = [400, 413, 422];
 const retryBackoff = { initialMs: 200, maxMs: 60_000 };
 const idleTimeoutMs = 5_000;
 const responseLengthMax = 16 * 1024;
 
 interface Outcome {
-  /** 0 if there was no response. */
+  /** The HTTP status, or 0 if there was no response. */
   readonly status: number;
   readonly description: string;
   readonly retryAfterMs: number;
@@ -67,7 +67,7 @@ export const httpSink = defineSink({
   open: (context) => new HttpSinkTask(context),
 });
 
-/** A Host header selects another site behind the same address, so it needs a grant too. */
+/** Checks the grants for the URL and for any Host header, which can select another site at the same address. */
 function checkDestination(access: Access, config: ConfigOf<typeof settings>): LookupFunction {
   const url = new URL(config.url);
   const { host } = parseHeaders(config.headers);
@@ -78,7 +78,7 @@ function checkDestination(access: Access, config: ConfigOf<typeof settings>): Lo
 class HttpSinkTask implements SinkTask {
   readonly #context: SinkContext<ConfigOf<typeof settings>>;
   readonly #url: URL;
-  /** A shared agent would reuse connections that were made under another connector's grants. */
+  /** This task's own connection pool. A shared one would reuse connections that were made under another connector's grants. */
   readonly #agent: HttpAgent;
   readonly #headers: Readonly<Record<string, string>>;
 
@@ -104,7 +104,7 @@ class HttpSinkTask implements SinkTask {
     for (let start = 0; start < records.length; start += count) await this.#deliver(records.slice(start, start + count));
   }
 
-  /** A rejected request is halved until the bad records are alone. */
+  /** Sends records. If the server rejects them, this sends each half in turn, until it has found the bad records. */
   async #deliver(records: readonly SinkRecord[]): Promise<void> {
     const { status, description } = await this.#sendWithRetries(records);
     if (status >= 200 && status < 300) return this.#context.heartbeat();

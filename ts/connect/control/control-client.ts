@@ -30,7 +30,8 @@ import {
   topicsOf,
 } from './status.js';
 
-export interface ConnectorOverview extends Pick<ConnectorSummary, 'name' | 'type' | 'state' | 'config' | keyof Authors> {
+export interface ConnectorOverview
+  extends Pick<ConnectorSummary, 'name' | 'type' | 'state' | 'config' | 'deletionWarning' | keyof Authors> {
   readonly tasks: readonly TaskStatus[];
   readonly topics: readonly string[];
 }
@@ -54,7 +55,7 @@ export class ConnectorRequestError extends MillraceError {
 
 const responseTimeoutMs = 2 * requestLifetimeMs;
 
-/** The method and the path after the connector's name. */
+/** The HTTP method of each action, and its path after the connector's name. */
 const actions = {
   pause: ['PUT', '/pause'],
   resume: ['PUT', '/resume'],
@@ -89,12 +90,13 @@ export class ControlClient {
     const workers = await this.#workers();
     const connectors = namesUnder(records, statusKeys.connector('')).map((name) => {
       const summary = records.get(statusKeys.connector(name)) as ConnectorSummary;
-      const { type, state, config, createdBy, changedBy } = summary;
+      const { type, state, config, deletionWarning, createdBy, changedBy } = summary;
       return {
         name,
         type,
         state,
         config,
+        deletionWarning,
         ...(createdBy && changedBy && { createdBy, changedBy }),
         tasks: taskStatusesOf(summary, records, workers),
         topics: namesUnder(records, statusKeys.topic(name, '')),
@@ -103,20 +105,26 @@ export class ControlClient {
     return { workerCount: workers.length, plugins: (records.get(statusKeys.plugins) ?? []) as PluginSummary[], connectors };
   }
 
-  create(name: string, config: object): Promise<void> {
-    return this.#request({ method: 'POST', url: '/connectors', body: { name, config } });
+  async create(name: string, config: object): Promise<void> {
+    await this.#request({ method: 'POST', url: '/connectors', body: { name, config } });
   }
 
-  perform(action: ConnectorAction, name: string, body?: object): Promise<void> {
+  async perform(action: ConnectorAction, name: string, body?: object): Promise<void> {
     const [method, path] = actions[action];
-    return this.#request({ method, url: `/connectors/${encodeURIComponent(name)}${path}`, body: action === 'adopt' ? {} : body });
+    await this.#request({ method, url: `/connectors/${encodeURIComponent(name)}${path}`, body: action === 'adopt' ? {} : body });
+  }
+
+  /** Deletes a source together with its offsets and its state in the external system. Returns the connector's report. */
+  async purge(name: string): Promise<string> {
+    const body = await this.#request({ method: 'DELETE', url: `/connectors/${encodeURIComponent(name)}?purge=true` });
+    return String(Object(body).message);
   }
 
   close(): void {
     this.#closing.abort();
   }
 
-  async #request(request: ApiRequest): Promise<void> {
+  async #request(request: ApiRequest): Promise<unknown> {
     const table = await this.#statusTable();
     if ((await this.#workers()).length === 0)
       throw new ServerError(
@@ -127,6 +135,7 @@ export class ControlClient {
     await this.#send(id, request);
     const { status, body } = await responseIn(table, statusKeys.response(id));
     if (status >= 300) throw new ConnectorRequestError(body);
+    return body;
   }
 
   async #send(id: string, request: ApiRequest): Promise<void> {

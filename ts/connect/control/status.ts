@@ -10,7 +10,7 @@ export const requestLifetimeMs = 30_000;
 
 export const topicsOf = connectTopicsOf;
 
-/** No connector may read or write these topics: they hold literal secrets, and commands for the workers. */
+/** Whether a topic is one of the workers' own. No connector may use those: they hold literal secrets, and commands for the workers. */
 export function isWorkerTopic(group: string, topic: string): boolean {
   return Object.values(topicsOf(group)).includes(topic);
 }
@@ -21,6 +21,8 @@ export const statusKeys = {
   connector: (name: string) => `connector/${name}`,
   task: (name: string, id: number) => `task/${name}/${id}`,
   topic: (name: string, topic: string) => `topic/${name}/${topic}`,
+  /** Marks a partition for which a sink has committed an offset. The mark remains when that offset expires. */
+  committed: (name: string, partition: string) => `committed/${name}/${partition}`,
   response: (requestId: string) => `response/${requestId}`,
 };
 
@@ -65,7 +67,7 @@ export interface PluginSummary {
 export interface Author {
   readonly principal: string;
   readonly host: string;
-  /** ISO 8601. */
+  /** The time of the change, in ISO 8601. */
   readonly time: string;
 }
 
@@ -84,9 +86,11 @@ export interface ConnectorSummary extends Authors {
   readonly type: 'source' | 'sink';
   readonly state: TargetState;
   readonly config: Readonly<Record<string, string>>;
-  /** Changes whenever the tasks are replaced: with each new configuration, and when the connector is stopped. */
+  /** A random ID that changes whenever the tasks are replaced: with each new configuration, and when the connector is stopped. */
   readonly generation: string;
   readonly tasks: readonly TaskPlacement[];
+  /** Says what remains in the external system if the connector is deleted without being purged. */
+  readonly deletionWarning?: string | undefined;
 }
 
 export interface TaskPlacement {
@@ -123,7 +127,10 @@ export interface StatusRecords {
   keys(): Iterable<string>;
 }
 
-/** A report counts only while its author owns the task. A dead worker's last report would otherwise say RUNNING forever. */
+/**
+ * Returns the status of each task. A report counts only while the worker that wrote it owns the task, because a dead worker's last
+ * report would otherwise say RUNNING forever.
+ */
 export function taskStatusesOf(
   connector: ConnectorSummary,
   records: StatusRecords,
@@ -139,7 +146,7 @@ export function taskStatusesOf(
   });
 }
 
-/** The rest of each key that starts with `prefix`, sorted. */
+/** Returns the keys that start with `prefix`, sorted and without that prefix. */
 export function namesUnder(records: StatusRecords, prefix: string): readonly string[] {
   const keys = [...records.keys()].filter((key) => key.startsWith(prefix));
   return keys.map((key) => key.slice(prefix.length)).sort();

@@ -8,9 +8,9 @@ import type { OwnerPermissions } from '../security/permissions.js';
 
 /** Converts keys or values to and from bytes. It never sees null, and returns a promise only when it has to wait. */
 export interface Converter {
-  /** Whether a reader of the bytes cannot learn the schema. */
+  /** Whether the encoded bytes have neither a schema nor a schema ID. */
   readonly omitsSchema?: boolean;
-  /** The result does not share memory with `value`, which the connector may reuse. */
+  /** Encodes a key or value. The result does not share memory with `value`, which the connector may reuse. */
   encode(topic: string, value: unknown, schema: Schema | undefined): Uint8Array | Promise<Uint8Array>;
   decode(bytes: Uint8Array, record: ConsumerRecord): Data | Promise<Data>;
 }

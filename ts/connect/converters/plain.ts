@@ -53,7 +53,7 @@ const jsonOrStringConverter = defineConverter({
   create: (config) => (config['schemas.enable'] ? jsonWithSchemas() : { ...plainText, decode: decodeJsonOrText }),
 });
 
-/** A bare number stays text, because parsing would make the keys 1.5 and 1.50 equal. */
+/** Parses a JSON object, array or string, and takes anything else as text. Parsing numbers would make the keys 1.5 and 1.50 equal. */
 function decodeJsonOrText(bytes: Uint8Array): Data {
   assertNoSchemaId(bytes);
   const value = decodeText(bytes);
@@ -88,7 +88,7 @@ const jsonWithoutSchemas: Converter = {
   decode: (bytes) => ({ value: decodeJson(bytes) }),
 };
 
-/** A schema that a transform took out of a struct still has its field name. */
+/** Returns a schema as JSON. It removes the field name that a schema still has if a transform took it out of a struct. */
 const schemaText = perSchema((schema) => {
   const { field: _name, ...withoutName } = schema as SchemaField;
   return JSON.stringify(withoutName);

@@ -1,6 +1,7 @@
-import protobuf, { type Field, type NamespaceBase, type Type } from 'protobufjs';
+import protobuf, { type Field, type NamespaceBase, type ReflectionObject, type Type } from 'protobufjs';
 import type { Schema, SchemaField, SchemaType } from '../api/records.js';
 import {
+  type Annotations,
   annotated,
   annotationsOf,
   elementOf,
@@ -22,8 +23,9 @@ const connectTypes = new Map<string, SchemaType>([
   ...['uint32', 'fixed32', 'int64', 'sint64', 'sfixed64', 'uint64', 'fixed64'].map((name) => [name, 'int64'] as const),
 ]);
 
-/** A field's annotations are kept as JSON in a parameter of Confluent's field option. */
-const metaOption = '(confluent.field_meta)';
+// Annotations are kept as JSON in a parameter of Confluent's options: that of the field, or that of the message for the root.
+const fieldOption = '(confluent.field_meta)';
+const messageOption = '(confluent.message_meta)';
 const annotationsParameter = 'connect.annotations';
 
 export const mapping: SchemaMapping = {
@@ -42,17 +44,17 @@ class FileWriter {
   readonly #messages: string[] = [];
 
   write(root: Schema): string {
-    this.#message(root);
+    this.#message(root, root.parameters && `  option ${optionText(messageOption, { 'connect.parameters': root.parameters })};\n`);
     // A message is complete only after those of its fields, and the root must come first.
     const body = this.#messages.toReversed().join('\n');
-    return `syntax = "proto3";\n\n${body.includes(metaOption) ? 'import "confluent/meta.proto";\n\n' : ''}${body}`;
+    return `syntax = "proto3";\n\n${body.includes(annotationsParameter) ? 'import "confluent/meta.proto";\n\n' : ''}${body}`;
   }
 
-  #message({ name: fullName = 'ConnectDefault', fields = [] }: Schema): string {
+  #message({ name: fullName = 'ConnectDefault', fields = [] }: Schema, options = ''): string {
     const { name, isNew } = this.#names.assign(fullName.slice(fullName.lastIndexOf('.') + 1), fields);
     if (!isNew) return name;
     const lines = fields.map((member, index) => `  ${this.#field(member, index + 1)};\n`);
-    this.#messages.push(`message ${name} {\n${lines.join('')}}\n`);
+    this.#messages.push(`message ${name} {\n${options}${lines.join('')}}\n`);
     return name;
   }
 
@@ -62,13 +64,19 @@ class FileWriter {
     const element = isCollection(member) ? elementOf(member) : member;
     if (isCollection(element)) throw new Error(`Protobuf cannot hold the nested collections of the field ${member.field}`);
     const type = element.type === 'struct' ? this.#message(element) : (protobufTypes[element.type] ?? element.type);
-    const annotations = JSON.stringify(annotationsOf(element));
-    const option =
-      annotations === '{}'
-        ? ''
-        : ` [${metaOption} = { params: [{ key: "${annotationsParameter}", value: "${encodeURI(annotations)}" }] }]`;
+    const annotations = annotationsOf(element);
+    const option = Object.keys(annotations).length === 0 ? '' : ` [${optionText(fieldOption, annotations)}]`;
     return `${withLabel(type, member)} ${member.field} = ${number}${option}`;
   }
+}
+
+function optionText(option: string, annotations: Annotations): string {
+  return `${option} = { params: [{ key: "${annotationsParameter}", value: "${encodeURI(JSON.stringify(annotations))}" }] }`;
+}
+
+function annotationsIn({ parsedOptions }: ReflectionObject, option: string): Annotations {
+  const parameters = (parsedOptions ?? []).flatMap((each) => each[option]?.params ?? []);
+  return JSON.parse(decodeURI(parameters.find(({ key }) => key === annotationsParameter)?.value ?? '{}'));
 }
 
 function withLabel(type: string, member: Schema): string {
@@ -93,15 +101,12 @@ function firstMessageIn({ nestedArray }: NamespaceBase): Type {
   return message ?? firstMessageIn(nestedArray.find((each) => each instanceof protobuf.Namespace) ?? noEquivalent());
 }
 
-/** A message that is still being converted is undefined in `converted`. */
+/** Converts a message to a struct. `converted` has undefined for a message that is still being converted, which reveals recursion. */
 function fromMessage(message: Type, converted: Map<Type, Schema | undefined>): Schema {
   if (!converted.has(message)) {
     converted.set(message, undefined);
-    converted.set(message, {
-      type: 'struct',
-      name: message.name,
-      fields: message.fieldsArray.map((member) => fromField(member, converted)),
-    });
+    const fields = message.fieldsArray.map((member) => fromField(member, converted));
+    converted.set(message, annotated({ type: 'struct', name: message.name, fields }, annotationsIn(message, messageOption)));
   }
   return converted.get(message) ?? noEquivalent();
 }
@@ -113,11 +118,7 @@ function fromField(member: Field, converted: Map<Type, Schema | undefined>): Sch
     resolvedType instanceof protobuf.Type
       ? fromMessage(resolvedType, converted)
       : { type: connectTypes.get(member.type) ?? 'string' };
-  const parameters = (member.parsedOptions ?? []).flatMap((option) => option[metaOption]?.params ?? []);
-  const element = annotated(
-    plain,
-    JSON.parse(decodeURI(parameters.find(({ key }) => key === annotationsParameter)?.value ?? '{}')),
-  );
+  const element = annotated(plain, annotationsIn(member, fieldOption));
   if (member.map) return { ...mapOf(element), field };
   if (member.repeated) return { type: 'array', items: element, field };
   return { ...element, field, ...((member.hasPresence || element.type === 'struct') && { optional: true }) };

@@ -32,17 +32,19 @@ interface WriterSchema {
   readonly schema: Schema | undefined;
 }
 
-/** A zero byte and the schema's ID. */
+/** The size of the prefix before each payload: a zero byte and the schema's ID. */
 const prefixSize = 5;
 
-const incompatibleAdvice = "If the topic's consumers can handle the change, run millrace schema compatibility SUBJECT --set NONE";
+const incompatibleAdvice = (subject: string) =>
+  `If the topic's consumers can read both versions, run millrace schema compatibility ${subject} --set NONE. ` +
+  'The task then continues by itself, after which you can restore the level';
 
 /** Converts through the schema registry. It waits only the first time that it meets a schema. */
 export class RegistryConverter implements Converter {
   readonly #options: RegistryConverterOptions;
   readonly #deserialize: SchemaDeserializer<unknown>;
   readonly #textOf: (schema: Schema) => string;
-  /** By the schema's text, and then by topic. Undefined stands for the subject's latest version. */
+  /** The serializers, by the schema's text and then by topic. The key `undefined` is for writing with the subject's latest version. */
   readonly #serializers = new BoundedCache<string | undefined, BoundedCache<string, SchemaSerializer<unknown>>>();
   readonly #writerSchemas = new BoundedCache<SchemaId, WriterSchema>();
 
@@ -83,14 +85,15 @@ export class RegistryConverter implements Converter {
     return this.#deserialize(record[this.#part], record.topic, record.headers, this.#part);
   }
 
-  /** A rejected schema fails the task, because all later records would be dead-lettered too. */
+  /** Registers or looks up a schema. A failure stops the task, because otherwise all later records would be dead-lettered too. */
   async #addSerializer(topic: string, own: Schema | undefined): Promise<void> {
     const { registry, type, serializer } = this.#options;
     const create = async () =>
       registry.serializer({ ...serializer, topic, schema: own && { type, schema: await this.#textToRegister(topic, own) } });
     const serialize = await create().catch((error: unknown) => {
       const action = own ? 'register the schema' : 'find a registered schema for the records';
-      const advice = hasStatus(error, 409) ? `. ${incompatibleAdvice}` : '';
+      const subject = serializer.subjectNameStrategy === 'topic' ? `${topic}-${this.#part}` : 'SUBJECT';
+      const advice = hasStatus(error, 409) ? `. ${incompatibleAdvice(subject)}` : '';
       throw new DependencyError(`cannot ${action} of the topic ${topic}: ${messageOf(error)}${advice}`);
     });
     const text = own && this.#textOf(own);
@@ -114,7 +117,10 @@ export class RegistryConverter implements Converter {
     return mapping.write(evolveSchema(this.#storedForm(schema), latest, mapping.keepsRemovedFields));
   }
 
-  /** The deserializer decides what is at fault: the registry if `prepare` fails, and the record if reading it then fails. */
+  /**
+   * Fetches and caches the schema that a record was written with. If `prepare` fails, the registry is at fault and the task fails.
+   * If decoding then fails, the record is a bad record.
+   */
   async #addWriterSchema(id: SchemaId, record: ConsumerRecord): Promise<void> {
     const failTask = (error: unknown): never => {
       throw new DependencyError(`cannot fetch schema ${id}: ${messageOf(error)}`);
@@ -132,7 +138,7 @@ export class RegistryConverter implements Converter {
     this.#writerSchemas.set(id, { type, schema: schema && type === 'PROTOBUF' ? withoutNullFlags(schema) : schema });
   }
 
-  /** Values of a type that Connect cannot describe are passed on without a schema. */
+  /** Converts a registry's schema. Returns undefined if Connect cannot describe it, and its values are then passed on without a schema. */
   #connectSchemaOf(text: string): Schema | undefined {
     try {
       return this.#options.mapping.read(text);

@@ -29,7 +29,7 @@ const settings = {
   }),
 };
 
-/** The worker's credentials never go to a URL from a configuration. */
+/** Returns a client for the configured registry. Only the cluster's own registry gets the worker's credentials. */
 async function registryOf(
   config: ConfigOf<typeof settings>,
   { cluster, access, permissions }: ConverterContext,

@@ -5,7 +5,7 @@ import type { Schema, SchemaField } from '../api/records.js';
 export interface SchemaMapping {
   /** Returns the text of the registry's schema. */
   write(schema: Schema): string;
-  /** Throws if Connect has no equivalent, as for a union or a recursive type. */
+  /** Parses the text of a registry's schema. Throws if Connect has no equivalent, as for a union or a recursive type. */
   read(text: string): Schema;
   /** Whether a removed field must stay in the schema, because the format rejects its removal or numbers fields by position. */
   readonly keepsRemovedFields: boolean;

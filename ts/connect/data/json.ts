@@ -10,7 +10,7 @@ const stringOrNumber = /"[^"\\]*(?:\\.[^"\\]*)*"?|-?\d[\d.eE+-]*/g;
 /** Marks an integer that is passed through JSON.parse as a string. Input cannot imitate it, because it is random. */
 const integerMark = randomUUID();
 
-/** Integers that a number cannot hold exactly become bigints. */
+/** Parses JSON. Integers that a number cannot hold exactly become bigints. */
 export function parseJson(text: string): unknown {
   const marked = text.replace(longInteger, (_, before: string, token: string) => before + markIfLarge(token));
   if (marked.length === text.length) return JSON.parse(text);

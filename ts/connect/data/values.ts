@@ -26,18 +26,28 @@ export function typeNameOf(value: unknown): string {
   return Array.isArray(value) ? 'array' : typeof value;
 }
 
-/** A view of the same memory. */
+/** Returns a Buffer that shares its memory with `bytes`. */
 export function bufferOf(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-/** Throws if the bytes are not UTF-8. */
+/** Returns the value of a `bytes` field, which is a string in base64 if it was read from JSON without a schema. */
+export function bytesOf(value: unknown): Buffer {
+  if (value instanceof Uint8Array) return bufferOf(value);
+  const bytes = Buffer.from(String(value), 'base64');
+  if (bytes.toString('base64') !== value) throw new Error('expected bytes in base64');
+  return bytes;
+}
+
+/** Returns a string as it is, and decodes bytes as UTF-8. Throws if they are invalid. */
 export function textOf(content: string | Uint8Array): string {
   return typeof content === 'string' ? content : utf8.decode(content);
 }
 
+const fieldsByName = perSchema((struct) => new Map(struct.fields?.map((member) => [member.field, member])));
+
 export function fieldOf(schema: Schema | undefined, name: string): SchemaField | undefined {
-  return schema?.fields?.find((member) => member.field === name);
+  return schema && fieldsByName(schema).get(name);
 }
 
 /** Caches what is derived from a schema for as long as that schema object lives. */

@@ -106,8 +106,9 @@ class ConnectorHandlers {
     return { name, config, tasks, type, created_by: createdBy, changed_by: changedBy };
   }
 
-  async delete({ name, signal }: RouteRequest): Promise<ApiResponse> {
-    await this.#connectors.delete(name, signal);
+  async delete(request: RouteRequest): Promise<ApiResponse> {
+    if (request.query.get('purge') === 'true') return ok({ message: await this.#connectors.purge(request) });
+    await this.#connectors.delete(request.name, request.signal);
     return { status: 204 };
   }
 
@@ -116,7 +117,7 @@ class ConnectorHandlers {
     return { status: state === 'STOPPED' ? 204 : 202 };
   }
 
-  /** A connector consists only of its tasks, so they restart with or without `includeTasks`. */
+  /** Restarts a connector's tasks, with or without `includeTasks`, because a connector has no other running part. */
   async restart(request: RouteRequest): Promise<ApiResponse> {
     const { name, query, signal } = request;
     const onlyFailed = query.get('onlyFailed') === 'true';
@@ -151,7 +152,7 @@ class ConnectorHandlers {
 
   async resetTopics(request: RouteRequest): Promise<ApiResponse> {
     const { name } = await this.get(request);
-    await Promise.all(this.topics(name).map((topic) => this.#worker.statuses.set(statusKeys.topic(name, topic), null)));
+    await this.#worker.statuses.deleteUnder(statusKeys.topic(name, ''));
     return { status: 202 };
   }
 

@@ -1,16 +1,22 @@
 import { hash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import type { RawConfig } from '../api/config.js';
+import type { SourceOffset } from '../api/source.js';
 import { connectorNameError } from '../config/common-settings.js';
-import { shownValue } from '../config/secrets.js';
+import { ConnectorConfigParser } from '../config/connector-config.js';
+import { redactingLogger, shownValue } from '../config/secrets.js';
 import { type Validation, validateConfig } from '../config/validation.js';
 import { type TargetState, type TaskPlacement, topicsOf } from '../control/status.js';
-import { InvalidConfigError, RequestError } from '../errors.js';
+import { InvalidConfigError, messageOf, RequestError } from '../errors.js';
+import type { Owner } from '../security/owners.js';
 import type { StoredConnector } from '../storage/config-store.js';
 import { nextGeneration, placeTasks } from '../storage/generations.js';
-import { environmentOf, type WorkerContext } from '../tasks/context.js';
+import { environmentOf, requireOwner, type WorkerContext } from '../tasks/context.js';
 import { sleep } from '../waiting.js';
 import type { RouteRequest } from './router.js';
+
+/** The new offsets, or `reset` to delete all. */
+export type OffsetChange = readonly SourceOffset[] | 'reset';
 
 const groupTaskCountMax = 1_024;
 
@@ -20,6 +26,11 @@ const metadataPollsMax = 40;
 export function requireConnector(name: string, connector: StoredConnector | undefined): StoredConnector {
   if (connector === undefined) throw new RequestError(404, `Connector ${name} not found`);
   return connector;
+}
+
+/** Whether a caller may make the worker use a connector's stored secrets. On a secured cluster, only its owner and administrators may. */
+function mayUseSecretsOf(owner: Owner | undefined, caller: RouteRequest['caller']): boolean {
+  return caller === undefined || caller.isAdministrator || caller.principal === owner?.principal;
 }
 
 /**
@@ -33,7 +44,7 @@ export function withStoredSecrets(
   stored: StoredConnector | undefined,
 ): RawConfig {
   if (stored === undefined) return config;
-  const mayReuse = caller === undefined || caller.isAdministrator || caller.principal === owners.ownerOf(stored)?.principal;
+  const mayReuse = mayUseSecretsOf(owners.ownerOf(stored), caller);
   const restore = (name: string, value: string) => {
     const raw = stored.rawConfig[name];
     // Restore a value only if the shown one is really its hidden form. Otherwise a forged record in the configuration topic could
@@ -61,6 +72,13 @@ export function validateAs(
   );
 }
 
+export function notStopped(name: string): RequestError {
+  return new RequestError(
+    400,
+    `Connector ${name} must be in the STOPPED state before its offsets can be modified; stop it first`,
+  );
+}
+
 function changedMeanwhile(name: string): RequestError {
   return new RequestError(409, `Connector ${name} was changed by another request; try again`);
 }
@@ -73,7 +91,7 @@ export class Connectors {
     this.#worker = worker;
   }
 
-  /** Sees every change that any worker has acknowledged. */
+  /** Returns a connector's latest stored state, which includes every change that any worker has acknowledged. */
   async find(name: string, signal: AbortSignal): Promise<StoredConnector | undefined> {
     await this.#worker.configs.readToEnd(signal);
     return this.#worker.configs.get(name);
@@ -110,7 +128,7 @@ export class Connectors {
     return saved;
   }
 
-  /** Once a source is STOPPED, none of its tasks can commit. */
+  /** Sets the target state. Stopping a source also fences its tasks, so that none of them can commit afterwards. */
   async setState(name: string, state: TargetState, signal: AbortSignal): Promise<StoredConnector> {
     const { configs, group } = this.#worker;
     const updated = await configs.update(name, signal, (found) => {
@@ -132,9 +150,62 @@ export class Connectors {
     });
   }
 
-  /** The offsets stay. The tasks are fenced first, because a new connector of this name would not know their transactional ids. */
+  /**
+   * Changes the offsets of a stopped source. They are written in a transaction of the configuration store, so they cannot commit after
+   * another request has resumed the connector.
+   */
+  async changeSourceOffsets(connector: StoredConnector, change: OffsetChange, signal: AbortSignal): Promise<void> {
+    const { configs, offsets } = this.#worker;
+    const { name } = connector;
+    await configs.fenceEarlierGenerations(connector, signal);
+    const changed =
+      change === 'reset' ? (await offsets.read(name, signal)).map(({ partition }) => ({ partition, offset: null })) : change;
+    await configs.update(name, signal, async (found, transaction) => {
+      const current = requireConnector(name, found);
+      if (current.state !== 'STOPPED' || current.generation !== connector.generation) throw notStopped(name);
+      await offsets.write(transaction, name, changed);
+      return current;
+    });
+  }
+
+  /** Deletes a connector, and keeps its offsets and its state in the external system. */
   async delete(name: string, signal: AbortSignal): Promise<void> {
-    await this.setState(name, 'STOPPED', signal);
+    const { deletionWarning } = await this.setState(name, 'STOPPED', signal);
+    await this.#remove(name, signal);
+    if (deletionWarning !== undefined) this.#worker.log.warn(`${name}: ${deletionWarning}`);
+  }
+
+  /**
+   * Deletes a source together with its state in the external system and its offsets, and returns the connector's report. Like a task,
+   * this runs with the owner's grants. If it fails, the connector remains, so the request can be repeated.
+   */
+  async purge({ name, signal, caller, audit }: RouteRequest): Promise<string> {
+    const stored = await this.get(name, signal);
+    if (stored.type !== 'source') throw new RequestError(400, `${name} is a sink, and only a source can be purged`);
+    const owner = await requireOwner(this.#worker, stored);
+    if (!mayUseSecretsOf(owner, caller)) {
+      audit.denied.add("another owner's secret");
+      throw new RequestError(403, `only the owner of ${name} or an administrator can purge it`);
+    }
+    const environment = environmentOf(this.#worker, name, owner, (grant) => audit.denied.add(grant));
+    const parser = new ConnectorConfigParser(stored.rawConfig, environment);
+    const config = await parser.parse();
+    if (config === undefined || !('source' in config)) throw new InvalidConfigError(parser.reader.errors);
+    const stopped = await this.setState(name, 'STOPPED', signal);
+    if (!isDeepStrictEqual(stopped.rawConfig, stored.rawConfig)) throw changedMeanwhile(name);
+    const { secrets } = config;
+    const log = redactingLogger(environment.log, name, secrets);
+    const context = { name, config: config.own, signal, access: environment.access, log };
+    const report = await config.connector.externalState?.purge(context).catch((error: unknown) => {
+      throw new RequestError(500, `Connector ${name} is stopped, but cannot be purged: ${secrets.redact(messageOf(error))}`);
+    });
+    await this.changeSourceOffsets(stopped, 'reset', signal);
+    await this.#remove(name, signal);
+    return secrets.redact(`${report ?? ''} The connector's offsets were deleted.`.trimStart());
+  }
+
+  /** Removes a stopped connector. Its tasks must be fenced, because a new connector of this name would not know their transactional ids. */
+  async #remove(name: string, signal: AbortSignal): Promise<void> {
     await this.#worker.configs.update(name, signal, (current) => {
       if (current !== undefined && (current.state !== 'STOPPED' || current.unfencedIds.length > 0)) throw changedMeanwhile(name);
       return undefined;
@@ -154,7 +225,9 @@ export class Connectors {
     const taskCount = Math.min(config.common['tasks.max'], maxTasks);
     const resource = config.connector.exclusiveResource?.(config.own);
     const exclusiveResource = resource && { setting: resource.setting, idHash: hash('sha256', resource.id) };
-    return { type: kind, rawConfig, config: reader.shown, taskCount, exclusiveResource };
+    const warning = 'source' in config ? config.connector.externalState?.warning(config.own) : undefined;
+    const deletionWarning = warning && config.secrets.redact(warning);
+    return { type: kind, rawConfig, config: reader.shown, taskCount, exclusiveResource, deletionWarning };
   }
 
   #rejectSharedResource(name: string, resource: StoredConnector['exclusiveResource']): void {

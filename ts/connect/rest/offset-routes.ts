@@ -4,17 +4,15 @@ import { setTimeout } from 'node:timers/promises';
 import { MillraceError } from '../../sdk/node/index.js';
 import type { JsonObject, PartitionOffset } from '../api/records.js';
 import type { SourceOffset } from '../api/source.js';
+import { statusKeys } from '../control/status.js';
 import { RequestError } from '../errors.js';
 import type { StoredConnector } from '../storage/config-store.js';
 import { sinkGroupOf } from '../storage/generations.js';
 import { environmentOf, type WorkerContext } from '../tasks/context.js';
-import { Connectors, requireConnector } from './connectors.js';
+import { Connectors, notStopped, type OffsetChange } from './connectors.js';
 import { objectIn, ok, type Route, type RouteRequest, route } from './router.js';
 
 const offsetsPath = '/connectors/:name/offsets';
-
-/** The new offsets, or `reset` to delete all. */
-type OffsetChange = readonly SourceOffset[] | 'reset';
 
 export function offsetRoutes(worker: WorkerContext): readonly Route[] {
   const connectors = new Connectors(worker);
@@ -25,7 +23,8 @@ export function offsetRoutes(worker: WorkerContext): readonly Route[] {
       const { permissions } = environmentOf(worker, name, caller, (grant) => audit.denied.add(grant));
       await permissions.require('consume', [...new Set(change.map((given) => sinkOffsetIn(given).topic))]);
     }
-    await (connector.type === 'source' ? changeSourceOffsets : changeSinkOffsets)(worker, connector, change, signal);
+    if (connector.type === 'source') await connectors.changeSourceOffsets(connector, change, signal);
+    else await changeSinkOffsets(worker, connector, change, signal);
     const outcome = change === 'reset' ? 'reset' : 'altered';
     return ok({
       message: `The offsets of ${name} have been ${outcome}. Any that it keeps in an external system must be changed there.`,
@@ -43,13 +42,6 @@ export function offsetRoutes(worker: WorkerContext): readonly Route[] {
   ];
 }
 
-function notStopped(name: string): RequestError {
-  return new RequestError(
-    400,
-    `Connector ${name} must be in the STOPPED state before its offsets can be modified; stop it first`,
-  );
-}
-
 function offsetsIn(body: unknown): readonly SourceOffset[] {
   const { offsets } = objectIn(body, 'the request');
   if (!Array.isArray(offsets) || offsets.length === 0)
@@ -60,25 +52,6 @@ function offsetsIn(body: unknown): readonly SourceOffset[] {
       partition: objectIn(partition, '"partition"') as JsonObject,
       offset: offset === null ? null : (objectIn(offset, '"offset"') as JsonObject),
     };
-  });
-}
-
-/** The offsets are written as a change of the configuration, so they cannot commit after another request has resumed the connector. */
-async function changeSourceOffsets(
-  { configs, offsets }: WorkerContext,
-  connector: StoredConnector,
-  change: OffsetChange,
-  signal: AbortSignal,
-): Promise<void> {
-  const { name } = connector;
-  await configs.fenceEarlierGenerations(connector, signal);
-  const changed =
-    change === 'reset' ? (await offsets.read(name, signal)).map(({ partition }) => ({ partition, offset: null })) : change;
-  await configs.update(name, signal, async (found, transaction) => {
-    const current = requireConnector(name, found);
-    if (current.state !== 'STOPPED' || current.generation !== connector.generation) throw notStopped(name);
-    await offsets.write(transaction, name, changed);
-    return current;
   });
 }
 
@@ -101,13 +74,16 @@ async function readSinkOffsets(worker: WorkerContext, stored: StoredConnector): 
 }
 
 async function changeSinkOffsets(
-  { client, group }: WorkerContext,
+  { client, group, statuses }: WorkerContext,
   { name }: StoredConnector,
   change: OffsetChange,
   signal: AbortSignal,
 ): Promise<void> {
   const sinkGroup = sinkGroupOf(group, name);
-  if (change === 'reset') return onceGroupIsEmpty(() => client.admin.deleteGroup(sinkGroup), signal);
+  if (change === 'reset') {
+    await onceGroupIsEmpty(() => client.admin.deleteGroup(sinkGroup), signal);
+    return statuses.deleteUnder(statusKeys.committed(name, ''));
+  }
   for (const { topic, partition, offset } of change.map(sinkOffsetIn)) {
     const reset = { topics: [{ topic, partitions: [partition] }], to: offset === 0 ? ('earliest' as const) : { offset } };
     await onceGroupIsEmpty(() => client.admin.resetGroupOffsets(sinkGroup, reset), signal);
@@ -123,7 +99,7 @@ function sinkOffsetIn(given: SourceOffset): PartitionOffset {
   return { topic, partition: Number(partition), offset: Number(offset) };
 }
 
-/** The tasks of a connector that has just been stopped may still be leaving their group. */
+/** Retries `change` until the consumer group is empty. The tasks of a connector that was just stopped may still be leaving it. */
 async function onceGroupIsEmpty(change: () => Promise<unknown>, signal: AbortSignal): Promise<void> {
   for (;;) {
     signal.throwIfAborted();

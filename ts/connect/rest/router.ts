@@ -10,7 +10,7 @@ import { unlessAborted } from '../waiting.js';
 
 /** What a request has done, for the audit log. It holds names, and never the value of a setting. */
 interface AuditDraft {
-  /** Undefined if the request is not audited. */
+  /** The kind of change. It is undefined if the request is not audited. */
   change: ConnectorChange | undefined;
   connector: string;
   class?: string;
@@ -21,7 +21,7 @@ interface AuditDraft {
 }
 
 export interface RouteRequest {
-  /** Undefined without security. */
+  /** The authenticated sender. It is undefined on a cluster without security. */
   readonly caller: ConnectCaller | undefined;
   readonly audit: AuditDraft;
   /** The values of `:name` and `:task` in the path. */
@@ -41,7 +41,7 @@ export interface Route {
 
 const requestTimeoutMs = 90_000;
 export const bodySizeMax = 256 * 1024;
-/** Deeper JSON could overflow the stack of whatever copies or prints it later. */
+/** The deepest nesting of a request's JSON. Deeper JSON could overflow the stack when it is copied or printed. */
 const bodyDepthMax = 32;
 const urlLengthMax = 2_048;
 const settingCountMax = 500;
@@ -147,7 +147,7 @@ export function objectIn(value: unknown, subject: string): Struct {
   return value;
 }
 
-/** Numbers and booleans become strings, and null leaves a setting out. */
+/** Reads a configuration from a request. Numbers and booleans become strings, and a setting that is null is left out. */
 export function configIn(body: unknown): RawConfig {
   const entries = Object.entries(objectIn(body, 'the configuration')).filter(([, value]) => value !== null);
   if (entries.length > settingCountMax || entries.some(([name]) => name.length > settingNameLengthMax))

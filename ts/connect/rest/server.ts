@@ -26,7 +26,7 @@ interface Backend {
 }
 
 const timeouts = { handshakeTimeout: 10_000, headersTimeout: 10_000, requestTimeout: 30_000, connectionsCheckingInterval: 5_000 };
-/** Closes a connection that does not read its responses. It is longer than any request takes. */
+/** The idle time after which a connection is closed, such as one that does not read its responses. No request takes this long. */
 const inactivityTimeoutMs = 120_000;
 /**
  * The delay before the response to a failed login. Together with the limit on requests in flight, it keeps failed logins from
@@ -96,7 +96,7 @@ export class RestServer {
     return new RestServer(server, options);
   }
 
-  /** Until this is called, every request gets status 503. */
+  /** Starts to pass requests to `backend`. Until this is called, every request gets status 503. */
   serve(backend: Backend): void {
     this.#backend = backend;
   }
@@ -149,7 +149,7 @@ export class RestServer {
     }
   }
 
-  /** With DNS rebinding, a page reaches this address under its own site's name. */
+  /** Rejects a foreign Host header. With DNS rebinding, a web page can reach this address under its own site's name. */
   #checkHost(header: string): void {
     const host = header
       .toLowerCase()

@@ -26,7 +26,7 @@ export interface AccessLimits {
 
 interface Grantee {
   readonly connector: string;
-  /** Undefined without security. */
+  /** The principal that owns the connector. It is undefined on a cluster without security. */
   readonly owner?: string | undefined;
   /**
    * Called with the kind of each missing grant, such as `--allow-host`. The denied value is left out, because it could be part of

@@ -14,10 +14,10 @@ import type { Access } from '../api/connector.js';
 import { wildcardPattern } from '../config/patterns.js';
 
 export interface HostGrant {
-  /** Undefined for a range of addresses. */
+  /** The granted host name or pattern. It is undefined if the grant is a range of addresses. */
   readonly name?: string;
   readonly range?: BlockList;
-  /** Undefined for all ports. */
+  /** The granted port, or undefined if all ports are granted. */
   readonly port: number | undefined;
 }
 

@@ -12,7 +12,7 @@ const roundDelayMs = 1_000;
 
 /** How the worker reaches its cluster. */
 export interface ClusterAddress extends Pick<ConnectOptions, 'ssl'> {
-  /** Each is HOST:PORT. */
+  /** The gateways' addresses, as HOST:PORT. */
   readonly gateways: readonly string[];
   readonly auth?: { readonly username: string; readonly password: string } | { readonly token: string } | undefined;
 }
@@ -50,7 +50,7 @@ export class NodeApi {
     return this.#request(path, undefined, roundCountMax, []) as Promise<string[]>;
   }
 
-  /** Each round tries every gateway. */
+  /** Sends a request to each gateway in turn until one responds, for at most `roundCount` rounds. */
   async #request(path: string, body: object | undefined, roundCount: number, ifMissing?: unknown): Promise<unknown> {
     const { gateways } = this.#cluster;
     const first = this.#index;

@@ -25,7 +25,7 @@ export class Owners {
     this.#api = api;
   }
 
-  /** Until this has resolved, no connector has an owner. */
+  /** Fetches the workers' signing key. Until it has been fetched, no connector has an owner. */
   async loadKey(): Promise<void> {
     this.#key ??= (await this.#api.call<{ key: string }>('key', {})).key;
   }

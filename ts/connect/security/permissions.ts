@@ -18,12 +18,12 @@ interface Subject {
   onDenied(grant: string): void;
 }
 
-/** A task moves records for at most this long after its owner has lost a permission. */
+/** How long a permission check stays valid. A task moves records for at most this long after its owner has lost a permission. */
 const confirmationLifetimeMs = 1_000;
 
 /** The permissions that one validation, or one run of a task, relies on. */
 export class OwnerPermissions {
-  /** Undefined without security, when everything is allowed. */
+  /** The connector and owner whose permissions are checked. Without security it is undefined, and everything is allowed. */
   readonly #subject: Subject | undefined;
   readonly #held = new Map<string, Question>();
   #confirmation = { startedAtMs: Number.NEGATIVE_INFINITY, result: Promise.resolve() };

@@ -19,7 +19,7 @@ export interface StoredConnector extends Omit<ConnectorSummary, keyof Authors> {
   readonly ownership?: Ownership | undefined;
   /** The configuration as it was given. References to secrets are not resolved. */
   readonly rawConfig: RawConfig;
-  /** The ID is hashed, because it may be made from secrets. */
+  /** The resource that only this connector may use. Its ID is hashed, because it may be made from secrets. */
   readonly exclusiveResource?: { readonly setting: string; readonly idHash: string } | undefined;
   /** The transactional ids of earlier generations that are not known to be fenced. */
   readonly unfencedIds: readonly string[];
@@ -33,7 +33,7 @@ export interface Ownership extends Required<Authors> {
 
 type Change<Result> = (current: StoredConnector | undefined, transaction: Transaction) => Result | Promise<Result>;
 
-/** Readers wait this long if a writer dies before its commit. */
+/** The timeout of a change's transaction. Readers wait this long if a writer dies before its commit. */
 const transactionTimeoutMs = 15_000;
 const conflictBackoff = { initialMs: 50, maxMs: 2_000 };
 
@@ -80,7 +80,7 @@ export class ConfigStore {
     return unlessAborted(updating, signal);
   }
 
-  /** After this, no task of a generation before `connector`'s can commit. */
+  /** Fences the transactional ids of a connector's earlier generations, so that their tasks can no longer commit. */
   async fenceEarlierGenerations({ name, unfencedIds }: StoredConnector, signal: AbortSignal): Promise<void> {
     if (unfencedIds.length === 0) return;
     await Promise.all(unfencedIds.map((id) => this.#fence(id, signal)));

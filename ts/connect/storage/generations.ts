@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import type { ConnectorSummary, TaskPlacement } from '../control/status.js';
 import type { StoredConnector } from './config-store.js';
 
-/** Generations share no ids, so fencing an earlier one never disturbs the current one. */
+/** Returns a source task's transactional id. It contains the generation, so fencing an earlier one never affects the current one. */
 export function transactionalIdOf(group: string, { name, generation }: ConnectorSummary, taskId: number): string {
   return `${group}-${name}-${generation}-${taskId}`;
 }

@@ -1,6 +1,6 @@
 import type { Client, Producer } from '../../sdk/node/index.js';
 import type { Logger } from '../api/connector.js';
-import type { StatusRecords } from '../control/status.js';
+import { namesUnder, type StatusRecords } from '../control/status.js';
 import { messageOf } from '../errors.js';
 import type { CompactedTopic } from './compacted-topic.js';
 
@@ -31,6 +31,12 @@ export class StatusStore {
     this.#inFlight.set(key, write);
     await write.done;
     if (this.#inFlight.get(key) === write) this.#inFlight.delete(key);
+  }
+
+  /** Deletes every key that starts with `prefix`. */
+  async deleteUnder(prefix: string): Promise<void> {
+    await this.#topic.table.ready();
+    await Promise.all(namesUnder(this.records, prefix).map((rest) => this.set(prefix + rest, null)));
   }
 
   async #write(key: string, value: unknown): Promise<void> {

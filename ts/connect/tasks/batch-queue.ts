@@ -1,5 +1,5 @@
 const capacity = 1024 * 1024;
-/** Counted for each batch, so that empty batches also fill the queue. */
+/** The bytes that are counted for each batch in addition to its records, so that empty batches also fill the queue. */
 const batchOverhead = 256;
 
 /** Passes batches from one reader to one writer, and stops the reader at 1 MiB. It closes when its signal aborts. */
@@ -19,7 +19,7 @@ export class BatchQueue<Batch extends { readonly size: number }> {
     return this.#batches.length === 0;
   }
 
-  /** A closed queue discards the batch. */
+  /** Adds a batch, or discards it if the queue is closed. */
   add(batch: Batch): void {
     if (this.#isClosed) return;
     this.#batches.push(batch);

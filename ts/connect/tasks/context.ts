@@ -2,9 +2,10 @@ import type { Client } from '../../sdk/node/index.js';
 import type { ConfigOf, Fields } from '../api/config.js';
 import type { TaskContext } from '../api/connector.js';
 import type { ConfigEnvironment } from '../config/connector-config.js';
+import { NotGrantedError } from '../errors.js';
 import { type AccessLimits, AccessPolicy } from '../security/access.js';
 import type { NodeApi } from '../security/node-api.js';
-import type { Owner, Owners } from '../security/owners.js';
+import { adoptionAdvice, type Owner, type Owners } from '../security/owners.js';
 import { OwnerPermissions } from '../security/permissions.js';
 import type { ConfigStore, StoredConnector } from '../storage/config-store.js';
 import type { OffsetStore } from '../storage/offset-store.js';
@@ -23,6 +24,18 @@ export interface WorkerContext extends Omit<ConfigEnvironment, 'access' | 'permi
   readonly statuses: StatusStore;
   /** Whether the cluster requires logins. */
   isSecured(): boolean;
+}
+
+/** Returns the owner with whose permissions a stored connector runs, or undefined without security. Throws if it has none. */
+export async function requireOwner({ owners, isSecured }: WorkerContext, stored: StoredConnector): Promise<Owner | undefined> {
+  if (!isSecured()) return undefined;
+  await owners.loadKey();
+  const owner = owners.ownerOf(stored);
+  if (owner !== undefined) return owner;
+  throw new NotGrantedError(
+    'the connector has no owner, because it was saved before an upgrade, without security or not by these workers; ' +
+      `its settings and offsets are kept: ${adoptionAdvice(stored.name)}`,
+  );
 }
 
 /** Returns the grants and permissions of one connector. `owner` is undefined only without security. */

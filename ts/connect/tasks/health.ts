@@ -6,7 +6,7 @@ const textLengthMax = 4_000;
 /** Derives a task's state from its progress. A task that has failed stays FAILED through its restarts until it makes progress. */
 export class TaskHealth {
   stallTimeoutMs = Number.POSITIVE_INFINITY;
-  /** Set while a source's latest records could not be encoded. The heartbeats of its restart do not show that it has recovered. */
+  /** Whether a source's latest records could not be encoded. The task then stays FAILED, even if it sends heartbeats after a restart. */
   hasFailedBatch = false;
   readonly #nowMs: () => number;
   readonly #onStateChange: () => void;

@@ -3,11 +3,11 @@ import { AuthorizationError } from '../../sdk/node/index.js';
 import type { Attempt } from './context.js';
 
 const defaultBatchSizeMax = 1024 * 1024;
-/** The batch header and the record's own framing. */
+/** The bytes that are allowed for the batch header and the record's own framing. */
 const framingSize = 128;
 
 export interface TopicSettings {
-  /** Below 1, the cluster's default applies. */
+  /** The partition count of a new topic. Below 1, the cluster's default applies. */
   readonly partitions: number;
   readonly replicationFactor: number;
   readonly cleanupPolicy?: string | undefined;

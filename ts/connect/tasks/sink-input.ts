@@ -1,7 +1,7 @@
 import type { ConsumerEvent, ConsumerRecord, GroupConsumer } from '../../sdk/node/index.js';
 import type { PartitionOffset, TopicPartition } from '../api/records.js';
 import type { SinkConfig } from '../config/connector-config.js';
-import { isWorkerTopic } from '../control/status.js';
+import { isWorkerTopic, statusKeys } from '../control/status.js';
 import { messageOf } from '../errors.js';
 import { sinkGroupOf } from '../storage/generations.js';
 import { BatchQueue } from './batch-queue.js';
@@ -12,7 +12,7 @@ export interface Assignment extends TopicPartition {
   isOwned: boolean;
   /** The offset before which all records are durable in the external system. */
   writtenOffset?: number;
-  /** Set while the sink buffers records of this partition. */
+  /** How far the buffered records reach. It is undefined while the sink buffers no records of this partition. */
   buffered?: BufferedOffsets | undefined;
   committedOffset?: number;
 }
@@ -20,7 +20,7 @@ export interface Assignment extends TopicPartition {
 interface BufferedOffsets {
   /** The `nextOffset` of the latest batch that the sink was given. */
   readonly deliveredOffset: number;
-  /** At least `deliveredOffset`. No records lie between the two, only offsets such as those of transaction markers. */
+  /** The offset up to which the task has read. It exceeds `deliveredOffset` only by offsets without records, such as transaction markers. */
   readonly readOffset: number;
 }
 
@@ -34,7 +34,7 @@ export interface InputBatch {
 interface RebalanceHooks {
   /** Returns the offsets that the sink has stored. */
   assign(partitions: readonly TopicPartition[]): Promise<readonly PartitionOffset[]>;
-  /** Waits for the current write, and tells the sink. Returns the offsets that it has made durable. */
+  /** Waits for the current write, and then calls the sink's `revoke`. Returns the offsets that the sink has made durable. */
   revoke(partitions: readonly TopicPartition[]): Promise<readonly PartitionOffset[]>;
 }
 
@@ -96,7 +96,7 @@ export class SinkInput {
     }
   }
 
-  /** A failure is only logged: the next commit covers it, or else the records are delivered again. */
+  /** Commits the written offsets to the group. A failure is only logged: the next commit covers it, or the records are delivered again. */
   async commit(assignments: readonly Assignment[] = [...this.#assignments.values()]): Promise<void> {
     const due = assignments.flatMap((assignment) => {
       const { writtenOffset: offset, committedOffset } = assignment;
@@ -105,7 +105,10 @@ export class SinkInput {
     if (due.length === 0) return;
     try {
       await this.consumer.commit(due.map(({ assignment: { topic, partition }, offset }) => ({ topic, partition, offset })));
-      for (const { assignment, offset } of due) assignment.committedOffset = offset;
+      for (const { assignment, offset } of due) {
+        assignment.committedOffset = offset;
+        this.#markCommitted(assignment);
+      }
     } catch (error) {
       this.#attempt.context.log.warn(`cannot commit offsets: ${messageOf(error)}`);
     }
@@ -122,13 +125,32 @@ export class SinkInput {
       this.consumer.seek(stored.topic, stored.partition, { offset: stored.offset });
       assignment.writtenOffset = stored.offset;
     }
-    // Committing the start position lets a later task notice records that were deleted before the first write.
     const committed = await this.consumer.committed();
     for (const assignment of added.values()) {
       const { topic, partition } = assignment;
-      const start = committed.get(topic)?.has(partition) ? undefined : this.consumer.position(topic, partition);
-      if (start !== undefined) assignment.writtenOffset ??= start.offset;
+      if (committed.get(topic)?.has(partition)) this.#markCommitted(assignment);
+      else if (assignment.writtenOffset === undefined) this.#startAtBeginning(assignment);
     }
+  }
+
+  /** Starts a partition for which neither the group nor the sink has an offset. Either it is new, or its offset has expired. */
+  #startAtBeginning(assignment: Assignment): void {
+    const { worker, context } = this.#attempt;
+    const { topic, partition } = assignment;
+    const offset = this.consumer.position(topic, partition)?.offset;
+    if (offset === undefined) return;
+    if (worker.statuses.records.get(statusKeys.committed(context.name, keyOf(assignment))) !== undefined) {
+      const problem = `the sink's offset for ${topic}-${partition} has expired (see offsets.retention.minutes) or was deleted`;
+      if (offset === 0) context.log.warn(`${problem}; the sink reads all records again`);
+      else this.#reportGap(topic, `${problem}, so it may not have read the deleted records before offset ${offset}`, offset);
+    }
+    // Committing the start position lets a later task notice records that were deleted before the first write.
+    if (!context.signal.aborted) assignment.writtenOffset = offset;
+  }
+
+  #markCommitted(assignment: Assignment): void {
+    const { worker, context } = this.#attempt;
+    void worker.statuses.set(statusKeys.committed(context.name, keyOf(assignment)), true);
   }
 
   #release(partitions: readonly TopicPartition[]): readonly Assignment[] {
@@ -154,12 +176,17 @@ export class SinkInput {
   #report(event: ConsumerEvent): void {
     if (event.type !== 'offset-out-of-range' && event.type !== 'truncated') return;
     const { topic, partition, requestedOffset, offset } = event;
-    const { worker, config, context, fail } = this.#attempt;
-    if (isWorkerTopic(worker.group, topic)) return;
     const problem =
       event.type === 'truncated'
         ? `${topic}-${partition} was truncated to offset ${offset}, after the sink had read up to ${requestedOffset}`
         : `offsets ${requestedOffset} to ${offset - 1} of ${topic}-${partition} were deleted before the sink read them`;
+    this.#reportGap(topic, problem, offset);
+  }
+
+  /** Fails the task because it has missed records before `offset`, unless its settings allow it to skip them. */
+  #reportGap(topic: string, problem: string, offset: number): void {
+    const { worker, config, context, fail } = this.#attempt;
+    if (isWorkerTopic(worker.group, topic)) return;
     const setting = 'consumer.override.auto.offset.reset';
     if (config.sink[setting] === 'earliest') context.log.warn(`${problem}; the sink continues at ${offset}`);
     else

@@ -21,7 +21,7 @@ export class SinkRunner implements TaskRunner {
   readonly #delivery: SinkDelivery;
   /** Serializes the calls of the sink's methods. */
   readonly #calls = new Mutex();
-  /** By topic. Cleared at every commit interval. */
+  /** The cached descriptions of the topics, by name. The cache is cleared at every commit interval. */
   readonly #descriptions = new Map<string, TopicDescription>();
   #isWriting = false;
 
@@ -50,7 +50,7 @@ export class SinkRunner implements TaskRunner {
     this.#delivery.destroy();
   }
 
-  /** A topic that does not exist yet is subscribed to by a pattern, so that a sink can be created before its source. */
+  /** Returns what the consumer subscribes to. A topic that does not exist yet becomes a pattern, so a sink can precede its source. */
   async #subscription(): Promise<readonly (string | RegExp)[]> {
     const { worker, config, context, permissions } = this.#attempt;
     const { topics, 'topics.regex': regex } = config.sink;
@@ -135,7 +135,7 @@ export class SinkRunner implements TaskRunner {
     return { topicId: description.topicId, partitionCount: Math.max(description.partitions.length, partition + 1) };
   }
 
-  /** Commits offsets, and tells an idle task from a stalled one. */
+  /** Periodically commits offsets, and sends a heartbeat while the task is idle, so that it is not reported as stalled. */
   async #monitor(input: SinkInput, task: SinkTask): Promise<void> {
     const { context, health } = this.#attempt;
     const { signal } = context;

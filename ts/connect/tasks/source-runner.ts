@@ -19,7 +19,7 @@ import { BatchQueue } from './batch-queue.js';
 import type { Attempt, TaskRunner } from './context.js';
 import { type EncodedBatch, SourceEncoder } from './source-encoder.js';
 
-/** A source that yields nothing for this long has caught up, so its transaction commits. */
+/** The idle time after which a source counts as caught up, and its transaction commits. */
 const idleCommitMs = 10;
 const batchSizeMin = 256;
 
@@ -32,7 +32,7 @@ interface TransactionContents {
 export class SourceRunner implements TaskRunner {
   readonly #attempt: Attempt<SourceConfig>;
   readonly #producer: TransactionalProducer;
-  /** Lets the source read and convert while a commit is in flight. */
+  /** The encoded batches that wait for the producer. The queue lets the source read and convert while a commit is in flight. */
   readonly #queue: BatchQueue<EncodedBatch>;
   readonly #commitListeners: ((offsets: readonly SourceOffset[]) => void)[] = [];
   #isInTransaction = false;
@@ -92,7 +92,10 @@ export class SourceRunner implements TaskRunner {
     }
   }
 
-  /** Fails the task instead of throwing. A throw would wait for the source's cleanup, which may itself wait for the signal to abort. */
+  /**
+   * Encodes and queues a batch. On an error it fails the task instead of throwing, because a throw would wait for the source's
+   * cleanup, which may itself wait for the signal to abort.
+   */
   async #enqueue(batch: SourceBatch, encoder: SourceEncoder): Promise<void> {
     const { context, health, fail } = this.#attempt;
     try {

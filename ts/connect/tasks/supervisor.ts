@@ -4,13 +4,12 @@ import type { Logger } from '../api/connector.js';
 import { type ConfigEnvironment, type ConnectorConfig, ConnectorConfigParser } from '../config/connector-config.js';
 import { redactingLogger, Secrets } from '../config/secrets.js';
 import { statusKeys, type TaskStatus } from '../control/status.js';
-import { InvalidConfigError, messageOf, NotGrantedError, traceOf } from '../errors.js';
+import { InvalidConfigError, messageOf, traceOf } from '../errors.js';
 import { AccessPolicy } from '../security/access.js';
-import { adoptionAdvice, type Owner } from '../security/owners.js';
 import type { OwnerPermissions } from '../security/permissions.js';
 import type { StoredConnector } from '../storage/config-store.js';
 import { settlesWithin, sleep, unlessAborted } from '../waiting.js';
-import { type Attempt, environmentOf, type TaskRunner, type WorkerContext } from './context.js';
+import { type Attempt, environmentOf, requireOwner, type TaskRunner, type WorkerContext } from './context.js';
 import { TaskHealth } from './health.js';
 import { SinkRunner } from './sink-runner.js';
 import { SourceRunner } from './source-runner.js';
@@ -73,7 +72,7 @@ export class TaskSupervisor {
     }
   }
 
-  /** Secrets are read again each time, so a restart picks up a new password. */
+  /** Runs the task until it ends. Each run reads the secrets again, so a restart picks up a new password. */
   async #runOnce(): Promise<'finished' | 'restarted' | 'failed'> {
     const controller = new AbortController();
     const { signal } = controller;
@@ -90,7 +89,11 @@ export class TaskSupervisor {
       controller.abort();
     };
     try {
-      const environment = environmentOf(this.#worker, this.stored.name, await unlessAborted(this.#owner(), signal));
+      const environment = environmentOf(
+        this.#worker,
+        this.stored.name,
+        await unlessAborted(requireOwner(this.#worker, this.stored), signal),
+      );
       const parser = new ConnectorConfigParser(this.stored.rawConfig, environment);
       secrets = parser.reader.secrets;
       const config = await unlessAborted(parser.parse(), signal);
@@ -104,18 +107,6 @@ export class TaskSupervisor {
     controller.abort();
     if (hasFinished) return 'finished';
     return hasFailed ? 'failed' : 'restarted';
-  }
-
-  async #owner(): Promise<Owner | undefined> {
-    const { owners } = this.#worker;
-    if (!this.#worker.isSecured()) return undefined;
-    await owners.loadKey();
-    const owner = owners.ownerOf(this.stored);
-    if (owner !== undefined) return owner;
-    throw new NotGrantedError(
-      'the connector has no owner, because it was saved before an upgrade, without security or not by these workers; ' +
-        `its settings and offsets are kept: ${adoptionAdvice(this.stored.name)}`,
-    );
   }
 
   /** Ends a task that has lost a permission even while it is idle. */

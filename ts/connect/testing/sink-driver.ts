@@ -5,7 +5,7 @@ import { messageOf } from '../errors.js';
 import { parseSettings, TaskObservations, type TestOptions, testContext } from './context.js';
 
 export interface SinkTestOptions extends TestOptions {
-  /** Default: `test`. */
+  /** The name of the topic. Default: `test`. */
   readonly topic?: string;
 }
 
@@ -99,7 +99,7 @@ export class SinkTestDriver {
     return { sink, controller, nextOffset: await this.#assign(sink) };
   }
 
-  /** Returns the offset at which reading resumes. */
+  /** Assigns the partition to the task, and returns the offset at which reading resumes. */
   async #assign(sink: SinkTask): Promise<number> {
     const [stored] = (await sink.assign?.([this.#partition])) ?? [];
     return stored?.offset ?? this.#committedOffset;

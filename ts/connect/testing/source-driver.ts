@@ -18,7 +18,7 @@ export class SourceTestDriver {
   readonly #connector: SourceConnector;
   readonly #settings: RawConfig;
   readonly #options: TestOptions;
-  /** As JSON, so that offsets lose here what they would lose in a topic. */
+  /** The committed offsets. They are kept as JSON text, as in a topic, so that a test notices values that JSON cannot hold. */
   readonly #committed = new Map<string, string>();
   #task: RunningSource | undefined;
 

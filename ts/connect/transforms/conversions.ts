@@ -2,31 +2,34 @@
 
 import { field } from '../api/config.js';
 import type { Schema } from '../api/records.js';
+import { logical } from '../connectors/postgres/types/names.js';
+import { decimalText, isDecimal } from '../connectors/postgres/types/numbers.js';
 import { displayText } from '../data/json.js';
 import { bufferOf, fieldOf, requireStruct, typeNameOf } from '../data/values.js';
 import { type DataChange, keyAndValueTransforms, timestampSchema, withFields } from './data-transform.js';
-import { checkTimeFormat, formatTime, parseTime } from './dates.js';
+import { checkTimeFormat, formatTime, microsPerUnit, parseTime } from './dates.js';
 
 interface Conversion {
-  readonly convert: (value: unknown) => unknown;
-  /** Undefined if the type stays the same. */
+  readonly convert: (value: unknown, schema: Schema | undefined) => unknown;
+  /** The schema of the result. It is undefined if the type stays the same. */
   readonly schema?: Schema;
 }
 
-/** Stands for the whole key or value in place of a field name. */
+/** The field name that selects the whole key or value. */
 const wholeValue = '';
 
-/** Nulls and missing fields stay as they are. */
+/** Applies each conversion to the field of its name. Nulls and missing fields stay as they are. */
 function convertFields(conversions: ReadonlyMap<string, Conversion>): DataChange {
   const convertSchema = (schema: Schema, conversion: Conversion | undefined): Schema =>
     conversion?.schema ? { ...conversion.schema, optional: schema.optional === true } : schema;
   const whole = conversions.get(wholeValue);
-  if (whole !== undefined) return { value: whole.convert, schema: (schema) => convertSchema(schema, whole) };
+  if (whole !== undefined)
+    return { value: (value, _record, schema) => whole.convert(value, schema), schema: (schema) => convertSchema(schema, whole) };
   return {
-    value(value) {
+    value(value, _record, schema) {
       const result = { ...requireStruct(value) };
       for (const [name, { convert }] of conversions) {
-        if (Object.hasOwn(result, name) && result[name] !== null) result[name] = convert(result[name]);
+        if (Object.hasOwn(result, name) && result[name] !== null) result[name] = convert(result[name], fieldOf(schema, name));
       }
       return result;
     },
@@ -45,7 +48,7 @@ function toNumber(value: unknown): number {
 
 function toInteger(value: unknown, bits: number): number | bigint {
   const number = Math.trunc(toNumber(value));
-  const exact = BigInt(/^-?\d+$/.test(String(value)) ? String(value) : number);
+  const exact = BigInt(/^(-?\d+)(\.\d*)?$/.exec(String(value))?.[1] ?? number);
   if (BigInt.asIntN(bits, exact) !== exact) throw new Error(`the number does not fit in ${bits} bits`);
   return Number.isSafeInteger(number) ? number : exact;
 }
@@ -68,7 +71,12 @@ function parseCast(item: string): [string, Conversion] {
   const [type = '', name = wholeValue] = item.split(':').reverse();
   const conversion = casts.get(type);
   if (conversion === undefined) throw new Error(`spec has the unknown type ${type}; use ${[...casts.keys()].join(', ')}`);
-  return [name, conversion];
+  const convert: Conversion['convert'] = (value, schema) => {
+    if (schema === undefined || !isDecimal(schema)) return conversion.convert(value, schema);
+    const digits = decimalText(value, schema);
+    return conversion.convert(type === 'boolean' ? Number(digits) : digits, undefined);
+  };
+  return [name, { ...conversion, convert }];
 }
 
 const cast = keyAndValueTransforms('Cast', { spec: field.list('Casts as field:type, or one type for the whole.') }, ({ spec }) =>
@@ -93,7 +101,20 @@ const maskField = keyAndValueTransforms(
     convertFields(new Map(fields.map((name) => [name, { convert: (value) => masked(value, replacement) }]))),
 );
 
-const precisions = { seconds: 1, milliseconds: 1_000, microseconds: 1_000_000 };
+const microsByPrecision = { seconds: 1_000_000, milliseconds: 1_000, microseconds: 1 };
+/** The unit of each logical type for a date, a timestamp or a time of day, in microseconds. */
+const microsByLogicalType = new Map([
+  ...microsPerUnit,
+  [logical.time, 1000],
+  [logical.connectTime, 1000],
+  [logical.microTime, 1],
+]);
+
+/** Converts microseconds to a larger unit. It rounds down, also for a time before 1970. */
+function inUnit(micros: bigint, unitMicros: number): number | bigint {
+  const unit = BigInt(unitMicros);
+  return toInteger(micros / unit - (micros % unit < 0n ? 1n : 0n), 64);
+}
 
 const timestampConverter = keyAndValueTransforms(
   'TimestampConverter',
@@ -103,30 +124,27 @@ const timestampConverter = keyAndValueTransforms(
     }),
     'target.type': field.choice('The new form.', ['string', 'unix', 'Timestamp']),
     format: field.string('The format of a resulting string.', { default: "yyyy-MM-dd'T'HH:mm:ss.SSSX", check: checkTimeFormat }),
-    'unix.precision': field.choice('The unit of numbers.', ['seconds', 'milliseconds', 'microseconds'], {
-      default: 'milliseconds',
-    }),
+    'unix.precision': field.choice(
+      'The unit of a resulting number, and of an input whose schema has no unit.',
+      ['seconds', 'milliseconds', 'microseconds'],
+      {
+        default: 'milliseconds',
+      },
+    ),
   },
   (config) => {
-    const unitsPerSecond = BigInt(precisions[config['unix.precision']]);
-    const changeFrom = (inputUnitsPerSecond: bigint) => {
-      const toMs = (value: unknown) =>
-        typeof value === 'string' ? parseTime(value) : Number((BigInt(toInteger(value, 64)) * 1000n) / inputUnitsPerSecond);
-      const targets = {
-        string: { schema: { type: 'string' }, convert: (value) => formatTime(toMs(value), config.format) },
-        unix: { schema: { type: 'int64' }, convert: (value) => Number((BigInt(toMs(value)) * unitsPerSecond) / 1000n) },
-        Timestamp: { schema: timestampSchema, convert: toMs },
-      } satisfies Record<string, Conversion>;
-      return convertFields(new Map([[config.field, targets[config['target.type']]]]));
-    };
-    const [fromUnix, fromTimestamp] = [changeFrom(unitsPerSecond), changeFrom(1000n)];
-    return {
-      ...fromUnix,
-      value(value, record, schema) {
-        const input = config.field === wholeValue ? schema : fieldOf(schema, config.field);
-        return (input?.name === timestampSchema.name ? fromTimestamp : fromUnix).value(value, record, schema);
-      },
-    };
+    const unixMicros = microsByPrecision[config['unix.precision']];
+    const toMicros = (value: unknown, schema: Schema | undefined) =>
+      typeof value === 'string'
+        ? BigInt(parseTime(value)) * 1000n
+        : BigInt(toInteger(value, 64)) * BigInt(microsByLogicalType.get(schema?.name) ?? unixMicros);
+    const toMs: Conversion['convert'] = (value, schema) => inUnit(toMicros(value, schema), 1000);
+    const targets = {
+      string: { schema: { type: 'string' }, convert: (value, schema) => formatTime(Number(toMs(value, schema)), config.format) },
+      unix: { schema: { type: 'int64' }, convert: (value, schema) => inUnit(toMicros(value, schema), unixMicros) },
+      Timestamp: { schema: timestampSchema, convert: toMs },
+    } satisfies Record<string, Conversion>;
+    return convertFields(new Map([[config.field, targets[config['target.type']]]]));
   },
 );
 

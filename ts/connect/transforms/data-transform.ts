@@ -6,9 +6,9 @@ import { defineTransform, type TransformPlugin, type TransformRecord } from '../
 import { perSchema } from '../data/values.js';
 
 export interface DataChange {
-  /** Never called with null: tombstones and missing keys pass through. */
+  /** Returns the changed key or value. It is never called with null: tombstones and missing keys pass through. */
   value(value: unknown, record: TransformRecord, schema: Schema | undefined): unknown;
-  /** Called once for each schema. By default the schema stays as it is. */
+  /** Returns the changed schema. It is called once for each schema. By default the schema stays as it is. */
   schema?(schema: Schema): Schema | undefined;
 }
 
@@ -54,13 +54,13 @@ export function withFields(
   return schema.fields && { ...schema, fields: change(schema.fields) };
 }
 
-/** Added fields replace those of the same name. */
+/** Returns a struct's schema with more fields. They replace any fields of the same name. */
 export function withAddedFields(schema: Schema, added: readonly SchemaField[]): Schema | undefined {
   const names = added.map((member) => member.field);
   return withFields(schema, (fields) => [...fields.filter((member) => !names.includes(member.field)), ...added]);
 }
 
-/** A list such as `a:b,c:d`. */
+/** Declares a setting that is a list of pairs, such as `a:b,c:d`. */
 export function pairsField(description: string): Field<readonly string[]> {
   const check = (items: readonly string[]) =>
     items.every((item) => /^[^:]+:[^:]+$/.test(item)) ? undefined : 'must be a list such as a:b,c:d';

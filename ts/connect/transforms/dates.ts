@@ -1,3 +1,14 @@
+import { logical } from '../connectors/postgres/types/names.js';
+
+/** The unit of each logical type that counts the time since 1970, in microseconds. */
+export const microsPerUnit: ReadonlyMap<string | undefined, number> = new Map([
+  [logical.date, 86_400_000_000],
+  [logical.connectDate, 86_400_000_000],
+  [logical.timestamp, 1000],
+  [logical.connectTimestamp, 1000],
+  [logical.microTimestamp, 1],
+]);
+
 /** Where each pattern of Java's SimpleDateFormat is in an ISO 8601 time. */
 const isoRanges: Readonly<Record<string, readonly [number, number]>> = {
   yyyy: [0, 4],

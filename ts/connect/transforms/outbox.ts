@@ -8,16 +8,12 @@ import { logical } from '../connectors/postgres/types/names.js';
 import { displayText, stringifyJson } from '../data/json.js';
 import { BoundedCache, type Data, fieldOf, perSchema, requireStruct, type Struct } from '../data/values.js';
 import { messageOf } from '../errors.js';
+import { microsPerUnit } from './dates.js';
 import { isChangeEvent } from './new-record-state.js';
 import { topicRenamer } from './routing.js';
 
 const placementPattern = /^[^:]+:(header|envelope|partition)(:[^:]+)?$/;
 const shownLengthMax = 200;
-const unitsPerMillisecond = new Map<string | undefined, number>([
-  [logical.timestamp, 1],
-  [logical.connectTimestamp, 1],
-  [logical.microTimestamp, 1000],
-]);
 
 const settings = {
   'table.field.event.id': field.string('The column for the header "id".', { default: 'id' }),
@@ -163,7 +159,7 @@ class EventRouter {
       ...this.#envelope.map((each) => [each.name, columnOf(row, each.column)] as const),
     ];
     const envelope = Object.fromEntries(members.map(([name, member]) => [name, member.value]));
-    // Only a whole value may be raw JSON.
+    // Raw JSON cannot be nested in an object, so the whole envelope becomes raw JSON.
     if (isRawJson(payload.value)) return { value: rawJson(stringifyJson(envelope)) };
     if (row.schema === undefined) return { value: envelope };
 
@@ -185,7 +181,7 @@ class EventRouter {
     const milliseconds =
       schema?.name === logical.zonedTimestamp
         ? Date.parse(String(value))
-        : Math.floor(Number(value) / (unitsPerMillisecond.get(schema?.name) ?? Number.NaN));
+        : Math.floor((Number(value) * (microsPerUnit.get(schema?.name) ?? Number.NaN)) / 1000);
     if (!Number.isNaN(milliseconds)) return milliseconds;
     throw new Error(`the column ${column} must be a finite timestamp or timestamptz, but it is ${shown(value)}`);
   }
@@ -199,7 +195,7 @@ function columnOf({ values, schema }: Row, column: string): Data {
   );
 }
 
-/** Returns undefined if no column is configured, or if the column is null. */
+/** Reads an integer column. Returns undefined if no column is configured, or if its value is null. */
 function integerOf(row: Row, column: string | undefined): number | undefined {
   const value = column === undefined ? null : columnOf(row, column).value;
   if (value === null) return undefined;
@@ -207,7 +203,7 @@ function integerOf(row: Row, column: string | undefined): number | undefined {
   throw new Error(`the column ${column} must be an integer, but it is ${shown(value)}`);
 }
 
-/** The text is only validated and not rewritten, so its numbers keep all of their digits. */
+/** Returns a text column as raw JSON. The text is only validated and not rewritten, so its numbers keep all of their digits. */
 function expandJson(text: string, column: string): unknown {
   try {
     JSON.parse(text);

@@ -80,6 +80,24 @@ test.each<[string, RawConfig, object, string]>([
   expect(transform({ ...record, value: null })?.value).toBeNull();
 });
 
+test.each<[string, RawConfig, string, unknown, unknown, string | undefined]>([
+  ['Cast', { spec: 'n:string' }, 'decimal:2', 'B88=', '19.99', undefined],
+  ['Cast', { spec: 'n:boolean' }, 'decimal:2', 'B88=', true, undefined],
+  ['Cast', { spec: 'n:int64' }, 'variableDecimal', { scale: 1, value: 'AUAAAAAAAAo=' }, 9_007_199_254_740_993n, undefined],
+  ['TimestampConverter', { field: 'n', 'target.type': 'Timestamp' }, 'microTimestamp', -1_500, -2, 'connectTimestamp'],
+  ['TimestampConverter', { field: 'n', 'target.type': 'unix', 'unix.precision': 'seconds' }, 'date', 1, 86_400, undefined],
+  ['TimestampConverter', { field: 'n', 'target.type': 'unix', 'unix.precision': 'microseconds' }, 'microTime', 7, 7, undefined],
+  ['MaskField', { fields: 'n' }, 'date', 1, 0, 'date'],
+])(
+  '%s with %j reads the encoding %s from the header, and updates the header',
+  async (type, settings, before, n, result, after) => {
+    const headersOf = (encoding: string | undefined) => [{ key: '__millrace.encodings', value: JSON.stringify({ n: encoding }) }];
+    const transform = await transformOf(`${type}$Value`, settings);
+    const transformed = transform({ topic: 'a', value: { n }, headers: headersOf(before) });
+    expect(transformed).toEqual({ topic: 'a', value: { n: result }, headers: headersOf(after) });
+  },
+);
+
 test.each<[string, RawConfig, object]>([
   ['HoistField$Key', { field: 'id' }, { key: { id: 'k' } }],
   ['ValueToKey', { fields: 'id' }, { key: { id: 7 }, keySchema: { fields: [{ type: 'int32' }] } }],

@@ -29,7 +29,7 @@ export class ControlServer {
     // until after the request's ticket has expired.
     if (this.#worker.statuses.records.get(statusKeys.response(requestId)) !== undefined) return;
     const response = await this.#execute(requestId, record).catch(errorResponse);
-    // The sender then sees the change no later than the response.
+    // The summaries are published first, so that a client that has the response also sees the change.
     await this.publishSummaries();
     await this.#worker.statuses.set(statusKeys.response(requestId), {
       ...response,
@@ -41,8 +41,8 @@ export class ControlServer {
   async publishSummaries(): Promise<void> {
     const { configs, statuses, plugins, owners } = this.#worker;
     const summaries = configs.all().map((stored): ConnectorSummary => {
-      const { name, type, state, config, generation, tasks } = stored;
-      return { name, type, state, config, generation, tasks, ...owners.authorsOf(stored) };
+      const { name, type, state, config, generation, tasks, deletionWarning } = stored;
+      return { name, type, state, config, generation, tasks, deletionWarning, ...owners.authorsOf(stored) };
     });
     const obsolete = [...statuses.records.keys()].filter((key) => this.#isObsolete(key));
     await Promise.all([
@@ -73,6 +73,6 @@ export class ControlServer {
     const [kind, name = '', taskId] = key.split('/');
     if (kind === 'response') return Object(statuses.records.get(key)).expiresAtMs < Date.now();
     if (kind === 'task') return configs.get(name)?.tasks[Number(taskId)] === undefined;
-    return (kind === 'connector' || kind === 'topic') && configs.get(name) === undefined;
+    return (kind === 'connector' || kind === 'topic' || kind === 'committed') && configs.get(name) === undefined;
   }
 }

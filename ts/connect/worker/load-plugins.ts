@@ -59,7 +59,10 @@ async function locate(specifier: string, directory: string): Promise<string> {
   return pathToFileURL(join(path, manifest.main ?? 'index.js')).href;
 }
 
-/** Node applies its rules for `import` only relative to the importing module, so a process in that directory does the lookup. */
+/**
+ * Resolves a package as `import` would in `directory`. Node resolves only relative to the importing module, so this starts a
+ * process in that directory.
+ */
 async function resolvePackage(name: string, directory: string): Promise<string> {
   const script = `process.stdout.write(import.meta.resolve(${JSON.stringify(name)}))`;
   try {

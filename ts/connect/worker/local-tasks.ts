@@ -7,7 +7,7 @@ import { TaskSupervisor } from '../tasks/supervisor.js';
 export class LocalTasks {
   readonly #worker: WorkerContext;
   readonly #partitions = new Set<number>();
-  /** By status key. */
+  /** The running tasks, by their keys in the status topic. */
   readonly #running = new Map<string, TaskSupervisor>();
   readonly #stopping = new Map<string, Promise<void>>();
   readonly #loggedStates = new WeakMap<TaskSupervisor, TaskState>();

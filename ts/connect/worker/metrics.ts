@@ -32,6 +32,11 @@ export const builtInTaskMetrics = {
     'none',
     'With slot.failover, 1 if the servers in database.hostname are ready for a failover, and otherwise 0.',
   ),
+  postgres_unwritable_tables: gauge(
+    'connect_task_postgres_unwritable_tables',
+    'none',
+    "Published tables on which PostgreSQL rejects the application's UPDATE and DELETE, because of their replica identity.",
+  ),
   postgres_snapshot_tables_remaining: gauge(
     'connect_task_postgres_snapshot_tables_remaining',
     'none',

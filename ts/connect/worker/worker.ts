@@ -144,7 +144,10 @@ async function openContext(client: Client, workerId: string, options: WorkerOpti
   return { group, workerId, client, cluster, plugins, limits, api, owners, isSecured, configs, offsets, statuses, log };
 }
 
-/** Security can be turned on while a worker runs. Once the worker has seen that, it applies also while it is disconnected. */
+/**
+ * Returns a function that tells whether the cluster requires logins. Security can be turned on while a worker runs. Once the
+ * function has returned true for a connected client, it always does.
+ */
 function securityCheckOf(client: Client): () => boolean {
   let isSecured: boolean | undefined;
   return () => {

@@ -142,7 +142,7 @@ function Settings({ config }: Pick<ConnectorOverview, 'config'>) {
   );
 }
 
-function DeleteConnector({ monitor, connector: { name } }: DetailsProps) {
+function DeleteConnector({ monitor, connector: { name, deletionWarning } }: DetailsProps) {
   const app = useConsole();
   const remove = async () => {
     await monitor.control.perform('delete', name);
@@ -157,6 +157,12 @@ function DeleteConnector({ monitor, connector: { name } }: DetailsProps) {
         This deletes the connector and its settings. Its topics, its offsets and anything that it created in another system
         remain.
       </p>
+      {deletionWarning !== undefined && (
+        <p class="failure" role="alert">
+          {deletionWarning} To remove them together with the connector, run <code>millrace connector delete {name} --purge</code>{' '}
+          instead.
+        </p>
+      )}
     </ActionDialog>
   );
 }

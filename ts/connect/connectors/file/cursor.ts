@@ -8,7 +8,7 @@ export type FileOffset = {
   readonly name: string;
   readonly inode: string;
   readonly position: number;
-  /** The size and the hash of the file's first line, as far as it was there when the file was found. */
+  /** The size and the hash of the file's first line, or of the part of it that had been written when the file was found. */
   readonly headSize: number;
   readonly head: string;
   /** The hash of the bytes before `position`. */
@@ -24,7 +24,7 @@ const quietMs = 5_000;
 export class Cursor {
   readonly id: string;
   offset: FileOffset;
-  /** Undefined while no file has these contents. */
+  /** The file that the cursor reads. It is undefined while no file has these contents. */
   file: OpenFile | undefined;
   isRotated = false;
   /** When the contents were last listed in their directory, or last had new lines. */
@@ -35,7 +35,7 @@ export class Cursor {
     this.offset = offset;
   }
 
-  /** Returns undefined for an empty file, which has nothing to be recognized by. */
+  /** Creates a cursor at the start of a file. Returns undefined for an empty file, which has no bytes to recognize it by. */
   static async atStartOf(file: OpenFile, name: string): Promise<Cursor | undefined> {
     const start = await file.read(0, headSizeMax);
     if (start.length === 0) return undefined;
@@ -55,7 +55,10 @@ export class Cursor {
     return hashOf(await file.tail(this.offset.position)) === this.offset.tail && (await this.#matchesHead(file));
   }
 
-  /** The cursor is beyond the end of a copy if it read lines that were written between the copying and the truncation. */
+  /**
+   * Whether `file` is a copy of these contents that ends before the cursor. With copytruncate, that happens if the cursor has read
+   * lines that were written between the copying and the truncation.
+   */
   async matchesShorterCopy(file: OpenFile): Promise<boolean> {
     return (await file.stat()).size < this.offset.position && (await this.#matchesHead(file));
   }

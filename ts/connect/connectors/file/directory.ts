@@ -22,18 +22,18 @@ const closeAfterMs = 30_000;
 const forgetAfterMs = 600_000;
 /** How often files are read even though their sizes and times look unchanged. */
 const recheckIntervalMs = 2_000;
-/** Limits each turn of a file, so that a busy log does not starve the others. */
+/** The most chunks that are read from one file before the next file is read, so that a busy log does not starve the others. */
 const chunksPerTurn = 32;
 
 /** Follows the logs in one directory. Each file's contents have one cursor, which is one source partition. */
 export class DirectoryFollower {
   readonly #directory: string;
   readonly #context: Context;
-  /** By inode. */
+  /** The open files, by inode. */
   readonly #files = new Map<string, OpenFile>();
   /** The offset that was last yielded for each cursor. */
   readonly #yielded = new Map<Cursor, FileOffset>();
-  /** Each log's oldest contents come first. */
+  /** The cursors in reading order: the oldest contents of each log come first. */
   #cursors: readonly Cursor[];
   #idle: { readonly listing: string; readonly untilMs: number } | undefined;
   #hasScanned = false;
@@ -59,7 +59,7 @@ export class DirectoryFollower {
     return this.#cursors.length === 0 && this.#files.size === 0;
   }
 
-  /** `fileCountMax` is this directory's share of `max.files`. */
+  /** Scans the directory and yields its new lines. `fileCountMax` is this directory's share of `max.files`. */
   async *poll(patterns: readonly NamePattern[], fileCountMax: number): AsyncGenerator<Chunk> {
     const listed = await this.#list(patterns);
     if (listed.length > fileCountMax)
@@ -121,7 +121,7 @@ export class DirectoryFollower {
     return file;
   }
 
-  /** A file that was deleted or moved away is still read through its descriptor. */
+  /** Handles a cursor that matches no listed file. A file that was deleted or moved away is still read through its descriptor. */
   async #checkUnmatched(cursor: Cursor): Promise<void> {
     cursor.isRotated = true;
     if (cursor.file === undefined ? this.#hasScanned : await cursor.matches(cursor.file)) return;
@@ -134,7 +134,7 @@ export class DirectoryFollower {
     );
   }
 
-  /** Returns whether the cursor has reached the end of its file. */
+  /** Yields the cursor's next chunks of lines, and returns whether it has reached the end of its file. */
   async *#readToEnd(cursor: Cursor): AsyncGenerator<Chunk, boolean> {
     for (let count = 0; count < chunksPerTurn; count++) {
       const lines = await cursor.read(this.#context.config['max.line.bytes']);
@@ -172,7 +172,10 @@ export class DirectoryFollower {
   }
 }
 
-/** A new log under a name of its own is not a rotation, so a directory that keeps getting new files still makes progress. */
+/**
+ * Whether files were rotated between two listings. A new log with a new name does not count, so a directory that keeps getting
+ * new files still makes progress.
+ */
 function wasRotated(before: readonly ListedFile[], after: readonly ListedFile[]): boolean {
   const byInode = new Map(before.map((file) => [file.inode, file]));
   return after.some((file) => {

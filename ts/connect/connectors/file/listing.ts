@@ -43,7 +43,7 @@ export async function expandDirectories(patterns: readonly string[]): Promise<Re
   return result;
 }
 
-/** Wildcards do not follow links to directories, which could form a cycle. */
+/** Returns the subdirectories that match one segment of a pattern. Wildcards do not follow links, which could form a cycle. */
 async function descend(parents: readonly string[], segment: string): Promise<string[]> {
   if (!/[*?]/.test(segment)) return parents.map((parent) => join(parent, segment));
   const isRecursive = segment === '**';

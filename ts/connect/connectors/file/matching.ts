@@ -16,10 +16,10 @@ type Rule = (cursor: Cursor, candidate: Candidate) => boolean | Promise<boolean>
 
 const isSameLog = (cursor: Cursor, candidate: Candidate) => candidate.logName === cursor.offset.name;
 
-/** The file was left alone or renamed. */
+/** Matches the cursor's own file, which may have been renamed. */
 const isSameFile: Rule = (cursor, candidate) => candidate.inode === cursor.offset.inode && cursor.matches(candidate.file);
 
-/** A new file under the log's own name may repeat a few lines by chance, so it takes more of them to count as a copy. */
+/** Matches a copy of the cursor's file. Under the log's own name more bytes must match, because a new log may repeat a few lines. */
 const isCopy: Rule = (cursor, candidate) =>
   isSameLog(cursor, candidate) && (isRotated(candidate) || cursor.offset.position >= tailSize) && cursor.matches(candidate.file);
 

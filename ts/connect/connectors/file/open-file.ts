@@ -18,7 +18,7 @@ export class OpenFile {
     this.inode = inode;
   }
 
-  /** Returns undefined if the path no longer has this inode. */
+  /** Opens a file. Returns undefined if the path no longer has this inode. */
   static async open(realPath: string, inode: string): Promise<OpenFile | undefined> {
     const handle = await open(realPath, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
     if (String((await handle.stat({ bigint: true })).ino) === inode) return new OpenFile(handle, inode);
@@ -30,7 +30,7 @@ export class OpenFile {
     return this.#handle.stat();
   }
 
-  /** The result is shorter if the file ends before `end`. */
+  /** Reads a range of bytes. The result is shorter if the file ends before `end`. */
   async read(start: number, end: number): Promise<Buffer> {
     const { buffer, bytesRead } = await this.#handle.read(Buffer.allocUnsafe(end - start), 0, end - start, start);
     return buffer.subarray(0, bytesRead);

@@ -47,7 +47,7 @@ export const fileSink = defineSink({
   }),
 });
 
-/** Opens the file each time, so that it can be rotated. */
+/** Appends lines and syncs them. It opens the file each time, so that the file can be rotated. */
 async function appendDurably(path: string, lines: Buffer): Promise<void> {
   const file = await open(path, constants.O_RDWR | constants.O_APPEND | constants.O_CREAT | constants.O_NOFOLLOW);
   try {
@@ -61,7 +61,7 @@ async function appendDurably(path: string, lines: Buffer): Promise<void> {
   }
 }
 
-/** After a crash in the middle of a line, the repeated record must start on a line of its own. */
+/** Appends a newline if a crash has left the last line incomplete, so that the repeated record starts on a line of its own. */
 async function endTornLine(file: FileHandle, size: number): Promise<void> {
   const { buffer } = await file.read(Buffer.alloc(1), 0, 1, size - 1);
   if (buffer[0] !== newlineByte) await file.appendFile(lineEnd);

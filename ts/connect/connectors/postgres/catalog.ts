@@ -24,6 +24,8 @@ export interface Column {
   readonly isNotNull: boolean;
   readonly hasDefault: boolean;
   readonly isGenerated: boolean;
+  /** Whether the catalog shows that adding this column left it null in the existing rows: it has no default, and had none then. */
+  readonly startsNull: boolean;
 }
 
 export interface TableName {
@@ -34,7 +36,7 @@ export interface TableName {
 export interface Table extends TableName {
   readonly oid: number;
   readonly isPartitioned: boolean;
-  /** Foreign keys count as triggers. */
+  /** Whether the table has triggers. PostgreSQL implements foreign keys as triggers, so they count too. */
   readonly hasTriggers: boolean;
   /** Whether the table has a foreign key to itself. */
   readonly referencesItself: boolean;
@@ -62,6 +64,7 @@ const tableQuery = `
 const columnsQuery = `
   SELECT attname AS name, atttypid AS "typeOid", atttypmod AS modifier, attnotnull AS "isNotNull",
     atthasdef AS "hasDefault", attgenerated <> '' AS "isGenerated",
+    NOT (attnotnull OR atthasdef OR atthasmissing OR (SELECT typdefault IS NOT NULL FROM pg_type WHERE oid = atttypid)) AS "startsNull",
     format_type(atttypid, atttypmod) || coalesce(' COLLATE ' || nullif(attcollation, 0)::regcollation, '') AS declaration
   FROM pg_attribute WHERE attrelid = $1 AND attnum > 0 AND NOT attisdropped ORDER BY attnum`;
 
@@ -106,7 +109,7 @@ export class Catalog {
     return oid === null ? undefined : this.table(oid);
   }
 
-  /** A type that has been dropped counts as text. */
+  /** Reads a type by its OID. A type that has been dropped since is treated as text. */
   async type(oid: number, modifier: number): Promise<ColumnType> {
     const row = this.#builtInTypes.get(oid) ?? (await this.#database.rows<TypeRow>(typeQuery, [oid]))[0];
     if (row === undefined) return { name: 'text', sql: 'text', modifier: -1 };

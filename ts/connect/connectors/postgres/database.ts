@@ -10,7 +10,10 @@ import { addressOf, type ConnectionConfig, type connectionFields, type Server, s
 
 type Context = ConnectorContext<ConnectionConfig>;
 
-/** An unreachable standby delays a connection by this long, so it is well below the timeout of a validation. */
+/**
+ * The timeout for connecting to one server. An unreachable standby delays every connection by this, so it is shorter than a
+ * validation's timeout.
+ */
 const connectTimeoutMs = 10_000;
 const keepAliveMs = 30_000;
 
@@ -32,7 +35,7 @@ export class Database {
   readonly client: pg.Client;
   readonly server: Server;
   readonly #signal: AbortSignal;
-  /** The driver expects one query at a time. */
+  /** Serializes the queries, because the driver expects one at a time. */
   readonly #queries = new Mutex();
   #failure: Error | undefined;
   #isStandby = false;

@@ -8,7 +8,7 @@ import { stringifyJson } from '../../data/json.js';
 import { requireStruct, typeNameOf } from '../../data/values.js';
 import { messageOf } from '../../errors.js';
 import { logical } from '../postgres/types/names.js';
-import { decimalText, isDecimal } from './decimals.js';
+import { decimalText, isDecimal } from '../postgres/types/numbers.js';
 import { type TimeType, timeTypeOf } from './time-types.js';
 
 /** Returns the value in the form that the Parquet library takes. Throws if the column cannot hold it exactly. */

@@ -1,6 +1,6 @@
 import { errorCodeOf } from '../database.js';
 
-/** One record can never be written, while others can. Any other error fails the task, so that the record is tried again. */
+/** The error for a record that can never be written, although others can. Any other error fails the task, which then retries. */
 export class BadRecordError extends Error {}
 
 /** The SQLSTATEs for a row affected twice, invalid data, a violated constraint, an oversized value and a trigger's RAISE. */

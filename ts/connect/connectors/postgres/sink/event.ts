@@ -2,9 +2,9 @@
 
 import type { Schema, SinkRecord } from '../../../api/records.js';
 import { parseJson } from '../../../data/json.js';
-import { isStruct, perSchema, type Struct, textOf } from '../../../data/values.js';
+import { fieldOf, isStruct, type Struct, textOf } from '../../../data/values.js';
 import { encodingsHeader, parseEncodings } from '../types/encodings.js';
-import { keyHeaders } from '../types/names.js';
+import { keyHeaders, nullColumnsParameter } from '../types/names.js';
 import { BadRecordError } from './bad-record.js';
 
 export interface SinkEvent {
@@ -19,7 +19,7 @@ export interface SinkEvent {
   readonly rowSchema?: Schema | undefined;
   /** The schemas of the columns that the source lists in a header, because the record has no schema. */
   readonly encodings: ReadonlyMap<string, Schema> | undefined;
-  /** Set on the delete event that starts a key change. */
+  /** The row's new key. An update of a key is a delete and a create, and only that delete has this. */
   readonly newKey?: Struct | undefined;
 }
 
@@ -33,12 +33,6 @@ const kindsByOp = new Map<unknown, SinkEvent['kind']>([
 
 const structOf = (value: unknown) => (isStruct(value) ? value : undefined);
 const headerOf = (record: SinkRecord, name: string) => record.headers?.find((header) => header.key === name)?.value ?? undefined;
-
-const fieldsOf = perSchema((struct) => new Map(struct.fields?.map((field) => [field.field, field])));
-
-export function fieldOf(struct: Schema | undefined, name: string): Schema | undefined {
-  return struct && fieldsOf(struct).get(name);
-}
 
 export function eventOf(record: SinkRecord): SinkEvent {
   const { value } = record;
@@ -84,12 +78,15 @@ function parseHeader<Parsed>(
   }
 }
 
-/** Whether the record describes a row of another database, in an envelope or taken out of one. */
-export function isCaptured({ isEnvelope, encodings }: SinkEvent): boolean {
-  return isEnvelope || encodings !== undefined;
+/** Whether the record comes from change data capture. It is in Debezium's envelope, or a transform has taken it out of one. */
+export function isCaptured({ isEnvelope, encodings, rowSchema }: SinkEvent): boolean {
+  return isEnvelope || encodings !== undefined || rowSchema?.parameters?.[nullColumnsParameter] !== undefined;
 }
 
-/** Later captured rows would have the same problem, so the task fails until it is fixed, instead of rejecting them all. */
+/**
+ * Returns the error for a record that does not fit its table. A plain record is a bad record. A captured row fails the task instead,
+ * because all later rows would have the same problem and be dead-lettered too.
+ */
 export function mismatchError(event: SinkEvent, message: string): Error {
   return isCaptured(event) ? new Error(message) : new BadRecordError(message);
 }

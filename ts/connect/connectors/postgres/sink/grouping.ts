@@ -37,7 +37,10 @@ class NetEffect {
   }
 }
 
-/** A delete must not overtake a write if it can affect other rows, as with ON DELETE CASCADE. */
+/**
+ * Whether two consecutive operations may share a net effect, in which deletes run first. Triggers forbid that reordering,
+ * because a delete can then affect other rows, as with ON DELETE CASCADE.
+ */
 function canCombine(previous: Operation | undefined, { target, kind }: Operation): boolean {
   return previous?.target === target && (!target.hasTriggers || previous.kind === kind);
 }

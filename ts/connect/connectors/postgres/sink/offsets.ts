@@ -24,7 +24,7 @@ export class StoredOffsets {
     return (await this.#database.execute(sql, [table])) > 0;
   }
 
-  /** CREATE TABLE needs a privilege even if the table exists, so this checks first. */
+  /** Creates the table unless it exists. It checks first, because even CREATE TABLE IF NOT EXISTS needs the CREATE privilege. */
   async createTable(): Promise<void> {
     if ((await this.#database.execute('SELECT WHERE to_regclass($1) IS NOT NULL', [table])) > 0) return;
     const columns = 'connector text, topic text, partition integer, topic_id text, next_offset bigint, owner uuid NOT NULL';
@@ -42,7 +42,7 @@ export class StoredOffsets {
     return rows.filter((row) => row.offset !== null);
   }
 
-  /** Call this in the transaction that writes the batch. */
+  /** Stores the offset after a batch, and throws if this task is fenced. Call it in the transaction that writes the batch. */
   async advance({ topic, topicId, partition, records, nextOffset }: SinkBatch): Promise<void> {
     const sql = `
       UPDATE ${table} SET next_offset = $5, topic_id = coalesce(topic_id, $6)

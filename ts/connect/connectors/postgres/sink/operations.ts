@@ -1,13 +1,13 @@
 // Decides what each event does to its table.
 
 import type { Schema } from '../../../api/records.js';
-import { isStruct, type Struct } from '../../../data/values.js';
+import { fieldOf, isStruct, type Struct } from '../../../data/values.js';
 import { wholeKey } from '../types/encodings.js';
 import { logical } from '../types/names.js';
 import { isPlaceholder } from '../types/placeholder.js';
 import { BadRecordError } from './bad-record.js';
 import type { SinkConfig } from './config.js';
-import { fieldOf, isCaptured, mismatchError, type SinkEvent } from './event.js';
+import { isCaptured, mismatchError, type SinkEvent } from './event.js';
 import type { Target, TargetColumn } from './target.js';
 import { InexactError, toText, unknownScaleError } from './values.js';
 
@@ -28,7 +28,10 @@ export interface Operation {
   readonly newKey?: Values;
 }
 
-/** `isOrdered` says that the topic has one partition, so that events with different keys arrive in their original order. */
+/**
+ * Returns the operations that apply an event. `isOrdered` is true if the topic has one partition, so that events with different
+ * keys arrive in their original order.
+ */
 export function operationsOf(event: SinkEvent, target: Target, config: SinkConfig, isOrdered: boolean): Operation[] {
   if (event.kind === 'truncate') return config['truncate.enabled'] ? [truncateOf(event, target, isOrdered)] : [];
   if (event.isEnvelope) assertSameKey(event, target);
@@ -47,7 +50,7 @@ function truncateOf({ record }: SinkEvent, target: Target, isOrdered: boolean): 
   throw new Error(`a truncate event in ${record.topic} cannot be ordered against the topic's other partitions. ${advice}`);
 }
 
-/** With another key, updates and deletes would affect the wrong rows. */
+/** Throws unless the table has the same key columns as the events. Otherwise updates and deletes would affect the wrong rows. */
 function assertSameKey({ record: { key, topic } }: SinkEvent, target: Target): void {
   if (!isStruct(key)) return;
   const names = Object.keys(key);
@@ -79,13 +82,16 @@ const isWritable = (target: Target, name: string) => target.columns.get(name)?.i
 
 function deletionOf(event: SinkEvent, target: Target): Operation {
   const { before = {}, record } = event;
-  if (target.key.length > 0) return { kind: 'delete', target, values: keyValuesOf(event, record.key ?? before, target) };
+  // The row's schema or encodings describe `before`. They may not describe the record's key, which a transform can have converted.
+  const isKeyInRow = isStruct(record.key) && target.key.every((name) => Object.hasOwn(before, name));
+  const key = isKeyInRow ? before : (record.key ?? before);
+  if (target.key.length > 0) return { kind: 'delete', target, values: keyValuesOf(event, key, target) };
   const names = Object.keys(before).filter((name) => isWritable(target, name));
   if (names.length === 0) throw new BadRecordError(`cannot delete a row of ${target.name}, which has no primary key`);
   return { kind: 'delete-equal', target, values: valuesOf(event, target, before, names) };
 }
 
-/** A key that is not an object is the value of the only key column. */
+/** Returns the values of the table's key columns. A key that is not an object is the value of the only key column. */
 function keyValuesOf(event: SinkEvent, key: unknown, target: Target): Values {
   const fields = isStruct(key) ? key : { [target.key[0] ?? '']: key };
   const missing = target.key.find((name) => !Object.hasOwn(fields, name));
@@ -111,6 +117,7 @@ function valuesOf(event: SinkEvent, target: Target, fields: Struct, names: reado
 /** The schema assumed for a source column whose JSON value needs no scale or unit to be interpreted. */
 const literalSchema: Schema = { type: 'string' };
 
+/** Returns the schema by which a value is interpreted. It is undefined for a plain record's value, which is in PostgreSQL's syntax. */
 function schemaOf(event: SinkEvent, target: Target, { name, assumedSchema }: TargetColumn, value: unknown): Schema | undefined {
   const { record, rowSchema, encodings } = event;
   const isWholeKey = name === target.key[0] && record.key !== null && !isStruct(record.key) && value === record.key;

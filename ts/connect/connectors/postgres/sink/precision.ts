@@ -12,6 +12,11 @@ export function losesPrecision(text: string, schema: Schema, { name, modifier }:
       return modifier >= 0 && exceedsScale(text, numericScaleOf(modifier));
     case 'money':
       return exceedsScale(text, moneyScale);
+    case 'int2':
+    case 'int4':
+    case 'int8':
+      // The source's column may have become text, in which "007" and "7" differ.
+      return schema.type === 'string' && !/^(0|-?[1-9]\d*)$/.test(text);
     case 'float4':
       return schema.type !== 'float' && !Object.is(Math.fround(Number(text)), Number(text));
     case 'date':

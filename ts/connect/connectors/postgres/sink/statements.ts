@@ -39,7 +39,10 @@ const statements = {
     return `DELETE FROM ${operation.target.sqlName} stored USING ${incoming(operation)} WHERE ${sameKey(operation)}`;
   },
 
-  /** Most values are compared as text, because types such as json have no equality. A numeric may have lost trailing zeros. */
+  /**
+   * Deletes one row with equal values. They are compared as text, because types such as json have no equality operator. A numeric
+   * is compared as a number, because the event may lack its trailing zeros.
+   */
   'delete-equal'(operation: Operation): string {
     const { target, values } = operation;
     const conditions = [...values.keys()].map((name) => {
@@ -71,7 +74,7 @@ function sameKey({ target }: Operation): string {
   return target.key.map((name) => `stored.${quoteName(name)} = incoming.${quoteName(name)}`).join(' AND ');
 }
 
-/** A row that already has the new key, as when a topic is read again, is replaced. */
+/** Changes a row's key. It replaces any row that already has the new key, which happens when a topic is read again. */
 async function move(database: Database, { target, values, newKey }: Operation): Promise<void> {
   const parameters = [values, newKey].flatMap((key) => target.key.map((name) => key?.get(name)));
   const pairs = (first: number) =>

@@ -1,22 +1,23 @@
 import type { ConnectorContext } from '../../../api/connector.js';
 import type { SinkRecord } from '../../../api/records.js';
-import { BoundedCache, isStruct } from '../../../data/values.js';
+import { BoundedCache, fieldOf, isStruct } from '../../../data/values.js';
 import { Catalog } from '../catalog.js';
 import { type Database, quoteName } from '../database.js';
+import { nullColumnsParameter } from '../types/names.js';
 import { BadRecordError } from './bad-record.js';
 import { type SinkConfig, tableNameOf } from './config.js';
-import { fieldOf, isCaptured, mismatchError, type SinkEvent } from './event.js';
+import { isCaptured, mismatchError, type SinkEvent } from './event.js';
 import { Target } from './target.js';
 import { sqlTypeOf } from './values.js';
 
 const nameSizeMax = 63;
 
-/** Even with IF NOT EXISTS, two tasks that create the same table at once conflict. The lock makes them take turns. */
+/** Runs a DDL statement under an advisory lock. Even with IF NOT EXISTS, two tasks that create a table at once would conflict. */
 export async function define(database: Database, statement: string): Promise<void> {
   await database.execute(`SELECT pg_advisory_xact_lock(hashtext('millrace connect')); ${statement}`);
 }
 
-/** PostgreSQL would truncate a longer name, so that two names could mean the same table or column. */
+/** Whether PostgreSQL takes a name unchanged. It truncates a longer one, so that two names could mean the same table or column. */
 const isValidName = (name: string) => name !== '' && !name.includes('\0') && Buffer.byteLength(name) <= nameSizeMax;
 
 /** Finds the table of each record, and creates tables and columns if the settings allow it. */
@@ -49,7 +50,7 @@ export class Targets {
     }
   }
 
-  /** Lists the transactions that last changed the table and each column. */
+  /** Returns a text that changes with every ALTER TABLE: the IDs of the transactions that last changed the table and each column. */
   async #versionOf(topic: string): Promise<string | null> {
     const sql = `
       SELECT string_agg(c.xmin || '/' || a.xmin, ',' ORDER BY attnum) AS version
@@ -88,13 +89,9 @@ export class Targets {
     if (missing.length === 0) return target;
     const problem = `${target.name} has no column ${missing.join(', ')}`;
     if (!this.#context.config['auto.evolve']) throw mismatchError(event, `${problem}. Add it, rename it, or set auto.evolve`);
-    // A renamed column looks like one that was dropped and one that was added, but its existing rows have values.
-    const unused = [...target.columns.values()].filter(({ name, hasDefault }) => !hasDefault && !(name in (event.after ?? {})));
-    if (isCaptured(event) && unused.length > 0) {
-      const advice = 'If a column was renamed, rename it here too. Otherwise add the new one by hand';
-      throw new Error(`${problem}, and the events have no ${unused.map(({ name }) => name).join(', ')}. ${advice}`);
-    }
     const additions = missing.map((name) => `ADD COLUMN IF NOT EXISTS ${definitionOf(event, name)}`);
+    const risk = isCaptured(event) ? whyRowsWouldDiffer(event, target, missing) : undefined;
+    if (risk !== undefined) throw new Error(`${problem}, and ${risk}`);
     return this.#define(event.record.topic, `ALTER TABLE ${target.sqlName} ${additions.join(', ')}`);
   }
 
@@ -105,7 +102,29 @@ export class Targets {
   }
 }
 
-/** A null in plain JSON needs no column. A captured null does, because a column that is added later may have a default. */
+/** New columns are null in the copy's existing rows. If the source may have values there, this returns why and what to do. */
+function whyRowsWouldDiffer(
+  { after = {}, rowSchema }: SinkEvent,
+  target: Target,
+  missing: readonly string[],
+): string | undefined {
+  // A renamed column looks like one that was dropped and one that was added.
+  const unused = [...target.columns.values()].filter(({ name, hasDefault }) => !hasDefault && !(name in after));
+  if (unused.length > 0) {
+    const advice = 'If a column was renamed, rename it here too. Otherwise add the new one by hand';
+    return `the events have no ${unused.map(({ name }) => name).join(', ')}. ${advice}`;
+  }
+  const nullColumns: readonly string[] = JSON.parse(rowSchema?.parameters?.[nullColumnsParameter] ?? '[]');
+  const filled = missing.filter((name) => !nullColumns.includes(name));
+  if (filled.length === 0) return undefined;
+  const advice = 'Add the missing columns by hand, with the DEFAULT that the source used';
+  return `the source's existing rows may have values for ${filled.join(', ')} that no event carries. ${advice}`;
+}
+
+/**
+ * Returns the event's fields that the table lacks. A null in a plain record without a schema needs no column. Other nulls do,
+ * because a column that is added later may have a default, which would replace them.
+ */
 function missingColumns(event: SinkEvent, target?: Target): string[] {
   const { after = {}, rowSchema } = event;
   const needsNulls = rowSchema !== undefined || isCaptured(event);

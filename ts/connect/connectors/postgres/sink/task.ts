@@ -59,7 +59,7 @@ export class PostgresSinkTask implements SinkTask {
     return this.#offsets.claim(partitions);
   }
 
-  /** After an error the worker closes the task, which rolls the transaction back. */
+  /** Applies a batch in one transaction. After an error the worker closes the task, which rolls the transaction back. */
   async write(batch: SinkBatch): Promise<void> {
     const { planned, obstacle } = await this.#plan(batch);
     // The records before an obstacle are committed, because they may no longer fit the table once it has been migrated.

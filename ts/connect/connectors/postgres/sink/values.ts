@@ -2,11 +2,11 @@
 
 import type { Schema, SchemaType } from '../../../api/records.js';
 import { stringifyJson } from '../../../data/json.js';
-import { bufferOf, isStruct, type Struct } from '../../../data/values.js';
+import { bytesOf, isStruct, type Struct } from '../../../data/values.js';
 import type { ColumnType } from '../catalog.js';
 import { formatArray, formatHstore } from '../types/collections.js';
 import { logical } from '../types/names.js';
-import { bytesToBits, bytesToDecimal } from '../types/numbers.js';
+import { bytesToBits, decimalText } from '../types/numbers.js';
 import {
   countToTimestamp,
   days,
@@ -21,10 +21,10 @@ import { losesPrecision } from './precision.js';
 const isJson = (type: ColumnType) => type.name === 'json' || type.name === 'jsonb';
 
 const temporalTypes = new Set(['date', 'time', 'timetz', 'timestamp', 'timestamptz', 'interval']);
-/** Debezium gives a `varbit` without a limit the length 2^31 - 1. */
+/** The longest declared length to which a bit string is padded with zeros. Debezium declares 2^31 - 1 for an unlimited `varbit`. */
 const paddedBitsMax = 65_536;
 
-/** A value may be valid, but writing it would take a guess or lose part of it. */
+/** The error for a value that may be valid, but that the sink could write only by guessing its unit or by losing part of it. */
 export class InexactError extends Error {}
 
 export function unknownScaleError(): InexactError {
@@ -33,8 +33,8 @@ export function unknownScaleError(): InexactError {
 }
 
 /**
- * Throws if the value does not fit its schema. It also throws if the column would round a captured value, or one of a logical
- * type such as a decimal. Other values are rounded as in any INSERT.
+ * Converts a value to PostgreSQL's text format. Throws if the value does not fit its schema. It also throws if the column would
+ * round a captured value, or one of a logical type such as a decimal. Other values are rounded as in any INSERT.
  */
 export function toText(value: unknown, schema: Schema | undefined, type: ColumnType, isCaptured: boolean): string | null {
   if (value === null || value === undefined) return null;
@@ -43,7 +43,7 @@ export function toText(value: unknown, schema: Schema | undefined, type: ColumnT
     return formatArray(value.map((item) => toText(item, schema?.items ?? schema, element, isCaptured)));
   const text = scalarToText(value, schema, type);
   if (schema !== undefined && (isCaptured || schema.name !== undefined) && losesPrecision(text, schema, type))
-    throw new InexactError(`its type, ${type.sql}, has too little precision for the value. Widen the column as in the source`);
+    throw new InexactError(`its type, ${type.sql}, would round or change the value. Widen the column as in the source`);
   return text;
 }
 
@@ -55,14 +55,6 @@ function scalarToText(value: unknown, schema: Schema | undefined, type: ColumnTy
   if (schema?.type === 'bytes' || value instanceof Uint8Array) return bytesToText(bytesOf(value), schema);
   if (typeof value === 'string') return stringToText(value, schema, type);
   return isStruct(value) ? structToText(value, schema, type) : stringifyJson(value);
-}
-
-/** JSON without a schema holds bytes in base64. */
-function bytesOf(value: unknown): Buffer {
-  if (value instanceof Uint8Array) return bufferOf(value);
-  const bytes = Buffer.from(String(value), 'base64');
-  if (bytes.toString('base64') !== value) throw new Error('expected bytes in base64');
-  return bytes;
 }
 
 function numberToText(value: number | bigint, schema: Schema | undefined, type: ColumnType): string {
@@ -92,7 +84,7 @@ function numberToText(value: number | bigint, schema: Schema | undefined, type: 
 const signedText = (value: unknown) => (Object.is(value, -0) ? '-0' : String(value));
 
 function bytesToText(bytes: Buffer, schema: Schema | undefined): string {
-  if (schema?.name === logical.decimal) return bytesToDecimal(bytes, Number(schema.parameters?.['scale']));
+  if (schema?.name === logical.decimal) return decimalText(bytes, schema);
   if (schema?.name !== logical.bits) return `\\x${bytes.toString('hex')}`;
   const length = Number(schema.parameters?.['length']);
   return bytesToBits(bytes, length <= paddedBitsMax ? length : 0);
@@ -104,8 +96,7 @@ function stringToText(value: string, schema: Schema | undefined, type: ColumnTyp
 }
 
 function structToText(value: Struct, schema: Schema | undefined, type: ColumnType): string {
-  if (schema?.name === logical.variableDecimal || type.name === 'numeric')
-    return bytesToDecimal(bytesOf(value['value']), Number(value['scale']));
+  if (schema?.name === logical.variableDecimal || type.name === 'numeric') return decimalText(value, schema);
   if (type.name === 'point') return `(${signedText(value['x'])},${signedText(value['y'])})`;
   return type.name === 'hstore' ? formatHstore(value) : stringifyJson(value);
 }

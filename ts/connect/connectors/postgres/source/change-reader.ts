@@ -11,7 +11,7 @@ export class ChangeReader {
   readonly #context: ConnectorContext<SourceConfig>;
   readonly #catalog: Catalog;
   readonly #tracker: PositionTracker;
-  /** By OID. A table that is not selected has null. */
+  /** The format of each table, by OID. It is null for a table that the settings do not select. */
   readonly #tables = new Map<number, TableFormat | null>();
   #transaction: Transaction = { id: null, timeMicros: 0, previousCommitLsn: null, snapshot: 'false' };
   #previousCommitLsn: number | null = null;
@@ -73,14 +73,21 @@ export class ChangeReader {
     changes.push({ op, table, transaction: this.#transaction, lsn, before, after });
   }
 
-  /** The message describes the table as of the change. The catalog, which may be newer, adds only what the message lacks. */
+  /**
+   * Builds a table's format from a Relation message, which describes the table as it was at the change. The catalog may be newer, so
+   * it supplies only what the message lacks, such as NOT NULL.
+   */
   async #formatOf(relation: Relation): Promise<TableFormat | null> {
     if (!selectsTable(this.#context.config, relation)) return null;
     const current = await this.#catalog.table(relation.oid);
     const columns: TableLayout['columns'][number][] = [];
     for (const { name, typeOid, modifier } of relation.columns) {
-      const { isNotNull = false, hasDefault = false } = current?.columns.find((column) => column.name === name) ?? {};
-      columns.push({ name, type: await this.#catalog.type(typeOid, modifier), isNotNull, hasDefault });
+      const {
+        isNotNull = false,
+        hasDefault = false,
+        startsNull = false,
+      } = current?.columns.find((column) => column.name === name) ?? {};
+      columns.push({ name, type: await this.#catalog.type(typeOid, modifier), isNotNull, hasDefault, startsNull });
     }
     const format = new TableFormat({ ...relation, columns, key: keyOf(relation, current?.key ?? []) }, this.#context);
     if (format.keySchema === undefined && current?.key.length !== 0)

@@ -81,13 +81,16 @@ export const sourceFields = {
 
 export type SourceConfig = ConfigOf<typeof sourceFields>;
 
+/** How often a task checks the server's setup: the published tables, and the standbys. */
+export const checkIntervalMs = (config: SourceConfig): number => 10 * config['status.update.interval.ms'];
+
 function passes(config: SourceConfig, kind: 'schema' | 'table' | 'column', name: string): boolean {
   const matches = (pattern: string) => compile(pattern).testExact(name);
   const included = config[`${kind}.include.list`];
   return (included.length === 0 || included.some(matches)) && !config[`${kind}.exclude.list`].some(matches);
 }
 
-/** The sink's offsets are never captured, because copying them would change them again without end. */
+/** Whether the settings select a table. The sink's offsets table never is, because each copied change would change it again. */
 export function selectsTable(config: SourceConfig, table: TableName): boolean {
   return table.name !== offsetsTableName && passes(config, 'schema', table.schema) && passes(config, 'table', displayName(table));
 }

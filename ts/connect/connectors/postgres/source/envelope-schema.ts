@@ -1,7 +1,7 @@
 // The schema of Debezium's change events. events.ts writes the fields in the same order.
 
 import type { Schema, SchemaField, SchemaType } from '../../../api/records.js';
-import { logical } from '../types/names.js';
+import { logical, nullColumnsParameter } from '../types/names.js';
 
 const required = (field: string, type: SchemaType): SchemaField => ({ field, type, optional: false });
 const optional = (field: string, type: SchemaType): SchemaField => ({ field, type, optional: true });
@@ -43,8 +43,9 @@ const transaction: SchemaField = {
   fields: [required('id', 'string'), required('total_order', 'int64'), required('data_collection_order', 'int64')],
 };
 
-export function envelopeSchema(topic: string, columns: readonly SchemaField[]): Schema {
-  const rows = ['before', 'after'].map((field) => ({ ...optional(field, 'struct'), name: `${topic}.Value`, fields: columns }));
+export function envelopeSchema(topic: string, columns: readonly SchemaField[], nullColumns: readonly string[]): Schema {
+  const row = { name: `${topic}.Value`, fields: columns, parameters: { [nullColumnsParameter]: JSON.stringify(nullColumns) } };
+  const rows = ['before', 'after'].map((field) => ({ ...optional(field, 'struct'), ...row }));
   const times = ['ts_ms', 'ts_us', 'ts_ns'].map((field) => optional(field, 'int64'));
   const fields = [...rows, source, transaction, required('op', 'string'), ...times];
   return { type: 'struct', optional: false, name: `${topic}.Envelope`, version: 2, fields };

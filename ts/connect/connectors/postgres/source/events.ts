@@ -12,7 +12,7 @@ export interface Transaction {
   readonly timeMicros: number;
   readonly previousCommitLsn: number | null;
   readonly snapshot: 'false' | 'true' | 'first_in_data_collection' | 'last_in_data_collection' | 'last';
-  /** Set if the transaction was itself replicated from another server. */
+  /** The replication origin, if the transaction was itself replicated from another server. */
   readonly origin?: { readonly name: string; readonly lsn: number };
 }
 
@@ -35,7 +35,7 @@ interface SourceTemplate {
   readonly end: string;
 }
 
-/** Unlike `+`, `join` returns a flat string, which is cheaper to copy into many events. */
+/** Concatenates strings. Unlike `+`, `join` returns a flat string, which is cheaper to copy into many events. */
 const flat = (...parts: readonly string[]) => parts.join('');
 
 export class EventWriter {

@@ -4,7 +4,7 @@ import { messageOf } from '../../../errors.js';
 import { settlesWithin } from '../../../waiting.js';
 import { addressOf, type Server, serversOf } from '../connection-config.js';
 import { Database } from '../database.js';
-import type { SourceConfig } from './config.js';
+import { checkIntervalMs, type SourceConfig } from './config.js';
 
 /** A physical slot that `synchronized_standby_slots` names. PostgreSQL sends a change only after the slot's standby has it. */
 interface AwaitedSlot {
@@ -23,8 +23,7 @@ const standbyQuery = `
     EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = $1 AND synced AND NOT temporary AND invalidation_reason IS NULL)
       AS "hasSlot"`;
 
-const statusUpdatesPerCheck = 10;
-/** Without a timeout, TCP takes about 15 minutes to report that the primary's machine has gone. */
+/** How long a check waits for a server. TCP alone takes about 15 minutes to report that the primary's machine has gone. */
 const responseTimeoutMs = 30_000;
 
 /** Checks periodically that a failover would be safe, and notices when one has happened. */
@@ -43,7 +42,7 @@ export class FailoverMonitor {
     return this.#warning;
   }
 
-  /** Rejects when the task must restart to find the new primary, or when the context's signal aborts. */
+  /** Repeats the check. Rejects when the task must restart to find the new primary, or when the context's signal aborts. */
   async run(): Promise<never> {
     const { config, log, signal } = this.#context;
     while (true) {
@@ -54,7 +53,7 @@ export class FailoverMonitor {
       }
       this.#warning = warning;
       this.#context.gauge('postgres_failover_ready', warning === undefined ? 1 : 0);
-      await setTimeout(statusUpdatesPerCheck * config['status.update.interval.ms'], undefined, { signal });
+      await setTimeout(checkIntervalMs(config), undefined, { signal });
     }
   }
 

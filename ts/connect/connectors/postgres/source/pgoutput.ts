@@ -40,7 +40,7 @@ export type Message =
   | { readonly kind: 'type' }
   | { readonly kind: 'keepalive'; readonly lsn: number; readonly wantsReply: boolean };
 
-/** PostgreSQL counts time from the year 2000. */
+/** PostgreSQL's epoch, the start of the year 2000, in microseconds since 1970. */
 const epochMicros = Date.UTC(2000, 0, 1) * 1000;
 
 export function parseLsn(text: string): number {
@@ -60,7 +60,7 @@ class Reader {
     this.#bytes = bytes;
   }
 
-  /** Returns the position before the skipped bytes. */
+  /** Advances by `size` bytes, and returns the position before them. */
   skip(size: number): number {
     const start = this.#position;
     this.#position += size;

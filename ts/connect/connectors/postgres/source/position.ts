@@ -16,7 +16,7 @@ export class PositionTracker {
   #received: number | undefined;
   readonly #endLsn: number;
 
-  /** The position never passes `endLsn`. */
+  /** Starts at `start`. The position never advances beyond `endLsn`. */
   constructor(start: Position, endLsn: number) {
     this.#lsn = start.lsn;
     this.#changes = start.changes;

@@ -9,9 +9,9 @@ import type { Timeline } from './timeline.js';
 export type TableProgress = {
   /** The rows delivered so far. */
   readonly rows: number;
-  /** The definition of the key that orders them. Empty if the table has no key. */
+  /** The definition of the key by which the rows are ordered. It is empty if the table has no key. */
   readonly order: string;
-  /** The key of the last of them. */
+  /** The key of the last delivered row. */
   readonly lastKey: readonly string[];
 };
 
@@ -46,7 +46,7 @@ export class Progress {
     return this.position.lsn === 0;
   }
 
-  /** The only position that may be confirmed to PostgreSQL. */
+  /** The LSN that the worker has committed. No later one may be confirmed to PostgreSQL. */
   get durableLsn(): number {
     return this.#durableLsn;
   }
@@ -56,7 +56,7 @@ export class Progress {
     return this.#pending;
   }
 
-  /** Null marks the table's snapshot as complete. */
+  /** Records how far a table's snapshot has come. Null marks it as complete. */
   setTable(oid: number, progress: TableProgress | null): void {
     if (progress === null) this.#pending.delete(oid);
     else this.#pending.set(oid, progress);

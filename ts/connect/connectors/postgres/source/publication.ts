@@ -1,6 +1,7 @@
 // The publication, which decides the tables whose changes PostgreSQL sends.
 
-import { sqlName, type TableName } from '../catalog.js';
+import type { ConnectorContext } from '../../../api/connector.js';
+import { displayName, sqlName, type TableName } from '../catalog.js';
 import { type Database, quoteName } from '../database.js';
 import { type SourceConfig, selectsTable } from './config.js';
 
@@ -24,7 +25,8 @@ export interface ListedTable extends TableName {
 const generatedColumnsVersion = 18;
 
 // Column lists and row filters exist since PostgreSQL 15, so they are read through to_jsonb.
-// New partitions inherit a primary key but no other replica identity, so a partitioned table needs a primary key.
+// New partitions inherit a primary key but no other replica identity, so a partitioned table needs a primary key before the connector
+// publishes it. For a table that is already published, only its current partitions matter.
 const tablesQuery = `
   SELECT c.oid, n.nspname AS schema, c.relname AS name, greatest(c.reltuples, 0) AS "estimatedRows",
     ARRAY(SELECT relid::oid FROM pg_partition_ancestors(c.oid) WHERE relid <> c.oid) AS ancestors,
@@ -33,7 +35,8 @@ const tablesQuery = `
         SELECT FROM pg_index i WHERE i.indrelid = m.oid AND i.indimmediate AND i.indisvalid
           AND CASE WHEN m.relkind = 'p' OR m.relreplident = 'd' THEN i.indisprimary ELSE i.indisreplident END))
       FROM pg_class m WHERE m.oid = ANY (c.oid || ARRAY(SELECT relid::oid FROM pg_partition_tree(c.oid)))
-    ) AS "hasIdentity",
+        AND (m.relkind <> 'p' OR p.pubname IS NULL)
+    ) IS NOT FALSE AS "hasIdentity",
     ARRAY(
       SELECT a.attgenerated::text FROM pg_class m JOIN pg_attribute a ON a.attrelid = m.oid
       WHERE m.oid = ANY (c.oid || ARRAY(SELECT relid::oid FROM pg_partition_tree(c.oid)))
@@ -52,16 +55,18 @@ const tablesQuery = `
   FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
   LEFT JOIN pg_publication_tables p ON p.pubname = $1 AND p.schemaname = n.nspname AND p.tablename = c.relname
   WHERE c.relkind IN ('r', 'p') AND c.relpersistence = 'p' AND n.nspname NOT IN ('pg_catalog', 'information_schema')
+    AND (p.pubname IS NOT NULL OR NOT $2)
   ORDER BY n.nspname, c.relname`;
 
 /** Lists the tables that can be published. */
-export function listTables(database: Database, config: SourceConfig): Promise<ListedTable[]> {
-  return database.rows<ListedTable>(tablesQuery, [config['publication.name']]);
+export function listTables(database: Database, config: SourceConfig, { onlyPublished = false } = {}): Promise<ListedTable[]> {
+  return database.rows<ListedTable>(tablesQuery, [config['publication.name'], onlyPublished]);
 }
 
 interface PublicationRow {
   /** The operations that the publication leaves out, as in `skipped.operations`. */
   readonly omitted: readonly string[];
+  /** Whether the publication includes stored generated columns. It is null before PostgreSQL 18, which has no such option. */
   readonly publishesGenerated: boolean | null;
 }
 
@@ -75,7 +80,7 @@ export interface PublicationPlan extends PublicationRow {
   readonly version: number;
   /** The tables that the connector has to publish. */
   readonly additions: readonly ListedTable[];
-  /** The selected tables that are published after that. */
+  /** The selected tables that will be in the publication once `additions` have been published. */
   readonly captured: readonly ListedTable[];
 }
 
@@ -99,13 +104,68 @@ export async function planPublication(database: Database, config: SourceConfig):
 }
 
 /** If PostgreSQL rejects the application's UPDATE and DELETE while the table is published, returns why and what to do. */
-export function whyUpdatesFail(table: ListedTable, plan: PublicationPlan): string | undefined {
+export function whyUpdatesFail(
+  table: ListedTable,
+  plan: Pick<PublicationPlan, 'version' | 'publishesGenerated'>,
+): string | undefined {
   if (!table.hasIdentity) return 'it has no replica identity. Add a primary key, or run ALTER TABLE … REPLICA IDENTITY FULL';
   if (plan.version < generatedColumnsVersion || table.generatedInIdentity.length === 0) return undefined;
   if (table.generatedInIdentity.includes('v'))
     return 'its replica identity has a virtual generated column. Use a primary key and ALTER TABLE … REPLICA IDENTITY DEFAULT';
   if (plan.publishesGenerated) return undefined;
   return 'its replica identity has a generated column. Run ALTER PUBLICATION … SET (publish_generated_columns = stored)';
+}
+
+/** Returns a message for each published table on which PostgreSQL now rejects the application's UPDATE and DELETE. */
+export async function findUnwritableTables(database: Database, config: SourceConfig): Promise<string[]> {
+  const [publication] = await database.rows<PublicationRow>(publicationQuery, [config['publication.name']]);
+  if (publication === undefined || ['u', 'd'].every((operation) => publication.omitted.includes(operation))) return [];
+  const version = await database.version();
+  return (await listTables(database, config, { onlyPublished: true })).flatMap((table) => {
+    const reason = whyUpdatesFail(table, { ...publication, version });
+    return reason ? [`UPDATE and DELETE fail on ${displayName(table)} while it is published, because ${reason}`] : [];
+  });
+}
+
+/**
+ * Returns why the connector must not change the publication's options or drop it, or undefined if it may. PostgreSQL does not record
+ * which slots read a publication, so any other logical slot in the database may depend on it.
+ */
+async function whyNotExclusive(database: Database, config: SourceConfig): Promise<string | undefined> {
+  if (config['publication.autocreate.mode'] === 'disabled') return 'publication.autocreate.mode is disabled';
+  const sql = `
+    SELECT (SELECT pg_has_role(pubowner, 'USAGE') FROM pg_publication WHERE pubname = $1) AS "isOwned",
+      (SELECT min(slot_name::text) FROM pg_replication_slots
+        WHERE database = current_database() AND plugin = 'pgoutput' AND NOT temporary AND slot_name <> $2) AS "otherSlot"`;
+  const names = [config['publication.name'], config['slot.name']];
+  const { isOwned, otherSlot } = await database.row<{ isOwned: boolean | null; otherSlot: string | null }>(sql, names);
+  if (isOwned === false) return 'the role does not own it';
+  return otherSlot === null ? undefined : `the replication slot ${otherSlot} may use it`;
+}
+
+/**
+ * Makes an existing publication include stored generated columns, as a new one does. One that was created before an upgrade to
+ * PostgreSQL 18 lacks that option, and UPDATE and DELETE then fail as soon as a replica identity has such a column.
+ */
+export async function publishGeneratedColumns(
+  database: Database,
+  { config, log }: ConnectorContext<SourceConfig>,
+): Promise<void> {
+  const [publication] = await database.rows<PublicationRow>(publicationQuery, [config['publication.name']]);
+  if (publication?.publishesGenerated !== false || (await whyNotExclusive(database, config)) !== undefined) return;
+  const statement = `ALTER PUBLICATION ${quoteName(config['publication.name'])} SET (publish_generated_columns = stored)`;
+  await database.execute(statement);
+  log.info(`ran ${statement}`);
+}
+
+/** Drops the publication unless something else may depend on it. Returns a sentence that says which happened. */
+export async function dropPublication(database: Database, config: SourceConfig): Promise<string> {
+  const name = config['publication.name'];
+  const reason = await whyNotExclusive(database, config);
+  if (reason !== undefined)
+    return `The publication ${name} remains, because ${reason}. Once it is unused, run DROP PUBLICATION ${name}.`;
+  await database.execute(`DROP PUBLICATION IF EXISTS ${quoteName(name)}`);
+  return `The publication ${name} was dropped.`;
 }
 
 /** Creates the publication or adds tables to it. It never removes one, because another subscriber may depend on it. */

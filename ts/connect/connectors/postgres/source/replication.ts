@@ -37,7 +37,7 @@ export class Replication extends StreamingQuery<Message> {
     });
   }
 
-  /** Until this is called, status updates confirm nothing. */
+  /** Makes each status update confirm `durableLsn()`. Until this is called, they confirm no position. */
   startConfirming(durableLsn: () => number): void {
     this.#durableLsn = durableLsn;
   }

@@ -1,5 +1,5 @@
 import { setTimeout } from 'node:timers/promises';
-import type { TaskContext } from '../../../api/connector.js';
+import type { ConnectorContext, TaskContext } from '../../../api/connector.js';
 import { type Database, quoteName } from '../database.js';
 import type { SourceConfig } from './config.js';
 import { formatLsn, parseLsn } from './pgoutput.js';
@@ -29,6 +29,33 @@ export async function readSlot(database: Database, name: string): Promise<SlotSt
   return (await database.rows<SlotState>(sql, [name]))[0];
 }
 
+/** Whether the connector can read from an existing slot. Slot names are shared by all databases of a server. */
+export function isUsableSlot(slot: SlotState, config: SourceConfig): boolean {
+  return slot.plugin === 'pgoutput' && slot.database === config['database.dbname'];
+}
+
+/** Waits until no connection uses the slot. The server takes a moment to notice that the previous one has closed. */
+export async function waitUntilReleased(database: Database, { config, signal }: ConnectorContext<SourceConfig>): Promise<void> {
+  const name = config['slot.name'];
+  for (let polls = 0; ; polls++) {
+    const pid = (await readSlot(database, name))?.activePid;
+    if (!pid) return;
+    if (polls === releasePollsMax)
+      throw new Error(`the replication slot ${name} is in use by server process ${pid}. Give each connector its own slot.name`);
+    await setTimeout(releasePollMs, undefined, { signal });
+  }
+}
+
+/** Drops the connector's slot if it exists. Returns a sentence that says what happened. */
+export async function dropSlot(database: Database, context: ConnectorContext<SourceConfig>): Promise<string> {
+  const name = context.config['slot.name'];
+  const slot = await readSlot(database, name);
+  if (slot === undefined || !isUsableSlot(slot, context.config)) return `The database has no pgoutput replication slot ${name}.`;
+  await waitUntilReleased(database, context);
+  await database.execute('SELECT pg_drop_replication_slot($1)', [name]);
+  return `The replication slot ${name} was dropped.`;
+}
+
 /** The replication slot, which makes PostgreSQL keep the WAL that the connector has not confirmed. */
 export class Slot {
   readonly #database: Database;
@@ -43,7 +70,7 @@ export class Slot {
 
   /** Creates the slot unless it exists, and returns the LSN at which it starts. */
   async ensure(): Promise<number> {
-    await this.waitUntilReleased();
+    await waitUntilReleased(this.#database, this.#context);
     const existing = await this.#read();
     if (existing?.isLost)
       throw new Error(`the replication slot ${this.#name} has been invalidated. Drop it, or change slot.name`);
@@ -51,19 +78,6 @@ export class Slot {
     this.#context.heartbeat('creating the replication slot, which waits for open transactions');
     const sql = `SELECT lsn FROM pg_create_logical_replication_slot($1, 'pgoutput')`;
     return parseLsn((await this.#database.row<{ lsn: string }>(sql, [this.#name])).lsn);
-  }
-
-  /** The server takes a moment to notice that the previous connection has closed. */
-  async waitUntilReleased(): Promise<void> {
-    for (let polls = 0; ; polls++) {
-      const pid = (await this.#read())?.activePid;
-      if (!pid) return;
-      if (polls === releasePollsMax)
-        throw new Error(
-          `the replication slot ${this.#name} is in use by server process ${pid}. Give each connector its own slot.name`,
-        );
-      await setTimeout(releasePollMs, undefined, { signal: this.#context.signal });
-    }
   }
 
   async systemId(): Promise<string> {

@@ -20,7 +20,7 @@ const listOf = (columns: readonly Column[]) => columns.map((column) => quoteName
 export class SnapshotTable {
   readonly format: TableFormat;
   readonly estimatedRows: number;
-  /** Identifies the order of the rows. Empty if they have none. */
+  /** The names and types of the key columns, which define the order of the scan. It is empty for a table without a key. */
   readonly order: string;
   readonly #database: Database;
   readonly #key: readonly Column[];

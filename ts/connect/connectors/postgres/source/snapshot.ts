@@ -41,7 +41,10 @@ export async function openSnapshot(
   return { lsn, timeMicros: Date.now() * 1000, tables };
 }
 
-/** Only the creation of a slot yields a snapshot together with its LSN. This slot disappears with its connection. */
+/**
+ * Begins a transaction whose snapshot has a known LSN. Only the creation of a slot provides both, so this creates a temporary
+ * slot, which disappears with its connection.
+ */
 async function beginAtKnownLsn(database: Database, context: ConnectorContext<SourceConfig>): Promise<number> {
   const exporter = await Database.connect(context, { isReplication: true });
   try {

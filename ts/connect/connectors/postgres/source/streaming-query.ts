@@ -2,7 +2,7 @@ import type { Duplex } from 'node:stream';
 import type pg from 'pg';
 import type { Database } from '../database.js';
 
-/** The socket is paused once this many bytes wait. The rest of the current read, at most 64 KiB, is still added. */
+/** The queued bytes at which the socket is paused. The rest of the current read, at most 64 KiB, is still queued. */
 const queuedSizeMax = 32 * 1024;
 
 /**

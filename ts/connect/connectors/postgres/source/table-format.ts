@@ -7,10 +7,10 @@ import { type SourceConfig, selectsColumn } from './config.js';
 import { envelopeSchema } from './envelope-schema.js';
 import type { Row } from './pgoutput.js';
 
-/** A table as of some rows, with its columns in the order of their values. */
+/** A table's definition at the time when some rows were written. The columns are in the order of those rows' values. */
 export interface TableLayout extends TableName {
   readonly oid: number;
-  readonly columns: readonly Pick<Column, 'name' | 'type' | 'isNotNull' | 'hasDefault'>[];
+  readonly columns: readonly Pick<Column, 'name' | 'type' | 'isNotNull' | 'hasDefault' | 'startsNull'>[];
   readonly key: readonly string[];
 }
 
@@ -61,6 +61,7 @@ export class TableFormat {
     this.valueSchema = envelopeSchema(
       this.topic,
       this.#valueFields.map((field) => field.schema),
+      this.#valueFields.filter(({ index }) => layout.columns[index]?.startsNull).map(({ schema }) => schema.field),
     );
   }
 

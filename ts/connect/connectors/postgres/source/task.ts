@@ -14,14 +14,15 @@ import { addressOf } from '../connection-config.js';
 import { Database } from '../database.js';
 import { keepDelivered } from './catch-up.js';
 import { ChangeReader } from './change-reader.js';
-import type { SourceConfig } from './config.js';
+import { checkIntervalMs, type SourceConfig } from './config.js';
 import { type Change, EventWriter } from './events.js';
 import { FailoverMonitor } from './failover.js';
 import { PositionTracker } from './position.js';
 import { notStarted, Progress } from './progress.js';
-import { type ListedTable, planPublication, publish, whyUpdatesFail } from './publication.js';
+import { type ListedTable, planPublication, publish, publishGeneratedColumns, whyUpdatesFail } from './publication.js';
+import { PublicationMonitor } from './publication-monitor.js';
 import { Replication } from './replication.js';
-import { Slot, startOverAdvice } from './slot.js';
+import { Slot, startOverAdvice, waitUntilReleased } from './slot.js';
 import { openSnapshot } from './snapshot.js';
 import { SnapshotCopier } from './snapshot-copier.js';
 import { findProblems } from './validation.js';
@@ -58,21 +59,24 @@ class CaptureTask {
   readonly #slot: Slot;
   readonly #events: EventWriter;
   readonly #failover: FailoverMonitor;
+  readonly #publication: PublicationMonitor;
 
   constructor(context: SourceContext<SourceConfig>, database: Database, failover: FailoverMonitor) {
     this.#context = context;
     this.#database = database;
     this.#failover = failover;
+    this.#publication = new PublicationMonitor(context, database);
     this.#progress = new Progress(context);
     this.#slot = new Slot(database, context);
     this.#events = new EventWriter(context.config);
   }
 
   async *start(): AsyncGenerator<SourceBatch> {
-    // This ends with an error when the connection closes. If that happens early, the task fails too.
-    this.#reportGauges().catch(() => undefined);
+    const { config } = this.#context;
+    this.#repeat(() => this.#slot.reportGauges(), config['status.update.interval.ms']);
     if (this.#progress.isFirstStart) yield await this.#setUp();
     else yield* this.#resume();
+    this.#repeat(() => this.#publication.check(), checkIntervalMs(config));
   }
 
   async *run(): AsyncGenerator<SourceBatch> {
@@ -81,13 +85,14 @@ class CaptureTask {
     for await (const changes of this.#changesUntil(Number.POSITIVE_INFINITY, 'streaming changes')) yield this.#batchOf(changes);
   }
 
-  /** The publication must be older than the slot, because decoding reads the catalog as of each change. */
+  /** Creates the publication and then the slot. This order is required, because decoding reads the catalog as of each change. */
   async #setUp(): Promise<SourceBatch> {
     const { config } = this.#context;
     const problems = Object.values(await findProblems(this.#database, config));
     if (problems.length > 0) throw new Error(problems.join('; '));
     const plan = await planPublication(this.#database, config);
     await publish(this.#database, config, plan);
+    await publishGeneratedColumns(this.#database, this.#context);
     this.#progress.position = { lsn: await this.#slot.ensure(), changes: 0 };
     this.#progress.systemId = await this.#slot.systemId();
     return this.#scheduleSnapshot((await planPublication(this.#database, config)).captured);
@@ -97,12 +102,9 @@ class CaptureTask {
   async *#resume(): AsyncGenerator<SourceBatch> {
     const { config, log } = this.#context;
     await this.#slot.assertNoGap(this.#progress);
+    await publishGeneratedColumns(this.#database, this.#context);
     const plan = await planPublication(this.#database, config);
     if (!plan.exists) throw new Error(`the publication ${config['publication.name']} no longer exists. ${startOverAdvice}`);
-    for (const table of plan.captured) {
-      const reason = table.isPublished && whyUpdatesFail(table, plan);
-      if (reason) log.warn(`UPDATE and DELETE fail on ${displayName(table)} while it is published, because ${reason}`);
-    }
     const additions: ListedTable[] = [];
     for (const table of plan.additions) {
       const reason = table.isOwned ? whyUpdatesFail(table, plan) : 'the role does not own it';
@@ -147,7 +149,7 @@ class CaptureTask {
     const progress = this.#progress;
     const tracker = new PositionTracker(progress.position, endLsn);
     const reader = new ChangeReader(this.#context, new Catalog(this.#database), tracker);
-    await this.#slot.waitUntilReleased();
+    await waitUntilReleased(this.#database, this.#context);
     const replication = await Replication.start(this.#context, progress.position.lsn, (connection) =>
       this.#slot.prepare(connection, progress),
     );
@@ -157,7 +159,7 @@ class CaptureTask {
       replication.startConfirming(() => progress.durableLsn);
       for (let dueMs = 0; ; messages = await replication.next()) {
         this.#database.assertConnected();
-        const { warning } = this.#failover;
+        const warning = this.#publication.warning ?? this.#failover.warning;
         this.#context.heartbeat(warning === undefined ? activity : `${activity}, but ${warning}`);
         const changes = await reader.read(messages);
         const isDue = tracker.position.lsn > progress.position.lsn && performance.now() >= dueMs;
@@ -176,12 +178,15 @@ class CaptureTask {
     return this.#progress.batchOf(this.#events.recordsOf(changes, Date.now()));
   }
 
-  /** Runs beside the task, so that the retained WAL is also reported under back-pressure. */
-  async #reportGauges(): Promise<never> {
-    const { config, signal } = this.#context;
-    while (true) {
-      await this.#slot.reportGauges();
-      await setTimeout(config['status.update.interval.ms'], undefined, { signal });
-    }
+  /** Runs `action` periodically in the background, so that it also runs while back-pressure has paused the task. */
+  #repeat(action: () => Promise<void>, intervalMs: number): void {
+    const loop = async () => {
+      while (true) {
+        await action();
+        await setTimeout(intervalMs, undefined, { signal: this.#context.signal });
+      }
+    };
+    // The loop ends with an error when the connection closes. If that happens early, the task fails too.
+    loop().catch(() => undefined);
   }
 }

@@ -5,7 +5,7 @@ import { displayName, type TableName } from '../catalog.js';
 import { type Database, quoteName } from '../database.js';
 import type { SourceConfig, sourceFields } from './config.js';
 import { type PublicationPlan, planPublication, whyUpdatesFail } from './publication.js';
-import { readSlot } from './slot.js';
+import { isUsableSlot, readSlot } from './slot.js';
 import { topicOf } from './table-format.js';
 
 interface Server {
@@ -15,7 +15,7 @@ interface Server {
   readonly isSuperuser: boolean;
   readonly canReplicate: boolean;
   readonly canCreate: boolean;
-  /** Null if the publication does not exist. */
+  /** Whether the role owns the publication. It is null if the publication does not exist. */
   readonly ownsPublication: boolean | null;
 }
 
@@ -81,7 +81,7 @@ async function slotProblem(database: Database, server: Server, config: SourceCon
     if (server.freeSlots >= needed) return undefined;
     return `the connector needs ${needed} free replication slots and the server has ${server.freeSlots}. Raise max_replication_slots`;
   }
-  if (slot.plugin === 'pgoutput' && slot.database === config['database.dbname']) return undefined;
+  if (isUsableSlot(slot, config)) return undefined;
   return `the slot ${config['slot.name']} exists for another database or plugin. Choose another name`;
 }
 

@@ -22,7 +22,7 @@ function splitItems(text: string, separators: string): Item[] {
 
 const quoteItem = (item: Item) => (item === null ? 'NULL' : `"${item.replace(/["\\]/g, '\\$&')}"`);
 
-/** Returns undefined for an array with several dimensions, or with a lower bound other than 1, as in `[0:1]={a,b}`. */
+/** Parses an array. Returns undefined if it has several dimensions, or a lower bound other than 1, as in `[0:1]={a,b}`. */
 export function parseArray(text: string): Item[] | undefined {
   return text.startsWith('[') || text.startsWith('{{') ? undefined : splitItems(text.slice(1, -1), ',');
 }

@@ -54,8 +54,10 @@ const noFields: Schema = { type: 'struct' };
 const headerBySchemas = perSchema((value) =>
   perSchema((key): Header => {
     const keyFields = key.type === 'struct' ? (key.fields ?? []) : [{ ...key, field: wholeKey }];
-    // A transform may have replaced the envelope with its row.
-    const row = fieldOf(value, 'after')?.fields ?? value.fields ?? [];
+    // A transform may have replaced the envelope with its row. That row can have columns named `after` and `before`.
+    const isEnvelope = fieldOf(value, 'op') !== undefined && fieldOf(value, 'source') !== undefined;
+    const rowInEnvelope = fieldOf(value, 'after')?.fields ?? fieldOf(value, 'before')?.fields;
+    const row = (isEnvelope ? rowInEnvelope : undefined) ?? value.fields ?? [];
     const entries = [...keyFields, ...row].map((column) => [column.field, formatEncoding(column)]);
     return { key: encodingsHeader, value: JSON.stringify(Object.fromEntries(entries)) };
   }),

@@ -25,3 +25,9 @@ export const logical = {
 
 /** An update of a key becomes a delete and a create. Each has a header with the other's key, in JSON. */
 export const keyHeaders = { newKey: '__debezium.newkey', oldKey: '__debezium.oldkey' } as const;
+
+/**
+ * A parameter of a captured row's schema. It is a JSON array of the columns that were null in all existing rows when they were added.
+ * The WAL lacks the values that ADD COLUMN gives to existing rows, so a sink can add only these columns by itself.
+ */
+export const nullColumnsParameter = 'millrace.initially.null.columns';

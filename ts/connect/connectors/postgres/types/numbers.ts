@@ -1,5 +1,9 @@
 // Decimals and bit strings, between PostgreSQL's text and the bytes in change events.
 
+import type { Schema } from '../../../api/records.js';
+import { bytesOf, requireStruct } from '../../../data/values.js';
+import { logical } from './names.js';
+
 /** Returns the shortest big-endian two's complement form, like Java's BigInteger. */
 function twosComplement(value: bigint): Buffer {
   const size = ((value < 0n ? ~value : value).toString(2).length >> 3) + 1;
@@ -9,7 +13,7 @@ function twosComplement(value: bigint): Buffer {
 
 const unsignedOf = (bytes: Buffer) => BigInt(`0x0${bytes.toString('hex')}`);
 
-/** False for NaN and the infinities. */
+/** Whether PostgreSQL's text of a number is neither NaN nor Infinity nor -Infinity. */
 export const isFiniteNumber = (text: string): boolean => !text.endsWith('N') && !text.endsWith('y');
 
 export const moneyScale = 2;
@@ -45,6 +49,15 @@ export function bytesToDecimal(bytes: Buffer, scale: number): string {
   if (scale <= 0) return String(value * 10n ** BigInt(-scale));
   const digits = String(value < 0n ? -value : value).padStart(scale + 1, '0');
   return `${value < 0n ? '-' : ''}${digits.slice(0, -scale)}.${digits.slice(-scale)}`;
+}
+
+export const isDecimal = (schema: Schema): boolean => schema.name === logical.decimal || schema.name === logical.variableDecimal;
+
+/** Returns the digits of a decimal. Its scale is in the schema, or else in the value, which is then Debezium's VariableScaleDecimal. */
+export function decimalText(value: unknown, schema: Schema | undefined): string {
+  const { value: bytes, scale } =
+    schema?.name === logical.decimal ? { value, scale: schema.parameters?.['scale'] } : requireStruct(value);
+  return bytesToDecimal(bytesOf(bytes), Number(scale));
 }
 
 /** Encodes a bit string as a little-endian number without leading zero bytes, like Java's BitSet. */

@@ -87,13 +87,13 @@ export function zonedTimestampToIso(text: string, precision: number): string {
   return `${isoYear}${text.slice(space - 6, space)}T${text.slice(space + 1, space + 9)}${fraction}Z`;
 }
 
-/** PostgreSQL reads ISO 8601, except for signed years and the year 0. */
+/** Converts ISO 8601 to text that PostgreSQL accepts. Only signed years and the year 0 need a change. */
 export function isoToZonedTimestamp(text: string): string {
   const year = /^([+-]\d+|0000)(?=-)/.exec(text)?.[0];
   return year === undefined ? text : withYear(Number(year), text.slice(year.length).replace('T', ' '));
 }
 
-/** Keeps the offset, which is part of a timetz value. Debezium converts to UTC. */
+/** Converts a timetz to ISO 8601. It keeps the offset, which is part of the value, whereas Debezium converts to UTC. */
 export function zonedTimeToIso(text: string): string {
   return text.replace(/\+00$/, 'Z').replace(/[+-]\d\d$/, '$&:00');
 }
@@ -109,7 +109,7 @@ function parseInterval(text: string) {
   return { years, months, days, hours, minutes, seconds };
 }
 
-/** Returns undefined if the interval is infinite or does not fit in 64 bits. */
+/** Converts an interval to microseconds. Returns undefined if it is infinite or does not fit in 64 bits. */
 export function intervalToMicros(text: string): string | undefined {
   const parts = parseInterval(text);
   if (parts === undefined) return undefined;
@@ -123,7 +123,7 @@ export function microsToInterval(count: string): string {
   return `${BigInt(count) / BigInt(dayMicros)} days ${BigInt(count) % BigInt(dayMicros)} microseconds`;
 }
 
-/** Writes all six parts, as Debezium does. */
+/** Converts an interval to ISO 8601 with all six parts from years to seconds, as Debezium does. */
 export function intervalToIso(text: string): string {
   const parts = parseInterval(text);
   if (parts === undefined) return text;
