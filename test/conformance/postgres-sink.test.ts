@@ -27,7 +27,7 @@ async function openSink(
   const task = await postgresSink.open({ ...context, reject });
   onTestFinished(() => task.close?.());
   const partition = { topic, partition: 0 };
-  const startOffset = (await task.assign?.([partition]))?.[0]?.offset;
+  const startOffset = (await task.assign?.([{ ...partition, topicId }]))?.[0]?.offset;
   let nextOffset = startOffset ?? 0;
   const write = (...given: readonly Partial<SourceRecord>[]) => {
     const records = given.map((record) => ({
@@ -305,6 +305,5 @@ test('a truncate of a table that two topics share fails the task', async () => {
 test('a recreated topic fails the task instead of resuming at the old offset', async () => {
   const database = await newDatabase('CREATE TABLE items (n integer)');
   await (await openSink(database)).write({ value: { n: 1 } });
-  const sink = await openSink(database, {}, { topicId: 'second' });
-  await expect(sink.write({ value: { n: 2 } })).rejects.toThrow('items was recreated');
+  await expect(openSink(database, {}, { topicId: 'second' })).rejects.toThrow('items was recreated');
 });

@@ -7,7 +7,7 @@ import { committedRecords, killWorkers, type RunningWorker, startWorker, testPlu
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { freeze } from '../support/freeze.js';
 import { killAll, startNode } from '../support/node-process.mjs';
-import { installedDuckDb, queryBucket } from '../support/s3/duckdb.js';
+import { dataKeysOf, installedDuckDb, queryBucket } from '../support/s3/duckdb.js';
 import { noFaults } from '../support/s3/fault-proxy.js';
 import { startS3, type TestS3 } from '../support/s3/server.js';
 import { smallInternalTopics } from '../support/transactions.js';
@@ -88,6 +88,30 @@ test("columns come from the registry's Avro, Protobuf and JSON schemas", async (
     ]);
   }
   expect(await (await fetch(`${worker.url}/metrics`)).text()).toContain('millrace_connect_task_s3_buffered_bytes{');
+});
+
+test('a recreated topic fails the task, and is written from its beginning once the old objects are gone', async () => {
+  const [worker, topic] = [await start('recreated'), 'recreated'];
+  const bucket = s3.clientOf(topic);
+  const producer = client.producer();
+  const fill = async (count: number) => {
+    await client.admin.createTopic(topic);
+    for (let id = 0; id < count; id++) await producer.write({ topic, value: String(id) });
+    await producer.flush();
+  };
+  await fill(3);
+  await worker.put('lake', sinkOf(topic));
+  await untilCommitted('recreated-lake', 1);
+  await client.admin.deleteTopic(topic);
+  await fill(5);
+  await eventually(async () => (await worker.tasks('lake'))[0]?.trace).toContain('was recreated');
+  // None of these restarts may commit the old topic's offset to the group.
+  await eventually(async () => (await worker.tasks('lake'))[0]?.failures).toBeGreaterThan(2);
+
+  for (const key of await dataKeysOf(bucket)) await bucket.delete(key);
+  await bucket.delete(`_commits/${topic}/0`);
+  await untilCommitted('recreated-lake', 1);
+  expect(await queryBucket(bucket, `SELECT count(*) AS rows FROM ${parquet}`)).toEqual([{ rows: 5 }]);
 });
 
 test('each record is in the bucket once after workers are killed and frozen in the middle of commits', {

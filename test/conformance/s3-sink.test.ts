@@ -2,8 +2,10 @@
 
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { decimalToBytes } from '../../ts/connect/connectors/postgres/types/numbers.js';
+import { days, microseconds, milliseconds } from '../../ts/connect/connectors/postgres/types/temporal.js';
 import { s3Sink } from '../../ts/connect/connectors/s3/connector.js';
 import { mapping as avro } from '../../ts/connect/converters/avro-mapping.js';
+import { mapping as protobuf } from '../../ts/connect/converters/protobuf-mapping.js';
 import { type RawConfig, type Schema, SinkTestDriver, validateSettings } from '../../ts/connect/index.js';
 import { parseSettings, TaskObservations, testContext } from '../../ts/connect/testing/context.js';
 import { removeDirectoriesAfterwards } from '../support/directory.js';
@@ -61,6 +63,16 @@ async function written(directory: string, records: Parameters<SinkTestDriver['wr
   return sink;
 }
 
+/** Opens a task without the test driver, for batches that the driver cannot make. */
+async function openTask(directory: string) {
+  const config = await parseSettings(s3Sink.config, settingsOf(directory));
+  const observed = new TaskObservations();
+  const context = testContext(config, {}, new AbortController().signal, observed);
+  const task = await s3Sink.open({ ...context, reject: () => Promise.resolve() });
+  onTestFinished(() => task.close?.());
+  return { task, observed };
+}
+
 const reasonsOf = ({ rejected }: SinkTestDriver) => rejected.map(({ reason }) => reason);
 const containing = (...parts: string[]) => parts.map((part) => expect.stringContaining(part));
 
@@ -116,6 +128,80 @@ test.each(['snappy', 'gzip', 'none'])(
   },
 );
 
+test("Protobuf's timestamps, wrappers and unsigned integers become scalar columns, and can name directories", async () => {
+  const valueSchema = protobuf.read(`syntax = "proto3";
+    import "google/protobuf/any.proto";
+    import "google/protobuf/timestamp.proto";
+    import "google/protobuf/wrappers.proto";
+    package shop;
+    message Order {
+      google.protobuf.Timestamp created = 1;
+      google.protobuf.StringValue region = 2;
+      repeated google.protobuf.UInt64Value counts = 3;
+      fixed64 hash = 4;
+      google.protobuf.Any extra = 5;
+    }`);
+  const order = {
+    created: { seconds: -1, nanos: 999_999_999 },
+    region: { value: 'eu' },
+    counts: [{ value: 0 }, { value: 2n ** 63n }],
+    hash: 2n ** 64n - 1n,
+    extra: { type_url: 'url', value: Buffer.from('a') },
+  };
+  const values = [order, { created: { seconds: 0, nanos: 0 } }, { created: { seconds: -62_135_596_800, nanos: 0 } }];
+  const sink = await written(
+    'protobuf',
+    values.map((value) => ({ value, valueSchema })),
+    { 'partition.field.name': 'region', 'timestamp.field': 'created' },
+  );
+  const row = "concat_ws(' ', dt, epoch_ns(created), region, counts::VARCHAR, hash, extra.type_url)";
+  expect(await query('protobuf', `SELECT ${row} AS row FROM ${parquet} ORDER BY created`)).toEqual([
+    { row: '1969-12-31 -1 eu [0, 9223372036854775808] 18446744073709551615 url' },
+    { row: '1970-01-01 0' },
+  ]);
+  expect(reasonsOf(sink)).toEqual(containing('created: the timestamp -62135596800000000000 is out of range'));
+});
+
+test("a time that would make its column unreadable is rejected, and PostgreSQL's infinities stay infinite", async () => {
+  const valueSchema: Schema = {
+    type: 'struct',
+    fields: [
+      { field: 'day', type: 'int32', name: 'io.debezium.time.Date' },
+      { field: 'millis', type: 'int64', name: 'io.debezium.time.Timestamp' },
+      { field: 'micros', type: 'int64', name: 'io.debezium.time.MicroTimestamp' },
+      { field: 'clock', type: 'int32', name: 'io.debezium.time.Time' },
+    ],
+  };
+  const infinite = (['infinity', 'minusInfinity'] as const).map((end) => ({
+    day: Number(days[end]),
+    millis: BigInt(milliseconds[end]),
+    micros: BigInt(microseconds[end]),
+    clock: 86_400_000,
+  }));
+  const nanoseconds = BigInt(timestamp) * 1_000_000n;
+  const values = [...infinite, { millis: nanoseconds }, { clock: 86_400_001 }, { clock: -1 }];
+  const sink = await written(
+    'times',
+    values.map((value) => ({ value, valueSchema })),
+  );
+  expect(await query('times', `SELECT concat_ws(' ', day, millis, micros, clock) AS row FROM ${parquet}`)).toEqual([
+    { row: 'infinity infinity infinity 24:00:00' },
+    { row: '-infinity -infinity -infinity 24:00:00' },
+  ]);
+  expect(reasonsOf(sink)).toEqual(containing(`millis: the timestamp ${nanoseconds}`, 'the time 86400001', 'the time -1'));
+});
+
+test.each([
+  ['parquet', { DT: 'mine' }, {}, 'DT'],
+  ['json', { dt: 'mine' }, { 'format.class': 'json' }, 'dt'],
+  ['misspelled', { region: 'eu' }, { 'partition.field.name': 'Region' }, 'region'],
+  ['record', { key: 'a' }, { 'partition.field.name': 'key', content: 'record' }, 'key'],
+])('a record is rejected if a directory would hide one of its columns: %s', async (name, value, settings, column) => {
+  const valueSchema = avroRecord(Object.fromEntries(Object.keys(value).map((field) => [field, 'string'])));
+  const sink = await written(`hidden-${name}`, [{ key: 'k', value, valueSchema }], settings);
+  expect(reasonsOf(sink)).toEqual(containing(`in place of the column ${column};`));
+});
+
 test('each schema gets its own files, and DuckDB combines added columns and widened decimals', async () => {
   const before = avroRecord({ id: 'int', price: decimal(10, 2) });
   const after = avroRecord({ id: 'long', price: decimal(12, 4), note: 'string' });
@@ -139,6 +225,16 @@ test('values without a schema go to one column as JSON, with a warning', async (
     { type: 'VARCHAR', id: 'text' },
   ]);
   expect(sink.observed.log).toEqual(containing('written as JSON'));
+});
+
+test('each topic with values without a schema gets one warning', async () => {
+  const { task, observed } = await openTask('warnings');
+  for (const [partition, topic] of ['a', 'a', 'b'].entries()) {
+    const record = { topic, key: null, value: 1, timestamp, origin: { topic, partition, offset: 0 } };
+    await task.assign?.([{ topic, partition, topicId: topic }]);
+    await task.write({ topic, partition, partitionCount: 3, topicId: topic, records: [record], nextOffset: 1 });
+  }
+  expect(observed.log).toEqual(containing('values of a ', 'values of b '));
 });
 
 test('JSON lines have decimals as numbers', async () => {
@@ -165,6 +261,7 @@ test('directories come from fields and from a time field, and any text survives 
   const values = [
     { region: '../a b=%+ü', place: { city: 'Oslo' }, at: timestamp * 1000 },
     { region: null, place: null, at: -1 },
+    { region: '__HIVE_DEFAULT_PARTITION__', at: 0 },
     { region: 'x'.repeat(300), at: 0 },
     { region: 'late', at: 2n ** 62n },
     { region: 'timeless' },
@@ -183,6 +280,7 @@ test('directories come from fields and from a time field, and any text survives 
     await query('placed', `SELECT region, "place.city" AS city, year, hour::INT AS hour FROM ${parquet} ORDER BY year`),
   ).toEqual([
     { region: null, city: null, year: 1969, hour: 23 },
+    { region: '__HIVE_DEFAULT_PARTITION__', city: null, year: 1970, hour: 0 },
     { region: '../a b=%+ü', city: 'Oslo', year: 2026, hour: 23 },
   ]);
   expect(reasonsOf(sink)).toEqual(containing('its path is longer', 'years 0 to 9999', 'the field at is missing'));
@@ -208,6 +306,15 @@ test('a value that its column cannot hold is rejected, and the other records are
   );
   expect(await idsIn('bad')).toEqual([0, 1]);
   expect(sink.committedOffset).toBe(10);
+});
+
+test('a number that is too large for a float is rejected, and does not become infinite', async () => {
+  const valueSchema = avroRecord({ ratio: 'float' });
+  const sink = await written(
+    'floats',
+    [1e300, Number.POSITIVE_INFINITY].map((ratio) => ({ value: { ratio }, valueSchema })),
+  );
+  expect(reasonsOf(sink)).toEqual(containing('ratio: 1e+300 is too large'));
 });
 
 test('a small record that would need a huge amount of memory or stack is rejected', async () => {
@@ -319,12 +426,10 @@ test("a file that exists is not overwritten, and another connector's directory i
 
 test('a recreated topic, or one that goes back, fails the task', async () => {
   await written('recreated', numbered(0, 2));
-  const config = await parseSettings(s3Sink.config, settingsOf('recreated'));
-  const context = testContext(config, {}, new AbortController().signal, new TaskObservations());
-  const task = await s3Sink.open({ ...context, reject: () => Promise.resolve() });
-  onTestFinished(() => task.close?.());
+  const { task } = await openTask('recreated');
   const batch = { topic: 'test', partition: 0, partitionCount: 1, records: [] };
-  await task.assign?.([batch]);
+  await expect(task.assign?.([{ ...batch, topicId: 'new' }])).rejects.toThrow('was recreated');
+  await task.assign?.([{ ...batch, topicId: 'test' }]);
   await expect(task.write({ ...batch, topicId: 'new', nextOffset: 5 })).rejects.toThrow('was recreated');
   await expect(task.write({ ...batch, topicId: 'test', nextOffset: 1 })).rejects.toThrow('went back');
 });

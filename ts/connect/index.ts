@@ -15,7 +15,14 @@ export {
   type SourceRecord,
   type TopicPartition,
 } from './api/records.js';
-export { defineSink, type SinkBatch, type SinkConnector, type SinkContext, type SinkTask } from './api/sink.js';
+export {
+  defineSink,
+  type SinkBatch,
+  type SinkConnector,
+  type SinkContext,
+  type SinkPartition,
+  type SinkTask,
+} from './api/sink.js';
 export {
   defineSource,
   type ExternalState,

@@ -4,15 +4,19 @@ import type { ConfigOf, Fields } from './config.js';
 import type { ConnectorDefinition, TaskContext } from './connector.js';
 import type { PartitionOffset, SinkRecord, TopicPartition } from './records.js';
 
+/** A partition that a sink task reads. */
+export interface SinkPartition extends TopicPartition {
+  /** The ID of the topic. It changes when the topic is deleted and recreated, which makes stored offsets meaningless. */
+  readonly topicId: string;
+}
+
 /** Consecutive committed records of one partition. `records` is empty if only the offset has moved, as past a transaction marker or a dead letter. */
-export interface SinkBatch extends TopicPartition {
+export interface SinkBatch extends SinkPartition {
   readonly records: readonly SinkRecord[];
   /** The offset at which the partition continues after this batch. An exactly-once sink stores it atomically with the records. */
   readonly nextOffset: number;
   /** How many partitions the topic has. Records are ordered only within one. */
   readonly partitionCount: number;
-  /** Changes when the topic is deleted and recreated, which makes stored offsets meaningless. */
-  readonly topicId: string;
 }
 
 export interface SinkContext<Config> extends TaskContext<Config> {
@@ -29,8 +33,11 @@ export interface SinkTask {
    * Called before the first batch of newly assigned partitions. A sink that stores offsets returns the `nextOffset` that it has for each, and
    * reading resumes there. Other partitions resume at the consumer group's offset. A previous owner that was frozen may still call `write`, so
    * such a sink must also check its stored offset in each of its transactions.
+   *
+   * The worker commits the returned offsets to the group. Throw if an offset was stored with another `topicId`, or the group would skip
+   * the first records of the new topic.
    */
-  assign?(partitions: readonly TopicPartition[]): Promise<readonly PartitionOffset[]>;
+  assign?(partitions: readonly SinkPartition[]): Promise<readonly PartitionOffset[]>;
   /**
    * Without `preCommit`, this resolves when the records are durable in the external system, and the worker then commits the group's offset.
    * With `preCommit`, it may buffer them. It must then limit its own memory, by not resolving until a full buffer has been written.

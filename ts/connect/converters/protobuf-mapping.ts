@@ -10,6 +10,7 @@ import {
   noEquivalent,
   type SchemaMapping,
   StructNames,
+  unsignedInt64,
 } from './schema-mapping.js';
 
 const protobufTypes: Partial<Record<SchemaType, string>> = { boolean: 'bool', int8: 'int32', int16: 'int32' };
@@ -20,7 +21,7 @@ const connectTypes = new Map<string, SchemaType>([
   ['string', 'string'],
   ['bytes', 'bytes'],
   ...['int32', 'sint32', 'sfixed32'].map((name) => [name, 'int32'] as const),
-  ...['uint32', 'fixed32', 'int64', 'sint64', 'sfixed64', 'uint64', 'fixed64'].map((name) => [name, 'int64'] as const),
+  ...['uint32', 'fixed32', 'int64', 'sint64', 'sfixed64'].map((name) => [name, 'int64'] as const),
 ]);
 
 // Annotations are kept as JSON in a parameter of Confluent's options: that of the field, or that of the message for the root.
@@ -35,7 +36,7 @@ export const mapping: SchemaMapping = {
     return new FileWriter().write(schema);
   },
   /** Describes the file's first message. */
-  read: (text) => fromMessage(firstMessageIn(parseFile(text)), new Map()),
+  read: (text) => fromMessage(parseFirstMessage(text), new Map()),
   keepsRemovedFields: true,
 };
 
@@ -85,15 +86,18 @@ function withLabel(type: string, member: Schema): string {
   return member.optional && member.type !== 'struct' ? `optional ${type}` : type;
 }
 
-function parseFile(text: string): NamespaceBase {
-  const { root } = protobuf.parse(text, { keepCase: true });
+/** Parses a file and returns its first message. Only the imports of well-known types, such as timestamp.proto, are resolved. */
+function parseFirstMessage(text: string): Type {
+  const { root, imports = [] } = protobuf.parse(text, { keepCase: true });
+  const message = firstMessageIn(root);
+  for (const name of imports) root.addJSON(protobuf.common.get(name)?.nested ?? {});
   try {
     // Until this has run, every field seems to be optional.
     root.resolveAll();
   } catch {
     // An imported type matters only if the first message uses it, and resolving that field then throws again.
   }
-  return root;
+  return message;
 }
 
 function firstMessageIn({ nestedArray }: NamespaceBase): Type {
@@ -106,20 +110,26 @@ function fromMessage(message: Type, converted: Map<Type, Schema | undefined>): S
   if (!converted.has(message)) {
     converted.set(message, undefined);
     const fields = message.fieldsArray.map((member) => fromField(member, converted));
-    converted.set(message, annotated({ type: 'struct', name: message.name, fields }, annotationsIn(message, messageOption)));
+    // Sinks recognize a well-known type by its full name.
+    const name = message.fullName.startsWith('.google.protobuf.') ? message.fullName.slice(1) : message.name;
+    converted.set(message, annotated({ type: 'struct', name, fields }, annotationsIn(message, messageOption)));
   }
   return converted.get(message) ?? noEquivalent();
 }
 
 function fromField(member: Field, converted: Map<Type, Schema | undefined>): SchemaField {
-  const { resolvedType, name: field } = member.resolve();
-  // Any other type is an enum.
-  const plain =
-    resolvedType instanceof protobuf.Type
-      ? fromMessage(resolvedType, converted)
-      : { type: connectTypes.get(member.type) ?? 'string' };
+  const { resolvedType } = member.resolve();
+  // The definitions of the well-known types in protobufjs have camel-case names.
+  const field = member.protoName ?? member.name;
+  const plain = resolvedType instanceof protobuf.Type ? fromMessage(resolvedType, converted) : fromScalar(member.type);
   const element = annotated(plain, annotationsIn(member, fieldOption));
   if (member.map) return { ...mapOf(element), field };
   if (member.repeated) return { type: 'array', items: element, field };
   return { ...element, field, ...((member.hasPresence || element.type === 'struct') && { optional: true }) };
+}
+
+/** Converts the name of a scalar type or of an enum. An enum becomes a string. */
+function fromScalar(type: string): Schema {
+  if (type === 'uint64' || type === 'fixed64') return { type: 'int64', name: unsignedInt64 };
+  return { type: connectTypes.get(type) ?? 'string' };
 }

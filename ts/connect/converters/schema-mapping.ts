@@ -19,6 +19,9 @@ export interface Annotations {
   readonly 'connect.parameters'?: Schema['parameters'] | undefined;
 }
 
+/** The schema name of an `int64` whose values are unsigned, and so reach 2^64 - 1. */
+export const unsignedInt64 = 'millrace.UnsignedInt64';
+
 export function annotationsOf({ type, name, version, parameters }: Schema): Annotations {
   return {
     ...((type === 'int8' || type === 'int16') && { 'connect.type': type }),

@@ -1,8 +1,8 @@
 // Runs a sink task. What arrives during one write is combined into the next, so a slow external system gets larger batches.
 
 import type { TopicDescription } from '../../sdk/node/index.js';
-import type { PartitionOffset } from '../api/records.js';
-import type { SinkBatch, SinkTask } from '../api/sink.js';
+import type { PartitionOffset, TopicPartition } from '../api/records.js';
+import type { SinkBatch, SinkPartition, SinkTask } from '../api/sink.js';
 import type { SinkConfig } from '../config/connector-config.js';
 import { type NamePattern, topicSubscription } from '../config/patterns.js';
 import { isWorkerTopic } from '../control/status.js';
@@ -36,7 +36,7 @@ export class SinkRunner implements TaskRunner {
     const task = await config.connector.open({ ...context, reject: (record, reason) => this.#delivery.reject(record, reason) });
     try {
       const input = new SinkInput(this.#attempt, topics, {
-        assign: (partitions) => this.#calls.run(() => task.assign?.(partitions) ?? []),
+        assign: (partitions) => this.#calls.run(() => this.#assign(task, partitions)),
         revoke: (partitions) => this.#durableOffsets(() => task.revoke?.(partitions)),
       });
       await Promise.all([input.read(), this.#write(input, task), this.#monitor(input, task)].map((loop) => loop.catch(fail)));
@@ -85,6 +85,15 @@ export class SinkRunner implements TaskRunner {
     return topics.length > 0 ? topics : [noTopic];
   }
 
+  async #assign(task: SinkTask, partitions: readonly TopicPartition[]): Promise<readonly PartitionOffset[]> {
+    if (task.assign === undefined) return [];
+    // A topic may have been recreated since its description was cached.
+    this.#descriptions.clear();
+    const assigned: SinkPartition[] = [];
+    for (const each of partitions) assigned.push({ ...each, topicId: (await this.#describeTopic(each)).topicId });
+    return task.assign(assigned);
+  }
+
   async #write({ queue }: SinkInput, task: SinkTask): Promise<void> {
     while (await queue.waitForBatches()) {
       this.#isWriting = true;
@@ -128,7 +137,7 @@ export class SinkRunner implements TaskRunner {
     });
   }
 
-  async #describeTopic({ topic, partition }: Assignment): Promise<Pick<SinkBatch, 'topicId' | 'partitionCount'>> {
+  async #describeTopic({ topic, partition }: TopicPartition): Promise<Pick<SinkBatch, 'topicId' | 'partitionCount'>> {
     const description = this.#descriptions.get(topic) ?? (await this.#attempt.worker.client.admin.listTopics([topic]))[0];
     if (description === undefined) throw new Error(`the topic ${topic} was deleted while the sink was reading it`);
     this.#descriptions.set(topic, description);

@@ -15,6 +15,8 @@ interface RunningSink {
   nextOffset: number;
 }
 
+const topicId = 'test';
+
 /** Runs one task of a sink on a topic with one partition, which it keeps in memory. */
 export class SinkTestDriver {
   readonly observed = new TaskObservations();
@@ -54,7 +56,7 @@ export class SinkTestDriver {
       records: this.#records.slice(task.nextOffset),
       nextOffset,
       partitionCount: 1,
-      topicId: 'test',
+      topicId,
     });
     task.nextOffset = nextOffset;
   }
@@ -101,7 +103,7 @@ export class SinkTestDriver {
 
   /** Assigns the partition to the task, and returns the offset at which reading resumes. */
   async #assign(sink: SinkTask): Promise<number> {
-    const [stored] = (await sink.assign?.([this.#partition])) ?? [];
+    const [stored] = (await sink.assign?.([{ ...this.#partition, topicId }])) ?? [];
     return stored?.offset ?? this.#committedOffset;
   }
 

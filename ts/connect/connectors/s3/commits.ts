@@ -1,4 +1,5 @@
-// Writes each record to exactly one file, although tasks crash or freeze, and file boundaries depend on the clock.
+// The commit protocol of the S3 sink. It puts each record in exactly one file, even if tasks crash or freeze. Overwriting files by name
+// would not do that, because files are rolled by time and so end at other offsets when a task repeats its work.
 //
 // Each topic partition has a *commit object* in the bucket. It is a line of JSON with the partition's next offset, followed by the
 // contents of the files that may not have been published yet. Files are written in three steps:
@@ -13,7 +14,8 @@
 //
 //   1. A commit object is replaced only if it is still the version that the task last read or wrote (If-Match). Every version is
 //      unique, so the new owner's step 3 fences all previous owners.
-//   2. A commit holds the records from the previous commit's offset up to its own. With 1, no two commits share a record.
+//   2. A commit holds the records from the previous commit's offset up to its own. Together with invariant 1, this means that no two
+//      commits share a record.
 //   3. Only committed files are published, with the keys and bytes of their commit. Publishing twice therefore changes nothing, even if
 //      the settings have changed or the topic has lost those records meanwhile.
 //   4. Files leave the commit object only after they have been published.
@@ -24,26 +26,30 @@ import type { S3Client } from '../../../backup/s3/client.js';
 import type { TaskContext } from '../../api/connector.js';
 import type { TopicPartition } from '../../api/records.js';
 
+/** A file that is ready to upload. Its key is relative to `topics.dir`. */
 export interface CompleteFile {
   readonly key: string;
   readonly content: Uint8Array;
 }
 
+/** The offset at which a partition continues, and the ID of the topic that this offset belongs to. */
 export interface Position {
   readonly topicId: string;
   readonly nextOffset: number;
 }
 
+/** The first line of a commit object. */
 interface CommitHeader {
   /** A random ID, so that every version of the commit object has a different ETag. */
   readonly id: string;
   readonly connector: string;
-  /** Undefined before the first commit. */
+  /** The committed position. It is undefined before the first commit. */
   readonly position: Position | undefined;
+  /** The files whose contents follow this line, in order. */
   readonly files: readonly { readonly key: string; readonly size: number }[];
 }
 
-/** Query engines skip directories whose names start with an underscore. */
+/** The directory of the commit objects. Its name starts with an underscore, because query engines skip such directories. */
 const directory = '_commits';
 /** The S3 key for testing conditional writes. It cannot collide with a topic's keys, because topic names have no plus sign. */
 export const probeKey = `${directory}/+probe`;
@@ -78,17 +84,22 @@ export class CommitObject {
     return this.#position;
   }
 
-  get url(): string {
+  get #url(): string {
     return this.#bucket.urlOf(this.#key);
   }
 
-  /** Finishes the last commit, and fences the previous owners. */
+  /** The URL of the directory that has the commit objects of all the topic's partitions. */
+  get directoryUrl(): string {
+    return this.#url.replace(/\d+$/, '');
+  }
+
+  /** Takes over the partition: publishes the files of the last commit, and fences the previous owners. */
   async claim(): Promise<void> {
     const stored = await this.#bucket.getVersion(this.#key, this.#context);
     if (stored !== undefined) {
       const { header, files } = this.#parse(stored.body);
       if (header.connector !== this.#context.name)
-        throw new Error(`${this.url} belongs to the connector ${header.connector}; use that name, or another topics.dir`);
+        throw new Error(`${this.#url} belongs to the connector ${header.connector}; use that name, or another topics.dir`);
       this.#etag = stored.etag;
       this.#position = header.position;
       await this.#publish(files);
@@ -96,6 +107,7 @@ export class CommitObject {
     await this.#replace(this.#position, []);
   }
 
+  /** Performs the three steps of a commit. Without files, the first step is enough. */
   async commit(position: Position, files: readonly CompleteFile[]): Promise<void> {
     await this.#replace(position, files);
     if (files.length === 0) return;
@@ -103,6 +115,7 @@ export class CommitObject {
     await this.#replace(position, []);
   }
 
+  /** Writes a new version of the commit object. Throws if another task has written one since this task's last. */
   async #replace(position: Position | undefined, files: readonly CompleteFile[]): Promise<void> {
     const header: CommitHeader = {
       id: randomUUID(),
@@ -112,7 +125,7 @@ export class CommitObject {
     };
     const body = [Buffer.from(`${JSON.stringify(header)}\n`), ...files.map(({ content }) => content)];
     const etag = await this.#bucket.putIf(this.#key, body, this.#etag, this.#context);
-    if (etag === undefined) throw new Error(`this task is fenced: another task has written ${this.url}`);
+    if (etag === undefined) throw new Error(`this task is fenced: another task has written ${this.#url}`);
     this.#etag = etag;
     this.#position = position;
   }
@@ -140,7 +153,7 @@ export class CommitObject {
       if (end !== body.length) throw new Error(`it has ${body.length} bytes instead of ${end}`);
       return { header, files };
     } catch (cause) {
-      throw new Error(`${this.url} is not a valid commit object; restore it, or use another topics.dir`, { cause });
+      throw new Error(`${this.#url} is not a valid commit object; restore it, or use another topics.dir`, { cause });
     }
   }
 }

@@ -12,7 +12,7 @@ export const s3Sink = defineSink({
   aliases: ['io.confluent.connect.s3.S3SinkConnector'],
   description: 'Writes records to an S3-compatible bucket as Parquet or JSON lines, exactly once.',
   config: settings,
-  // Keys are written only with content=record, so by default no key can be a bad record.
+  // Keys are written only with content=record. Reading them as bytes keeps a key that is never written from failing to decode.
   defaults: { 'key.converter': 'bytes' },
   validate: (context) => checkBucket(context).then(() => ({}), problemOf),
   async open(context) {

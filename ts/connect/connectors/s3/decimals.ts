@@ -3,7 +3,7 @@ import { stringifyJson } from '../../data/json.js';
 import { fieldOf, isStruct } from '../../data/values.js';
 import { decimalText, isDecimal } from '../postgres/types/numbers.js';
 
-/** Writes decimals as JSON numbers with all of their digits. In base64 they would be useless without their scale. */
+/** Returns a value as JSON in which decimals are numbers with all of their digits. Their bytes in base64 would lack the scale. */
 export function jsonWithDecimals(value: unknown, schema: Schema | undefined): string {
   return stringifyJson(withDecimals(value, schema));
 }

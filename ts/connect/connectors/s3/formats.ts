@@ -3,24 +3,29 @@
 import { gzipSync } from 'node:zlib';
 import { ByteWriter, ParquetWriter } from 'hyparquet-writer';
 import type { Schema, SchemaField, SinkRecord } from '../../api/records.js';
-import { perSchema, type Struct } from '../../data/values.js';
+import { isStruct, perSchema, type Struct } from '../../data/values.js';
 import { logical } from '../postgres/types/names.js';
 import { contentOf } from '../record-format.js';
 import type { S3SinkConfig } from './config.js';
 import { jsonWithDecimals } from './decimals.js';
 import { anyJson, hasFields, ParquetColumns } from './parquet-columns.js';
 
+/** A record that has been checked and converted for a file. */
 export interface Row {
   readonly layout: Layout;
+  /** A line of JSON, or an object with a value for each Parquet column. */
   readonly content: unknown;
+  /** The names of the top-level columns that a query engine sees. */
+  readonly columns: readonly string[];
 }
 
-/** A file format together with the columns, if the format has any. */
+/** The structure of a file: JSON lines, or Parquet with one particular schema. */
 interface Layout {
   /** Rows can share a file if their layouts have the same ID. */
   readonly id: string;
-  /** Throws if the layout cannot hold the value. */
+  /** Converts a value to a row's content. Throws if the layout cannot hold the value. */
   convert(value: unknown, schema: Schema): unknown;
+  columnsOf(value: unknown): readonly string[];
   open(config: S3SinkConfig): OpenFile;
 }
 
@@ -30,9 +35,9 @@ interface Encoder {
   finish(): void;
 }
 
-/** Rows are encoded once they use this much memory, which limits how long the worker's thread is busy. In Parquet they form a row group. */
+/** The memory that a file's rows may use before they are encoded, as one row group in Parquet. It limits how long encoding blocks the thread. */
 const pendingSizeMax = 8 * 2 ** 20;
-/** Counted for each file, so that the limits on buffered bytes also limit the number of files. */
+/** The bytes that each open file counts for even if it is empty, so that the limits on buffered bytes also limit the number of files. */
 const fileOverhead = 16 * 1024;
 const parquetCodecs = { snappy: 'SNAPPY', gzip: 'GZIP', none: 'UNCOMPRESSED' } as const;
 const parquetExtensions = { snappy: '.snappy.parquet', gzip: '.gz.parquet', none: '.parquet' };
@@ -42,6 +47,7 @@ export function extensionOf(config: S3SinkConfig): string {
   return config['s3.compression.type'] === 'gzip' ? '.json.gz' : '.json';
 }
 
+/** A file that is being built in memory. */
 export class OpenFile {
   readonly #output = new ByteWriter();
   readonly #encoder: Encoder;
@@ -78,6 +84,7 @@ export class OpenFile {
   }
 }
 
+/** Estimates the bytes that a value uses on the JavaScript heap. */
 function memorySizeOf(value: unknown): number {
   if (typeof value === 'string') return 32 + value.length;
   if (value instanceof Uint8Array) return 192 + value.length;
@@ -85,19 +92,20 @@ function memorySizeOf(value: unknown): number {
   return Object.values(value).reduce((sum: number, member) => sum + memorySizeOf(member), 96);
 }
 
-/** Formats the records of one partition. */
+/** Converts the records of one partition to rows. */
 export class RowFormatter {
-  /** A null key or value has no schema. It takes the previous one, so that a tombstone shares a file with the other records. */
+  // The schemas of the previous record. A null key or value has no schema and uses these, so that a tombstone needs no file of its own.
   #keySchema = absent;
   #valueSchema = absent;
 
-  /** Throws if the record cannot be written. */
+  /** Returns the row for a record. Throws if the record does not fit the file format. */
   format(record: SinkRecord, { content, 'format.class': format }: S3SinkConfig): Row {
     const keySchema = record.key === null ? this.#keySchema : (record.keySchema ?? anyJson);
     const valueSchema = record.value === null ? this.#valueSchema : (record.valueSchema ?? anyJson);
     const schema = content === 'record' ? recordSchemas(keySchema)(valueSchema) : valueSchema;
     const layout = format === 'json' ? jsonLayout : parquetLayouts(schema);
-    const row = { layout, content: layout.convert(contentOf(record, content), schema) };
+    const value = contentOf(record, content);
+    const row = { layout, content: layout.convert(value, schema), columns: layout.columnsOf(value) };
     this.#keySchema = keySchema;
     this.#valueSchema = valueSchema;
     return row;
@@ -107,7 +115,7 @@ export class RowFormatter {
 /** The schema of a key or value that has only been null so far. It gets no column, because its type is unknown. */
 const absent: Schema = { type: 'struct' };
 
-/** Describes what `contentOf` returns for `content=record`, by the schemas of the key and the value. */
+/** Returns the schema of a row with `content=record`, given the key's schema and then the value's. The results are cached. */
 const recordSchemas = perSchema((key) =>
   perSchema((value): Schema => {
     const column = (field: string, schema: Schema): SchemaField[] => (schema === absent ? [] : [{ ...schema, field }]);
@@ -127,6 +135,7 @@ const recordSchemas = perSchema((key) =>
 const jsonLayout: Layout = {
   id: 'json',
   convert: jsonWithDecimals,
+  columnsOf: (value) => (isStruct(value) ? Object.keys(value) : []),
   open: (config) => new OpenFile((output) => jsonEncoder(output, config['s3.compression.type'] === 'gzip')),
 };
 
@@ -149,6 +158,7 @@ const parquetLayouts = perSchema((schema): Layout => {
   return {
     id,
     convert: (value) => columns.convert(isRow ? value : { value }),
+    columnsOf: () => columns.names,
     open: (config) => new OpenFile((output) => parquetEncoder(output, columns, config['parquet.codec']), id.length),
   };
 });

@@ -3,13 +3,14 @@
 
 import type { SchemaElement } from 'hyparquet-writer';
 import type { Schema, SchemaField } from '../../api/records.js';
-import { elementOf } from '../../converters/schema-mapping.js';
+import { elementOf, unsignedInt64 } from '../../converters/schema-mapping.js';
 import { stringifyJson } from '../../data/json.js';
 import { requireStruct, typeNameOf } from '../../data/values.js';
 import { messageOf } from '../../errors.js';
 import { logical } from '../postgres/types/names.js';
 import { decimalText, isDecimal } from '../postgres/types/numbers.js';
-import { type TimeType, timeTypeOf } from './time-types.js';
+import { storedCount, type TimeType, timeTypeOf } from './time-types.js';
+import { wrappedScalarOf } from './well-known-types.js';
 
 /** Returns the value in the form that the Parquet library takes. Throws if the column cannot hold it exactly. */
 type Convert = (value: unknown) => unknown;
@@ -18,12 +19,15 @@ type ElementType = Omit<SchemaElement, 'name'>;
 /** The placeholder schema for schemaless values, which are written as JSON text. */
 export const anyJson: Schema = { type: 'string', name: 'millrace.AnyJson' };
 
-/** The most digits that Spark, Trino and DuckDB read as a decimal. */
+/** The highest precision that Spark, Trino and DuckDB support for a decimal. */
 const precisionMax = 38;
-/** Limits the size of a Parquet schema, because a small record schema can expand hugely by reusing named types. */
+/** The most elements in a Parquet schema. A small record schema can expand to millions of them by reusing named types. */
 const elementCountMax = 4_000;
 const depthMax = 100;
-/** Each element of a collection takes a slot in every column below it, even if it is null. A small record could need gigabytes. */
+/**
+ * The most column entries, or slots, that the arrays and maps of one record may need. Parquet stores an entry in every nested column
+ * for each element, even a null one, so a small record could otherwise need gigabytes.
+ */
 const slotCountMax = 2_000_000;
 
 const stringType: ElementType = { type: 'BYTE_ARRAY', converted_type: 'UTF8', logical_type: { type: 'STRING' } };
@@ -44,17 +48,28 @@ function toInt32(value: unknown): number {
   return typeof value === 'number' && (value | 0) === value ? value : mismatch('an integer that fits in 32 bits', value);
 }
 
-function toInt64(value: unknown): bigint {
+function toBigInt(value: unknown): bigint {
   if (Number.isSafeInteger(value)) return BigInt(value as number);
-  return typeof value === 'bigint' && BigInt.asIntN(64, value) === value
-    ? value
-    : mismatch('an integer that fits in 64 bits', value);
+  return typeof value === 'bigint' ? value : mismatch('an integer', value);
 }
 
-/** The JSON parser returns a bigint for a large number without a fraction. */
-const toDouble = (value: unknown) => (typeof value === 'bigint' ? Number(value) : ofType('number')(value));
+/** Returns a converter for signed or unsigned 64-bit integers, given `BigInt.asIntN` or `BigInt.asUintN`. */
+const to64Bits = (wrap: typeof BigInt.asIntN) => (value: unknown) => {
+  const integer = toBigInt(value);
+  if (wrap(64, integer) !== integer) throw new Error(`the integer ${integer} does not fit in its column of 64 bits`);
+  return integer;
+};
 
-/** Copies the bytes, which may be a view of a whole fetch response. */
+/** Also accepts a bigint, which the JSON parser returns for a large number without a fraction. */
+const toDouble = (value: unknown) => Number(typeof value === 'bigint' ? value : ofType('number')(value));
+
+function toFloat(value: unknown): number {
+  const number = toDouble(value);
+  if (Number.isFinite(number) && !Number.isFinite(Math.fround(number))) throw new Error(`${number} is too large for a float`);
+  return number;
+}
+
+/** Copies the bytes. They may be a view of a fetch response, which the buffered row would otherwise keep in memory. */
 const toBytes = (value: unknown) => (value instanceof Uint8Array ? new Uint8Array(value) : mismatch('bytes', value));
 
 const scalars = new Map<string, readonly [ElementType, Convert]>([
@@ -62,8 +77,8 @@ const scalars = new Map<string, readonly [ElementType, Convert]>([
   ['int8', [{ type: 'INT32' }, toInt32]],
   ['int16', [{ type: 'INT32' }, toInt32]],
   ['int32', [{ type: 'INT32' }, toInt32]],
-  ['int64', [{ type: 'INT64' }, toInt64]],
-  ['float', [{ type: 'FLOAT' }, toDouble]],
+  ['int64', [{ type: 'INT64' }, to64Bits(BigInt.asIntN)]],
+  ['float', [{ type: 'FLOAT' }, toFloat]],
   ['double', [{ type: 'DOUBLE' }, toDouble]],
   ['string', [stringType, toText]],
   ['bytes', [{ type: 'BYTE_ARRAY' }, toBytes]],
@@ -80,7 +95,7 @@ export class ParquetColumns {
   readonly names: readonly string[];
   readonly #convertRow: Convert;
   #depth = 0;
-  /** The slots that the collections of the current row take. */
+  /** The slots that the arrays and maps of the current row need so far (see `slotCountMax`). */
   #slotCount = 0;
 
   constructor(fields: readonly SchemaField[]) {
@@ -88,12 +103,13 @@ export class ParquetColumns {
     this.#convertRow = this.#struct({ name: 'root' }, fields);
   }
 
+  /** Returns a record's value as a row for the Parquet library. Throws if a field does not fit its column. */
   convert(row: unknown): unknown {
     this.#slotCount = 0;
     return this.#convertRow(row);
   }
 
-  /** Appends the elements of a nullable column. */
+  /** Adds a nullable column to `elements`, and returns the converter for its values. */
   #column(name: string, schema: Schema): Convert {
     if (this.elements.length > elementCountMax) throw new Error(`its schema has more than ${elementCountMax} columns`);
     if (++this.#depth > depthMax) throw new Error(`its schema has more than ${depthMax} levels`);
@@ -102,7 +118,7 @@ export class ParquetColumns {
     return (value) => (value === null || value === undefined ? null : convert(value));
   }
 
-  /** Like `#column`, for the elements of a list or the values of a map. */
+  /** Adds the column for the elements of a list or the values of a map. Its converter also counts the row's slots. */
   #repeatedColumn(name: string, schema: Schema): Convert {
     const start = this.elements.length;
     const convert = this.#column(name, schema);
@@ -114,7 +130,13 @@ export class ParquetColumns {
     };
   }
 
+  /** Completes an element with the Parquet type for `schema`, and adds it. The converter that it returns does not accept null. */
   #typed(element: SchemaElement, schema: Schema): Convert {
+    const wrapped = wrappedScalarOf(schema);
+    if (wrapped !== undefined) {
+      const convert = this.#typed(element, wrapped.schema);
+      return (message) => convert(wrapped.unwrap(message));
+    }
     if (hasFields(schema)) return this.#struct(element, schema.fields ?? []);
     if (schema.type === 'array') return this.#list(element, elementOf(schema));
     if (schema.type === 'map' && schema.keys?.type === 'string') return this.#map(element, elementOf(schema));
@@ -127,7 +149,7 @@ export class ParquetColumns {
     this.elements.push({ ...element, num_children: fields.length });
     const members = new Map(fields.map((member) => [member.field, this.#column(member.field, member)]));
     if (members.size < fields.length || fields.some(({ field }) => typeof field !== 'string'))
-      throw new Error('its schema has a field without a name of its own');
+      throw new Error('its schema has a field whose name is missing or repeated');
     return (value) => {
       const struct = requireStruct(value);
       const unknown = Object.keys(struct).find((name) => !members.has(name) && struct[name] !== null);
@@ -174,8 +196,12 @@ function scalarOf(schema: Schema): readonly [ElementType, Convert] {
   if (isDecimal(schema)) return decimalOf(schema);
   const scalar = schema.name === anyJson.name ? undefined : scalars.get(schema.type);
   if (scalar === undefined) return [stringType, stringifyJson];
+  if (schema.name === unsignedInt64 && schema.type === 'int64')
+    return [{ type: 'INT64', converted_type: 'UINT_64' }, to64Bits(BigInt.asUintN)];
   const timeType = timeTypeOf(schema);
-  return timeType === undefined ? scalar : [{ ...scalar[0], ...annotationOf(timeType) }, scalar[1]];
+  if (timeType === undefined) return scalar;
+  const toCount = timeType.type === 'int32' ? toInt32 : toBigInt;
+  return [{ ...scalar[0], ...annotationOf(timeType) }, (value) => storedCount(toCount(value), timeType)];
 }
 
 function annotationOf({ kind, unit = 'MILLIS', isAdjustedToUTC }: TimeType): ElementType {
@@ -183,7 +209,7 @@ function annotationOf({ kind, unit = 'MILLIS', isAdjustedToUTC }: TimeType): Ele
   return { logical_type: { type: kind, unit, isAdjustedToUTC } };
 }
 
-/** A decimal without a fixed scale from 0 to its precision is written as text. */
+/** Returns the Parquet type and the converter for a decimal. It is a string unless its scale is fixed, and between 0 and its precision. */
 function decimalOf(schema: Schema): readonly [ElementType, Convert] {
   const scale = Number(schema.parameters?.['scale']);
   const precision = Math.min(Number(schema.parameters?.['connect.decimal.precision'] ?? precisionMax), precisionMax);

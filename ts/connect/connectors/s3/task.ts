@@ -2,11 +2,11 @@
 
 import type { S3Client } from '../../../backup/s3/client.js';
 import type { PartitionOffset, SinkRecord, TopicPartition } from '../../api/records.js';
-import type { SinkBatch, SinkContext, SinkTask } from '../../api/sink.js';
+import type { SinkBatch, SinkContext, SinkPartition, SinkTask } from '../../api/sink.js';
 import { CommitObject, type CompleteFile, type Position } from './commits.js';
 import type { S3SinkConfig } from './config.js';
 import { extensionOf, type OpenFile, type Row, RowFormatter } from './formats.js';
-import { directoryOf, objectKey } from './paths.js';
+import { directoryOf, hiddenColumnCheck, objectKey } from './paths.js';
 
 /** The records of a partition since its last commit. */
 class Buffered {
@@ -46,7 +46,7 @@ class Buffered {
 interface OwnedPartition extends TopicPartition {
   readonly commits: CommitObject;
   readonly formatter: RowFormatter;
-  /** Where the partition continues after the buffered records. Skipped and dead-lettered records also move it. */
+  /** The position that the next commit will store. It follows the buffered records, and any that were skipped or dead-lettered. */
   position: Position | undefined;
   buffered: Buffered | undefined;
 }
@@ -59,25 +59,29 @@ export class S3SinkTask implements SinkTask {
   readonly #partitions = new Map<string, OwnedPartition>();
   /** The size of all partitions' buffers. */
   #size = 0;
-  #hasReportedSchemaless = false;
+  readonly #checkColumns: (columns: readonly string[]) => void;
+  /** The topics for which the task has warned about values without a schema. */
+  readonly #schemalessTopics = new Set<string>();
 
   constructor(context: SinkContext<S3SinkConfig>, bucket: S3Client) {
     this.#context = context;
     this.#bucket = bucket;
+    this.#checkColumns = hiddenColumnCheck(context.config);
   }
 
-  async assign(partitions: readonly TopicPartition[]): Promise<readonly PartitionOffset[]> {
-    for (const { topic, partition } of partitions) {
+  async assign(partitions: readonly SinkPartition[]): Promise<readonly PartitionOffset[]> {
+    for (const { topic, partition, topicId } of partitions) {
       const commits = new CommitObject(this.#bucket, this.#context, { topic, partition });
       await commits.claim();
       const formatter = new RowFormatter();
       const owned = { topic, partition, commits, formatter, position: commits.position, buffered: undefined };
+      requireSameTopic(owned, topicId);
       this.#partitions.set(keyOf(owned), owned);
     }
     return this.#committedOffsets();
   }
 
-  /** Discards the buffers, which avoids small files. The next owner reads those records again. */
+  /** Discards the partitions' buffers, because writing them would give small files. The next owner reads those records again. */
   async revoke(partitions: readonly TopicPartition[]): Promise<readonly PartitionOffset[]> {
     const offsets = this.#committedOffsets();
     for (const key of partitions.map(keyOf)) {
@@ -100,7 +104,7 @@ export class S3SinkTask implements SinkTask {
       if (size >= config['flush.bytes'] || recordCount === config['flush.size']) await this.#flush(owned);
       while (this.#size >= config['buffer.bytes']) await this.#flush(this.#largest());
     }
-    // An offset that moves without any record is committed on the same schedule as records.
+    // The offset can move without a record, as past a transaction marker. An empty buffer makes `preCommit` commit it on schedule.
     if (owned.position?.nextOffset !== nextOffset) owned.buffered ??= new Buffered();
     owned.position = { topicId, nextOffset };
   }
@@ -122,7 +126,7 @@ export class S3SinkTask implements SinkTask {
     this.#bucket.close();
   }
 
-  /** Checks the record completely before buffering it, because only records of the current batch can be rejected. */
+  /** Buffers or rejects a record. Every check happens here, because a record cannot be rejected after its batch has been written. */
   #add({ formatter }: OwnedPartition, buffered: Buffered, record: SinkRecord): Promise<void> | undefined {
     const { config, reject } = this.#context;
     if (record.value === null && config.content === 'value') {
@@ -134,6 +138,7 @@ export class S3SinkTask implements SinkTask {
     let key: string;
     try {
       row = formatter.format(record, config);
+      this.#checkColumns(row.columns);
       directory = directoryOf(record, config);
       key = objectKey(directory, record.origin, extensionOf(config));
     } catch (error) {
@@ -148,14 +153,15 @@ export class S3SinkTask implements SinkTask {
 
   #reportSchemaless({ value, valueSchema, origin }: SinkRecord): void {
     const { config, log } = this.#context;
-    if (this.#hasReportedSchemaless || config['format.class'] !== 'parquet' || value === null || valueSchema !== undefined)
-      return;
-    this.#hasReportedSchemaless = true;
+    const isSchemaless = config['format.class'] === 'parquet' && value !== null && valueSchema === undefined;
+    if (!isSchemaless || this.#schemalessTopics.has(origin.topic)) return;
+    this.#schemalessTopics.add(origin.topic);
     log.warn(
       `values of ${origin.topic} have no schema that Connect can describe, so they are written as JSON in the column "value"`,
     );
   }
 
+  /** Finishes a partition's open files, and commits them with its position. */
   async #flush(owned: OwnedPartition): Promise<void> {
     const { buffered, position } = owned;
     if (buffered === undefined || position === undefined) throw new Error(`${keyOf(owned)} has no buffer to write`);
@@ -177,16 +183,20 @@ export class S3SinkTask implements SinkTask {
   }
 }
 
+/** Throws if the partition's position belongs to an earlier topic of the same name. */
+function requireSameTopic({ topic, position, commits }: OwnedPartition, topicId: string): void {
+  if (position === undefined || position.topicId === topicId) return;
+  const advice = `move the old topic's files away and then delete the objects in ${commits.directoryUrl}, or use another topics.dir`;
+  throw new Error(`the topic ${topic} was recreated after its files were written; ${advice}`);
+}
+
 /** Throws unless the batch follows what the partition has already committed or buffered. */
-function requireContinuation({ position, commits }: OwnedPartition, { topic, topicId, records, nextOffset }: SinkBatch): void {
-  if (position === undefined) return;
-  if (position.topicId !== topicId)
-    throw new Error(
-      `the topic ${topic} was recreated after ${commits.url} was written; use another topics.dir for the new topic`,
-    );
+function requireContinuation(owned: OwnedPartition, { topic, topicId, records, nextOffset }: SinkBatch): void {
+  requireSameTopic(owned, topicId);
+  const expected = owned.position?.nextOffset ?? 0;
   const offset = records[0]?.origin.offset ?? nextOffset;
-  if (offset < position.nextOffset)
+  if (offset < expected)
     throw new Error(
-      `${topic} went back from offset ${position.nextOffset} to ${offset}; to write it again, use another topics.dir`,
+      `${topic} went back from offset ${expected} to ${offset}; to write it again, create a new connector with another topics.dir`,
     );
 }

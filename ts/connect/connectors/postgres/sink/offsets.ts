@@ -1,9 +1,17 @@
 import { randomUUID } from 'node:crypto';
 import type { PartitionOffset, TopicPartition } from '../../../api/records.js';
-import type { SinkBatch } from '../../../api/sink.js';
+import type { SinkBatch, SinkPartition } from '../../../api/sink.js';
 import type { Database } from '../database.js';
 import { offsetsTableName as table } from './config.js';
 import { define } from './targets.js';
+
+/** A partition's row in the table. The offset and the topic's ID are null before the first write. */
+type ClaimedRow = TopicPartition & { readonly offset: number | null; readonly topicId: string | null };
+
+function recreatedError(topic: string): Error {
+  const advice = `Delete its rows from ${table}, or set their topic_id to null if it is a copy with the same offsets`;
+  return new Error(`the topic ${topic} was recreated after its offsets were stored. ${advice}`);
+}
 
 /**
  * The sink's offsets, in a table of the target database. Each partition's row names the task that claimed it last, and only that
@@ -31,15 +39,18 @@ export class StoredOffsets {
     await define(this.#database, `CREATE TABLE IF NOT EXISTS ${table} (${columns}, PRIMARY KEY (connector, topic, partition))`);
   }
 
-  /** Fences the previous owners, and returns the offsets of the partitions that have one. */
-  async claim(partitions: readonly TopicPartition[]): Promise<PartitionOffset[]> {
+  /** Fences the previous owners, and returns the offsets of the partitions that have one. Throws if a topic was recreated. */
+  async claim(partitions: readonly SinkPartition[]): Promise<PartitionOffset[]> {
     const sql = `
       INSERT INTO ${table} (connector, owner, topic, partition) SELECT $1, $2, * FROM unnest($3::text[], $4::integer[])
       ON CONFLICT (connector, topic, partition) DO UPDATE SET owner = excluded.owner
-      RETURNING topic, partition, next_offset::float8 AS "offset"`;
+      RETURNING topic, partition, next_offset::float8 AS "offset", topic_id AS "topicId"`;
     const columns = [partitions.map(({ topic }) => topic), partitions.map(({ partition }) => partition)];
-    const rows = await this.#database.rows<PartitionOffset | { offset: null }>(sql, [this.#connector, this.#owner, ...columns]);
-    return rows.filter((row) => row.offset !== null);
+    const rows = await this.#database.rows<ClaimedRow>(sql, [this.#connector, this.#owner, ...columns]);
+    const topicIds = new Map(partitions.map(({ topic, topicId }) => [topic, topicId]));
+    const recreated = rows.find(({ topic, topicId }) => topicId !== null && topicId !== topicIds.get(topic));
+    if (recreated !== undefined) throw recreatedError(recreated.topic);
+    return rows.flatMap(({ topic, partition, offset }) => (offset === null ? [] : [{ topic, partition, offset }]));
   }
 
   /** Stores the offset after a batch, and throws if this task is fenced. Call it in the transaction that writes the batch. */
@@ -55,9 +66,7 @@ export class StoredOffsets {
       throw new Error(
         `this task is fenced: another task has claimed ${topic}-${partition}, or offset ${first} is already written`,
       );
-    if (row.topicId === topicId) return;
-    const advice = `Delete its rows from ${table}, or set their topic_id to null if it is a copy with the same offsets`;
-    throw new Error(`the topic ${topic} was recreated after its offsets were stored. ${advice}`);
+    if (row.topicId !== topicId) throw recreatedError(topic);
   }
 
   /** The topics that any task of the connector has claimed. */

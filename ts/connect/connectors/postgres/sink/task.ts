@@ -1,8 +1,8 @@
 // The sink task. Each batch is one database transaction that also stores the batch's offset, so each record takes effect exactly
 // once. A rejected record is durable in the dead-letter topic before that transaction commits.
 
-import type { PartitionOffset, SinkRecord, TopicPartition } from '../../../api/records.js';
-import type { SinkBatch, SinkContext, SinkTask } from '../../../api/sink.js';
+import type { PartitionOffset, SinkRecord } from '../../../api/records.js';
+import type { SinkBatch, SinkContext, SinkPartition, SinkTask } from '../../../api/sink.js';
 import { Database, errorCodeOf, quoteName } from '../database.js';
 import { BadRecordError, isCausedByData } from './bad-record.js';
 import { type SinkConfig, tableNameOf } from './config.js';
@@ -54,7 +54,7 @@ export class PostgresSinkTask implements SinkTask {
     this.#targets = new Targets(database, context);
   }
 
-  async assign(partitions: readonly TopicPartition[]): Promise<PartitionOffset[]> {
+  async assign(partitions: readonly SinkPartition[]): Promise<PartitionOffset[]> {
     await this.#offsets.createTable();
     return this.#offsets.claim(partitions);
   }
