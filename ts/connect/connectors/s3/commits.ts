@@ -90,7 +90,7 @@ export class CommitObject {
 
   /** The URL of the directory that has the commit objects of all the topic's partitions. */
   get directoryUrl(): string {
-    return this.#url.replace(/\d+$/, '');
+    return this.#url.slice(0, this.#url.lastIndexOf('/') + 1);
   }
 
   /** Takes over the partition: publishes the files of the last commit, and fences the previous owners. */

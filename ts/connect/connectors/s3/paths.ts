@@ -36,10 +36,11 @@ export function directoryOf(record: SinkRecord, config: PathSettings): string {
  * show the directory's value in place of the column's. A partition field's own column is allowed, because it has the same value.
  */
 export function hiddenColumnCheck(config: PathSettings): (columns: readonly string[]) => void {
-  const timeNames = timeDirectory(0, config['path.format']).match(/(?<=^|\/)[^/=]+(?==)/g) ?? [];
+  const timeDirectories = timeDirectory(0, config['path.format']).split('/');
+  const timeNames = timeDirectories.filter((name) => name.includes('=')).map((name) => name.slice(0, name.indexOf('=')));
   const fields = config['partition.field.name'];
   const directoryNames = new Set([...timeNames, ...fields].map((name) => name.toLowerCase()));
-  const allowed = new Set(config.content === 'value' ? fields.filter((name) => !timeNames.some((each) => each === name)) : []);
+  const allowed = new Set(config.content === 'value' ? fields.filter((name) => !timeNames.includes(name)) : []);
   return (columns) => {
     const hidden = columns.find((column) => directoryNames.has(column.toLowerCase()) && !allowed.has(column));
     if (hidden === undefined) return;
