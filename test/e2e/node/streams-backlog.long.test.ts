@@ -144,3 +144,20 @@ test.each(guarantees)('%s: no record is late because other results of mapAsync o
   const regrouping = topologyOf((input) => countPerSecond(input.mapAsync(call)).to('regrouped'));
   await expectTotal(fixture, 'regrouped', 5000, await fixture.start(regrouping, { guarantee, applicationId: 'other' }));
 });
+
+test.each(guarantees)('%s: a join after mapAsync sees the row from the time of its record', long, async (guarantee) => {
+  const fixture = await StreamsFixture.create({ orders: 1, prices: 1 });
+  const steps = Array.from({ length: 100 }, (_, step) => step);
+  const recordsAt = (offsetMs: number) => steps.map((step) => [`k${step % 7}`, String(step), 2 * step + offsetMs] as const);
+  await fixture.send('prices', recordsAt(0));
+  await fixture.send('orders', recordsAt(1));
+  const topology = new Topology();
+  topology
+    .stream<string, number>('orders')
+    .mapAsync((step) => sleep(step % 5, step))
+    .join(topology.table('prices'), (_, price) => price)
+    .selectKey((price) => String(price))
+    .to('out');
+  await fixture.start(topology, { guarantee });
+  await expect.poll(() => fixture.latest('out'), patience).toEqual({ ...steps });
+});
