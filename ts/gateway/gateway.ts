@@ -1,3 +1,4 @@
+import { networkOf } from '../model/security/host.js';
 import type { MessagePort } from 'node:worker_threads';
 import { createMetricsBuffer, type MetricsBuffer, valuesIn } from '../metrics/buffer.js';
 import type { MetricsRegistry } from '../metrics/registry.js';
@@ -636,6 +637,7 @@ export class Gateway implements Deadline {
       addresses: this.#addresses,
       serve: (request) => this.serve(request),
       screen: (head) => this.#http.screen(head),
+      elementQuotaOf: ({ host }) => this.#scheduler.elementQuotaOf(networkOf(host)),
       rejected: ({ by, reason, address }) => {
         this.#metrics.rejected(by);
         // A page retries, and is also rejected for each file that it loads. An address at its limit retries too.

@@ -10,7 +10,7 @@ import type {
   ShardPort,
   SubmitStatus,
 } from '../model/ports.js';
-import type { Result } from '../model/result.js';
+import { failed, type Result } from '../model/result.js';
 import { type CallLimits, CallQueue, type SubmitResult } from './call-queue.js';
 import type { SequenceCheck } from './operations/sequence-guard.js';
 
@@ -29,10 +29,13 @@ export class ShardCalls {
   /** The queued timestamp searches of each partition that has a search in flight. */
   readonly #searches = new Map<number, (() => void)[]>();
   readonly #searchesMax: number;
+  readonly #onException: (error: unknown) => void;
   #sentSize = 0;
 
-  constructor(port: ShardPort, limits: CallLimits) {
+  /** If `onException` returns, only the call that threw fails. By default it does not, because a local ring may be half written. */
+  constructor(port: ShardPort, limits: CallLimits, onException: (error: unknown) => void = throwStorageFault) {
     this.port = port;
+    this.#onException = onException;
     this.#searchesMax = limits.countMax;
     this.#appends = new CallQueue(port, limits);
     this.#others = new CallQueue(port, { sizeMax: Number.MAX_SAFE_INTEGER, countMax: limits.countMax });
@@ -90,7 +93,7 @@ export class ShardCalls {
     acks: Acks,
     context: AppendContext | undefined,
   ): AppendSubmitStatus {
-    const status = orStorageFault(() => this.port.append(handle, batch, done, acks, context));
+    const status = this.#guard(() => this.port.append(handle, batch, done, acks, context), done);
     if (status === 'accepted' || status === 'unordered') this.#sentSize += batch.length;
     return status;
   }
@@ -121,7 +124,7 @@ export class ShardCalls {
     start: (port: ShardPort, done: (result: Result<T, Failure>) => void) => SubmitStatus,
     done: (result: Result<T, Failure>) => void,
   ): void {
-    const call = () => orStorageFault(() => start(this.port, done));
+    const call = () => this.#guard(() => start(this.port, done), done);
     const fail = (error: Failure) => done({ ok: false, error });
     if (!this.#others.mustQueue(noPartition)) {
       const status = call();
@@ -134,12 +137,18 @@ export class ShardCalls {
     const submitted = this.#others.add({ partition: noPartition, batch: noBatch, call, fail }, false);
     if (submitted === 'overloaded') fail({ error: 'overloaded' });
   }
+
+  #guard<Status>(call: () => Status, done: (result: Result<never, Failure>) => void): Status | 'accepted' {
+    try {
+      return call();
+    } catch (error) {
+      this.#onException(error);
+      queueMicrotask(() => done(failed({ error: 'internal' })));
+      return 'accepted';
+    }
+  }
 }
 
-function orStorageFault<T>(call: () => T): T {
-  try {
-    return call();
-  } catch (error) {
-    throw new StorageFault(error);
-  }
+function throwStorageFault(error: unknown): never {
+  throw new StorageFault(error);
 }

@@ -1,8 +1,9 @@
 import { once } from 'node:events';
 import { Agent, request } from 'node:http';
 import { createConnection } from 'node:net';
-import { afterEach, describe, expect, test } from 'vitest';
-import { defaultLimits, type GatewaySettings } from '../../../ts/gateway/settings.js';
+import { afterEach, describe, expect, test, vi } from 'vitest';
+import { defaultLimits, defaultSettings, type GatewaySettings } from '../../../ts/gateway/settings.js';
+import { LimitedInput } from '../../../ts/gateway/websocket/native/limited-input.js';
 import { large, TestGateway } from '../../support/gateway/test-gateway.js';
 import { httpTransports, relayedTransports, type Transport } from '../../support/gateway/transports.js';
 
@@ -142,4 +143,38 @@ test.each(relayedTransports)('rejects HTTP connections over the share of one add
   expect(rejected.status).toBe('503');
   for (const { socket } of [...accepted, rejected]) socket.destroy();
   await expect.poll(async () => (await fetch(`${own.url}/healthz`)).status).toBe(200);
+});
+
+describe.each(relayedTransports)('an address whose rejected bodies have used up its element quota (%s)', (transport) => {
+  /** The quota allows a first 1,200 elements. */
+  const start = () => startOn(transport, { requests: { ...defaultSettings.requests, elementRate: 30 } });
+  const chunkedHead = 'POST /healthz HTTP/1.1\r\nhost: 127.0.0.1\r\ntransfer-encoding: chunked\r\n\r\n';
+  const statusOf = (port: number, text: string, localAddress = '127.0.0.1') =>
+    new Promise<string | undefined>((resolve) => {
+      const socket = createConnection({ port, host: '127.0.0.1', localAddress }).on('error', () => undefined);
+      socket.once('close', () => resolve('closed')).write(text);
+      socket.once('data', (response) => {
+        resolve(String(response).split(' ')[1]);
+        socket.destroy();
+      });
+    });
+
+  test('cannot send chunks, while its other requests and other addresses are served', async () => {
+    const { port } = await start();
+    const flood = `${chunkedHead}${'1\r\nx\r\n'.repeat(1100)}0\r\n\r\n`;
+    expect([await statusOf(port, flood), await statusOf(port, flood)]).toEqual(['closed', 'closed']);
+    const small = `${chunkedHead}1\r\nx\r\n0\r\n\r\n`;
+    expect([await statusOf(port, small), await statusOf(port, small, '127.0.0.2')]).toEqual(['429', '405']);
+    expect(await statusOf(port, 'GET /healthz HTTP/1.1\r\nhost: 127.0.0.1\r\n\r\n')).toBe('200');
+  });
+
+  test('is told that a body is too large, and the rest of that body is not read', async () => {
+    const { port } = await start();
+    const limit = vi.spyOn(LimitedInput.prototype, 'limit');
+    expect(await statusOf(port, postHead(10 << 20))).toBe('413');
+    expect(limit).not.toHaveBeenCalled();
+    expect(await statusOf(port, postHead(64 << 20))).toBe('413');
+    expect(limit.mock.calls).toEqual([[0]]);
+    limit.mockRestore();
+  });
 });

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import { afterEach, expect, test, vi } from 'vitest';
-import { heartbeatMs } from '../../../ts/gateway/proxy/channel.js';
+import { Channel, heartbeatMs } from '../../../ts/gateway/proxy/channel.js';
 import type { Header } from '../../../ts/gateway/proxy/protocol.js';
 import { roleWaitMs } from '../../../ts/gateway/proxy/served-gateway.js';
 import { defaultFailureTimeouts } from '../../../ts/model/failure-timeouts.js';
@@ -13,6 +13,7 @@ import type { FetchedShare } from '../../../ts/model/share-records.js';
 import { dialPeer } from '../../../ts/peer/dial.js';
 import { FrameStream } from '../../../ts/peer/frame-stream.js';
 import type { PeerSocket } from '../../../ts/peer/transport.js';
+import { Client } from '../../support/gateway/client.js';
 import { MemoryNodes } from '../../support/gateway/memory-nodes.js';
 import { batchOf } from '../../support/gateway/test-gateway.js';
 import { metricsOf, valuesBy } from '../../support/metrics.js';
@@ -344,6 +345,21 @@ test('an exception in a call closes its connection and leaves the node serving',
   expect(nodes.node(2).test.faults.splice(0)).toMatchObject([{ nodeId: 3, method: 'share' }]);
   other.send(call({ method: 'describe' }));
   await poll(() => other.received[1]).toMatchObject({ kind: 'result' });
+});
+
+test('an exception while a call is sent fails only that call', async () => {
+  nodes = await MemoryNodes.start([2]);
+  const client = await Client.open(nodes.node(1).test.port);
+  expect(await write(client, 'first')).toBe(0);
+  const { send } = Channel.prototype;
+  const spy = vi.spyOn(Channel.prototype, 'send').mockImplementation(function (this: Channel, header, batches) {
+    if (batches !== undefined && Buffer.concat(batches).includes('unlucky')) throw new TypeError('a bug');
+    send.call(this, header, batches);
+  });
+  expect([await write(client, 'unlucky'), await write(client, 'second')]).toEqual(['internal', 1]);
+  spy.mockRestore();
+  expect(nodes.node(1).test.faults.splice(0)).toEqual([{ nodeId: 2, error: expect.stringContaining('a bug') }]);
+  client.close();
 });
 
 const acquired = (first: number, batches: Uint8Array) =>

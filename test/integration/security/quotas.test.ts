@@ -187,6 +187,15 @@ test('pushes pause until the debt is paid', () => {
   expect([events, throttle.mayPush()]).toEqual([['writable'], true]);
 });
 
+test('filtered pushes also pause until the time for filtering is paid, and others do not', () => {
+  const { clock, webSocket } = newNode({ request_percentage: 10 });
+  const { throttle, events } = webSocket();
+  throttle.chargeFiltering(150);
+  expect([throttle.mayPush(), throttle.mayPush(true)]).toEqual([true, false]);
+  clock.advance(500);
+  expect([events, throttle.mayPush(true)]).toEqual([['writable'], true]);
+});
+
 test("a node's default quotas skip super users, keep the fast path, and give strangers request time for each address", () => {
   const [clock, security] = [new ManualClock(), new SecurityReplica()];
   const defaults = { request_percentage: 10, max_connections: 5 };

@@ -1,12 +1,16 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { buffer, text } from 'node:stream/consumers';
+import { setImmediate } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
 import { HttpHandler } from '../../../ts/gateway/http/http.js';
 import { Connection } from '../../../ts/gateway/websocket/connection.js';
 import { createTlsCredentials } from '../../../ts/native/tls.js';
+import type { ClientMessage } from '../../../ts/wire/proto/generated/messages.js';
+import { type Draft, encodeClientMessage } from '../../../ts/wire/proto/messages.js';
 import { TestAuthority } from '../../support/certificates.js';
 import { Client } from '../../support/gateway/client.js';
+import { frame, RawWebSocket } from '../../support/gateway/raw-websocket.js';
 import { batchOf, large, TestGateway } from '../../support/gateway/test-gateway.js';
 import { httpTransports } from '../../support/gateway/transports.js';
 import { connectWithTls } from '../../support/tls-clients.js';
@@ -119,6 +123,23 @@ describe.each(httpTransports)('%s', (transport) => {
     await reader.produce('t', batchOf([value]));
     for (const each of readers) await expect.poll(() => each.records.map((record) => record.value)).toEqual([value, value]);
     for (const each of [writer, ...readers]) each.close();
+  });
+
+  test('a flood of small messages is handled in turns, and to its end although a Close frame follows', async () => {
+    const socket = await RawWebSocket.open(gateway.port);
+    const message = (body: Draft<ClientMessage>) => frame(0x82, encodeClientMessage(body));
+    socket.send(message({ requestId: 1, hello: { version: 1, client: 'flood' } }));
+    await socket.until(() => socket.frames.length > 0);
+    const flood = Array<Buffer>(10_000).fill(message({ credit: { subscriptionId: 1, size: 1 } }));
+    socket.send(...flood, message({ requestId: 2, createTopic: { name: 'last', partitions: 1 } }), frame(0x88, ''));
+    let inOneTurnMax = 0;
+    while (!gateway.cluster.topics.has('last')) {
+      await setImmediate();
+      inOneTurnMax = Math.max(inOneTurnMax, messages.mock.calls.length);
+      messages.mockClear();
+    }
+    expect(inOneTurnMax).toBeLessThan(2500);
+    socket.destroy();
   });
 
   test('plain HTTP on the https port gets no response, and is logged', async () => {

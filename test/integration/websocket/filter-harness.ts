@@ -4,7 +4,7 @@ import type { Frame } from '../../../ts/gateway/frame.js';
 import type { Start } from '../../../ts/gateway/operations/start.js';
 import { Routing } from '../../../ts/gateway/routing.js';
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
-import { Flow, SendBudget, type SocketWriter } from '../../../ts/gateway/subscriptions/backpressure.js';
+import { Flow, type PushQuota, SendBudget, type SocketWriter } from '../../../ts/gateway/subscriptions/backpressure.js';
 import { selectionOf } from '../../../ts/gateway/subscriptions/filtered/selection.js';
 import { Framer } from '../../../ts/gateway/subscriptions/framer.js';
 import type { SubscriberEvent } from '../../../ts/gateway/subscriptions/ports.js';
@@ -39,6 +39,7 @@ export interface Wanted {
   readonly start?: Start;
   readonly credit?: number;
   readonly subject?: string;
+  readonly quota?: PushQuota;
 }
 
 interface ModelRecord extends Written {
@@ -86,6 +87,7 @@ export class Subscriber implements SocketWriter {
     this.#wanted = wanted;
     this.credit = credit;
     const flow = new Flow(this, { onWritable: () => undefined, onStalled: () => undefined });
+    flow.quota = wanted.quota;
     harness.sendBudget.open(flow);
     this.subscriptions = new ConnectionSubscriptions(harness.subscriptions, flow, {
       onEvent: ({ detail }) => this.events.push(detail),

@@ -295,6 +295,30 @@ test('pushes report how far the feed is behind the partition', async () => {
   expect(table.lagsMs).toEqual([first, first + 100, 0]);
 });
 
+test('subscribers share the cost of their matches, and a filter whose client is over its quota is not matched', async () => {
+  const harness = new FilterHarness();
+  const subscribe = (key: string, allowedMs = Number.POSITIVE_INFINITY) => {
+    const quota = {
+      chargedMs: 0,
+      pushSizeMax: Number.POSITIVE_INFINITY,
+      mayPush: (isFiltered = false): boolean => !isFiltered || quota.chargedMs <= allowedMs,
+      chargeSent: () => undefined,
+      chargeFiltering: (durationMs: number): void => void (quota.chargedMs += durationMs),
+    };
+    harness.subscribe({ quota, keys: { keys: [key], prefixes: ['k'] } });
+    return quota;
+  };
+  const [alone, sharing, , limited] = [subscribe('a'), subscribe('b'), subscribe('b'), subscribe('c', 0.1)];
+  for (let count = 0; count < 10; count++) {
+    await harness.settle();
+    harness.write(updates(250, 5));
+  }
+  await harness.settle();
+  const shares = [alone, sharing, limited].map(({ chargedMs }) => chargedMs / alone.chargedMs);
+  expect(shares).toEqual([1, expect.closeTo(0.5, 1), expect.closeTo(0.25, 0.8)]);
+  for (const subscriber of harness.subscribers.slice(0, 3)) subscriber.expectComplete();
+});
+
 test.each([undefined, 0, 100])(
   "beyond 32 overlapping filters of one subject, records are selected in that client's own turns (interval %s)",
   async (intervalMs) => {

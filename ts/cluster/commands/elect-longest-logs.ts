@@ -96,9 +96,10 @@ export function compareLogs(image: Image, name: PartitionName, all: readonly Log
 
   // A log has holes if recovery found some of its bytes missing. They may be records that were truncated, if the journal entry of
   // the truncation was lost, and no other replica could restore those. Holes also identify the one faulty disk, so a candidate
-  // without holes has every committed record.
-  const whole = (logs: readonly LogEndReport[]) =>
-    present.some(({ hadHoles }) => !hadHoles) ? logs.filter(({ hadHoles }) => !hadHoles) : logs;
+  // without holes has every committed record. A replica reports holes until it restarts, even after a repair. They do not count
+  // for an eligible replica, which has not crashed since it was in sync.
+  const isWhole = ({ hadHoles, nodeId }: LogEndReport) => hadHoles !== true || elr.includes(nodeId);
+  const whole = (logs: readonly LogEndReport[]) => (present.some(isWhole) ? logs.filter(isWhole) : logs);
   // A replica that is no candidate may hold an uncommitted batch of a higher epoch in the place of committed ones. It wins only
   // if its log continues the best candidate's.
   const contenders = present.length > 0 ? withoutOutvoted(whole(present)) : reports;

@@ -251,6 +251,15 @@ describe('comparing logs', () => {
     expect(cluster.compare(withHoles)).toMatchObject({ longest: [1], wait: 'long' });
   });
 
+  test('holes that a replica had before it was last in sync do not make it lose to a shorter log', () => {
+    const cluster = new OnePartition(buffered, [1, 2]);
+    cluster.fail(1, false);
+    cluster.start(2);
+    expect(cluster.state).toMatchObject({ leader: noNode, elr: [1], lastKnownElr: [2] });
+    const repaired = { ...cluster.report(1, 4, 12), hadHoles: true };
+    expect(cluster.compare(repaired, cluster.report(2, 4, 8))).toMatchObject({ longest: [1] });
+  });
+
   test('a replica whose metadata may have been lost keeps what it truncates, although the leader was elected cleanly', () => {
     const cluster = new OnePartition();
     cluster.fence(1);

@@ -208,8 +208,8 @@ export class HttpHandler {
     if (denial !== undefined) return failureAt(route.path, denial);
     const context = { ...this.#ports, caller, access, rejection };
     const reply = await withinQuotas(context, route, request, (meter) =>
-      serveInTurn(this.#scheduler, { principal: caller.principal, meter }, route, request, () =>
-        route.handle(context, request, path),
+      serveInTurn(this.#scheduler, { principal: caller.principal, meter }, route, request, (requests) =>
+        route.handle({ ...context, requests }, request, path),
       ),
     );
     // What one principal may see must not stay in a cache for the next.

@@ -1,9 +1,8 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import type { ClientTransport } from '../../model/listeners.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import type { HttpServer } from './message.js';
-import { type RelayedClients, relayHeaderSize, tokenIn } from './relayed-clients.js';
+import { type RelayedClient, type RelayedClients, relayHeaderSize, tokenIn } from './relayed-clients.js';
 import { HttpDispatcher, type HttpExchange, type HttpServerPorts, headSizeMax, socketErrorMessage } from './server.js';
 
 /** How long a client may pause between requests, or while it sends or reads one. uWebSockets.js has the same fixed timeout. */
@@ -19,17 +18,17 @@ export class NodeHttpServer implements HttpServer {
   readonly #socketPath: string;
   readonly #dispatcher: HttpDispatcher;
   readonly #server: Server;
-  readonly #transports = new WeakMap<Socket, ClientTransport>();
+  readonly #clients = new WeakMap<Socket, RelayedClient>();
 
   constructor(ports: HttpServerPorts, socketPath: string, clients: RelayedClients) {
     this.#socketPath = socketPath;
     this.#dispatcher = new HttpDispatcher(ports, true);
     this.#server = createServer({ maxHeaderSize: headSizeMax, keepAliveTimeout: idleMsMax }, (request, response) => {
-      const transport = this.#transports.get(request.socket);
+      const client = this.#clients.get(request.socket);
       // A response has no socket while an earlier one on its connection is in flight. Node would queue such pipelined
       // requests without limit, so the connection is closed instead.
-      if (response.socket === null || transport === undefined) request.socket.destroy();
-      else this.#dispatcher.dispatch(exchangeOf(request, response, transport));
+      if (response.socket === null || client === undefined) request.socket.destroy();
+      else this.#dispatcher.dispatch(exchangeOf(request, response, client));
     });
     this.#server.timeout = idleMsMax;
     this.#readRelayHeaders(clients);
@@ -43,9 +42,9 @@ export class NodeHttpServer implements HttpServer {
       // The relay writes the header at once, so it arrives whole.
       socket.once('readable', () => {
         const header = socket.read(relayHeaderSize) as Buffer | null;
-        const transport = header === null ? undefined : clients.find(tokenIn(header))?.transport;
-        if (transport === undefined) return void socket.destroy();
-        this.#transports.set(socket, transport);
+        const client = header === null ? undefined : clients.find(tokenIn(header));
+        if (client === undefined) return void socket.destroy();
+        this.#clients.set(socket, client);
         for (const listener of httpListeners) listener.call(this.#server, socket);
       });
     });
@@ -73,12 +72,13 @@ export class NodeHttpServer implements HttpServer {
   }
 }
 
-function exchangeOf(request: IncomingMessage, response: ServerResponse, transport: ClientTransport): HttpExchange {
+function exchangeOf(request: IncomingMessage, response: ServerResponse, { transport, input }: RelayedClient): HttpExchange {
   const { method = '', url = '', socket } = request;
   const [path = ''] = url.split('?', 1);
   const header = (name: string) => String(request.headers[name] ?? '');
   return {
     head: { method, path, query: new URLSearchParams(url.slice(path.length + 1)), header, transport },
+    input,
     onFinished: (callback) => void response.once('close', callback),
     onBody: (callback) => {
       request.on('data', (chunk: Buffer) => callback(chunk, false));

@@ -7,6 +7,7 @@ import { leaderWaitMs } from '../leader-waits.js';
 import { mustWait } from '../leaders.js';
 import type { Operations } from '../operations/operations.js';
 import type { Acks, ProduceEntry, ProduceResult, StoredBatch } from '../operations/produce.js';
+import { type RequestQueue, runInSteps } from '../requests/queue.js';
 import { ProducerIds } from './producer-ids.js';
 
 export interface RestWrite {
@@ -16,6 +17,7 @@ export interface RestWrite {
   readonly batches: readonly { readonly partition: number; readonly records: readonly NewRecord[] }[];
   /** The transaction that the batches belong to. They must be its first in their partitions. */
   readonly transaction?: TransactionalProducer;
+  readonly requests: RequestQueue;
 }
 
 const timeoutMs = 30_000;
@@ -55,14 +57,14 @@ export class RestProducer {
   }
 
   #start(
-    { acks, transaction }: RestWrite,
+    { acks, transaction, requests }: RestWrite,
     entries: readonly ProduceEntry[],
     done: (results: readonly ProduceResult[]) => void,
   ): void {
     // The route has created the topic, if the client may do that.
     const request = { acks, timeoutMs, minDurability: undefined, createsTopics: false, forwards: true, entries };
     const context = transaction && ({ transactionalId: transaction.transactionalId, transactionVersion: 2 } as const);
-    this.#operations.produce.start(context === undefined ? request : { ...request, transaction: context }, done);
+    requests.run(() => runInSteps(this.#operations.produce.startStepwise({ ...request, transaction: context }, done)));
   }
 
   /** Sends the batch again for as long as only a change of leader is in the way, but not after `endMs`. */

@@ -58,7 +58,7 @@ export const quotaRoutes = [listQuotas, setQuotas];
  * /metrics are exempt, so that a quota cannot make the node look down.
  */
 export async function withinQuotas(
-  { operations: { quotaEnforcer }, caller }: RouteContext,
+  { operations: { quotaEnforcer }, caller }: Pick<RouteContext, 'operations' | 'caller'>,
   { path, quota }: Route,
   request: HttpRequest,
   serve: (meter: ClientMeter | undefined) => Promise<HttpResponse>,

@@ -136,7 +136,7 @@ interface StoreRequest {
 async function store(context: RouteContext, { topic, acks, records, partitions }: StoreRequest): Promise<HttpResponse> {
   const byPartition = [...assignPartitions(records, partitions, context.rotation())];
   const batches = byPartition.map(([partition, { records: group }]) => ({ partition, records: group }));
-  const results = await context.producer.produce({ topic, acks, batches });
+  const results = await context.producer.produce({ topic, acks, batches, requests: context.requests });
   const recordResults = new Array<object>(records.length);
   for (const [at, [partition, { indexes }]] of byPartition.entries()) {
     for (const [delta, index] of indexes.entries())

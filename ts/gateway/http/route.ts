@@ -4,6 +4,7 @@ import type { Access } from '../authorization/access.js';
 import type { Caller } from '../authorization/caller.js';
 import type { Operations } from '../operations/operations.js';
 import type { ByteQuota } from '../quotas/client-meter.js';
+import type { RequestQueue } from '../requests/queue.js';
 import type { Subscriptions } from '../subscriptions/subscriptions.js';
 import type { HttpRequest, HttpResponse } from './message.js';
 import type { RecordViews } from './ports.js';
@@ -29,6 +30,8 @@ export interface RoutePorts {
 export interface RouteContext extends RoutePorts {
   readonly caller: Caller;
   readonly access: Access;
+  /** The request's queue. Work after an `await` is charged to the client, and can pause, only if it runs in this queue. */
+  readonly requests: RequestQueue;
   /** Why the client was not identified. Only a public route is called then, with an anonymous `caller`. */
   readonly rejection: Failure | undefined;
 }

@@ -40,7 +40,7 @@ export function serveInTurn(
   client: Client,
   { path, quota }: Route,
   request: HttpRequest,
-  serve: () => HttpResponse | Promise<HttpResponse>,
+  serve: (requests: RequestQueue) => HttpResponse | Promise<HttpResponse>,
 ): Promise<HttpResponse> {
   const isJson = mediaTypeOf(request) !== 'application/octet-stream';
   const hasRecords = quota === 'producer_byte_rate';
@@ -52,7 +52,7 @@ export function serveInTurn(
       const problem =
         elementsCount > elementsMax ? tooManyElements(elementsMax, settings) : measured?.isTooDeep ? tooDeep : undefined;
       const start = async () => {
-        const response = problem === undefined ? await serve() : failureAt(path, { error: 'invalid-request', message: problem });
+        const response = problem === undefined ? await serve(requests) : failureAt(path, { error: 'invalid-request', message: problem });
         if (hasRecords && response.status >= 400 && response.status < 500)
           requests.chargeElements(elementsCount - smallElementsMax);
         resolve(response);

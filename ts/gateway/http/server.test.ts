@@ -20,6 +20,7 @@ function serverWith(bodySizeMax: number, bodiesSizeMax: number) {
       addresses,
       admit: () => ({ isAdmitted: true }),
       serve: async ({ body }) => ({ status: 200, headers: {}, body }),
+      elementQuotaOf: () => ({ charge: () => undefined, debtMs: 0 }),
       rejected: () => undefined,
       onException: () => undefined,
     },

@@ -1,6 +1,7 @@
 import { AddressBudget, tooManyFromAddress } from '../sockets/client-addresses.js';
 import { isHandshake, type WebSocketListenerPorts } from '../websocket/listener.js';
 import type { HttpRequest, HttpResponse } from './message.js';
+import type { RelayedClient } from './relayed-clients.js';
 import { failure, forbidden, text } from './responses.js';
 
 // The rules and limits of the HTTP server. The two implementations, uWebSockets.js (../websocket/server.ts) and node:http
@@ -9,6 +10,8 @@ import { failure, forbidden, text } from './responses.js';
 /** One request and its response. */
 export interface HttpExchange {
   readonly head: Omit<HttpRequest, 'body'>;
+  /** Absent if the connection is not relayed. */
+  readonly input?: RelayedClient['input'] | undefined;
   /** Registers the callback that runs once, when the response has been fully sent or the connection has closed. */
   onFinished(callback: () => void): void;
   /** Receives the body. A chunk is valid only during the call. */
@@ -29,7 +32,7 @@ export interface EncodedResponse extends Omit<HttpResponse, 'body'> {
 
 export type HttpServerPorts = Pick<
   WebSocketListenerPorts,
-  'bodySizeMax' | 'bodiesSizeMax' | 'addresses' | 'admit' | 'serve' | 'screen' | 'rejected' | 'onException'
+  'bodySizeMax' | 'bodiesSizeMax' | 'addresses' | 'admit' | 'serve' | 'screen' | 'elementQuotaOf' | 'rejected' | 'onException'
 >;
 
 /** The limit that the native listener applies to the head of a connection's first request. */
@@ -39,6 +42,7 @@ export const socketErrorMessage = 'cannot create the Unix socket for the HTTP se
 
 const tooLarge = text(413, 'the request body is too large\n');
 const tooManyChunks = 'the request body has too many chunks; send larger ones';
+const tooManyRejected = 'too many request bodies from this address were rejected; retry later, or send a content-length';
 const tooManyBodies = text(503, 'too many request bodies are being received; retry later\n');
 const tooManyUnread = text(503, 'too many responses are waiting to be read; retry later\n');
 const tooManyRequests = text(503, `${tooManyFromAddress.reason}\n`);
@@ -56,6 +60,9 @@ const unscreenedSizeMax = 32 * 1024;
 /** Chunks are received without waiting for a turn, so a body may have only this many, plus one for every `chunkSizeMin` bytes. */
 const smallChunksMax = 1024;
 const chunkSizeMin = 256;
+
+/** A rejected body counts as one element for each chunk, and one for every this many bytes that it has announced. */
+const rejectedSizePerElement = 16 * 1024;
 
 interface InFlightRequest {
   readonly exchange: HttpExchange;
@@ -140,8 +147,10 @@ export class HttpDispatcher {
       // Only a connection's first request can upgrade it to a WebSocket. If a proxy reuses a connection for an upgrade,
       // closing it makes the proxy retry on another.
       exchange.abort();
-    } else if (Number(header('content-length') || 0) > this.#ports.bodySizeMax) {
-      this.#respond(request, tooLarge);
+    } else if (announcedSizeOf(request) > this.#ports.bodySizeMax) {
+      this.#rejectUnread(request, tooLarge);
+    } else if (request.isChunked && this.#ports.elementQuotaOf(transport).debtMs > 0) {
+      this.#rejectUnread(request, text(429, `${tooManyRejected}\n`));
     } else {
       exchange.onBody((chunk, isLast) => this.#receive(request, chunk, isLast));
     }
@@ -179,6 +188,7 @@ export class HttpDispatcher {
     const size = request.receivedSize + chunk.length;
     if (++request.chunksCount > smallChunksMax + size / chunkSizeMin) {
       this.#ports.rejected({ by: 'protocol', reason: tooManyChunks, address: request.head.transport.host });
+      this.#chargeRejected(request);
       request.hasResponded = true;
       request.exchange.abort();
       return;
@@ -215,7 +225,24 @@ export class HttpDispatcher {
   #rejectBody(request: InFlightRequest, rejection: HttpResponse, isLast: boolean): void {
     this.#releaseBody(request);
     request.rejection = rejection;
-    if (isLast || !request.isChunked) this.#respond(request, rejection);
+    if (isLast || !request.isChunked) this.#rejectUnread(request, rejection);
+  }
+
+  /**
+   * Responds without using the body. The rest of it is still read and discarded, unless the address is over its quota. Then the
+   * connection is not read any more, and closes when it times out at the latest.
+   */
+  #rejectUnread(request: InFlightRequest, rejection: HttpResponse): void {
+    const isWithinQuota = this.#chargeRejected(request);
+    if (!isWithinQuota) request.exchange.input?.limit(0);
+    this.#respond(request, isWithinQuota ? rejection : { ...rejection, closesConnection: true });
+  }
+
+  /** Charges a rejected body to its address. Returns false if that is now over its quota. */
+  #chargeRejected(request: InFlightRequest): boolean {
+    const quota = this.#ports.elementQuotaOf(request.head.transport);
+    quota.charge(request.chunksCount + announcedSizeOf(request) / rejectedSizePerElement);
+    return quota.debtMs === 0;
   }
 
   /**
@@ -270,4 +297,9 @@ export class HttpDispatcher {
       closesConnection: this.isDraining || response.closesConnection === true,
     });
   }
+}
+
+/** The request's `Content-Length`, or 0 if it has no valid one. */
+function announcedSizeOf({ head }: InFlightRequest): number {
+  return Math.max(0, Number(head.header('content-length')) || 0);
 }

@@ -1,7 +1,10 @@
 import type uws from 'uWebSockets.js';
 import { STATUS_CODES } from 'node:http';
-import type { ClientTransport } from '../../model/listeners.js';
+import type { RelayedClient } from './relayed-clients.js';
 import type { EncodedResponse, HttpExchange } from './server.js';
+
+/** `input` is absent if the client is connected to the library directly. */
+export type Client = Pick<RelayedClient, 'transport'> & Partial<RelayedClient>;
 
 /** Copies the headers, because the request object is valid only during the library's callback. */
 export function headersOf(request: uws.HttpRequest): (name: string) => string {
@@ -18,10 +21,11 @@ export function headersOf(request: uws.HttpRequest): (name: string) => string {
 /** One HTTP request on uWebSockets.js. The library forbids any use of its response object after it has ended or been aborted. */
 export class UwsExchange implements HttpExchange {
   readonly head: HttpExchange['head'];
+  readonly input: HttpExchange['input'];
   readonly #response: uws.HttpResponse;
   #onFinished: (() => void) | undefined;
 
-  constructor(response: uws.HttpResponse, request: uws.HttpRequest, transport: ClientTransport) {
+  constructor(response: uws.HttpResponse, request: uws.HttpRequest, { transport, input }: Client) {
     this.head = {
       method: request.getCaseSensitiveMethod(),
       path: request.getUrl(),
@@ -29,6 +33,7 @@ export class UwsExchange implements HttpExchange {
       header: headersOf(request),
       transport,
     };
+    this.input = input;
     this.#response = response;
     response.onAborted(() => this.#finish());
   }

@@ -121,7 +121,7 @@ async function store(
   const batches = [...assignPartitions(records, partitions.value, context.rotation())].map(([partition, group]) => {
     return { partition, ...group };
   });
-  const stored = await context.producer.produce({ topic, acks: 'all', batches, transaction });
+  const stored = await context.producer.produce({ topic, acks: 'all', batches, transaction, requests: context.requests });
   for (const [at, result] of stored.entries()) {
     if (!result.ok) return result.error;
     const { partition, indexes: inTopic } = batches[at] as (typeof batches)[number];

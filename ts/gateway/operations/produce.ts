@@ -9,6 +9,7 @@ import type {
   SystemClock,
   TransactionContext,
 } from '../../model/ports.js';
+import type { TopicCompression } from '../../model/produce-rules.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { runToEnd, type Stepwise } from '../../model/stepwise.js';
 import { attributeBits, isTransactionalBatch } from '../../wire/records/header.js';
@@ -21,7 +22,7 @@ import { inRequest } from '../requests/queue.js';
 import type { RoutedPartition } from '../routing.js';
 import { checkImportable, checkWritable, type ImportTerms } from './import-rules.js';
 import type { MissingTopics } from './missing-topics.js';
-import { recompressed } from './recompressed.js';
+import { Recompressor } from './recompressor.js';
 import type { SchemaValidator } from './schema-validator.js';
 import type { SequenceCheck } from './sequence-guard.js';
 import { validateTimestamp } from './timestamps.js';
@@ -113,6 +114,7 @@ export class Produce {
   readonly batchSizeMax: number;
   readonly clock: SystemClock;
   readonly recordWork: RecordProcessor;
+  readonly recompressor: Recompressor;
   readonly count: ProduceCounts;
 
   constructor(options: ProduceOptions) {
@@ -125,6 +127,7 @@ export class Produce {
     this.batchSizeMax = options.batchSizeMax;
     this.clock = options.clock;
     this.recordWork = options.recordWork;
+    this.recompressor = new Recompressor(options.recordWork);
     this.count = options.count;
   }
 
@@ -133,7 +136,7 @@ export class Produce {
     runToEnd(this.startStepwise(request, done));
   }
 
-  /** Like `start`, but may pause between entries. The caller must keep the batches valid, and start no later request meanwhile. */
+  /** Like `start`, but may pause. The caller must keep the batches valid, and start no later request meanwhile. */
   startStepwise(request: ProduceRequest, done: (results: readonly ProduceResult[]) => void): Stepwise {
     return new PendingProduce(this, request, inRequest(done)).start();
   }
@@ -168,6 +171,8 @@ class PendingProduce implements Deadline {
   #recordsLatency = false;
   #tick: number | undefined;
   readonly #expansion = new ExpansionBudget();
+  /** Set while `start` is starting an entry. It collects the entry's recompression, which `start` then runs in steps. */
+  #recompressions: Stepwise[] | undefined;
 
   constructor(operation: Produce, request: ProduceRequest, done: (results: readonly ProduceResult[]) => void) {
     this.#operation = operation;
@@ -192,7 +197,11 @@ class PendingProduce implements Deadline {
     for (let index = 0; index < entries.length; index++) {
       // One entry can take milliseconds, if the topic's rules require its records to be read.
       if (index > 0) yield;
+      const recompressions: Stepwise[] = [];
+      this.#recompressions = recompressions;
       this.#startEntry(index, entries[index] as ProduceEntry);
+      this.#recompressions = undefined;
+      for (const steps of recompressions) yield* steps;
     }
     if (this.#pendingCount > 0) this.#tick = this.#operation.deadlines.add(this.#request.timeoutMs, this);
   }
@@ -319,10 +328,23 @@ class PendingProduce implements Deadline {
   }
 
   #store(index: number, routed: RoutedPartition, batch: Uint8Array): void {
-    const stored = this.#compressed(routed, batch);
-    if (!stored.ok) this.#complete(index, stored);
-    else if (this.#mustQueue(routed)) this.#verify(index, routed, stored.value);
-    else this.#send(index, routed, stored.value);
+    const { compression } = routed.topic.rules;
+    if (compression === undefined || this.#request.asImport !== undefined) this.#verifyOrSend(index, routed, batch);
+    else if (this.#recompressions !== undefined) this.#recompressions.push(this.#recompress(index, routed, batch, compression));
+    // The entry has waited, for example for a leader. It cannot pause now, because later batches would overtake it.
+    else runToEnd(this.#recompress(index, routed, batch, compression));
+  }
+
+  *#recompress(index: number, routed: RoutedPartition, batch: Uint8Array, compression: TopicCompression): Stepwise {
+    const stored = yield* this.#operation.recompressor.recompress(batch, compression);
+    // Recompression can make the batch larger.
+    const failure = stored.ok ? this.#checkSize(routed, stored.value) : stored.error;
+    if (this.#endWait(index, failure) && stored.ok) this.#verifyOrSend(index, routed, stored.value);
+  }
+
+  #verifyOrSend(index: number, routed: RoutedPartition, batch: Uint8Array): void {
+    if (this.#mustQueue(routed)) this.#verify(index, routed, batch);
+    else this.#send(index, routed, batch);
   }
 
   /** A leader on another node verifies for itself. */
@@ -342,15 +364,6 @@ class PendingProduce implements Deadline {
     const handle = this.#operation.verifications.add(source, { routed, claim, baseSequence, batch, release });
     if (handle === undefined) this.#complete(index, failed({ error: 'overloaded' }));
     else this.#setCancelHandle(index, handle);
-  }
-
-  #compressed(routed: RoutedPartition, batch: Uint8Array): Result<Uint8Array, Failure> {
-    const { compression } = routed.topic.rules;
-    if (compression === undefined || this.#request.asImport !== undefined) return ok(batch);
-    const stored = recompressed(batch, compression, this.#operation.recordWork);
-    // Recompression can make the batch larger.
-    const sizeError = stored.ok ? this.#checkSize(routed, stored.value) : undefined;
-    return sizeError === undefined ? stored : failed(sizeError);
   }
 
   #checkSize({ topic }: RoutedPartition, batch: Uint8Array): Failure | undefined {

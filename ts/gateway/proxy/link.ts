@@ -1,3 +1,4 @@
+import { stackOfContained } from '../../model/assert.js';
 import type { ClusterNode } from '../../model/cluster.js';
 import type { ClusterWatch } from '../../model/ports.js';
 import { dialPeer } from '../../peer/dial.js';
@@ -41,7 +42,9 @@ export class Link {
   constructor(node: ClusterNode, shard: number, queueLimits: CallLimits, ports: LinkPorts) {
     this.node = node;
     this.port = new RemoteShard(ports.deadlines);
-    this.calls = new ShardCalls(this.port, queueLimits);
+    this.calls = new ShardCalls(this.port, queueLimits, (error) =>
+      ports.log.error?.({ nodeId: node.nodeId, error: stackOfContained(error) }, 'a call to another node failed because of a bug'),
+    );
     this.#shard = shard;
     this.#ports = ports;
   }

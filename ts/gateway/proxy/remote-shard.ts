@@ -246,10 +246,11 @@ export class RemoteShard implements RemoteShardPort {
     const call: PendingCall = { handle, method: method.method, request: method, size, done: done as Done<unknown> };
     if (!this.#fits(call, connection.window)) return 'full';
     const id = ++this.#lastId;
+    // The call is sent first, so that it takes no part of the window if encoding it throws.
+    connection.send({ kind: 'call', id, target, ...method }, batches);
     this.#pending.set(id, call);
     this.#inFlightSize[poolOf(call)] += size;
     if (isLongPoll(method)) this.#longPollsCount += 1;
-    connection.send({ kind: 'call', id, target, ...method }, batches);
     return 'accepted';
   }
 

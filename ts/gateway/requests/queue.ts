@@ -3,7 +3,7 @@ import { failed, ok, type Result } from '../../model/result.js';
 import { nodePrincipalName, type Principal } from '../../model/security/principal.js';
 import { advance, isStepwise, runToEnd, type Stepwise } from '../../model/stepwise.js';
 import type { ClientMeter } from '../quotas/client-meter.js';
-import { type RequestScheduler, type RequestSettings, senderOf, smallElementsMax } from './scheduler.js';
+import { type RequestScheduler, type RequestSettings, senderOf, smallElementsMax, turnMs } from './scheduler.js';
 
 /** A Kafka or WebSocket connection, or one HTTP request. */
 export interface RequestSource {
@@ -77,6 +77,8 @@ const serialPauseMsMax = 250;
 const subscribedPartitionSize = 128;
 type Done<T> = (result: Result<T, Failure>) => void;
 const copyOverhead = 512;
+/** The most bytes of one read in `readInTurn`. They can hold 1,000 messages, and count as a whole turn. */
+const pacedSizeMax = 8 << 10;
 
 /** The queue whose request is executing right now, and the time up to which that request's CPU time has been recorded. */
 let running: RequestQueue | undefined;
@@ -95,6 +97,8 @@ export class RequestQueue {
   #isPaused = false;
   #cancelTimer: (() => void) | undefined;
   #onEmpty: (() => void) | undefined;
+  /** Set if the source gets its back-pressure from `readInTurn`. */
+  #isPaced = false;
   /** The functions that end the running serial operations. An exception calls them, so that the sender's next operation can start. */
   #serialEnds: Set<() => void> | undefined;
 
@@ -107,23 +111,49 @@ export class RequestQueue {
     return senderOf(this.#source.principal);
   }
 
-  /** Without a buffer, `bytes` is valid only during the call. A small request then starts at once, which avoids a copy. */
+  /**
+   * Without a buffer, `bytes` is valid only during the call, and a request that waits is copied. To bound those copies, it waits for
+   * a turn only if its source is paced and it fits in one read.
+   */
   submit(bytes: Uint8Array, buffer?: ReceiveBuffer): void {
     const release = buffer && (() => buffer.release());
     const request: QueuedRequest = { bytes, release, buffer, isCopy: false, isLarge: false, decoded: undefined };
     this.#queued.push(request);
     if (this.#state === 'closed') this.close();
     else if (this.#state === 'ready' && !this.#isPaused && this.#queued.length === 1) {
-      if (buffer === undefined || this.#scheduler.mayRunNow(this.#sender)) this.#advance();
+      const canWait = buffer !== undefined || (this.#isPaced && bytes.length <= pacedSizeMax);
+      if (!canWait || this.#scheduler.mayRunNow(this.#sender)) this.#advance();
       else this.#awaitTurn('last');
     }
     if (this.#queued.length > 0 && (buffer === undefined || this.#state === 'throttled')) this.#copy(request);
   }
 
-  /** Calls back once all submitted requests have started. */
+  /** Calls back once all submitted requests have started or were dropped. It replaces an earlier callback that still waits. */
   whenEmpty(callback: () => void): void {
-    if (this.#queued.length === 0 && !this.#isPaused) callback();
-    else this.#onEmpty ??= callback;
+    if (this.#isEmpty) callback();
+    else this.#onEmpty = callback;
+  }
+
+  get #isEmpty(): boolean {
+    return this.#state === 'closed' || (this.#queued.length === 0 && !this.#isPaused);
+  }
+
+  #reportEmpty(): void {
+    const callback = this.#onEmpty;
+    this.#onEmpty = undefined;
+    callback?.();
+  }
+
+  /**
+   * Back-pressure for a source without receive buffers. Calls `read` in the sender's turn, once its earlier requests have started.
+   * `read` passes on at most `sizeMax` bytes of input, and returns how many.
+   */
+  readInTurn(read: (sizeMax: number) => number): void {
+    this.#isPaced = true;
+    this.runInTurn(() => {
+      if (this.#isEmpty) this.#scheduler.spend((turnMs * read(pacedSizeMax)) / pacedSizeMax);
+      else this.#onEmpty ??= () => this.readInTurn(read);
+    });
   }
 
   resume(): void {
@@ -135,6 +165,8 @@ export class RequestQueue {
     this.#state = 'closed';
     this.#cancelTimer?.();
     for (const request of this.#queued.splice(0)) finish(request);
+    // The callback is deferred, so that the caller can still send its last error.
+    if (this.#onEmpty !== undefined) queueMicrotask(() => this.#reportEmpty());
   }
 
   #awaitTurn(place: 'first' | 'last'): void {
@@ -238,7 +270,7 @@ export class RequestQueue {
     }
     if (this.#state !== 'ready' || this.#isPaused) return;
     if (this.#queued.length > 0) this.#awaitTurn('last');
-    else this.#onEmpty?.();
+    else this.#reportEmpty();
   }
 
   /** Runs a handler that is a generator. It pauses only if the request's bytes can be kept until a later turn. */

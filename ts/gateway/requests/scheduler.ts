@@ -53,7 +53,7 @@ export interface SchedulerPorts {
 /** A request with at most this many elements never counts against `quota.request.element.rate`. */
 export const smallElementsMax = 1000;
 const elementsPerPartition = 8;
-const turnMs = 1;
+export const turnMs = 1;
 /** Below the 30 s after which most clients give up on a request. */
 const throttleMsMax = 20_000;
 /** An idle sender may use this much of its element quota at once. A tool that describes all groups sends several large requests. */

@@ -47,13 +47,17 @@ const remainingBudgetDivisor = 16;
  */
 const progressSizeMin = 64 << 10;
 
-/** A connection's quota of bytes to read. */
+/** A connection's quotas of bytes to read, and of time to filter records. */
 export interface PushQuota {
   /** The most bytes for one push. Infinite if the connection has no such quota. */
   readonly pushSizeMax: number;
-  /** After this has returned false, the connection's `onWritable` is called when pushes may continue. */
-  mayPush(): boolean;
+  /**
+   * After this has returned false, the connection's `onWritable` is called when pushes may continue. A filtered push also needs
+   * time left in `request_percentage`.
+   */
+  mayPush(isFiltered?: boolean): boolean;
   chargeSent(size: number): void;
+  chargeFiltering?(durationMs: number): void;
 }
 
 export interface FlowOwner {

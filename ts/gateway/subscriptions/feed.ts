@@ -45,6 +45,8 @@ export interface FeedMember extends LiveReader {
   canAccept(size: number): boolean;
   /** Sends selected records to a live reader. Returns false if its credit, quota or socket does not allow that. */
   pushSelected(pushes: readonly Batches[]): boolean;
+  /** Charges the reader's share of the time for matching records to its client's `request_percentage`. */
+  chargeFiltering(durationMs: number): void;
   advance(): void;
   fail(failure: Failure): void;
 }

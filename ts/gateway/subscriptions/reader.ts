@@ -270,7 +270,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   /** Takes the next possible step. If the reader is blocked, whatever unblocks it calls this again. */
   advance(): void {
     if (this.#state !== 'idle' || !this.subscription.isStarted || this.flow.isClosed || this.flow.isBlocked) return;
-    if (this.flow.quota?.mayPush() === false) return;
+    if (!this.#mayPush()) return;
     if (this.subscription.credit <= 0) this.subscription.onStarved();
     else if (this.#feed.mustWait(this)) this.#feed.waitFor(this);
     else if (this.#next >= this.#feed.next) {
@@ -298,6 +298,14 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     );
   }
 
+  #mayPush(): boolean {
+    return this.flow.quota?.mayPush(this.selection !== undefined) !== false;
+  }
+
+  chargeFiltering(durationMs: number): void {
+    this.flow.quota?.chargeFiltering?.(durationMs);
+  }
+
   get #quotaSizeMax(): number {
     return this.flow.quota?.pushSizeMax ?? Number.POSITIVE_INFINITY;
   }
@@ -305,7 +313,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   renew(unused: number, size: number): number {
     const { subscription } = this;
     subscription.credit += unused;
-    if (subscription.credit < size || this.flow.quota?.mayPush() === false) return 0;
+    if (subscription.credit < size || !this.#mayPush()) return 0;
     const ahead = Math.min(subscription.credit, this.aheadMax);
     if (ahead > size && this.#grant(ahead * frameFactorMax)) return this.#deductAdvanceCredit(ahead, size);
     // If the shared budget is low, it may still cover this one publish.
@@ -351,7 +359,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
 
   canAccept(size: number): boolean {
     const hasCredit = this.subscription.credit >= (this.selection?.isLatest === true ? 1 : size);
-    return hasCredit && !this.flow.isBlocked && this.flow.quota?.mayPush() !== false;
+    return hasCredit && !this.flow.isBlocked && this.#mayPush();
   }
 
   pushSelected(pushes: readonly Batches[]): boolean {
@@ -397,7 +405,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   }
 
   sizeWanted(): number {
-    return this.subscription.credit > 0 && this.flow.quota?.mayPush() !== false ? this.#sizeAllowed + frameOverhead : 0;
+    return this.subscription.credit > 0 && this.#mayPush() ? this.#sizeAllowed + frameOverhead : 0;
   }
 
   /**

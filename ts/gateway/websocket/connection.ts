@@ -185,6 +185,10 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     this.#requests.whenEmpty(callback);
   }
 
+  readInTurn(read: (sizeMax: number) => number): void {
+    this.#requests.readInTurn(read);
+  }
+
   #reportSlowPathState(): void {
     this.#socket.fastPath?.setSlowPathState(this.#session.slowPathState);
   }

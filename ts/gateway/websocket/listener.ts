@@ -4,6 +4,7 @@ import type { Frame } from '../frame.js';
 import type { AdmissionResult } from '../http/admission.js';
 import type { HttpRequest, HttpResponse, HttpServer } from '../http/message.js';
 import type { NetCounters } from '../kafka/server.js';
+import type { TokenBucket } from '../quotas/token-bucket.js';
 import type { ReceiveBuffer } from '../requests/queue.js';
 import type { GatewayListenerSettings } from '../settings.js';
 import { type ClientAddresses, tooManyFromAddress } from '../sockets/client-addresses.js';
@@ -50,6 +51,8 @@ export interface WebSocketListenerPorts {
   serve(request: HttpRequest): HttpResponse | Promise<HttpResponse>;
   /** Called when a body has become large. Resolves with the response if the request will be rejected whatever its body is. */
   screen?(head: Omit<HttpRequest, 'body'>): Promise<HttpResponse | undefined>;
+  /** The client's `quota.request.element.rate`, by its address. Rejected HTTP bodies are charged to it. */
+  elementQuotaOf(client: ClientTransport): Pick<TokenBucket, 'charge' | 'debtMs'>;
   rejected(rejection: Rejection): void;
   /** Counts a rejection that the caller logs itself. */
   countRejection(by: Rejection['by']): void;
@@ -72,6 +75,8 @@ export interface SocketEvents {
   onMessage(bytes: Uint8Array, isBinary: boolean, buffer?: ReceiveBuffer): void;
   /** Calls back once the messages so far have been handled. */
   afterMessages(callback: () => void): void;
+  /** See `RequestQueue.readInTurn`. */
+  readInTurn(read: (sizeMax: number) => number): void;
   /** Called when the socket has accepted some buffered data. */
   onDrain(): void;
   /** Called when the socket did not accept all of a write. */

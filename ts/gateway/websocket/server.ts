@@ -4,9 +4,9 @@ import type { ClientTransport } from '../../model/listeners.js';
 import type { CopyInto } from '../../model/ports.js';
 import { failed, ok, type Result } from '../../model/result.js';
 import { type Frame, frameOf } from '../frame.js';
-import type { RelayedClient, RelayedClients } from '../http/relayed-clients.js';
+import type { RelayedClients } from '../http/relayed-clients.js';
 import { HttpDispatcher, socketErrorMessage } from '../http/server.js';
-import { headersOf, UwsExchange } from '../http/uws-exchange.js';
+import { type Client, headersOf, UwsExchange } from '../http/uws-exchange.js';
 import type { Socket } from './connection.js';
 import { Joiner } from './joiner.js';
 import {
@@ -27,9 +27,6 @@ import {
 // - `send` first flushes anything published earlier.
 // - `maxBackpressure: 0` drops nothing.
 // - Closing the app while a socket is inside a callback is safe only after the callbacks of all sockets have run.
-
-/** `input` is absent if the client is connected to the library directly. */
-type Client = Pick<RelayedClient, 'transport'> & Partial<RelayedClient>;
 
 interface UserData {
   readonly client: Client;
@@ -59,9 +56,11 @@ class UwsSocket implements Socket {
   }
 
   onClosed(): void {
+    const { events } = this;
     this.#ws = undefined;
-    this.events?.onClosed();
     this.events = undefined;
+    // The library reports a Close frame at once, while the messages before it may still be waiting for their turn.
+    events?.afterMessages(() => events.onClosed());
   }
 
   /** Always false, because the library needs each frame in one buffer. */
@@ -159,7 +158,7 @@ export class UwsServer implements WebSocketListener {
     this.#app = library.App();
     if (servesWebSockets) this.#acceptWebSockets();
     this.#app.any('/*', (response, request) =>
-      this.#withClient(response, ({ transport }) => this.#http.dispatch(new UwsExchange(response, request, transport))),
+      this.#withClient(response, (client) => this.#http.dispatch(new UwsExchange(response, request, client))),
     );
   }
 
@@ -259,7 +258,7 @@ export class UwsServer implements WebSocketListener {
 
   #upgrade(response: uws.HttpResponse, request: uws.HttpRequest, context: uws.us_socket_context_t, peer: Client): void {
     if (this.#http.isDraining) {
-      this.#http.dispatch(new UwsExchange(response, request, peer.transport));
+      this.#http.dispatch(new UwsExchange(response, request, peer));
       return;
     }
     const header = headersOf(request);
@@ -296,5 +295,7 @@ export class UwsServer implements WebSocketListener {
     socket.events = events;
     ws.getUserData().socket = socket;
     ws.subscribe(keepAliveChannel);
+    // The library delivers all messages that it has read at once, and cannot pause a socket. The relay therefore paces its input.
+    ws.getUserData().client.input?.pace((read) => events.readInTurn(read));
   }
 }

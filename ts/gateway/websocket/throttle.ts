@@ -157,11 +157,13 @@ export class MessageThrottle implements PushQuota {
     return this.quota.meter?.buckets.consumer_byte_rate?.capacity ?? Number.POSITIVE_INFINITY;
   }
 
-  mayPush(): boolean {
+  mayPush(isFiltered = false): boolean {
     if (this.#cancelPause !== undefined) return false;
-    const delayMs = this.quota.meter?.buckets.consumer_byte_rate?.debtMs ?? 0;
+    const buckets = this.quota.meter?.buckets;
+    const quota = isFiltered && (buckets?.request_percentage?.debtMs ?? 0) > 0 ? 'request_percentage' : 'consumer_byte_rate';
+    const delayMs = buckets?.[quota]?.debtMs ?? 0;
     if (delayMs === 0) return true;
-    this.#ports.count.throttled('consumer_byte_rate', delayMs);
+    this.#ports.count.throttled(quota, delayMs);
     this.#cancelPause = this.#ports.clock.after(delayMs, () => this.#resume());
     return false;
   }
@@ -169,6 +171,10 @@ export class MessageThrottle implements PushQuota {
   /** No allowance is needed, because the fast path serves no WebSocket fetch and pushes only what readers have granted. */
   chargeSent(size: number): void {
     this.quota.meter?.buckets.consumer_byte_rate?.charge(size);
+  }
+
+  chargeFiltering(durationMs: number): void {
+    this.quota.meter?.buckets.request_percentage?.charge(durationMs);
   }
 
   #resume(): void {

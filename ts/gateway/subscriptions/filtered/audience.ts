@@ -4,6 +4,7 @@ import type { SparseRecord } from '../../../wire/records/sparse.js';
 import type { Deadline, Deadlines } from '../../deadlines.js';
 import type { FeedMember } from '../feed.js';
 import type { Entry } from './latest-values.js';
+import { bytesPerCost } from './scanner.js';
 import { SelectedRecords, type Selection } from './selection.js';
 
 /** What an audience needs from its feed. */
@@ -33,6 +34,11 @@ interface Selected {
 /** An audience stops collecting when it has more than this many pending latest values per reader. */
 const pendingPerReaderMax = 256;
 
+/** The work of matching and encoding is estimated in units of 100 ns, as in `ScanOptions.visit`. */
+const costPerMs = 10_000;
+/** Readers are charged once each of them owes this much, so that charging costs far less than matching. */
+const chargedCostMin = 500;
+
 const isPresent = (record: SparseRecord | Entry): record is SparseRecord => record.body !== undefined;
 
 /** The live readers of one partition that have the same selection. Their records are collected and encoded once. */
@@ -49,6 +55,8 @@ export class Audience implements Deadline {
   /** The earliest time for the next push. The first reader has just been sent what it had missed. */
   #dueMs: number;
   #tick: number | undefined;
+  /** The estimated cost of the matches that the readers have not been charged for yet. They pay equal shares. */
+  #unchargedCost = 0;
 
   constructor(feed: AudienceFeed, selection: Selection, client: FeedMember['client']) {
     this.#feed = feed;
@@ -67,11 +75,20 @@ export class Audience implements Deadline {
       this.#pendingFrom = record.offset;
       this.#schedule();
     }
+    this.#charge(2 + (record.body?.length ?? 0) / bytesPerCost);
     const countMax = pendingPerReaderMax * this.readers.size;
     if (this.#pending === undefined || this.#pending.push(record) < 2 * countMax || !this.selection.isLatest) return;
     const present = this.#pending.filter(isPresent);
     if (present.length > countMax) this.stopCollecting();
     else this.#pending = present;
+  }
+
+  #charge(cost: number): void {
+    this.#unchargedCost += cost;
+    const share = this.#unchargedCost / this.readers.size;
+    if (share < chargedCostMin) return;
+    this.#unchargedCost = 0;
+    for (const reader of this.readers) reader.chargeFiltering(share / costPerMs);
   }
 
   /**

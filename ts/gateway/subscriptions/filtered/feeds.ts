@@ -12,7 +12,7 @@ import { runSteps, type Steps, type Turns } from './steps.js';
 
 export interface FilteredFeedsOptions {
   readonly records: RecordProcessor;
-  /** Runs the work that serves all subscribers of a partition, and is therefore not charged to any client. */
+  /** Runs the work that serves all subscribers of a partition. Only its matches are charged to clients, by `Audience`. */
   readonly turns: Turns;
   readonly latestValuesSizeMax: number;
   countScanned(size: number): void;

@@ -16,7 +16,7 @@ test.each([1, 1000])('input stops at the limit and loses nothing, with a server 
     client.write(chunk);
     await settle();
   }
-  expect(received).toBe('abcdef');
+  expect(received).toBe('abcd');
   input.lift();
   await settle();
   expect(received).toBe('abcdefghijkl');

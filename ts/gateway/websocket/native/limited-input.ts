@@ -1,38 +1,53 @@
 import type { Duplex } from 'node:stream';
 
-/**
- * Pipes a relayed client's input to the backend server. While a limit is set, it stops reading once that many bytes have passed, so
- * the rest waits in the client's socket. The chunk that reaches the limit still passes whole.
- */
+/** Calls `read` when it may pass on up to `sizeMax` bytes. `read` returns how many it has passed on. */
+type Schedule = (read: (sizeMax: number) => number) => void;
+
+/** Passes a relayed client's input to the backend server. What may not pass yet waits in the client's socket. */
 export class LimitedInput {
   readonly #client: Duplex;
   readonly #server: Duplex;
-  #allowedSize = 0;
-  #isPaused = false;
+  #allowedSize = Number.POSITIVE_INFINITY;
+  #schedule: Schedule = (read) => read(Number.POSITIVE_INFINITY);
+  #isScheduled = false;
 
   constructor(client: Duplex, server: Duplex) {
     this.#client = client;
     this.#server = server;
-    client.pipe(server);
+    client.on('readable', this.#requestRead).once('end', () => server.end());
+    server.on('drain', this.#requestRead);
   }
 
+  /** Stops reading once this many more bytes have passed. */
   limit(size: number): void {
     this.#allowedSize = size;
-    this.#client.on('data', this.#count);
   }
 
   lift(): void {
-    this.#client.off('data', this.#count);
-    if (this.#isPaused) this.#client.pipe(this.#server);
-    this.#isPaused = false;
+    this.#allowedSize = Number.POSITIVE_INFINITY;
+    this.#requestRead();
   }
 
-  readonly #count = ({ length }: Uint8Array): void => {
-    this.#allowedSize -= length;
-    if (this.#allowedSize > 0) return;
-    this.#isPaused = true;
-    // Unpiping resumes a stream that was waiting for its destination and still has a listener, which would discard its data.
-    this.#client.off('data', this.#count);
-    this.#client.unpipe(this.#server);
+  /** From now on, `schedule` decides when input passes, and how much. */
+  pace(schedule: Schedule): void {
+    this.#schedule = schedule;
+  }
+
+  readonly #requestRead = (): void => {
+    if (this.#isScheduled || this.#allowedSize <= 0 || this.#server.writableNeedDrain) return;
+    this.#isScheduled = true;
+    this.#schedule(this.#read);
+  };
+
+  readonly #read = (sizeMax: number): number => {
+    this.#isScheduled = false;
+    const size = Math.min(this.#allowedSize, sizeMax);
+    // Asking for more than the stream holds would return nothing, and enlarge its buffer.
+    const chunk = this.#client.read(size < this.#client.readableLength ? size : undefined) as Buffer | null;
+    if (chunk === null) return 0;
+    this.#allowedSize -= chunk.length;
+    this.#server.write(chunk);
+    queueMicrotask(this.#requestRead);
+    return chunk.length;
   };
 }
