@@ -98,6 +98,9 @@ export class Serving {
   readonly #outdated = new Set<Entry>();
   /** The groups that the current sweep has not reached. */
   readonly #unswept = new Set<Entry>();
+  /** The groups whose tick is due and may compute part of an assignment. */
+  readonly #assigning = new Set<Entry>();
+  readonly #assignment: PacedTask;
   readonly #reassignment: PacedTask;
   readonly #sweep: PacedTask;
   /** Total memory used by all groups. */
@@ -114,6 +117,7 @@ export class Serving {
     const { log, settings, clock } = options;
     this.#options = options;
     this.#jumps = new ClockJumpDetector(this.#now());
+    this.#assignment = new PacedTask(clock, () => this.#tickAssigning());
     this.#reassignment = new PacedTask(clock, () => this.#reassign());
     this.#sweep = new PacedTask(clock, () => this.#sweepSome());
     this.#appender = new Appender(log, encodeRecord, settings.appendSizeMax, options.onFailure);
@@ -216,6 +220,8 @@ export class Serving {
 
   close(): void {
     this.#stopWatching();
+    this.#assignment.cancel();
+    this.#assigning.clear();
     this.#reassignment.cancel();
     this.#outdated.clear();
     this.#sweep.cancel();
@@ -315,6 +321,7 @@ export class Serving {
 
   #forget(entry: Entry): void {
     const { group } = entry;
+    this.#assigning.delete(entry);
     this.#outdated.delete(entry);
     this.#unswept.delete(entry);
     this.#groups.delete(group.groupId);
@@ -348,9 +355,23 @@ export class Serving {
       return;
     }
     for (const entry of this.#groups.values()) {
-      if (nextDeadline(entry.group) <= nowMs) this.#step(entry, { kind: 'tick' });
-      else this.#scheduleCheck(nextDeadline(entry.group));
+      if (nextDeadline(entry.group) > nowMs) this.#scheduleCheck(nextDeadline(entry.group));
+      else if (entry.group.assignmentPause.hasDeferred) this.#assigning.add(entry);
+      else this.#step(entry, { kind: 'tick' });
     }
+    if (this.#assigning.size > 0) this.#assignment.runSoonest();
+  }
+
+  /** Ticks groups for one slice of time. */
+  #tickAssigning(): void {
+    const { clock } = this.#options;
+    const endMs = clock.monotonicMs() + sliceMs;
+    for (const entry of this.#assigning) {
+      this.#assigning.delete(entry);
+      this.#step(entry, { kind: 'tick' });
+      if (clock.monotonicMs() >= endMs) break;
+    }
+    if (this.#assigning.size > 0) this.#assignment.request();
   }
 
   #sweepLater(): void {

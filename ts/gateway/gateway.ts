@@ -1,4 +1,3 @@
-import { networkOf } from '../model/security/host.js';
 import type { MessagePort } from 'node:worker_threads';
 import { createMetricsBuffer, type MetricsBuffer, valuesIn } from '../metrics/buffer.js';
 import type { MetricsRegistry } from '../metrics/registry.js';
@@ -21,6 +20,7 @@ import type {
 } from '../model/ports.js';
 import type { Result } from '../model/result.js';
 import { type AuditLog, noAuditLog } from '../model/security/audit.js';
+import { networkOf } from '../model/security/host.js';
 import { noServices, type ServiceCaller } from '../model/services.js';
 import type { ShareHost } from '../model/share-records.js';
 import type { TransactionCoordinator } from '../model/transactions.js';

@@ -1,6 +1,8 @@
 // Divides partition numbers among the members of a group. The member that has number 3 reads partition 3 of every topic.
 // The `copartitioned` assignor uses this, and so does a Streams instance, to find the tasks that it would inherit from another.
 
+import { isEndOfStep, type Stepwise } from './stepwise.js';
+
 export interface NumberOwner {
   readonly memberId: string;
   /** A name that stays the same across restarts. Members with the same names tend to get the same numbers again. */
@@ -13,10 +15,10 @@ export interface NumberOwner {
  * Returns the owner of each number. Every topic is spread evenly: the members' shares differ by at most one partition. Members
  * keep their numbers as far as that allows. The result does not depend on the order of the arguments.
  */
-export function divideNumbers<Member extends NumberOwner>(
+export function* divideNumbers<Member extends NumberOwner>(
   members: readonly Member[],
   partitionCounts: readonly number[],
-): readonly Member[] {
+): Stepwise<readonly Member[]> {
   if (members.length === 0) return [];
   const ordered = [...members].sort((a, b) => (a.memberId < b.memberId ? -1 : 1));
   const ends = [...new Set(partitionCounts)].sort((a, b) => a - b);
@@ -29,7 +31,7 @@ export function divideNumbers<Member extends NumberOwner>(
   for (const end of ends) {
     const numbers = actual.extendTo(end);
     preferred.extendTo(end);
-    for (const number of numbers) preferred.giveToHighestScore(number);
+    yield* preferred.giveToHighestScores(numbers);
     const counts = [...actual.counts];
     for (const number of numbers)
       if (previous[number] !== undefined) counts[previous[number]] = (counts[previous[number]] ?? 0) + 1;
@@ -37,7 +39,7 @@ export function divideNumbers<Member extends NumberOwner>(
     const rankOf = (number: number) => (preferred.owners[number] === previous[number] ? 0 : 1 + Number(isWanted(number)));
     for (const number of [...numbers].sort((a, b) => rankOf(a) - rankOf(b))) actual.offer(number, previous[number]);
     for (const number of numbers) actual.offer(number, preferred.owners[number]);
-    for (const number of numbers) actual.giveToHighestScore(number);
+    yield* actual.giveToHighestScores(numbers);
   }
   return actual.owners.map((index) => ordered[index ?? 0] as Member);
 }
@@ -76,9 +78,17 @@ class Division {
     this.owners[number] = member;
   }
 
+  /** Gives out the numbers that have no owner. Scoring 32 members counts as one item of a step. */
+  *giveToHighestScores(numbers: readonly number[]): Stepwise {
+    for (const number of numbers) {
+      if (this.owners[number] !== undefined) continue;
+      this.#giveToHighestScore(number);
+      if (isEndOfStep(Math.ceil(Math.min(this.#seeds.length, candidatesMax) / 32))) yield;
+    }
+  }
+
   /** Rendezvous hashing among the members that lack their share. In a large group, the number selects where the search starts. */
-  giveToHighestScore(number: number): void {
-    if (this.owners[number] !== undefined) return;
+  #giveToHighestScore(number: number): void {
     let best = 0;
     let bestScore = -1;
     const count = this.#seeds.length;

@@ -8,17 +8,18 @@ const stepItemsCount = 64;
 /** The items that the running generator has visited, in all of its loops. A small request therefore never yields. */
 let itemsCount = 0;
 
-/** Counts one item. A loop must yield when this returns true. */
-export function isEndOfStep(): boolean {
-  return ++itemsCount % stepItemsCount === 0;
+/** Counts visited items. A loop must yield when this returns true. */
+export function isEndOfStep(count = 1): boolean {
+  itemsCount += count;
+  return itemsCount % stepItemsCount < count;
 }
 
-/** Runs steps until the work ends, or until `mustPause` returns true. */
-export function advance<T>(work: Stepwise<T>, mustPause: () => boolean): IteratorResult<void, T> {
+/** Runs steps until the work ends, or until `mustPause` returns true. It gets the number of items visited in this call. */
+export function advance<T>(work: Stepwise<T>, mustPause: (itemsCount: number) => boolean): IteratorResult<void, T> {
   const outerCount = itemsCount;
   itemsCount = 0;
   let next = work.next();
-  while (!next.done && !mustPause()) next = work.next();
+  while (!next.done && !mustPause(itemsCount)) next = work.next();
   itemsCount = outerCount;
   return next;
 }

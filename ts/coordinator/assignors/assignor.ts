@@ -1,4 +1,5 @@
 import type { TopicId } from '../../model/ids.js';
+import type { Stepwise } from '../../model/stepwise.js';
 
 /** Partition numbers by topic. Each list is ascending and not empty. */
 export type Assignment = ReadonlyMap<TopicId, readonly number[]>;
@@ -20,4 +21,4 @@ export interface AssignorMember {
 export type Assignor = (
   members: readonly AssignorMember[],
   partitionCounts: ReadonlyMap<TopicId, number>,
-) => ReadonlyMap<string, Assignment>;
+) => Stepwise<ReadonlyMap<string, Assignment>>;

@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { TopicId } from '../../model/ids.js';
+import { runToEnd } from '../../model/stepwise.js';
 import type { Assignment, Assignor, AssignorMember } from './assignor.js';
 import { assignRange } from './range.js';
 import { assignShared } from './share.js';
@@ -25,7 +26,7 @@ function namesOf(assignment: Assignment): readonly string[] {
 
 /** The group with its new targets as the members' assignments. */
 function assigned(assign: Assignor, { members, counts }: Group): Group {
-  const targets = assign(members, counts);
+  const targets = runToEnd(assign(members, counts));
   expect(targets.size).toBe(members.length);
   return { counts, members: members.map((each) => ({ ...each, assignment: targets.get(each.memberId) as Assignment })) };
 }
@@ -104,7 +105,7 @@ describe.each([
   test('assigning an unchanged group again returns the same objects', () => {
     forAll(name === 'share' ? groups('alike') : anyGroup, (group) => {
       const { members, counts } = assigned(assign, group);
-      const targets = assign(members, counts);
+      const targets = runToEnd(assign(members, counts));
       for (const { memberId, assignment } of members) expect(targets.get(memberId)).toBe(assignment);
     });
   });

@@ -1,5 +1,6 @@
 import type { PartitionName } from '../../model/assignment.js';
 import type { TopicId } from '../../model/ids.js';
+import { isEndOfStep, type Stepwise } from '../../model/stepwise.js';
 import type { AssignorMember } from './assignor.js';
 
 /** All topics that have the same subscribers. A group whose members subscribe alike has a single pool. */
@@ -16,8 +17,11 @@ export const compareText = (a: string, b: string): number => (a < b ? -1 : Numbe
 export const byMemberId = (a: AssignorMember, b: AssignorMember): number => compareText(a.memberId, b.memberId);
 
 /** Divides the subscribed topics into pools. Those with the fewest subscribers come first. */
-export function poolsOf(members: readonly AssignorMember[], partitionCounts: ReadonlyMap<TopicId, number>): readonly Pool[] {
-  const { alike, subscriptionsOf } = indexSubscriptions(members);
+export function* poolsOf(
+  members: readonly AssignorMember[],
+  partitionCounts: ReadonlyMap<TopicId, number>,
+): Stepwise<readonly Pool[]> {
+  const { alike, subscriptionsOf } = yield* indexSubscriptions(members);
   const pools = new Map<string, Pool>();
   const places = new Map<TopicId, Place>();
   for (const [topicId, subscriptions] of [...subscriptionsOf].sort(([a], [b]) => compareText(a, b))) {
@@ -25,12 +29,16 @@ export function poolsOf(members: readonly AssignorMember[], partitionCounts: Rea
     if (count === 0) continue;
     const key = subscriptions.join();
     const pool = pools.get(key) ?? emptyPool(subscriptions.flatMap((index) => alike[index] ?? []));
+    if (isEndOfStep(pools.has(key) ? subscriptions.length : pool.subscribers.size)) yield;
     pools.set(key, pool);
     places.set(topicId, { pool, first: pool.partitions.length, count });
     pool.topics.set(topicId, count);
     for (let partition = 0; partition < count; partition++) pool.partitions.push({ topicId, partition });
   }
-  for (const member of members) addPrevious(member, places);
+  for (const member of members) {
+    addPrevious(member, places);
+    if (isEndOfStep(member.assignment.size)) yield;
+  }
   return [...pools.values()].sort((a, b) => a.subscribers.size - b.subscribers.size);
 }
 
@@ -42,12 +50,14 @@ interface Place {
 }
 
 /** Groups the members that share a `topics` array, and lists for each topic the indexes of the groups that subscribe to it. */
-function indexSubscriptions(members: readonly AssignorMember[]) {
+function* indexSubscriptions(members: readonly AssignorMember[]) {
   const byArray = new Map<readonly TopicId[], AssignorMember[]>();
   for (const member of members) appendTo(byArray, member.topics, member);
   const subscriptionsOf = new Map<TopicId, number[]>();
-  for (const [index, topics] of [...byArray.keys()].entries())
+  for (const [index, topics] of [...byArray.keys()].entries()) {
     for (const topicId of topics) appendTo(subscriptionsOf, topicId, index);
+    if (isEndOfStep(topics.length)) yield;
+  }
   return { alike: [...byArray.values()], subscriptionsOf };
 }
 

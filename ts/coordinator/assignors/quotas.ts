@@ -1,6 +1,8 @@
 // Decides how many partitions of each pool each subscriber gets. Working on counts first means that a partition moves only if
 // its owner's final count is lower than before, however many steps the balancing took.
 
+import { isEndOfStep, type Stepwise } from '../../model/stepwise.js';
+
 /** The number of partitions that a member has in all pools. */
 export interface Load {
   count: number;
@@ -29,8 +31,11 @@ const visitsMax = 200_000;
  * Changes the counts, which start at the previous ones, until all partitions are given out and no member could pass one to a
  * subscriber that has at least two fewer.
  */
-export function balance(pools: readonly PoolQuotas[]): void {
-  for (const { partitionsCount, quotas } of pools) fill(quotas, partitionsCount - sumOf(quotas), () => false);
+export function* balance(pools: readonly PoolQuotas[]): Stepwise {
+  for (const { partitionsCount, quotas } of pools) {
+    fill(quotas, partitionsCount - sumOf(quotas), () => false);
+    if (isEndOfStep(quotas.length)) yield;
+  }
   let visits = 0;
   for (let isBalanced = false; !isBalanced && visits < visitsMax; ) {
     isBalanced = true;
@@ -39,6 +44,7 @@ export function balance(pools: readonly PoolQuotas[]): void {
       if (isEven(pool)) continue;
       refill(pool);
       isBalanced = false;
+      if (isEndOfStep(pool.quotas.length)) yield;
     }
   }
 }

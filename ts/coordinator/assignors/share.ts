@@ -7,9 +7,9 @@ import { uniformTargets } from './uniform.js';
  * The assignor of share groups, which Kafka calls `simple`. It assigns like `uniform`, and then lets each member that got no
  * partition share one. Partitions are therefore shared only where members outnumber them.
  */
-export const assignShared: Assignor = (members, partitionCounts) => {
-  const pools = poolsOf(members, partitionCounts);
-  const targets = uniformTargets(members, pools);
+export const assignShared: Assignor = function* (members, partitionCounts) {
+  const pools = yield* poolsOf(members, partitionCounts);
+  const targets = yield* uniformTargets(members, pools);
   for (const [pool, sharers] of sharersByPool(pools, targets)) share(pool, sharers.sort(byMemberId), targets);
   return targets.finish();
 };

@@ -1,4 +1,5 @@
 import { assert } from '../../model/assert.js';
+import { isEndOfStep, mapNested, mapStepwise, type Stepwise } from '../../model/stepwise.js';
 import type { Assignor, AssignorMember } from './assignor.js';
 import { type Pool, poolsOf } from './pools.js';
 import { balance, type Load, type Quota } from './quotas.js';
@@ -8,8 +9,9 @@ import { Targets } from './targets.js';
  * Kafka's `uniform` assignor: members get equally many partitions as far as their subscriptions allow, and keep the ones that
  * they have. If all members subscribe alike, their counts differ by at most one, and the fewest possible partitions move.
  */
-export const assignUniform: Assignor = (members, partitionCounts) =>
-  uniformTargets(members, poolsOf(members, partitionCounts)).finish();
+export const assignUniform: Assignor = function* (members, partitionCounts) {
+  return (yield* uniformTargets(members, yield* poolsOf(members, partitionCounts))).finish();
+};
 
 interface MemberQuota extends Quota {
   readonly member: AssignorMember;
@@ -17,27 +19,31 @@ interface MemberQuota extends Quota {
   readonly previous: readonly number[];
 }
 
-export function uniformTargets(members: readonly AssignorMember[], pools: readonly Pool[]): Targets {
+export function* uniformTargets(members: readonly AssignorMember[], pools: readonly Pool[]): Stepwise<Targets> {
   const loads = new Map<AssignorMember, Load>();
-  const plans = pools.map((pool) => ({ pool, partitionsCount: pool.partitions.length, quotas: previousQuotas(pool, loads) }));
-  balance(plans);
+  const plans = yield* mapNested(pools, function* (pool) {
+    return { pool, partitionsCount: pool.partitions.length, quotas: yield* previousQuotas(pool, loads) };
+  });
+  yield* balance(plans);
   const targets = new Targets(members);
   for (const { pool, partitionsCount, quotas } of plans) {
     const keepers = keepersOf(quotas, partitionsCount);
     const receivers = receiversOf(quotas);
+    if (isEndOfStep(quotas.length)) yield;
     for (const [index, partition] of pool.partitions.entries()) {
       const owner = keepers[index] ?? receivers.next().value;
       assert(owner !== undefined, 'the quotas of a pool must add up to its partitions');
       targets.add(owner, partition);
+      if (isEndOfStep()) yield;
     }
   }
   return targets;
 }
 
 /** A partition that several members had, as in a share group, counts for the first of them. */
-function previousQuotas({ partitions, subscribers }: Pool, loads: Map<AssignorMember, Load>): readonly MemberQuota[] {
+function previousQuotas({ partitions, subscribers }: Pool, loads: Map<AssignorMember, Load>): Stepwise<readonly MemberQuota[]> {
   const isTaken = new Uint8Array(partitions.length);
-  return Array.from(subscribers, ([member, indexes]) => {
+  return mapStepwise(subscribers, ([member, indexes]) => {
     const previous = indexes.filter((index) => isTaken[index] === 0);
     for (const index of previous) isTaken[index] = 1;
     const load = loads.get(member) ?? { count: 0 };

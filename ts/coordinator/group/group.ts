@@ -1,6 +1,7 @@
 import type { ModernGroupType } from '../../model/group-members.js';
 import type { GroupRejection } from '../../model/group-requests.js';
 import type { Session } from '../modern/session.js';
+import type { RunningAssignment } from '../modern/target.js';
 import { type Member, Members, metadataOf } from './members.js';
 import { PendingIds } from './pending-ids.js';
 import { StoredGroup } from './stored-group.js';
@@ -50,6 +51,8 @@ export interface Group {
   readonly sessions: Map<string, Session>;
   /** No target assignment is computed before `endMs`. `hasDeferred` says that one is due then. */
   readonly assignmentPause: { endMs: number; hasDeferred: boolean };
+  /** The target assignment that continues after the pause, if it was too large for one step. */
+  runningAssignment: RunningAssignment | undefined;
   state: GroupState;
   /** `undefined` if no member has ever joined. */
   protocolType: string | undefined;
@@ -70,6 +73,7 @@ export function newGroup(groupId: string, stored: StoredGroup = new StoredGroup(
     pending: new PendingIds(),
     sessions: new Map(),
     assignmentPause: { endMs: Number.NEGATIVE_INFINITY, hasDeferred: false },
+    runningAssignment: undefined,
     state: { name: 'Empty' },
     protocolType: undefined,
     protocolName: undefined,

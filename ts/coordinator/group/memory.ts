@@ -9,6 +9,8 @@ import { protocolsMemory } from './members.js';
 const emptySize = 1_000;
 /** The size estimates for an offset and a member already include a group ID of up to this many bytes. */
 const groupIdSizeCovered = 128;
+/** Approximate memory that an unfinished assignment keeps for each item that it has visited. */
+const assignmentItemSize = 32;
 
 /**
  * Approximate memory use in bytes. A long group ID counts once per record, because every record's key contains it and loading the
@@ -19,7 +21,8 @@ export function sizeOf(group: Group): number {
   const namesSize = 2 * (groupId.length + protocolType.length + protocolName.length);
   const recordsCount = stored.offsetsCount + stored.pending.count + stored.shares.count + membersCountOf(group);
   const keysSize = recordsCount * Math.max(0, Buffer.byteLength(groupId) - groupIdSizeCovered);
-  return emptySize + namesSize + keysSize + stored.size + members.memory + pending.size;
+  const assignmentSize = assignmentItemSize * (group.runningAssignment?.itemsCount ?? 0);
+  return emptySize + namesSize + keysSize + assignmentSize + stored.size + members.memory + pending.size;
 }
 
 export function addsToGroup(request: GroupRequest, group: Group | undefined): boolean {

@@ -19,6 +19,8 @@ export interface GroupSettings {
   readonly modernMembersMax: Readonly<Record<ModernGroupType, number>>;
   /** Bounds the time of an assignment in a consumer group or a share group. See `assignmentCostOf`. */
   readonly assignmentCostMax: number;
+  /** An assignment gives up the thread once it has visited this many members, topics and partitions. */
+  readonly assignmentItemsMax: number;
   /** Sets the pause after an assignment. A step takes about a microsecond, so one group uses about a fifth of its thread. */
   readonly assignmentStepsPerMs: number;
   /** `group.consumer.migration.policy`: which conversions between classic and consumer groups may happen while they have members. */
@@ -41,6 +43,7 @@ export const groupDefaults: GroupSettings = {
   membersMax: 5_000,
   modernMembersMax: { consumer: 5_000, share: 200 },
   assignmentCostMax: 200_000,
+  assignmentItemsMax: 16_384,
   assignmentStepsPerMs: 200,
   migrationPolicy: 'bidirectional',
   groupSizeMax: 1 << 20,

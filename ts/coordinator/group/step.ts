@@ -68,6 +68,8 @@ export function step(
     endChangedPolls(context, modern);
     downgradeIfPossible(context, modern);
   }
+  // A group that has become a classic one must not use the result if it is converted again.
+  if (group.stored.modern === undefined) group.runningAssignment = undefined;
   return context;
 }
 

@@ -52,7 +52,8 @@ export function serveInTurn(
       const problem =
         elementsCount > elementsMax ? tooManyElements(elementsMax, settings) : measured?.isTooDeep ? tooDeep : undefined;
       const start = async () => {
-        const response = problem === undefined ? await serve(requests) : failureAt(path, { error: 'invalid-request', message: problem });
+        const response =
+          problem === undefined ? await serve(requests) : failureAt(path, { error: 'invalid-request', message: problem });
         if (hasRecords && response.status >= 400 && response.status < 500)
           requests.chargeElements(elementsCount - smallElementsMax);
         resolve(response);

@@ -32,7 +32,8 @@ export class Recompressor {
     const found = this.#work.recompress(batch, needsGzip ? { id: 0, level: 0 } : compression);
     // Pass a corrupt batch through, so that the log rejects it as corrupt. A new CRC would hide the damage.
     if ((!found.ok || needsGzip) && !isIntact(batch)) return ok(batch);
-    if (!found.ok) return failed({ error: 'invalid-batch', message: `the records cannot be recompressed: ${found.error.message}` });
+    if (!found.ok)
+      return failed({ error: 'invalid-batch', message: `the records cannot be recompressed: ${found.error.message}` });
     if (!needsGzip) return found;
     // The caller keeps its own batch valid, so only a decompressed copy takes more memory.
     const size = found.value === batch ? 0 : found.value.length;

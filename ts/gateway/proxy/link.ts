@@ -43,7 +43,10 @@ export class Link {
     this.node = node;
     this.port = new RemoteShard(ports.deadlines);
     this.calls = new ShardCalls(this.port, queueLimits, (error) =>
-      ports.log.error?.({ nodeId: node.nodeId, error: stackOfContained(error) }, 'a call to another node failed because of a bug'),
+      ports.log.error?.(
+        { nodeId: node.nodeId, error: stackOfContained(error) },
+        'a call to another node failed because of a bug',
+      ),
     );
     this.#shard = shard;
     this.#ports = ports;

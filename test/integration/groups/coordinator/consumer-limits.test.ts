@@ -1,4 +1,5 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
+import { Targets } from '../../../../ts/coordinator/assignors/targets.js';
 import { coordinatorDefaults } from '../../../../ts/coordinator/settings.js';
 import type { ConsumerHeartbeat } from '../../../../ts/model/group-members.js';
 import { flushMicrotasks, type Harness, loadedHarness } from './harness.js';
@@ -64,6 +65,48 @@ test('members that join a large group at once share one assignment, which follow
   expect(epochs()).toMatchObject({ state: 'Reconciling', groupEpoch: 101, assignmentEpoch: 101 });
 });
 
+test.each(['uniform', 'range', 'copartitioned'])('a large %s assignment is computed in several steps', (assignor) => {
+  const scenario = withOrders();
+  for (const name of names(5)) scenario.cluster.setTopic(name, 10_000);
+  const added = vi.spyOn(Targets.prototype, 'add');
+  const counts: number[] = [];
+  new ScenarioConsumer(scenario, 'member', { assignor, topics: names(5) }).heartbeat();
+  for (let tick = 0; tick < 10; tick++) {
+    counts.push(added.mock.calls.length);
+    added.mockClear();
+    scenario.advance(20);
+  }
+  added.mockRestore();
+  expect(Math.max(...counts)).toBeLessThanOrEqual(20_000);
+  expect(scenario.group.stored.modern?.targetedCount).toBe(50_000);
+});
+
+test('an assignment whose group changes during a pause is stored for the remaining members, and another follows', () => {
+  const scenario = withOrders();
+  const join = (memberId: string, instanceId?: string) => new ScenarioConsumer(scenario, memberId, { instanceId }).heartbeat();
+  const [leaving, replaced] = [join('leaving'), join('replaced', 'i')];
+  scenario.cluster.setTopic('orders', 30_000);
+  leaving.send({ memberEpoch: -1 });
+  replaced.send({ memberEpoch: -2 });
+  for (const member of [['successor', 'i'], ['new']] as const) join(member[0], member[1]);
+  const counts = () =>
+    ['leaving', 'replaced', 'successor', 'new'].map(
+      (id) => [...(scenario.group.stored.modern?.targetOf(id).values() ?? [])].flat().length,
+    );
+  scenario.advance(20);
+  expect(counts()).toEqual([0, 0, 15_000, 0]);
+  scenario.advance(1_000);
+  expect(counts()).toEqual([0, 0, 15_000, 15_000]);
+});
+
+test('partitions that are added while an assignment is paused are assigned by the next', () => {
+  const scenario = withOrders();
+  new ScenarioConsumer(scenario, 'member').heartbeat();
+  for (const count of [20_000, 20_001]) scenario.cluster.setTopic('orders', count);
+  scenario.advance(1_000);
+  expect(scenario.group.stored.modern?.targetedCount).toBe(20_001);
+});
+
 test('a group whose epoch nears the end of 32 bits takes no more members, and its members can still leave', () => {
   const scenario = withOrders();
   const member = new ScenarioConsumer(scenario, 'member').heartbeat();
@@ -113,6 +156,19 @@ test('a new topic is assigned in slices when that takes long', async () => {
   expect(reassignedCount()).toBe(1);
   clock.advance(1_000);
   expect(reassignedCount()).toBe(10);
+});
+
+test('groups whose assignments are paused continue in slices, and all of them finish', async () => {
+  const { harness, reassignedCount } = await tenGroups();
+  const { clock } = harness;
+  harness.cluster.setTopic('orders', 20_000);
+  clock.monotonicMs = () => ++clock.nowMs;
+  const counts = new Set<number>();
+  for (let ms = 0; ms < 500; ms++) {
+    clock.advance(1);
+    counts.add(reassignedCount());
+  }
+  expect([...counts]).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
 });
 
 test('a new topic is not assigned to more groups than fit in memory', async () => {

@@ -152,8 +152,9 @@ export class RandomConsumers {
     this.server.apply({ kind: 'cluster-changed' });
   }
 
-  /** Makes the group pause after each assignment, as a large one does. */
+  /** Makes the group pause within and after each assignment, as a large one does. */
   #pace(isPaced: boolean): void {
+    this.server.settings.assignmentItemsMax = isPaced ? 1 : Number.POSITIVE_INFINITY;
     this.server.settings.assignmentStepsPerMs = isPaced ? 0.05 : Number.POSITIVE_INFINITY;
   }
 
