@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Deadlines } from '../../../ts/gateway/deadlines.js';
-import { gatherBounded, mapBounded, mapInSteps } from '../../../ts/gateway/operations/map-bounded.js';
+import { gatherBounded, mapBounded, mapBoundedAsync, mapInSteps } from '../../../ts/gateway/operations/map-bounded.js';
 import { inRequest, onPartitions, RequestQueue, watchRequest } from '../../../ts/gateway/requests/queue.js';
 import type { RequestSettings } from '../../../ts/gateway/requests/scheduler.js';
 import { ShareFetch } from '../../../ts/gateway/share/share-fetch.js';
@@ -119,16 +119,29 @@ test.each([
     'mapBounded',
     (items: number[], work: () => number, done: () => void) => mapBounded(items, (_, report) => report(work()), done),
   ],
-])('%s gives up the thread after about a millisecond', (_, map) => {
+])('%s gives up the thread after a fraction of a millisecond', (_, map) => {
   const { clock, connect, turn, turns, events, busyFor } = newThread();
   connect('ann').send('long', 1, () => map(new Array(10_000).fill(0), busyFor(0.01), () => events.push('done')));
   let [turnsCount, last] = [0, [] as string[]];
   for (let sinceMs = 0; turns.length > 0; turnsCount++) {
-    expect(clock.nowMs - sinceMs).toBeLessThan(2);
+    expect(clock.nowMs - sinceMs).toBeLessThan(0.7);
     sinceMs = clock.nowMs;
     last = turn();
   }
   expect([last, turnsCount > 50]).toEqual([['done'], true]);
+});
+
+test('calls that respond in microtasks, whose time is not measured, are limited in number in each turn', async () => {
+  const { connect, turn, turns } = newThread();
+  const counts = [0];
+  connect('ann').send('long', 1, () =>
+    mapBoundedAsync(new Array(1000).fill(0), async () => counts.push((counts.pop() ?? 0) + 1)),
+  );
+  for (await new Promise(setImmediate); turns.length > 0; await new Promise(setImmediate)) {
+    counts.push(0);
+    turn();
+  }
+  expect([Math.max(...counts), counts.reduce((sum, count) => sum + count)]).toEqual([64, 1000]);
 });
 
 test.each([

@@ -303,7 +303,9 @@ test('subscribers share the cost of their matches, and a filter whose client is 
       pushSizeMax: Number.POSITIVE_INFINITY,
       mayPush: (isFiltered = false): boolean => !isFiltered || quota.chargedMs <= allowedMs,
       chargeSent: () => undefined,
-      chargeFiltering: (durationMs: number): void => void (quota.chargedMs += durationMs),
+      chargeFiltering: (durationMs: number): void => {
+        quota.chargedMs += durationMs;
+      },
     };
     harness.subscribe({ quota, keys: { keys: [key], prefixes: ['k'] } });
     return quota;

@@ -35,7 +35,9 @@ export function mapBounded<Item, Output>(
       const index = next++;
       inFlight += 1;
       call(items[index] as Item, (result) => onResult(index, result));
-      if (next >= inFlightMax && mustYield()) return continueLater(startSome);
+      // A call that responds in a microtask does part of its work outside the request, where `mustYield` does not measure it.
+      const endsRound = inFlight > 0 && next % inFlightMax === 0 && next < items.length;
+      if (endsRound || (next >= inFlightMax && mustYield())) return continueLater(startSome);
     }
     isStarting = false;
     if (inFlight === 0) done(results);

@@ -3,7 +3,7 @@
 // Work is counted in elements: one for each item of a list, and one for every 256 bytes that are not records.
 //
 // 1. Requests get about 1 ms of each turn of the event loop. The others wait, and their senders take turns. A long loop over a
-//    request's items or a response's rows continues in a later turn (ts/model/stepwise.ts).
+//    request's items or a response's rows continues in a later turn (ts/model/stepwise.ts), after about 0.25 ms.
 // 2. Some steps, such as decoding and garbage collection, cannot be split. They take time in proportion to the elements, so the
 //    elements are limited. Each request may have 1,000, plus 8 for each partition that its client may describe. Further elements are
 //    charged to the sender's `quota.request.element.rate`, and one request may use 20 s of that quota.
@@ -54,6 +54,8 @@ export interface SchedulerPorts {
 export const smallElementsMax = 1000;
 const elementsPerPartition = 8;
 export const turnMs = 1;
+/** A long request gives up the thread after this time. A produce needs several turns, and may wait for one such slice in each. */
+const sliceMs = 0.25;
 /** Below the 30 s after which most clients give up on a request. */
 const throttleMsMax = 20_000;
 /** An idle sender may use this much of its element quota at once. A tool that describes all groups sends several large requests. */
@@ -90,6 +92,8 @@ export class RequestScheduler {
   readonly #elementQuotas: SharedTable;
   #usedMs = 0;
   #isTurnScheduled = false;
+  /** Set when a request has given up the thread, which ends the steps of this turn. */
+  #hasYielded = false;
 
   constructor(settings: RequestSettings, ports: SchedulerPorts) {
     this.settings = settings;
@@ -105,9 +109,9 @@ export class RequestScheduler {
     return this.settings.elementsMax * responseSizePerElement;
   }
 
-  /** Whether this turn has time left, after a step that has run for `runningMs`. */
+  /** Whether a step that has run for `runningMs` may go on in this turn. */
   hasTime(runningMs = 0): boolean {
-    return this.#usedMs + runningMs < turnMs;
+    return runningMs < sliceMs && this.#usedMs + runningMs < turnMs;
   }
 
   mayRunNow(sender: string): boolean {
@@ -123,6 +127,7 @@ export class RequestScheduler {
   /** A step that continues a request goes first, so that a sender builds one large response at a time. */
   add(sender: string, step: () => void, place: 'first' | 'last'): void {
     const steps = this.#steps.get(sender) ?? [];
+    this.#hasYielded ||= place === 'first';
     if (place === 'first') steps.unshift(step);
     else steps.push(step);
     this.#steps.set(sender, steps);
@@ -148,11 +153,12 @@ export class RequestScheduler {
   }
 
   #runSteps(): void {
+    this.#hasYielded = false;
     for (const [sender, steps] of this.#steps) {
       steps.shift()?.();
       this.#steps.delete(sender);
       if (steps.length > 0) this.#steps.set(sender, steps);
-      if (!this.hasTime()) break;
+      if (this.#hasYielded || !this.hasTime()) break;
     }
   }
 
