@@ -193,14 +193,14 @@ test('throttled requests take bounded memory, and one sender at most half of it'
 });
 
 test("the results that one sender's requests gather are bounded together, and released afterwards", () => {
-  const { connect, events } = newThread({ elementsMax: 2000 });
+  const { connect, turns, events } = newThread({ elementsMax: 2000 });
   const pending: (() => void)[] = [];
   const describe = (user: string, count: number) => {
     const call = (_: unknown, done: (result: string) => void) => pending.push(() => done('x'.repeat(100_000)));
     connect(user).send(user, 1, () => gatherBounded(new Array(count).fill(0), call, () => events.push(`${count} for ${user}`)));
   };
   const finishAll = () => {
-    for (let next = pending.pop(); next !== undefined; next = pending.pop()) next();
+    while (pending.length + turns.length > 0) (pending.pop() ?? turns.shift())?.();
   };
   describe('ann', 1000);
   describe('bob', 10);

@@ -35,7 +35,7 @@ export function mapBounded<Item, Output>(
       const index = next++;
       inFlight += 1;
       call(items[index] as Item, (result) => onResult(index, result));
-      // A call that responds in a microtask does part of its work outside the request, where `mustYield` does not measure it.
+      // `mustYield` does not measure the work that calls do in microtasks, so a turn also ends after a fixed number of them.
       const endsRound = inFlight > 0 && next % inFlightMax === 0 && next < items.length;
       if (endsRound || (next >= inFlightMax && mustYield())) return continueLater(startSome);
     }
