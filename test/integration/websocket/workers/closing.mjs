@@ -43,7 +43,15 @@ if (isMainThread) {
     open: (socket) => {
       socket.follow(1);
       const noop = () => undefined;
-      return { onMessage: noop, afterMessages: noop, onActivity: noop, onDrain: noop, onFull: noop, onClosed: noop };
+      return {
+        onMessage: noop,
+        afterMessages: noop,
+        readInTurn: noop,
+        onActivity: noop,
+        onDrain: noop,
+        onFull: noop,
+        onClosed: noop,
+      };
     },
     hasCapacity: () => true,
     addresses: {
