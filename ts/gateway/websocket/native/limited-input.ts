@@ -34,7 +34,7 @@ export class LimitedInput {
   }
 
   readonly #requestRead = (): void => {
-    if (this.#isScheduled || this.#allowedSize <= 0 || this.#server.writableNeedDrain) return;
+    if (this.#isScheduled || this.#allowedSize <= 0 || !this.#server.writable || this.#server.writableNeedDrain) return;
     this.#isScheduled = true;
     this.#schedule(this.#read);
   };
