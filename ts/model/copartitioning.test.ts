@@ -1,15 +1,12 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { divideNumbers, type NumberOwner } from './copartitioning.js';
-import { runToEnd } from './stepwise.js';
 
 function regroup(names: readonly string[], owners: readonly NumberOwner[], counts: readonly number[]) {
   const numbersOf = (name: string) => owners.flatMap((owner, number) => (owner.name === name ? [number] : []));
-  return runToEnd(
-    divideNumbers(
-      names.map((name) => ({ memberId: name, name, numbers: numbersOf(name) })),
-      counts,
-    ),
+  return divideNumbers(
+    names.map((name) => ({ memberId: name, name, numbers: numbersOf(name) })),
+    counts,
   );
 }
 

@@ -1,7 +1,7 @@
 // Divides partition numbers among the members of a group. The member that has number 3 reads partition 3 of every topic.
 // The `copartitioned` assignor uses this, and so does a Streams instance, to find the tasks that it would inherit from another.
 
-import { isEndOfStep, type Stepwise } from './stepwise.js';
+import { isEndOfStep, runToEnd, type Stepwise } from './stepwise.js';
 
 export interface NumberOwner {
   readonly memberId: string;
@@ -15,7 +15,15 @@ export interface NumberOwner {
  * Returns the owner of each number. Every topic is spread evenly: the members' shares differ by at most one partition. Members
  * keep their numbers as far as that allows. The result does not depend on the order of the arguments.
  */
-export function* divideNumbers<Member extends NumberOwner>(
+export function divideNumbers<Member extends NumberOwner>(
+  members: readonly Member[],
+  partitionCounts: readonly number[],
+): readonly Member[] {
+  return runToEnd(divideNumbersStepwise(members, partitionCounts));
+}
+
+/** `divideNumbers` for a caller that may pause. */
+export function* divideNumbersStepwise<Member extends NumberOwner>(
   members: readonly Member[],
   partitionCounts: readonly number[],
 ): Stepwise<readonly Member[]> {

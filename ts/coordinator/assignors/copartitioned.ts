@@ -1,4 +1,4 @@
-import { divideNumbers } from '../../model/copartitioning.js';
+import { divideNumbersStepwise } from '../../model/copartitioning.js';
 import { isEndOfStep, mapStepwise } from '../../model/stepwise.js';
 import type { Assignor } from './assignor.js';
 import { poolsOf } from './pools.js';
@@ -19,7 +19,7 @@ export const assignCopartitioned: Assignor = function* (members, partitionCounts
       name: names.get(member) ?? '',
       numbers: indexes.flatMap((index) => partitions[index]?.partition ?? []),
     }));
-    const owners = yield* divideNumbers(candidates, [...topics.values()]);
+    const owners = yield* divideNumbersStepwise(candidates, [...topics.values()]);
     for (const name of partitions) {
       if (isEndOfStep()) yield;
       const owner = owners[name.partition];

@@ -1,5 +1,4 @@
 import { divideNumbers, type NumberOwner } from '../../model/copartitioning.js';
-import { runToEnd } from '../../model/stepwise.js';
 import type { GroupStatus } from '../../sdk/node/index.js';
 
 // Instances find each other through the consumer group. Each uses the client id `APPLICATION_ID-INSTANCE_ID@HOST:PORT`.
@@ -30,7 +29,7 @@ export function standbyNumbers(
     if (leaving.memberId === memberId) return depth > 0 ? [...numbers] : [];
     if (depth === replicasCount || numbers.length === 0) return [];
     const others = members.filter((member) => member !== leaving);
-    const owners = runToEnd(divideNumbers(others, partitionCounts));
+    const owners = divideNumbers(others, partitionCounts);
     const after = others.map((member) => ({
       ...member,
       numbers: owners.flatMap((owner, number) => (owner === member ? number : [])),

@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest';
 import { divideNumbers } from '../../model/copartitioning.js';
-import { runToEnd } from '../../model/stepwise.js';
 import { BatchRejectedError, type ConsumerBatch } from '../../sdk/node/index.js';
 import type { DecodedRecord, InputRecord, TopicLimits } from '../contract.js';
 import { Topology } from '../dsl/topology.js';
@@ -56,7 +55,7 @@ test.each([0, 1, 2, 5])(
   'each task has %i standbys if there are enough instances, and one is the heir of its owner',
   (replicas) => {
     const empty = [...'abcd'].map((name) => ({ memberId: name, name, address: '', numbers: [] }));
-    const owners = runToEnd(divideNumbers(empty, [12]));
+    const owners = divideNumbers(empty, [12]);
     const instances = empty.map((each) => ({
       ...each,
       numbers: owners.flatMap((owner, number) => (owner === each ? number : [])),
@@ -66,7 +65,7 @@ test.each([0, 1, 2, 5])(
       expect(holders.map((each) => each.memberId)).not.toContain(memberId);
       expect(holders).toHaveLength(Math.min(replicas, 3));
       const survivors = instances.filter((each) => each.memberId !== memberId);
-      if (replicas > 0) expect(holders).toContain(runToEnd(divideNumbers(survivors, [12]))[number]);
+      if (replicas > 0) expect(holders).toContain(divideNumbers(survivors, [12])[number]);
     }
   },
 );
