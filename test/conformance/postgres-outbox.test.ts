@@ -77,7 +77,7 @@ test('each row becomes one event, in order, although the worker is killed', { ti
   for (const [remainder, topic] of ['outbox.event.order', 'outbox.event.customer'].entries()) {
     const ids = Array.from({ length: rowsCount / 2 }, (_, index) => 2 * index + remainder);
     await expect.poll(async () => (await idsIn(topic)).at(-1), patiently).toBe(ids.at(-1));
-    expect(await committedRecords(client, topic)).toMatchObject(
+    expect(await committedRecords(client, topic)).toEqual(
       ids.map((id) => ({ key: String(id % 7), value: `{"n": ${id}, "total": 0.10}`, headers: { id: String(id) } })),
     );
   }

@@ -46,7 +46,7 @@ export interface SourceConnector<Declared extends Fields = Fields> extends Conne
    * Returns a header with what readers need to know from a record's schemas, such as the scale of a decimal. The worker adds it after the
    * transforms, and only if the converter writes no schema.
    */
-  schemaHeader?(record: SourceRecord): Header;
+  schemaHeader?(record: SourceRecord): Header | undefined;
   /**
    * Runs one task, usually as an async generator that releases its resources in `finally`. The worker asks for the next batch only when it has
    * room for it. If this throws, the task is restarted from its committed offsets. If it returns, the task has finished its work.

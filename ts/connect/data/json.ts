@@ -2,13 +2,14 @@
 
 import { randomUUID } from 'node:crypto';
 import { isRawJson, rawJsonKey, type Schema } from '../api/records.js';
-import { bufferOf, isStruct, textOf } from './values.js';
+import { bufferOf, bytesOf, isStruct, textOf } from './values.js';
 
 /** Matches every long integer value, and text inside a string that looks like one. */
 const longInteger = /(^|[:,[\s])(-?[1-9]\d{15,999})(?=\s*(?:[,}\]]|$))/g;
 const stringOrNumber = /"[^"\\]*(?:\\.[^"\\]*)*"?|-?\d[\d.eE+-]*/g;
 /** Marks an integer that is passed through JSON.parse as a string. Input cannot imitate it, because it is random. */
 const integerMark = randomUUID();
+const nonFiniteNumbers: readonly unknown[] = ['NaN', 'Infinity', '-Infinity'];
 
 /** Parses JSON. Integers that a number cannot hold exactly become bigints. */
 export function parseJson(text: string): unknown {
@@ -59,11 +60,12 @@ export function displayText(value: unknown): string {
   return typeof value === 'string' ? value : stringifyJson(value);
 }
 
-/** Restores what JSON has no type for in a freshly parsed value, in place: bytes, NaN and the infinities. */
+/** Restores what JSON has no type for in a freshly parsed value, in place: bytes, NaN and the infinities. Throws at invalid base64. */
 export function restoreTypes(value: unknown, schema: Schema | undefined): unknown {
   if (schema === undefined || value === null) return value;
-  if (schema.type === 'bytes' && typeof value === 'string') return Buffer.from(value, 'base64');
-  if (schema.type === 'float' || schema.type === 'double') return Number(value);
+  if (schema.type === 'bytes' && typeof value === 'string') return bytesOf(value);
+  if (schema.type === 'float' || schema.type === 'double')
+    return typeof value === 'bigint' || nonFiniteNumbers.includes(value) ? Number(value) : value;
   if (Array.isArray(value)) return value.map((item) => restoreTypes(item, schema.items));
   if (!isStruct(value)) return value;
   if (schema.type === 'map') {

@@ -74,8 +74,8 @@ export class SourceEncoder {
   #withSchemaHeader(record: SourceRecord): SourceRecord {
     const { connector, keyConverter, valueConverter } = this.#attempt.config;
     const { omitsSchema } = record.value === null ? keyConverter : valueConverter;
-    if (!omitsSchema || connector.schemaHeader === undefined) return record;
-    return { ...record, headers: [...(record.headers ?? []), connector.schemaHeader(record)] };
+    const header = omitsSchema ? connector.schemaHeader?.(record) : undefined;
+    return header === undefined ? record : { ...record, headers: [...(record.headers ?? []), header] };
   }
 
   async #prepareTopic(topic: string): Promise<TopicLimits> {

@@ -1,6 +1,6 @@
 import { defineSource } from '../../../api/source.js';
 import { Database, validateWithDatabase } from '../database.js';
-import { encodingsHeaderOf } from '../types/encodings.js';
+import { sourceHeaderOf } from '../types/encodings.js';
 import { sourceFields } from './config.js';
 import { dropPublication } from './publication.js';
 import { dropSlot } from './slot.js';
@@ -34,6 +34,6 @@ export const postgresSource = defineSource({
       }
     },
   },
-  schemaHeader: encodingsHeaderOf,
+  schemaHeader: sourceHeaderOf,
   read: capture,
 });

@@ -3,7 +3,7 @@
 
 import type { Header, Schema, SourceRecord } from '../../../api/records.js';
 import { fieldOf, perSchema, textOf } from '../../../data/values.js';
-import { logical } from './names.js';
+import { logical, nullColumnsParameter } from './names.js';
 
 export const encodingsHeader = '__millrace.encodings';
 
@@ -65,6 +65,19 @@ const headerBySchemas = perSchema((value) =>
 
 export function encodingsHeaderOf({ keySchema = noFields, valueSchema = noFields }: SourceRecord): Header {
   return headerBySchemas(valueSchema)(keySchema);
+}
+
+/**
+ * Returns the header for a record of the source. An empty header tells a sink that the record is a captured row. It is therefore left
+ * out if a transform has replaced the row with something else, such as an outbox event.
+ */
+export function sourceHeaderOf(record: SourceRecord): Header | undefined {
+  const { value, valueSchema } = record;
+  const header = encodingsHeaderOf(record);
+  const isRow = (schema: Schema | undefined) => schema?.parameters?.[nullColumnsParameter] !== undefined;
+  return header.value !== '{}' || value === null || isRow(valueSchema) || isRow(fieldOf(valueSchema, 'after'))
+    ? header
+    : undefined;
 }
 
 /** Caches the last parsed encodings header, because consecutive records nearly always have the same one. */
