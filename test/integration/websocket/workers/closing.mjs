@@ -39,7 +39,7 @@ if (isMainThread) {
     bodySizeMax: 1000,
     bodiesSizeMax: 1000,
     idleMsMax: 60_000,
-    elementQuotaOf: () => ({ charge: noop, debtMs: 0 }),
+    elementQuotaOf: () => ({ charge: () => undefined, debtMs: 0 }),
     admit: () => ({ isAdmitted: true }),
     open: (socket) => {
       socket.follow(1);
