@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url';
 import { configDefaults, defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 
 // One project per kind of test. `npx vitest run FILE` finds the project of any file. The stages of `npm test` select projects
-// by name (ts/tools/stages/table.ts), and table.test.ts checks that every test file belongs to exactly one.
+// by name (tools/stages/table.ts), and table.test.ts checks that every test file belongs to exactly one.
 
 type Options = NonNullable<TestProjectInlineConfiguration['test']>;
 
@@ -16,8 +16,8 @@ const projectsThatDownload = ['conformance', 'packages'];
 
 /** Resolves `@millrace/client` to the SDK's sources, because the examples' tests import it as an application would. */
 const clientPackage = {
-  '@millrace/client/testing': fileURLToPath(new URL('ts/sdk/testing/index.ts', import.meta.url)),
-  '@millrace/client': fileURLToPath(new URL('ts/sdk/node/index.ts', import.meta.url)),
+  '@millrace/client/testing': fileURLToPath(new URL('packages/client/src/testing/index.ts', import.meta.url)),
+  '@millrace/client': fileURLToPath(new URL('packages/client/src/node/index.ts', import.meta.url)),
 };
 
 function project(name: string, include: readonly string[], options: Options = {}): TestProjectInlineConfiguration {

@@ -43,11 +43,11 @@ const may = {
 /** Files and subfolders that may import more than their parent folder. */
 const exceptions = [
   { from: 'ts/cli/(commands/connect|connect/)', also: ['connect'] },
-  { from: 'ts/connect/connectors/s3/', also: ['backup/s3'] },
-  { from: 'ts/console/connect/', also: ['connect'] },
+  { from: 'packages/connect/src/connectors/s3/', also: ['backup/s3'] },
+  { from: 'packages/console/src/connect/', also: ['connect'] },
   { from: 'ts/gateway/(kafka|sockets|websocket/native)/', also: ['native'] },
   { from: 'ts/broker/services/', also: ['sdk', 'services', 'registry', 'mirror', 'backup'] },
-  { from: 'ts/backup/restore/groups\\.', also: ['coordinator'] },
+  { from: 'ts/services/backup/restore/groups\\.', also: ['coordinator'] },
   { from: 'ts/cli/(commands/backup-[a-z]+\\.|backup/)', also: ['backup'] },
   { from: 'ts/gateway/proxy/', also: ['peer'] },
   { from: 'ts/cli/commands/(start|cluster-recover)\\.', also: ['broker'] },
@@ -86,13 +86,13 @@ const rules = [
   },
   {
     name: 'streams-on-the-public-sdk',
-    from: { path: '^ts/streams/' },
+    from: { path: '^packages/streams/src/' },
     to: { path: '^ts/(sdk|model)/', pathNot: '^ts/(sdk/node/index|model/copartitioning)\\.ts$' },
   },
   {
     name: 'connect-on-the-public-sdk',
-    from: { path: '^ts/connect/' },
-    to: { path: '^ts/sdk/', pathNot: '^ts/sdk/(node/index|core/index|core/backoff|registry/node)\\.ts$' },
+    from: { path: '^packages/connect/src/' },
+    to: { path: '^packages/client/src/', pathNot: '^packages/client/src/(node/index|core/index|core/backoff|registry/node)\\.ts$' },
   },
   { name: 'no-cycles', from: {}, to: { circular: true } },
   { name: 'resolvable', from: {}, to: { couldNotResolve: true } },
@@ -111,16 +111,16 @@ const rules = [
   },
   {
     name: 'pure-groups',
-    from: { path: '^ts/coordinator/(assignors|group|modern|records|share)/', pathNot: '\\.test\\.ts$' },
-    to: { path: '^(ts/coordinator/[^/]+$|ts/model/ports\\.|(node:)?(timers|perf_hooks)$)' },
+    from: { path: '^ts/coordinator/groups/(assignors|group|modern|records|share)/', pathNot: '\\.test\\.ts$' },
+    to: { path: '^(ts/coordinator/groups/[^/]+$|ts/model/ports\\.|(node:)?(timers|perf_hooks)$)' },
   },
   {
     name: 'pure-transactions',
-    from: { path: '^ts/transactions/machine/', pathNot: '\\.test\\.ts$' },
-    to: { path: '^(ts/transactions/[^/]+$|ts/coordinator/|(node:)?(timers|perf_hooks)$)' },
+    from: { path: '^ts/coordinator/transactions/machine/', pathNot: '\\.test\\.ts$' },
+    to: { path: '^(ts/coordinator/transactions/[^/]+$|ts/coordinator/groups/|(node:)?(timers|perf_hooks)$)' },
   },
-  { name: 'apis-through-operations', from: { path: '^ts/gateway/.*(apis|messages)/' }, to: { path: '^ts/ring/' } },
-  { name: 'generated-imports', from: { path: '^ts/.*/generated/' }, to: { path: '^ts/', pathNot: '^ts/wire/' } },
+  { name: 'apis-through-operations', from: { path: '^ts/gateway/.*(apis|messages)/' }, to: { path: '^ts/rpc/ring/' } },
+  { name: 'generated-imports', from: { path: '^ts/.*/generated/' }, to: { path: '^ts/', pathNot: '^packages/protocol/src/' } },
 ];
 
 export default {

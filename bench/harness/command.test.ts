@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { command } from '../../ts/cli/commands/bench.js';
+import { command } from '#ts/cli/commands/bench';
 import { scenarios } from '../scenarios/table.js';
 import { parseOptions } from './options.js';
 import { planCases } from './plan.js';

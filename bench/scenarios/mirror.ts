@@ -9,7 +9,7 @@ import type { ChildProcess } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Admin } from '../../ts/sdk/node/index.js';
+import type { Admin } from '@millrace/client';
 import type { Numbers } from '../harness/measurement.js';
 import { meter } from '../harness/meters/processes.js';
 import { type ResourceUsage, usageNumbers } from '../harness/meters/usage.js';

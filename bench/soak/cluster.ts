@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import type { Client } from '../../ts/sdk/node/index.js';
+import type { Client } from '@millrace/client';
 import { startServer } from '../harness/child-server.js';
 import { Cluster, type PlannedNode, planNodes } from '../harness/cluster.js';
 import { millraceProgram, sdk } from '../harness/product.js';

@@ -1,4 +1,4 @@
-import type { Client } from '../../ts/sdk/node/index.js';
+import type { Client } from '@millrace/client';
 import type { SecuredCluster } from './cluster.js';
 
 const topic = 'soak-filler';

@@ -1,4 +1,4 @@
-import type { Client } from '../../ts/sdk/node/index.js';
+import type { Client } from '@millrace/client';
 import { sdk } from '../harness/product.js';
 import { until } from '../load/cluster/until.js';
 import type { SecuredCluster } from './cluster.js';

@@ -1,6 +1,6 @@
 export const summary = 'Stream processing: clicks become sessions and top pages, which a dashboard follows live';
 
-/** @param {import('../../ts/tools/examples/example-run.js').ExampleRun} example */
+/** @param {import('../../tools/examples/example-run.js').ExampleRun} example */
 export async function run(example) {
   const origin = await example.servePage('dashboard.html');
   const gateway = await example.startNode();

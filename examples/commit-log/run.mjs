@@ -3,7 +3,7 @@ import { join } from 'node:path';
 
 export const summary = 'A commit log: a ledger loses its disk, and rebuilds its state from the topic';
 
-/** @param {import('../../ts/tools/examples/example-run.js').ExampleRun} example */
+/** @param {import('../../tools/examples/example-run.js').ExampleRun} example */
 export async function run(example) {
   const ledger = (/** @type {string} */ command) => example.finish(['ledger.mjs', ...command.split(' ')]);
   await example.startNode();

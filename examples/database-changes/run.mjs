@@ -4,7 +4,7 @@ export const summary = 'Change data capture: a page follows a PostgreSQL table l
 
 const read = (/** @type {string} */ file) => readFileSync(new URL(file, import.meta.url), 'utf8');
 
-/** @param {import('../../ts/tools/examples/example-run.js').ExampleRun} example */
+/** @param {import('../../tools/examples/example-run.js').ExampleRun} example */
 export async function run(example) {
   const origin = await example.servePage('stock.html');
   const postgres = await example.startPostgres();

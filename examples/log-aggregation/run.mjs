@@ -1,6 +1,6 @@
 export const summary = 'Log aggregation: a Connect worker collects rotating log files into one topic and one archive';
 
-/** @param {import('../../ts/tools/examples/example-run.js').ExampleRun} example */
+/** @param {import('../../tools/examples/example-run.js').ExampleRun} example */
 export async function run(example) {
   const { directory, millrace } = example;
   const gateway = await example.startNode();

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 export const summary = 'Live data in React: visitors watch a few of 1,000 prices and their own orders, while nodes are killed';
 
-/** @param {import('../../ts/tools/examples/example-run.js').ExampleRun} example */
+/** @param {import('../../tools/examples/example-run.js').ExampleRun} example */
 export async function run(example) {
   await example.bundle('page.tsx');
   const origin = await example.reserveOrigin();
@@ -13,7 +13,7 @@ export async function run(example) {
   await Promise.all([example.untilInterrupted(links), killInTurn(nodes)]);
 }
 
-/** @param {readonly import('../../ts/tools/examples/example-run.js').ExampleNode[]} nodes */
+/** @param {readonly import('../../tools/examples/example-run.js').ExampleNode[]} nodes */
 async function killInTurn(nodes) {
   for (;;) {
     for (const node of nodes) {

@@ -1,6 +1,6 @@
 export const summary = 'Messaging between services: a shop changes its schema while billing keeps running';
 
-/** @param {import('../../ts/tools/examples/example-run.js').ExampleRun} example */
+/** @param {import('../../tools/examples/example-run.js').ExampleRun} example */
 export async function run(example) {
   await example.startNode();
   await example.start('billing', ['billing.mjs']);

@@ -1,6 +1,6 @@
 export const summary = 'Metrics collection: agents send samples, and Streams summarizes them in windows';
 
-/** @param {import('../../ts/tools/examples/example-run.js').ExampleRun} example */
+/** @param {import('../../tools/examples/example-run.js').ExampleRun} example */
 export async function run(example) {
   await example.startNode();
   await example.start('the aggregator', ['aggregator.mjs']);

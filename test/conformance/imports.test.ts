@@ -1,9 +1,9 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
-import { connect } from '../../ts/sdk/node/index.js';
-import { attributeBits } from '../../ts/wire/records/header.js';
-import { abortMarkerAt, emptyBatchAt } from '../../ts/wire/records/import-batches.js';
+import { connect } from '@millrace/client';
+import { attributeBits } from '@millrace/protocol/records/header';
+import { abortMarkerAt, emptyBatchAt } from '@millrace/protocol/records/import-batches';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { batchAt, ImportedLog } from '../support/imports.js';
 import { killAll, startNode } from '../support/node-process.mjs';

@@ -1,8 +1,8 @@
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { connect } from '../../ts/sdk/node/index.js';
-import { BatchHeader } from '../../ts/wire/records/header.js';
+import { connect } from '@millrace/client';
+import { BatchHeader } from '@millrace/protocol/records/header';
 import { newDirectory } from '../support/directory.js';
 import { Client } from '../support/gateway/client.js';
 import { currentMetricsOf, totalOf } from '../support/metrics.js';

@@ -2,7 +2,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { type SaslMechanism, saslMechanisms } from '../../ts/model/security/login-config.js';
+import { type SaslMechanism, saslMechanisms } from '../../ts/model/config/login-config.js';
 import { TestAuthority } from '../support/certificates.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { type Driver, killDrivers } from '../support/driver.mjs';

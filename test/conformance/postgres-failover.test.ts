@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { afterEach, expect, onTestFailed, onTestFinished, test } from 'vitest';
-import { connect } from '../../ts/sdk/node/index.js';
-import { TemporaryPostgres } from '../../ts/tools/temporary-postgres.js';
+import { connect } from '@millrace/client';
+import { TemporaryPostgres } from '../../tools/temporary-postgres.js';
 import { committedRecords, killWorkers, startWorker } from '../support/connect.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { killAll, startNode } from '../support/node-process.mjs';

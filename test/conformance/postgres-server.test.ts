@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { randomLoopbackHost } from '../../ts/tools/temporary-postgres.js';
+import { randomLoopbackHost } from '../../tools/temporary-postgres.js';
 import { TestAuthority } from '../support/certificates.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { TestDatabase } from '../support/postgres/database.js';

@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { type Client, connect } from '../../ts/sdk/node/index.js';
+import { type Client, connect } from '@millrace/client';
 import { committedRecords, killWorkers, type RunningWorker, startWorker, testPlugin } from '../support/connect.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { freeze } from '../support/freeze.js';

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { joinGroup } from '../../ts/wire/kafka/schema/11-join-group.js';
-import { heartbeat } from '../../ts/wire/kafka/schema/12-heartbeat.js';
+import { joinGroup } from '@millrace/protocol/kafka/schema/11-join-group';
+import { heartbeat } from '@millrace/protocol/kafka/schema/12-heartbeat';
 import { type Driver, killDrivers } from '../support/driver.mjs';
 import { killAll, type RunningNode } from '../support/node-process.mjs';
 import { createTopic, newNode } from './kafka-clients.js';

@@ -1,9 +1,9 @@
 import { expect, vi } from 'vitest';
-import type { Entry } from '../../ts/backup/tier/catalog.js';
-import type { TopicId } from '../../ts/model/ids.js';
-import { type Client, connect, text } from '../../ts/sdk/node/index.js';
-import { fetch as kafkaFetch } from '../../ts/wire/kafka/schema/01-fetch.js';
-import { listOffsets } from '../../ts/wire/kafka/schema/02-list-offsets.js';
+import type { Entry } from '../../ts/services/tiering/catalog.js';
+import type { TopicId } from '@millrace/protocol/ids';
+import { type Client, connect, text } from '@millrace/client';
+import { fetch as kafkaFetch } from '@millrace/protocol/kafka/schema/01-fetch';
+import { listOffsets } from '@millrace/protocol/kafka/schema/02-list-offsets';
 import { recordsIn } from '../support/gateway/transactional-batches.js';
 import { eventually, KafkaCluster } from '../support/kafka/cluster.js';
 import { metricsOf, totalOf } from '../support/metrics.js';

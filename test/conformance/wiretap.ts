@@ -1,10 +1,10 @@
 import { createServer, type Server, type Socket } from 'node:net';
-import type { Api } from '../../ts/wire/kafka/api.js';
-import type { Decoded, Fields } from '../../ts/wire/kafka/field.js';
-import { type RequestHeader, readRequestHeader, responseHeaderVersion } from '../../ts/wire/kafka/frames.js';
-import { Reader } from '../../ts/wire/kafka/reader.js';
-import { produce } from '../../ts/wire/kafka/schema/00-produce.js';
-import { fetch } from '../../ts/wire/kafka/schema/01-fetch.js';
+import type { Api } from '@millrace/protocol/kafka/api';
+import type { Decoded, Fields } from '@millrace/protocol/kafka/field';
+import { type RequestHeader, readRequestHeader, responseHeaderVersion } from '@millrace/protocol/kafka/frames';
+import { Reader } from '@millrace/protocol/kafka/reader';
+import { produce } from '@millrace/protocol/kafka/schema/00-produce';
+import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';
 import { FrameStream } from '../support/kafka/frame-stream.js';
 import { connectTo } from '../support/kafka/socket.js';
 import { batchesIn } from './kafka-clients.js';

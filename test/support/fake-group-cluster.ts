@@ -1,8 +1,8 @@
-import type { GroupCluster, TopicSummary } from '../../ts/model/group-cluster.js';
-import { defaultGroupConfig, type GroupConfig } from '../../ts/model/group-config.js';
-import type { TopicId } from '../../ts/model/ids.js';
+import type { GroupCluster, TopicSummary } from '../../ts/model/groups/group-cluster.js';
+import { defaultGroupConfig, type GroupConfig } from '../../ts/model/config/group-config.js';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { Authorizer, TopicView } from '../../ts/model/security/authorizer.js';
-import type { Principal } from '../../ts/model/security/principal.js';
+import type { Principal } from '@millrace/protocol/security/principal';
 
 /** A cluster that tests change directly. It notifies at once, and uses JavaScript's regular expressions. */
 export class FakeGroupCluster implements GroupCluster {

@@ -1,6 +1,6 @@
 import { recordWork } from '../../ts/native/codec.js';
-import { crc32c } from '../../ts/wire/records/crc32c.js';
-import { layout } from '../../ts/wire/records/layout.js';
+import { crc32c } from '@millrace/protocol/records/crc32c';
+import { layout } from '@millrace/protocol/records/layout';
 import { batchOf } from './store.js';
 
 // Batches with a valid CRC that no well-behaved producer would send.

@@ -1,10 +1,10 @@
-import { offset } from '../../ts/model/offset.js';
-import { type Client, type Isolation, text } from '../../ts/sdk/node/index.js';
-import { concatBytes } from '../../ts/wire/concat.js';
-import { produce } from '../../ts/wire/kafka/schema/00-produce.js';
-import { type BatchOptions, BatchPlan } from '../../ts/wire/records/build.js';
-import { crc32c } from '../../ts/wire/records/crc32c.js';
-import { layout } from '../../ts/wire/records/layout.js';
+import { offset } from '@millrace/protocol/offset';
+import { type Client, type Isolation, text } from '@millrace/client';
+import { concatBytes } from '@millrace/common/concat';
+import { produce } from '@millrace/protocol/kafka/schema/00-produce';
+import { type BatchOptions, BatchPlan } from '@millrace/protocol/records/build';
+import { crc32c } from '@millrace/protocol/records/crc32c';
+import { layout } from '@millrace/protocol/records/layout';
 import type { KafkaSocket } from './kafka/socket.js';
 
 /** A batch of one record. */

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { connect } from '../../ts/sdk/node/index.js';
+import { connect } from '@millrace/client';
 import { ProcessCluster } from './cluster-process.mjs';
 import { newDirectory } from './directory.js';
 

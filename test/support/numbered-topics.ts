@@ -1,5 +1,5 @@
 import { expect, vi } from 'vitest';
-import { type Client, connect, text } from '../../ts/sdk/node/index.js';
+import { type Client, connect, text } from '@millrace/client';
 import type { ProcessCluster } from './cluster-process.mjs';
 
 const partitions = 3;

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { Schema, SchemaDefinition, SchemaRegistry, SchemaType } from '../../ts/sdk/registry/node.js';
+import type { Schema, SchemaDefinition, SchemaRegistry, SchemaType } from '@millrace/client/registry';
 
 // One order in all three formats. Each schema refers to another for the price.
 

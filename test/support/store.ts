@@ -1,5 +1,5 @@
-import { assert } from '../../ts/model/assert.js';
-import type { Result } from '../../ts/model/result.js';
+import { assert } from '@millrace/common/assert';
+import type { Result } from '@millrace/common/result';
 import { crc32c } from '../../ts/native/codec.js';
 import type { Failure } from '../../ts/native/failure.js';
 import {
@@ -14,9 +14,9 @@ import {
   type TimestampMatch,
 } from '../../ts/native/log.js';
 import { initialiseRing } from '../../ts/native/ring.js';
-import { allocateRing, ringBytes } from '../../ts/ring/memory.js';
-import { RingWriter } from '../../ts/ring/writer.js';
-import { BatchPlan } from '../../ts/wire/records/build.js';
+import { allocateRing, ringBytes } from '../../ts/rpc/ring/memory.js';
+import { RingWriter } from '../../ts/rpc/ring/writer.js';
+import { BatchPlan } from '@millrace/protocol/records/build';
 
 /** Records every store event. */
 export class EventRecorder implements LogEvents {

@@ -1,4 +1,4 @@
-import { hopping, type Stream, serdes, session, sliding, TestDriver, Topology, tumbling } from '../../ts/streams/index.js';
+import { hopping, type Stream, serdes, session, sliding, TestDriver, Topology, tumbling } from '@millrace/streams';
 
 // Topologies and random inputs that are run through our test driver and through Kafka Streams'. The Java versions of the
 // topologies are in test/conformance/streams/Reference.java.

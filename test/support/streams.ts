@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { afterEach } from 'vitest';
-import { type Client, connect, json } from '../../ts/sdk/node/index.js';
+import { type Client, connect, json } from '@millrace/client';
 import {
   type Application,
   type ApplicationEvent,
@@ -8,7 +8,7 @@ import {
   serdes,
   start,
   Topology,
-} from '../../ts/streams/index.js';
+} from '@millrace/streams';
 import { newDirectory } from './directory.js';
 import { killAll, startNode } from './node-process.mjs';
 import { password, securityOptions } from './security/secured-node.js';

@@ -1,4 +1,4 @@
-import type { ProducerRecord, TransactionalProducer } from '../../ts/sdk/node/index.js';
+import type { ProducerRecord, TransactionalProducer } from '@millrace/client';
 
 /** Node options that make the internal topics quick to create. */
 export const smallInternalTopics = ['--transaction-state-log-num-partitions', '3', '--offsets-topic-num-partitions', '3'];

@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
-import type { Address } from '../../ts/model/quantities.js';
+import type { Address } from '@millrace/common/quantities';
 
 /** Forwards connections to an address, and keeps a copy of all bytes in both directions. */
 export async function startWiretap(target: Address) {

@@ -1,4 +1,4 @@
-import { BrokenInvariant } from '../model/assert.js';
+import { BrokenInvariant } from '@millrace/common/assert';
 import { fatal } from '../native/process.js';
 import { applySourceMaps } from './source-maps.js';
 

@@ -1,7 +1,7 @@
 import { fstatSync } from 'node:fs';
 import type { Worker } from 'node:worker_threads';
 import { type Logger, pino } from 'pino';
-import type { BrokerConfig } from '../model/broker-config.js';
+import type { BrokerConfig } from '../model/config/broker-config.js';
 import { type ExitReason, exitCodes } from '../model/exit-codes.js';
 import { fatal, notifySupervisor } from '../native/process.js';
 import { createSharedTime, systemClock } from './clock.js';

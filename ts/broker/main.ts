@@ -1,4 +1,4 @@
-import type { BrokerConfig } from '../model/broker-config.js';
+import type { BrokerConfig } from '../model/config/broker-config.js';
 import type { ExitReason } from '../model/exit-codes.js';
 import { returnLargeMemory } from '../native/process.js';
 import { exitOnFailure } from './fault.js';

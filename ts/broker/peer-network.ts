@@ -1,11 +1,11 @@
 import type { ControlPlane } from '../cluster/control-plane.js';
 import type { ControlNetwork, OpenChannel } from '../cluster/quorum/network.js';
-import { ok } from '../model/result.js';
-import { dialPeer } from '../peer/dial.js';
-import { FrameStream } from '../peer/frame-stream.js';
-import type { AcceptedConnection } from '../peer/hello.js';
-import { PeerListener } from '../peer/listener.js';
-import { detach, type PeerSocket, type PeerTls } from '../peer/transport.js';
+import { ok } from '@millrace/common/result';
+import { dialPeer } from '../rpc/peer/dial.js';
+import { FrameStream } from '../rpc/peer/frame-stream.js';
+import type { AcceptedConnection } from '../rpc/peer/hello.js';
+import { PeerListener } from '../rpc/peer/listener.js';
+import { detach, type PeerSocket, type PeerTls } from '../rpc/peer/transport.js';
 
 /** The largest frame is a snapshot of the metadata, which takes about 100 bytes per partition. */
 const controlLimits = { frameSizeMax: 64 << 20, unsentSizeMax: 128 << 20 };

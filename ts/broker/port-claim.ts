@@ -1,7 +1,7 @@
 import { lookup } from 'node:dns/promises';
 import { createServer, type Server } from 'node:net';
-import { type Address, formatAddress } from '../model/quantities.js';
-import { failed, ok, type Result } from '../model/result.js';
+import { type Address, formatAddress } from '@millrace/common/quantities';
+import { failed, ok, type Result } from '@millrace/common/result';
 import { lockPort } from './port-lock.js';
 
 export interface PortClaim {

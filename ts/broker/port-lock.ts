@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { createServer, isIPv4, type Server } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { failed, ok, type Result } from '../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 
 // A lock on an address and port, held by one process in the network namespace for its whole lifetime. The lock is an
 // abstract Unix socket, which the kernel releases however the process exits. No data is sent over it.

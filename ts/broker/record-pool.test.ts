@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Piscina } from 'piscina';
 import { afterAll, expect, test } from 'vitest';
-import { offset } from '../model/offset.js';
+import { offset } from '@millrace/protocol/offset';
 import { RecordPool } from './record-pool.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'record-pool-'));

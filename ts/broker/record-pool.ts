@@ -1,8 +1,8 @@
 import type { Piscina } from 'piscina';
 import type { RecordViews } from '../gateway/http/ports.js';
-import type { Offset } from '../model/offset.js';
+import type { Offset } from '@millrace/protocol/offset';
 import type { Failure } from '../model/ports.js';
-import { failed } from '../model/result.js';
+import { failed } from '@millrace/common/result';
 
 const waitingMax = 64;
 const tooManyReads: Failure = { error: 'overloaded', message: 'too many reads are waiting to be decoded; retry later' };

@@ -5,7 +5,7 @@ import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Logger } from 'pino';
 import { isRecoveryRequest, type RecoveryRequest } from '../cluster/quorum/recovery.js';
-import { parseJson } from '../peer/json.js';
+import { parseJson } from '../rpc/peer/json.js';
 
 const pathOf = (data: string) => join(data, 'recover.json');
 

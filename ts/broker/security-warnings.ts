@@ -1,6 +1,6 @@
 import { statSync } from 'node:fs';
-import type { BrokerConfig } from '../model/broker-config.js';
-import { exposures } from '../model/exposure.js';
+import type { BrokerConfig } from '../model/config/broker-config.js';
+import { exposures } from '../model/config/exposure.js';
 
 /** The ways around logins and ACLs that a starting node should log. */
 export function securityWarnings(config: BrokerConfig): readonly string[] {

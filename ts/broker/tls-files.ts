@@ -3,12 +3,12 @@ import { readFile, stat } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { isDeepStrictEqual } from 'node:util';
 import type { Logger } from 'pino';
-import type { BrokerConfig } from '../model/broker-config.js';
-import { usesTls } from '../model/listeners.js';
+import type { BrokerConfig } from '../model/config/broker-config.js';
+import { usesTls } from '../model/config/listeners.js';
 import type { SystemClock } from '../model/ports.js';
-import { failed, ok, type Result } from '../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import { createTlsCredentials, type PemFiles, type TlsCredentials } from '../native/tls.js';
-import { nodeCertificateError } from '../peer/node-certificate.js';
+import { nodeCertificateError } from '../rpc/peer/node-certificate.js';
 import type { TlsStatus } from './threads/messages.js';
 
 const checkIntervalMs = 1000;

@@ -6,12 +6,12 @@ import type { GatewaySettings, SocketBuffers } from '../gateway/settings.js';
 import type { FastPathSockets } from '../gateway/sockets/fast-path-results.js';
 import { slowFrameMs } from '../gateway/websocket/message-assembler.js';
 import type { NativeWebSocketServer, WebSocketSockets } from '../gateway/websocket/native/server.js';
-import { assert } from '../model/assert.js';
+import { assert } from '@millrace/common/assert';
 import type { Clock } from '../model/ports.js';
 import type { MessageLimits } from '../native/fast-path.js';
 import type { BindingConnectionLimiter } from '../native/generated/addon.js';
 import { Net } from '../native/net.js';
-import { allocateShared } from '../ring/memory.js';
+import { allocateShared } from '../rpc/ring/memory.js';
 import type { TickLoop } from './threads/tick-loop.js';
 
 export interface ListenerContext {

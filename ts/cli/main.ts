@@ -1,6 +1,6 @@
 #!/usr/bin/env node
 import { once } from 'node:events';
-import { BrokenInvariant } from '../model/assert.js';
+import { BrokenInvariant } from '@millrace/common/assert';
 import { exitCodes } from '../model/exit-codes.js';
 import type { Terminal } from './command.js';
 import { runCommandLine } from './run.js';

@@ -1,5 +1,5 @@
-import { suggestion } from '../model/nearest.js';
-import { parseCount, parseSize } from '../model/quantities.js';
+import { suggestion } from '@millrace/common/nearest';
+import { parseCount, parseSize } from '@millrace/common/quantities';
 import { UsageError } from './usage-error.js';
 
 interface WithHelp {

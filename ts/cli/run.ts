@@ -1,5 +1,5 @@
 import type { ExitReason } from '../model/exit-codes.js';
-import { suggestion } from '../model/nearest.js';
+import { suggestion } from '@millrace/common/nearest';
 import type { Command, Terminal } from './command.js';
 import { commandHelp, generalHelp, groupHelp } from './help.js';
 import type { OptionTable } from './options.js';

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import type { BrokerConfig } from '../model/broker-config.js';
-import { readBrokerConfig, type SettingSources } from '../model/broker-config-reader.js';
+import type { BrokerConfig } from '../model/config/broker-config.js';
+import { readBrokerConfig, type SettingSources } from '../model/config/broker-config-reader.js';
 import { UsageError } from './usage-error.js';
 
 export const configFile = 'millrace.config.json';

@@ -1,10 +1,10 @@
-import { balanceSettings } from '../model/balance-config.js';
-import { type BrokerSettingName, toKebabCase } from '../model/broker-config.js';
-import { failureTimeoutSettings } from '../model/failure-timeouts.js';
-import { peerTlsSettings } from '../model/peer-tls-config.js';
-import { loginSettings } from '../model/security/login-config.js';
-import { tlsSettings } from '../model/tls-config.js';
-import { topicDefaultSettings } from '../model/topic-defaults.js';
+import { balanceSettings } from '../model/config/balance-config.js';
+import { type BrokerSettingName, toKebabCase } from '../model/config/broker-config.js';
+import { failureTimeoutSettings } from '../model/config/failure-timeouts.js';
+import { peerTlsSettings } from '../model/config/peer-tls-config.js';
+import { loginSettings } from '../model/config/login-config.js';
+import { tlsSettings } from '../model/config/tls-config.js';
+import { topicDefaultSettings } from '../model/config/topic-defaults.js';
 import type { HelpSection } from './command.js';
 
 type Name = BrokerSettingName | 'config';

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import type { HostedPartition, ShardAssignment } from '../model/assignment.js';
 import type { ExitReason } from '../model/exit-codes.js';
 import type { Clock } from '../model/ports.js';
-import { failed, ok } from '../model/result.js';
+import { failed, ok } from '@millrace/common/result';
 import type { LogCompaction, LogEntry } from '../native/raft.js';
 import { ControlPlane, type ControlPlaneEvents, type ControlPlaneOptions } from './control-plane.js';
 import { encodeRecords } from './metadata/records/record.js';

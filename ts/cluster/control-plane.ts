@@ -1,12 +1,12 @@
 import type { HostResult, PartitionName, ShardAssignment } from '../model/assignment.js';
 import { noNode } from '../model/cluster.js';
 import type { ExitReason } from '../model/exit-codes.js';
-import { defaultFailureTimeouts, type FailureTimeouts } from '../model/failure-timeouts.js';
+import { defaultFailureTimeouts, type FailureTimeouts } from '../model/config/failure-timeouts.js';
 import type { Clock, ClusterCommands, Random } from '../model/ports.js';
-import type { BalanceCounts } from '../model/rebalance.js';
+import type { BalanceCounts } from '@millrace/protocol/admin/rebalance';
 import type { IsrProposal, ReplicaLogEnd, RoleUpdate } from '../model/replication.js';
 import type { HandoverCall, HandoverResult, ShardMove } from '../model/shard-moves.js';
-import type { Hello, Rejection, Welcome } from '../peer/hello.js';
+import type { Hello, Rejection, Welcome } from '../rpc/peer/hello.js';
 import { Balancing } from './balance/balancing.js';
 import { manualBalancing } from './balance/settings.js';
 import type { LocalUsage } from './balance/usage-collector.js';

@@ -1,7 +1,7 @@
 import { metadataVersions } from '../model/cluster.js';
-import { defaultGroupConfigSettings } from '../model/group-config.js';
+import { defaultGroupConfigSettings } from '../model/config/group-config.js';
 import type { Clock } from '../model/ports.js';
-import type { TopicDefaults } from '../model/topic-config.js';
+import type { TopicDefaults } from '@millrace/protocol/topic-config';
 import type { ControlPlaneEvents, ControlPlaneOptions } from './control-plane.js';
 import type { ControllerSettings } from './controller/requests.js';
 import type { MetadataLog } from './raft/host.js';

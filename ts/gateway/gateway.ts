@@ -1,8 +1,8 @@
 import type { MessagePort } from 'node:worker_threads';
-import { createMetricsBuffer, type MetricsBuffer, valuesIn } from '../metrics/buffer.js';
-import type { MetricsRegistry } from '../metrics/registry.js';
-import { assert, stackOfContained } from '../model/assert.js';
-import type { GroupCoordinator } from '../model/group-ports.js';
+import { createMetricsBuffer, type MetricsBuffer, valuesIn } from '@millrace/common/metrics/buffer';
+import type { MetricsRegistry } from '@millrace/common/metrics/registry';
+import { assert, stackOfContained } from '@millrace/common/assert';
+import type { GroupCoordinator } from '../model/groups/group-ports.js';
 import type {
   ClusterCommands,
   ClusterWatch,
@@ -18,13 +18,13 @@ import type {
   SystemClock,
   TopicRoute,
 } from '../model/ports.js';
-import type { Result } from '../model/result.js';
+import type { Result } from '@millrace/common/result';
 import { type AuditLog, noAuditLog } from '../model/security/audit.js';
-import { networkOf } from '../model/security/host.js';
+import { networkOf } from '@millrace/protocol/security/host';
 import { noServices, type ServiceCaller } from '../model/services.js';
-import type { ShareHost } from '../model/share-records.js';
+import type { ShareHost } from '../model/groups/share-records.js';
 import type { TransactionCoordinator } from '../model/transactions.js';
-import { MemoryBudget } from '../ring/memory-budget.js';
+import { MemoryBudget } from '../rpc/ring/memory-budget.js';
 import { auditAppender } from './audit/audit-topic.js';
 import { AuditWriter } from './audit/audit-writer.js';
 import { administrationRefusal } from './authorization/administration.js';

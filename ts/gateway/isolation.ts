@@ -1,4 +1,4 @@
-import type { Offset } from '../model/offset.js';
+import type { Offset } from '@millrace/protocol/offset';
 import type { Isolation, PartitionOffsets } from '../model/ports.js';
 
 /** The offset below which a reader sees records. Without an isolation level, that is the high watermark. */

@@ -1,4 +1,4 @@
-import type { ErrorName, Failure } from '../model/errors.js';
+import type { ErrorName, Failure } from '@millrace/protocol/errors';
 import type { CancelHandle } from './call-queue.js';
 import type { Deadline, Deadlines } from './deadlines.js';
 

@@ -1,6 +1,6 @@
 import { noNode } from '../model/cluster.js';
 import type { Clock, Failure, PartitionRoute, TopicRoute } from '../model/ports.js';
-import { failed, type Result } from '../model/result.js';
+import { failed, type Result } from '@millrace/common/result';
 import type { Deadlines } from './deadlines.js';
 import { isAtFollower } from './follower-reads.js';
 import { isLeaderFailure, LeaderWaits, leaderWaitMs } from './leader-waits.js';

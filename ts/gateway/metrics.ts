@@ -1,11 +1,11 @@
-import { type Counter, type MetricsBuffer, MetricsWriter } from '../metrics/buffer.js';
-import type { ResourceType } from '../model/security/acl.js';
+import { type Counter, type MetricsBuffer, MetricsWriter } from '@millrace/common/metrics/buffer';
+import type { ResourceType } from '@millrace/protocol/security/acl';
 import { type AuditStream, auditStreams } from '../model/security/audit.js';
 import { loginMechanisms } from '../model/security/login.js';
-import { quotaNames } from '../model/security/quotas.js';
+import { quotaNames } from '@millrace/protocol/security/quotas';
 import { type LoginCounts, loginOutcomes } from '../security/authenticator.js';
 import { sessionEndReasons } from '../security/sessions.js';
-import { closeCodes } from '../wire/websocket/frames.js';
+import { closeCodes } from './websocket/frames.js';
 import type { AuditCounts } from './audit/audit-writer.js';
 import type { FollowerReadCounts } from './follower-reads.js';
 import { closeReasons, rejectCodes } from './kafka/close-reasons.js';

@@ -1,7 +1,7 @@
-import type { GroupCall } from '../model/group-calls.js';
+import type { GroupCall } from '../model/groups/group-calls.js';
 import type { Failure, ShardPort, SubmitStatus, TransactionMarker } from '../model/ports.js';
-import type { Result } from '../model/result.js';
-import type { ShareCall } from '../model/share-records.js';
+import type { Result } from '@millrace/common/result';
+import type { ShareCall } from '../model/groups/share-records.js';
 import type { TransactionCall } from '../model/transactions.js';
 import type { RoutedPartition } from './routing.js';
 

@@ -1,6 +1,6 @@
 import { noNode } from '../model/cluster.js';
 import type { ClusterView, ClusterWatch, Failure, PartitionRoute, TopicRoute } from '../model/ports.js';
-import { failed, ok, type Result } from '../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { ShardCalls } from './shard-calls.js';
 
 /** A partition's topic and route, and the handle for calling its shard. */

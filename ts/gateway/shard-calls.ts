@@ -1,4 +1,4 @@
-import { StorageFault } from '../model/assert.js';
+import { StorageFault } from '@millrace/common/assert';
 import type {
   Acks,
   AppendContext,
@@ -10,7 +10,7 @@ import type {
   ShardPort,
   SubmitStatus,
 } from '../model/ports.js';
-import { failed, type Result } from '../model/result.js';
+import { failed, type Result } from '@millrace/common/result';
 import { type CallLimits, CallQueue, type SubmitResult } from './call-queue.js';
 import type { SequenceCheck } from './operations/sequence-guard.js';
 

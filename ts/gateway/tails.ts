@@ -1,5 +1,5 @@
 import type { Failure, PartitionDescription, PartitionOffsets, Tail } from '../model/ports.js';
-import { failed, type Result } from '../model/result.js';
+import { failed, type Result } from '@millrace/common/result';
 import { hasAdvanced, offsetsOf } from './isolation.js';
 import { remoteShard } from './leaders.js';
 import type { RoutedPartition } from './routing.js';

@@ -1,6 +1,6 @@
-import type { Failure } from './errors.js';
-import type { TopicId } from './ids.js';
-import type { CompactionSettings, CompleteSettings, TieringSettings } from './topic-settings.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { CompactionSettings, CompleteSettings, TieringSettings } from './config/topic-settings.js';
 
 export interface PartitionName {
   readonly topicId: TopicId;

@@ -1,6 +1,6 @@
 // What the other subsystems know of the cluster's time. ts/cluster/node/cluster-time.ts finds it.
 
-import { durationText } from './quantities.js';
+import { durationText } from '@millrace/common/quantities';
 
 /**
  * The time against which anything expires that has a stored timestamp. It is negative infinity while the node's time is not

@@ -1,6 +1,6 @@
 // The cluster's members and its metadata quorum, as every subsystem sees them.
 
-import type { Failure } from './errors.js';
+import type { Failure } from '@millrace/protocol/errors';
 
 /** The node ID that means "no node", for a partition without a leader or a cluster without a known controller. */
 export const noNode = 0;

@@ -2,7 +2,7 @@
 // requests between nodes and new fields in them. The cluster raises it once all its nodes support the next one.
 
 import type { ClusterNode } from './cluster.js';
-import type { Failure } from './errors.js';
+import type { Failure } from '@millrace/protocol/errors';
 
 /** The first metadata version that has each feature. A key completes the sentence "… needs metadata version N". */
 export const metadataFeatures = {

@@ -1,29 +1,29 @@
 import type { ClockStatus } from './clocks.js';
 import type { ClusterNode, DepartureRequest, LeaderElectionRequest, LeaderElectionResult, QuorumDescription } from './cluster.js';
-import type { Failure } from './errors.js';
-import type { GroupConfig } from './group-config.js';
-import type { GroupConfigTable } from './group-config-table.js';
-import type { TopicId } from './ids.js';
-import type { LogLevel } from './log-level.js';
-import type { NodeConfigs } from './node-configs.js';
-import type { NodeSetting } from './node-settings.js';
-import type { NodeUsage, ReplicaSize } from './node-usage.js';
-import type { Offset } from './offset.js';
-import type { ProduceRules, TopicCompression } from './produce-rules.js';
-import type { Reassignment, ReassignmentRequest, ReassignmentResult, ReplicationFactorChange } from './reassignment.js';
-import type { RebalanceLimits, RebalancePreview, RebalanceStatus } from './rebalance.js';
-import type { Result } from './result.js';
-import type { FindSchemaUses } from './schema-ids.js';
-import type { NodeScrubStatus } from './scrub.js';
-import type { Acl, AclFilter } from './security/acl.js';
-import type { QuotaChange } from './security/quotas.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { GroupConfig } from './config/group-config.js';
+import type { GroupConfigTable } from './config/group-config-table.js';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { LogLevel } from './config/log-level.js';
+import type { NodeConfigs } from './config/node-configs.js';
+import type { NodeSetting } from './config/node-settings.js';
+import type { NodeUsage, ReplicaSize } from '@millrace/protocol/admin/node-usage';
+import type { Offset } from '@millrace/protocol/offset';
+import type { ProduceRules, TopicCompression } from '@millrace/protocol/produce-rules';
+import type { Reassignment, ReassignmentRequest, ReassignmentResult, ReplicationFactorChange } from '@millrace/protocol/admin/reassignment';
+import type { RebalanceLimits, RebalancePreview, RebalanceStatus } from '@millrace/protocol/admin/rebalance';
+import type { Result } from '@millrace/common/result';
+import type { FindSchemaUses } from '@millrace/protocol/schema-ids';
+import type { NodeScrubStatus } from '@millrace/protocol/admin/scrub';
+import type { Acl, AclFilter } from '@millrace/protocol/security/acl';
+import type { QuotaChange } from '@millrace/protocol/security/quotas';
 import type { SubjectRevocation } from './security/revocations.js';
 import type { SecurityView } from './security/tables.js';
 import type { InitialUser, UserChange } from './security/users.js';
 import type { ReplicaShards, ShardMove } from './shard-moves.js';
-import type { Assignments, ConfigChange } from './topic-changes.js';
-import type { TopicConfigs, TopicDefaults } from './topic-config.js';
-import type { Durability } from './topic-settings.js';
+import type { Assignments, ConfigChange } from './config/topic-changes.js';
+import type { TopicConfigs, TopicDefaults } from '@millrace/protocol/topic-config';
+import type { Durability } from './config/topic-settings.js';
 
 // Interfaces between the subsystems. ts/broker supplies the real implementations, and simulators supply fakes. Every
 // completion callback is called exactly once, on the caller's thread, and never before the call that received it has
@@ -55,9 +55,9 @@ export interface Random {
   bytes(size: number): Uint8Array;
 }
 
-export type { Failure } from './errors.js';
-export type { Assignments, ConfigChange } from './topic-changes.js';
-export type { Durability } from './topic-settings.js';
+export type { Failure } from '@millrace/protocol/errors';
+export type { Assignments, ConfigChange } from './config/topic-changes.js';
+export type { Durability } from './config/topic-settings.js';
 
 // The data plane, as seen by a gateway.
 

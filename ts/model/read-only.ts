@@ -2,8 +2,8 @@
 // and read-only ranges, and a change of `read.only` moves the partition to the next range. The store therefore needs no setting,
 // and every stored batch shows whether it was imported (decision 0111).
 
-import { isServiceTopic } from './internal-topics.js';
-import type { TopicConfigs } from './topic-config.js';
+import { isServiceTopic } from '@millrace/protocol/internal-topics';
+import type { TopicConfigs } from '@millrace/protocol/topic-config';
 
 /** Must match `READ_ONLY_EPOCH_BIT` in native/src/storage/log/leader_epochs.rs. */
 const rangeSize = 2 ** 22;

@@ -1,6 +1,6 @@
 // The schema registry's service, as gateways call it. Names, values and error codes are those of Confluent's REST API.
 
-import type { Result } from './result.js';
+import type { Result } from '@millrace/common/result';
 
 export const schemasTopic = '__schemas';
 

@@ -1,8 +1,8 @@
 // Moves of a replica between the shards of its node. The files stay where they are.
 
 import type { HostedPartition, HostResult, PartitionName } from './assignment.js';
-import type { Failure } from './errors.js';
-import type { Result } from './result.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Result } from '@millrace/common/result';
 
 export interface ShardMove {
   readonly topic: string;

@@ -1,10 +1,10 @@
-// What shards and the tier service (ts/backup/tier) say to each other. docs/internals/tiered-storage.md has the rules.
+// What shards and the tier service (ts/services/tiering) say to each other. docs/internals/tiered-storage.md has the rules.
 
 import type { PartitionName } from './assignment.js';
-import type { Failure } from './errors.js';
+import type { Failure } from '@millrace/protocol/errors';
 import type { AbortedTransaction, FoundOffset, LargerBatch } from './ports.js';
-import type { Result } from './result.js';
-import type { TieringSettings } from './topic-settings.js';
+import type { Result } from '@millrace/common/result';
+import type { TieringSettings } from './config/topic-settings.js';
 
 type Outcome<T> = Promise<Result<T, Failure>>;
 

@@ -1,9 +1,9 @@
-import type { Failure } from './errors.js';
-import type { TopicId } from './ids.js';
-import type { Offset } from './offset.js';
-import { partitionOfGroup } from './partition-of-group.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { Offset } from '@millrace/protocol/offset';
+import { partitionOfGroup } from './groups/partition-of-group.js';
 import type { ProducerIdentity, TransactionMarker, TransactionVersion } from './ports.js';
-import type { Result } from './result.js';
+import type { Result } from '@millrace/common/result';
 
 // The requests that a transaction coordinator serves. They are plain JSON, because they cross threads and nodes.
 

@@ -1,4 +1,4 @@
-import { assert } from '../model/assert.js';
+import { assert } from '@millrace/common/assert';
 import type { CopyInto } from '../model/ports.js';
 import { loadAddon } from './load.js';
 

@@ -1,6 +1,6 @@
 // Reads CPU utilisation and cgroup throttling from /proc and /sys.
 
-import { parseCores } from '../model/core-list.js';
+import { parseCores } from '../model/config/core-list.js';
 import { tryReadText } from './system-files.js';
 
 /** Busy and total time in an arbitrary unit since an arbitrary moment. Only differences are meaningful. */

@@ -1,4 +1,4 @@
-import { failed, ok, type Result } from '../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from './failure.js';
 import { loadAddon } from './load.js';
 

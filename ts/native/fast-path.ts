@@ -1,5 +1,5 @@
-import { assert } from '../model/assert.js';
-import { failed, ok, type Result } from '../model/result.js';
+import { assert } from '@millrace/common/assert';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type {
   BindingFastPath,
   BindingRejection,

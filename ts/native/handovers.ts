@@ -1,5 +1,5 @@
 import type { PartitionName } from '../model/assignment.js';
-import type { Result } from '../model/result.js';
+import type { Result } from '@millrace/common/result';
 import { type Failure, resultOf } from './failure.js';
 import type { BindingStore, HandoverStep } from './generated/addon.js';
 

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { failed, ok, type Result } from '../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import { type Failure, resultOf } from './failure.js';
 import type { BindingInspection, BindingInspectOptions, BindingTopicName, Finding } from './generated/addon.js';
 import { loadAddon } from './load.js';

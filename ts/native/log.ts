@@ -1,9 +1,9 @@
 import { randomBytes } from 'node:crypto';
-import { assert } from '../model/assert.js';
+import { assert } from '@millrace/common/assert';
 import { expiryTimeOf } from '../model/clocks.js';
 import type { Acks } from '../model/ports.js';
-import { failed, ok, type Result } from '../model/result.js';
-import type { CompactionSettings, TopicSettings } from '../model/topic-settings.js';
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { CompactionSettings, TopicSettings } from '../model/config/topic-settings.js';
 import { StoreCleaning } from './cleaning.js';
 import { type Failure, resultOf } from './failure.js';
 import type {
@@ -39,7 +39,7 @@ import type { IoTrace } from './trace.js';
 import { StoreTransactions } from './transactions.js';
 import { wakeupOrThrow } from './wakeup.js';
 
-export type { TopicSettings } from '../model/topic-settings.js';
+export type { TopicSettings } from '../model/config/topic-settings.js';
 export type {
   EpochEnd,
   NewPartition,

@@ -1,4 +1,4 @@
-import { assert } from '../model/assert.js';
+import { assert } from '@millrace/common/assert';
 
 // The JavaScript side of the socket ABI. native/src/binding/net_abi.rs describes the layout.
 

@@ -1,6 +1,6 @@
-import { assert } from '../model/assert.js';
-import { failed, ok, type Result } from '../model/result.js';
-import type { ClientAuth } from '../model/tls-config.js';
+import { assert } from '@millrace/common/assert';
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { ClientAuth } from '../model/config/tls-config.js';
 import { type Failure, resultOf } from './failure.js';
 import { FastPath } from './fast-path.js';
 import type {

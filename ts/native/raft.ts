@@ -1,5 +1,5 @@
-import { assert } from '../model/assert.js';
-import type { Result } from '../model/result.js';
+import { assert } from '@millrace/common/assert';
+import type { Result } from '@millrace/common/result';
 import { type Failure, resultOf } from './failure.js';
 import type {
   BindingConsensus,

@@ -1,4 +1,4 @@
-import { assert } from '../model/assert.js';
+import { assert } from '@millrace/common/assert';
 import type { PartitionName } from '../model/assignment.js';
 import type { LinkThrottle, WhenFull } from '../model/replication.js';
 import type {

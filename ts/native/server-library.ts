@@ -1,7 +1,7 @@
 import type uws from 'uWebSockets.js';
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { failed, ok, type Result } from '../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 
 export type Uws = typeof uws;
 

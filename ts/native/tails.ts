@@ -1,4 +1,4 @@
-import { assert } from '../model/assert.js';
+import { assert } from '@millrace/common/assert';
 import type { BindingStore } from './generated/addon.js';
 import { decodeSlice, type HotSlice, logSliceWords } from './slices.js';
 

@@ -1,4 +1,4 @@
-import { ok, type Result } from '../model/result.js';
+import { ok, type Result } from '@millrace/common/result';
 import { type Failure, resultOf } from './failure.js';
 import type { BindingTrace } from './generated/addon.js';
 import { loadAddon } from './load.js';

@@ -1,7 +1,7 @@
-import { assert } from '../model/assert.js';
-import { offset } from '../model/offset.js';
+import { assert } from '@millrace/common/assert';
+import { offset } from '@millrace/protocol/offset';
 import type { AbortedTransaction, ProducerIdentity } from '../model/ports.js';
-import { failed, ok, type Result } from '../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { BindingStore } from './generated/addon.js';
 import { decodeRejectionReason, type RejectionReason } from './log-events.js';
 

@@ -1,9 +1,9 @@
-import { assert } from '../model/assert.js';
-import type { Failure } from '../model/errors.js';
-import type { ClientCertificate } from '../model/listeners.js';
+import { assert } from '@millrace/common/assert';
+import type { Failure } from '@millrace/protocol/errors';
+import type { ClientCertificate } from '../model/config/listeners.js';
 import { LogDeduplicator } from '../model/log-dedup.js';
 import type { ClusterCommands, DebugLog, SystemClock } from '../model/ports.js';
-import { failed, ok, type Result } from '../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { AuditLog, Requester } from '../model/security/audit.js';
 import type {
   Authenticator,
@@ -15,8 +15,8 @@ import type {
   ScramChallenge,
   TokenRequest,
 } from '../model/security/login.js';
-import type { Principal } from '../model/security/principal.js';
-import { type PrincipalMapping, parsePrincipalMapping } from '../model/security/principal-mapping.js';
+import type { Principal } from '@millrace/protocol/security/principal';
+import { type PrincipalMapping, parsePrincipalMapping } from '../model/config/principal-mapping.js';
 import { certificateNameLengthMax, principalNameError, type ScramMechanism } from '../model/security/users.js';
 import { createFailureMemory, FailureLimiter } from './failure-limiter.js';
 import type { FairQueue } from './fair-queue.js';

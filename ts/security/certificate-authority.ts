@@ -12,8 +12,8 @@ import {
   X509Certificate,
 } from 'node:crypto';
 import { isIP } from 'node:net';
-import { isHostName } from '../model/quantities.js';
-import { failed, ok, type Result } from '../model/result.js';
+import { isHostName } from '@millrace/common/quantities';
+import { failed, ok, type Result } from '@millrace/common/result';
 import { der, derTrue, oid, sequence, time } from './der.js';
 import { encodeNameConstraints, parseRange } from './name-constraints.js';
 

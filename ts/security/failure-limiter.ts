@@ -8,7 +8,7 @@
 
 import { createHash, randomFillSync } from 'node:crypto';
 import type { Clock } from '../model/ports.js';
-import { networkOf } from '../model/security/host.js';
+import { networkOf } from '@millrace/protocol/security/host';
 
 const seedSize = 16;
 const slotsCount = 2 ** 17;

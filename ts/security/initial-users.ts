@@ -3,7 +3,7 @@
 //   { "admin": { "id": "…", "credentials": { "SCRAM-SHA-256": { "salt", "iterations", "storedKey", "serverKey" }, … } } }
 
 import { randomBytes } from 'node:crypto';
-import { failed, ok, type Result } from '../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import { type InitialUser, type User, userChangesMax, userFailure } from '../model/security/users.js';
 import { deriveCredentials, passwordError } from './scram-keys.js';
 

@@ -1,6 +1,6 @@
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
-import { failed, ok } from '../model/result.js';
-import { networkOf } from '../model/security/host.js';
+import { failed, ok } from '@millrace/common/result';
+import { networkOf } from '@millrace/protocol/security/host';
 import type { Login, LoginMechanism } from '../model/security/login.js';
 import type { SecurityView } from '../model/security/tables.js';
 import { findUser, principalNameError, type ScramCredential, type ScramMechanism, secretNames } from '../model/security/users.js';

@@ -1,5 +1,5 @@
-import type { Failure } from '../model/errors.js';
-import { failed, type Result } from '../model/result.js';
+import type { Failure } from '@millrace/protocol/errors';
+import { failed, type Result } from '@millrace/common/result';
 
 /** A failed attempt to log in. */
 export interface Rejection {

@@ -1,5 +1,5 @@
-import type { BrokerConfig } from '../model/broker-config.js';
-import { isSaslMechanism, loginSettings, namesIn, type SaslMechanism } from '../model/security/login-config.js';
+import type { BrokerConfig } from '../model/config/broker-config.js';
+import { isSaslMechanism, loginSettings, namesIn, type SaslMechanism } from '../model/config/login-config.js';
 import type { FailureMemory } from './failure-limiter.js';
 
 /** An OpenID Connect provider, or any other issuer of JWTs that publishes its keys. */

@@ -1,11 +1,11 @@
-import type { Failure } from '../model/errors.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { checkFeature } from '../model/metadata-features.js';
 import type { ClusterCommands, ClusterView, SystemClock } from '../model/ports.js';
-import { failed, ok, type Result } from '../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { AuditLog, Requester } from '../model/security/audit.js';
 import { keyLimitsProblem } from '../model/security/key-limits.js';
 import type { IssuedToken, Login, TokenRequest } from '../model/security/login.js';
-import { parseTokenLimits } from '../model/security/token-limits.js';
+import { parseTokenLimits } from '@millrace/protocol/security/token-limits';
 import { type Sessions, sessionEndMessages } from './sessions.js';
 import type { LoginSettings } from './settings.js';
 import { hasSubjectOrKeys, type Tokens } from './tokens.js';

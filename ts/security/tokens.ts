@@ -15,11 +15,11 @@
 import { createHash } from 'node:crypto';
 import type { CryptoKey, JWSHeaderParameters, JWTPayload, JWTVerifyOptions } from 'jose';
 import type { ClusterView, SystemClock } from '../model/ports.js';
-import { failed, ok, type Result } from '../model/result.js';
-import { networkOf } from '../model/security/host.js';
+import { failed, ok, type Result } from '@millrace/common/result';
+import { networkOf } from '@millrace/protocol/security/host';
 import { keyLimitsProblem } from '../model/security/key-limits.js';
 import type { Login, TokenRequest } from '../model/security/login.js';
-import { isKeyLimited } from '../model/security/principal.js';
+import { isKeyLimited } from '@millrace/protocol/security/principal';
 import { revokedAtMs } from '../model/security/revocations.js';
 import type { SecurityTables } from '../model/security/tables.js';
 import {
@@ -28,7 +28,7 @@ import {
   type TokenLimits,
   tokenLimitFields,
   unknownFieldProblem,
-} from '../model/security/token-limits.js';
+} from '@millrace/protocol/security/token-limits';
 import { principalNameError, secretNames } from '../model/security/users.js';
 import { FairQueue } from './fair-queue.js';
 import type { KeySet } from './key-set.js';

@@ -1,10 +1,10 @@
 import fc from 'fast-check';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { systemClock } from '../sdk/core/clock.js';
-import { sleep } from '../sdk/core/context.js';
-import { MillraceError } from '../sdk/core/errors.js';
-import { BatchHeader, recordsOf } from '../wire/records/header.js';
-import { type BatchRecord, iterateRecords } from '../wire/records/iterate.js';
+import { systemClock } from '@millrace/common/clock';
+import { sleep } from '@millrace/client/internal/core/context';
+import { MillraceError } from '@millrace/client/internal/core/errors';
+import { BatchHeader, recordsOf } from '@millrace/protocol/records/header';
+import { type BatchRecord, iterateRecords } from '@millrace/protocol/records/iterate';
 import { StateTopic, type StateTopicPorts } from './state-topic.js';
 
 const faults = ['none', 'request-lost', 'response-lost', 'request-late'] as const;

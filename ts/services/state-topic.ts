@@ -8,14 +8,14 @@
 //    offset went to its own batch or to a rival's, even if the response was lost.
 
 import { randomUUID } from 'node:crypto';
-import type { TopicId } from '../model/ids.js';
-import type { Offset } from '../model/offset.js';
-import { backoffMs } from '../sdk/core/backoff.js';
-import type { FetchResult } from '../sdk/core/consumer/fetch.js';
-import { sleep } from '../sdk/core/context.js';
-import { LimitExceededError, MillraceError, TimeoutError } from '../sdk/core/errors.js';
-import { json, text } from '../sdk/core/serde.js';
-import { batchOf } from '../wire/records/build.js';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { Offset } from '@millrace/protocol/offset';
+import { backoffMs } from '@millrace/common/backoff';
+import type { FetchResult } from '@millrace/client/internal/core/consumer/fetch';
+import { sleep } from '@millrace/client/internal/core/context';
+import { LimitExceededError, MillraceError, TimeoutError } from '@millrace/client/internal/core/errors';
+import { json, text } from '@millrace/client/internal/core/serde';
+import { batchOf } from '@millrace/protocol/records/build';
 import type { ServiceContext } from './service.js';
 
 export interface StateUpdate<Value, Outcome> {

@@ -1,4 +1,4 @@
-import { layout } from '../wire/records/layout.js';
+import { layout } from '@millrace/protocol/records/layout';
 
 /** For consecutive whole batches, returns the base offset of the first and the leader epoch of the last. */
 export function endsOfBatches(bytes: Uint8Array): { readonly base: number; readonly leaderEpoch: number } {

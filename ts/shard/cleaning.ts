@@ -1,5 +1,5 @@
 import type { PartitionName } from '../model/assignment.js';
-import { offset } from '../model/offset.js';
+import { offset } from '@millrace/protocol/offset';
 import type { CleaningPlan, DirtyLog, StoreCleaning } from '../native/cleaning.js';
 import { keyOf, type Partition } from './partition.js';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { errors } from '../model/errors.js';
+import { errors } from '@millrace/protocol/errors';
 import { rejectionCodes } from '../native/log-events.js';
 import { failureOfRejection } from './failures.js';
 

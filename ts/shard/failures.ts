@@ -1,6 +1,6 @@
-import { type ErrorName, prematureSequence } from '../model/errors.js';
+import { type ErrorName, prematureSequence } from '@millrace/protocol/errors';
 import type { Failure } from '../model/ports.js';
-import { compressionNames } from '../model/produce-rules.js';
+import { compressionNames } from '@millrace/protocol/produce-rules';
 import type { Rejection, RejectionReason, StoreFailure } from '../native/log.js';
 
 // Maps the log's rejection and failure codes to the errors that clients see.

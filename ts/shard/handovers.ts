@@ -1,7 +1,7 @@
 import type { HostedPartition, PartitionName } from '../model/assignment.js';
-import type { TopicId } from '../model/ids.js';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { Clock } from '../model/ports.js';
-import { failed, ok } from '../model/result.js';
+import { failed, ok } from '@millrace/common/result';
 import type { HandoverCall, HandoverResult } from '../model/shard-moves.js';
 import type { LogStore } from '../native/log.js';
 import type { AssignmentHandler } from './assignment-handler.js';

@@ -1,11 +1,11 @@
-import type { Failure } from '../model/errors.js';
-import type { LogRecord } from '../model/group-ports.js';
-import { type Offset, offset } from '../model/offset.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { LogRecord } from '../model/groups/group-ports.js';
+import { type Offset, offset } from '@millrace/protocol/offset';
 import type { ProducerIdentity } from '../model/ports.js';
-import { ok, type Result } from '../model/result.js';
+import { ok, type Result } from '@millrace/common/result';
 import { crc32c } from '../native/codec.js';
-import { type BatchOptions, BatchPlan } from '../wire/records/build.js';
-import { attributeBits } from '../wire/records/header.js';
+import { type BatchOptions, BatchPlan } from '@millrace/protocol/records/build';
+import { attributeBits } from '@millrace/protocol/records/header';
 
 type Done = (result: Result<Offset, Failure>) => void;
 

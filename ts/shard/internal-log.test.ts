@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
-import type { Failure } from '../model/errors.js';
-import type { LogRecord } from '../model/group-ports.js';
-import type { TopicId } from '../model/ids.js';
-import type { Offset } from '../model/offset.js';
-import { failed, ok, type Result } from '../model/result.js';
-import { BatchHeader } from '../wire/records/header.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { LogRecord } from '../model/groups/group-ports.js';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { Offset } from '@millrace/protocol/offset';
+import { failed, ok, type Result } from '@millrace/common/result';
+import { BatchHeader } from '@millrace/protocol/records/header';
 import type { InternalStore } from './internal-log.js';
 import { InternalLogs } from './internal-logs.js';
 import { Partition } from './partition.js';

@@ -1,11 +1,11 @@
-import { assert } from '../model/assert.js';
-import type { ErrorName, Failure } from '../model/errors.js';
-import type { CoordinatorLog, LogMarker, LogRecord } from '../model/group-ports.js';
-import { type Offset, offset } from '../model/offset.js';
+import { assert } from '@millrace/common/assert';
+import type { ErrorName, Failure } from '@millrace/protocol/errors';
+import type { CoordinatorLog, LogMarker, LogRecord } from '../model/groups/group-ports.js';
+import { type Offset, offset } from '@millrace/protocol/offset';
 import type { ProducerIdentity } from '../model/ports.js';
-import { failed, ok, type Result } from '../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { FileRead, HotSlice, LogStore, StoreFailure } from '../native/log.js';
-import { recordsFrom } from '../wire/records/internal-records.js';
+import { recordsFrom } from '../model/internal-records.js';
 import { failureOfStore } from './failures.js';
 import { OpenBatch } from './internal-batches.js';
 import type { Partition } from './partition.js';

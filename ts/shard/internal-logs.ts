@@ -1,9 +1,9 @@
-import { assert } from '../model/assert.js';
-import type { Failure } from '../model/errors.js';
-import type { LogMarker } from '../model/group-ports.js';
-import type { Result } from '../model/result.js';
+import { assert } from '@millrace/common/assert';
+import type { Failure } from '@millrace/protocol/errors';
+import type { LogMarker } from '../model/groups/group-ports.js';
+import type { Result } from '@millrace/common/result';
 import type { FileRead, StoreFailure } from '../native/log.js';
-import { internalRequestId } from '../ring/link/layout.js';
+import { internalRequestId } from '../rpc/ring/link/layout.js';
 import { InternalLog, type InternalStore } from './internal-log.js';
 import type { Partition } from './partition.js';
 import type { RequestIds } from './request-ids.js';

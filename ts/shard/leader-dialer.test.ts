@@ -2,9 +2,9 @@ import type { Socket } from 'node:net';
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import type { ClusterNode } from '../model/cluster.js';
-import { failed, ok } from '../model/result.js';
+import { failed, ok } from '@millrace/common/result';
 import type { PeerShard } from '../native/replication.js';
-import type { dialPeer } from '../peer/dial.js';
+import type { dialPeer } from '../rpc/peer/dial.js';
 import { LeaderDialer } from './leader-dialer.js';
 
 type DialResult = Awaited<ReturnType<typeof dialPeer>>;

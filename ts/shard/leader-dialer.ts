@@ -1,8 +1,8 @@
 import type { Clock, DebugLog } from '../model/ports.js';
 import type { RoleUpdate } from '../model/replication.js';
 import type { PeerShard } from '../native/replication.js';
-import type { DialedConnection, dialPeer } from '../peer/dial.js';
-import type { PeerSocket } from '../peer/transport.js';
+import type { DialedConnection, dialPeer } from '../rpc/peer/dial.js';
+import type { PeerSocket } from '../rpc/peer/transport.js';
 
 export interface LeaderDialerPorts {
   readonly shard: number;

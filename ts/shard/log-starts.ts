@@ -1,6 +1,6 @@
 import type { Clock } from '../model/ports.js';
 import type { LogStore, StoreFailure } from '../native/log.js';
-import type { ShardEnd } from '../ring/link/shard-end.js';
+import type { ShardEnd } from '../rpc/ring/link/shard-end.js';
 import { failureOfStore } from './failures.js';
 import type { Operations } from './operations.js';
 import type { Partition } from './partition.js';

@@ -1,4 +1,4 @@
-import { type Counter, type Gauge, type Histogram, type MetricsBuffer, MetricsWriter } from '../metrics/buffer.js';
+import { type Counter, type Gauge, type Histogram, type MetricsBuffer, MetricsWriter } from '@millrace/common/metrics/buffer';
 import type { LogStore, TopicUsage } from '../native/log.js';
 import { shardMetrics } from './metrics.js';
 

@@ -1,4 +1,4 @@
-import { counter, gauge, histogram, latencyBounds } from '../metrics/definitions.js';
+import { counter, gauge, histogram, latencyBounds } from '@millrace/common/metrics/definitions';
 import { replicationMetrics } from './replication-metrics.js';
 
 /** A shard's metrics. The log counts most of them itself, and they are copied here periodically for /metrics. */

@@ -1,8 +1,8 @@
 import type { PartitionName } from '../model/assignment.js';
-import type { TopicId } from '../model/ids.js';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { CompactionState } from '../model/ports.js';
 import type { LogStore } from '../native/log.js';
-import type { ShardEnd } from '../ring/link/shard-end.js';
+import type { ShardEnd } from '../rpc/ring/link/shard-end.js';
 import type { TieredLog } from './tiering/tiered-log.js';
 
 /** The offsets that a watcher knows. */

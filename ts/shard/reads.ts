@@ -1,13 +1,13 @@
-import { assert } from '../model/assert.js';
+import { assert } from '@millrace/common/assert';
 import type { AbortedTransaction } from '../model/ports.js';
-import type { Result } from '../model/result.js';
+import type { Result } from '@millrace/common/result';
 import type { StableBatches } from '../model/tiering.js';
 import { copierOf } from '../native/copy.js';
 import type { Extent, FileRead, FileRegion, HotSlice, LogStore, StoreFailure, TimestampMatch } from '../native/log.js';
 import type { CommittedRange } from '../native/transactions.js';
-import { freeBuffer } from '../ring/link/free-buffer.js';
-import { slicesMax } from '../ring/link/layout.js';
-import type { ReadHead, ShardEnd } from '../ring/link/shard-end.js';
+import { freeBuffer } from '../rpc/ring/link/free-buffer.js';
+import { slicesMax } from '../rpc/ring/link/layout.js';
+import type { ReadHead, ShardEnd } from '../rpc/ring/link/shard-end.js';
 import { endsOfBatches } from './batch-walk.js';
 import { failureOfStore } from './failures.js';
 import type { Partition } from './partition.js';

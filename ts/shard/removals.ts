@@ -1,4 +1,4 @@
-import type { Failure } from '../model/errors.js';
+import type { Failure } from '@millrace/protocol/errors';
 import type { Clock } from '../model/ports.js';
 import type { LogStore, StoreFailure } from '../native/log.js';
 import type { Partition } from './partition.js';

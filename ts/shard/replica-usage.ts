@@ -1,4 +1,4 @@
-import type { ReplicaUsage } from '../model/node-usage.js';
+import type { ReplicaUsage } from '@millrace/protocol/admin/node-usage';
 import type { LogStore } from '../native/log.js';
 import type { Partition } from './partition.js';
 

@@ -1,5 +1,5 @@
-import { type MetricsBuffer, MetricsWriter } from '../metrics/buffer.js';
-import { counter, gauge } from '../metrics/definitions.js';
+import { type MetricsBuffer, MetricsWriter } from '@millrace/common/metrics/buffer';
+import { counter, gauge } from '@millrace/common/metrics/definitions';
 import type { ReplicationCounters } from '../native/replication.js';
 
 const counters = {

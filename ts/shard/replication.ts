@@ -1,12 +1,12 @@
-import type { MetricsBuffer } from '../metrics/buffer.js';
-import type { FailureTimeouts } from '../model/failure-timeouts.js';
+import type { MetricsBuffer } from '@millrace/common/metrics/buffer';
+import type { FailureTimeouts } from '../model/config/failure-timeouts.js';
 import type { Clock, DebugLog } from '../model/ports.js';
 import type { PartitionRole, RoleUpdate } from '../model/replication.js';
 import type { LogStore } from '../native/log.js';
 import type { NativeReplication, ReplicationNotice } from '../native/replication.js';
-import { dialPeer } from '../peer/dial.js';
-import type { AcceptedConnection } from '../peer/hello.js';
-import { detach, discard, type PeerTls } from '../peer/transport.js';
+import { dialPeer } from '../rpc/peer/dial.js';
+import type { AcceptedConnection } from '../rpc/peer/hello.js';
+import { detach, discard, type PeerTls } from '../rpc/peer/transport.js';
 import { LeaderDialer } from './leader-dialer.js';
 import { keyOf } from './partition.js';
 import { ReplicationMetrics } from './replication-metrics.js';

@@ -1,14 +1,14 @@
-import type { MetricsBuffer } from '../metrics/buffer.js';
-import { assert } from '../model/assert.js';
+import type { MetricsBuffer } from '@millrace/common/metrics/buffer';
+import { assert } from '@millrace/common/assert';
 import type { PartitionName } from '../model/assignment.js';
-import { withFailover } from '../model/errors.js';
-import type { LogMarker } from '../model/group-ports.js';
-import type { TopicId } from '../model/ids.js';
-import type { ReplicaUsage } from '../model/node-usage.js';
+import { withFailover } from '@millrace/protocol/errors';
+import type { LogMarker } from '../model/groups/group-ports.js';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { ReplicaUsage } from '@millrace/protocol/admin/node-usage';
 import type { Clock, Failure } from '../model/ports.js';
 import type { IsrProposal } from '../model/replication.js';
-import type { Result } from '../model/result.js';
-import type { Stepwise } from '../model/stepwise.js';
+import type { Result } from '@millrace/common/result';
+import type { Stepwise } from '@millrace/common/stepwise';
 import type {
   Ack,
   FileRead,
@@ -20,7 +20,7 @@ import type {
   StoreFailure,
   TimestampMatch,
 } from '../native/log.js';
-import type { LargeAppend } from '../ring/link/large-batches.js';
+import type { LargeAppend } from '../rpc/ring/link/large-batches.js';
 import {
   appendedFlag,
   descriptionFlag,
@@ -30,9 +30,9 @@ import {
   replyForms,
   requestKind,
   rereadFlag,
-} from '../ring/link/layout.js';
-import type { ShardEnd } from '../ring/link/shard-end.js';
-import type { RingSlot } from '../ring/reader.js';
+} from '../rpc/ring/link/layout.js';
+import type { ShardEnd } from '../rpc/ring/link/shard-end.js';
+import type { RingSlot } from '../rpc/ring/reader.js';
 import { AssignmentHandler } from './assignment-handler.js';
 import { Cleaning } from './cleaning.js';
 import { failureOfRejection } from './failures.js';

@@ -1,6 +1,6 @@
 import type { LogStore, Tail, TailRequest } from '../native/log.js';
-import { slicesMax } from '../ring/link/layout.js';
-import type { ShardEnd } from '../ring/link/shard-end.js';
+import { slicesMax } from '../rpc/ring/link/layout.js';
+import type { ShardEnd } from '../rpc/ring/link/shard-end.js';
 import type { Partition } from './partition.js';
 import { headOf } from './reads.js';
 

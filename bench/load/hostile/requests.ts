@@ -4,9 +4,9 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import protobuf from 'protobufjs';
-import type { Api } from '../../../ts/wire/kafka/api.js';
-import type { Fields, Type } from '../../../ts/wire/kafka/field.js';
-import type { encodeRequest } from '../../../ts/wire/kafka/frames.js';
+import type { Api } from '@millrace/protocol/kafka/api';
+import type { Fields, Type } from '@millrace/protocol/kafka/field';
+import type { encodeRequest } from '@millrace/protocol/kafka/frames';
 import { type Inflation, type Scene, type Shape, variantsOf } from './inflate.js';
 
 export interface HostileRequest {

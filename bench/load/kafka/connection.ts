@@ -1,7 +1,7 @@
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
-import type { Api } from '../../../ts/wire/kafka/api.js';
-import type { Decoded, Encodable, Fields } from '../../../ts/wire/kafka/field.js';
+import type { Api } from '@millrace/protocol/kafka/api';
+import type { Decoded, Encodable, Fields } from '@millrace/protocol/kafka/field';
 import { encodeRequest, Reader, responseHeaderVersion, saslAuthenticate, saslHandshake } from '../../harness/product.js';
 
 const responseSecondsMax = 60;

@@ -7,7 +7,7 @@ import { nexmarkTopology } from './queries.js';
 // Not through harness/product.ts, whose other modules would count as this application's memory and start time.
 const streams = (await import(
   new URL('../../../streams/index.js', import.meta.url).href
-)) as typeof import('../../../ts/streams/index.js');
+)) as typeof import('@millrace/streams');
 
 const [bootstrap = '', query = '', guarantee, applicationId = '', stateDirectory = '', count] = process.argv.slice(2);
 let remaining = Number(count);

@@ -1,9 +1,9 @@
 // The Nexmark queries as topologies. Nexmark.java has the same ones for Kafka Streams, and model.ts their expected results.
 
-import type { Stream, Table, Topology, Windowed } from '../../../ts/streams/index.js';
+import type { Stream, Table, Topology, Windowed } from '@millrace/streams';
 import type { Auction, Bid, Person } from './events.js';
 
-type Library = typeof import('../../../ts/streams/index.js');
+type Library = typeof import('@millrace/streams');
 
 /** The best auction of a window, and how many auctions it was chosen from. */
 export interface Best {

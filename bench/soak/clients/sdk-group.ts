@@ -1,4 +1,4 @@
-import type { Client } from '../../../ts/sdk/node/index.js';
+import type { Client } from '@millrace/client';
 import { sdk } from '../../harness/product.js';
 import { sleep } from '../../harness/scenario.js';
 import type { Report } from '../checks/history.js';

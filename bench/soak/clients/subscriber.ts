@@ -1,4 +1,4 @@
-import type { Client, ConsumerEvent } from '../../../ts/sdk/node/index.js';
+import type { Client, ConsumerEvent } from '@millrace/client';
 import type { Report } from '../checks/history.js';
 
 export interface Subscriber {

@@ -45,7 +45,7 @@ pub fn set_result(plan_id: u32, result: CleaningResult) {
     }
 }
 
-/// See `CompactionSettings` in ts/model/topic-settings.ts.
+/// See `CompactionSettings` in ts/model/config/topic-settings.ts.
 #[napi(object, js_name = "CompactionConfig")]
 pub struct BindingCompactionConfig {
     pub lag_min_ms: f64,

@@ -1,4 +1,4 @@
-//! Rings in memory that JavaScript allocates. JavaScript's own readers and writers are in ts/ring. The native ones exported
+//! Rings in memory that JavaScript allocates. JavaScript's own readers and writers are in ts/rpc/ring. The native ones exported
 //! here let tests and single-ended tools drive a ring from the other language.
 
 use super::guarded;
@@ -9,7 +9,7 @@ use crate::ring::{layout, ClaimError, RingError, RingMemory, RingReader, RingWri
 use napi::bindgen_prelude::{BigInt, Either, Uint8Array};
 use napi_derive::napi;
 
-/// Returns every layout constant by name as JSON, so that tests can compare them with ts/ring/layout.ts.
+/// Returns every layout constant by name as JSON, so that tests can compare them with ts/rpc/ring/layout.ts.
 #[napi]
 pub fn describe_ring_layout() -> String {
     guarded(layout::describe_as_json)

@@ -1,4 +1,4 @@
-//! Exports the TLS sessions of connections between nodes (ts/peer/tls-stream.ts).
+//! Exports the TLS sessions of connections between nodes (ts/rpc/peer/tls-stream.ts).
 
 use super::guarded;
 use super::tls::credentials_of;

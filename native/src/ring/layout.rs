@@ -1,4 +1,4 @@
-//! The memory layout of a ring, and which thread writes each part. Mirrors ts/ring/layout.ts. Both are checked against
+//! The memory layout of a ring, and which thread writes each part. Mirrors ts/rpc/ring/layout.ts. Both are checked against
 //! test/fixtures/ring-layout.json.
 //!
 //! A ring is one aligned block of memory: a header page, then the data area. Both begin at multiples of BLOCK_SIZE, so that
@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     // These values are a contract between Rust and TypeScript. Changing one requires updating the golden file, FORMAT and
-    // ts/ring/layout.ts.
+    // ts/rpc/ring/layout.ts.
     #[test]
     fn layout_matches_the_golden_file() {
         assert_eq!(describe_as_json(), include_str!("../../../test/fixtures/ring-layout.json"));

@@ -2,7 +2,7 @@
 //! variable-size claims, leases for readers on other threads, and doorbells that ring only when the other side is asleep.
 //!
 //! layout.rs defines the memory layout, header.rs the synchronization handshakes, writer.rs and reader.rs the producer and
-//! consumer, and lease.rs the leases. The TypeScript implementation is in ts/ring.
+//! consumer, and lease.rs the leases. The TypeScript implementation is in ts/rpc/ring.
 #![allow(unsafe_code)]
 
 mod error;

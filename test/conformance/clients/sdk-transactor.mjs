@@ -4,7 +4,7 @@ import { respondToAll } from './lines.mjs';
 
 // The driver of Millrace's SDK for test/support/transactions/transactors.mjs.
 
-/** @type {typeof import('../../../ts/sdk/node/index.js')} */
+/** @type {typeof import('@millrace/client')} */
 const { connect, text } = await loadBuilt('sdk/node/index.js');
 
 const waitMs = 20_000;
@@ -19,7 +19,7 @@ const abortion = new Error('aborted on purpose');
 let producer;
 /** The callback of the current transaction waits until `end` settles it. */
 let current = {
-  tx: /** @type {import('../../../ts/sdk/node/index.js').Transaction | undefined} */ (undefined),
+  tx: /** @type {import('@millrace/client').Transaction | undefined} */ (undefined),
   end: /** @type {(result: unknown) => void} */ (() => undefined),
   outcome: /** @type {Promise<unknown>} */ (Promise.resolve()),
 };

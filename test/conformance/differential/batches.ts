@@ -1,7 +1,7 @@
 import { gzipSync } from 'node:zlib';
-import { type BatchOptions, BatchPlan, type NewRecord } from '../../../ts/wire/records/build.js';
-import { crc32c } from '../../../ts/wire/records/crc32c.js';
-import { layout } from '../../../ts/wire/records/layout.js';
+import { type BatchOptions, BatchPlan, type NewRecord } from '@millrace/protocol/records/build';
+import { crc32c } from '@millrace/protocol/records/crc32c';
+import { layout } from '@millrace/protocol/records/layout';
 
 /** One minute ago, and the same for both brokers. It is recent enough that retention does not delete the records. */
 export const baseTimestamp = Date.now() - 60_000;

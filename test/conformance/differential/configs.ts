@@ -1,8 +1,8 @@
-import { createTopics } from '../../../ts/wire/kafka/schema/19-create-topics.js';
-import { describeConfigs } from '../../../ts/wire/kafka/schema/32-describe-configs.js';
-import { alterConfigs } from '../../../ts/wire/kafka/schema/33-alter-configs.js';
-import { incrementalAlterConfigs } from '../../../ts/wire/kafka/schema/44-incremental-alter-configs.js';
-import { listConfigResources } from '../../../ts/wire/kafka/schema/74-list-config-resources.js';
+import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
+import { describeConfigs } from '@millrace/protocol/kafka/schema/32-describe-configs';
+import { alterConfigs } from '@millrace/protocol/kafka/schema/33-alter-configs';
+import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/44-incremental-alter-configs';
+import { listConfigResources } from '@millrace/protocol/kafka/schema/74-list-config-resources';
 import { type BrokerProbe, type Configs, pairsOf } from './probe.js';
 import { newTopic, withoutConfigs } from './topics.js';
 

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
-import { noUuid } from '../../../ts/wire/kafka/field.js';
-import { attributeBits } from '../../../ts/wire/records/header.js';
-import { layout } from '../../../ts/wire/records/layout.js';
+import { noUuid } from '@millrace/protocol/kafka/field';
+import { attributeBits } from '@millrace/protocol/records/header';
+import { layout } from '@millrace/protocol/records/layout';
 
 /**
  * The fields of a response that a client could act on, keyed by path. Anything that two correct brokers may choose

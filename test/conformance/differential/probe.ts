@@ -1,10 +1,10 @@
 import { setTimeout } from 'node:timers/promises';
 import { vi } from 'vitest';
-import type { TopicId } from '../../../ts/model/ids.js';
-import type { Api } from '../../../ts/wire/kafka/api.js';
-import type { Decoded, Encodable, Fields } from '../../../ts/wire/kafka/field.js';
-import { listOffsets } from '../../../ts/wire/kafka/schema/02-list-offsets.js';
-import { createTopics } from '../../../ts/wire/kafka/schema/19-create-topics.js';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { Api } from '@millrace/protocol/kafka/api';
+import type { Decoded, Encodable, Fields } from '@millrace/protocol/kafka/field';
+import { listOffsets } from '@millrace/protocol/kafka/schema/02-list-offsets';
+import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
 import { KafkaSocket } from '../../support/kafka/socket.js';
 import { type Facts, factsOf } from './facts.js';
 

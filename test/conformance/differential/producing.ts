@@ -1,11 +1,11 @@
 import { vi } from 'vitest';
-import type { TopicId } from '../../../ts/model/ids.js';
-import { noTopicId } from '../../../ts/wire/kafka/field.js';
-import { produce } from '../../../ts/wire/kafka/schema/00-produce.js';
-import { initProducerId } from '../../../ts/wire/kafka/schema/22-init-producer-id.js';
-import { describeProducers } from '../../../ts/wire/kafka/schema/61-describe-producers.js';
-import { attributeBits } from '../../../ts/wire/records/header.js';
-import { layout } from '../../../ts/wire/records/layout.js';
+import type { TopicId } from '@millrace/protocol/ids';
+import { noTopicId } from '@millrace/protocol/kafka/field';
+import { produce } from '@millrace/protocol/kafka/schema/00-produce';
+import { initProducerId } from '@millrace/protocol/kafka/schema/22-init-producer-id';
+import { describeProducers } from '@millrace/protocol/kafka/schema/61-describe-producers';
+import { attributeBits } from '@millrace/protocol/records/header';
+import { layout } from '@millrace/protocol/records/layout';
 import { baseTimestamp, batchAt, batchOf, gzipped, patched, threeRecords } from './batches.js';
 import { type BrokerProbe, type Configs, pollOptions } from './probe.js';
 

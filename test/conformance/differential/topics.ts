@@ -1,13 +1,13 @@
-import type { Encodable } from '../../../ts/wire/kafka/field.js';
-import { noTopicId } from '../../../ts/wire/kafka/field.js';
-import { metadata } from '../../../ts/wire/kafka/schema/03-metadata.js';
-import { saslHandshake } from '../../../ts/wire/kafka/schema/17-sasl-handshake.js';
-import { createTopics } from '../../../ts/wire/kafka/schema/19-create-topics.js';
-import { deleteTopics } from '../../../ts/wire/kafka/schema/20-delete-topics.js';
-import { saslAuthenticate } from '../../../ts/wire/kafka/schema/36-sasl-authenticate.js';
-import { createPartitions } from '../../../ts/wire/kafka/schema/37-create-partitions.js';
-import { describeCluster } from '../../../ts/wire/kafka/schema/60-describe-cluster.js';
-import { describeTopicPartitions } from '../../../ts/wire/kafka/schema/75-describe-topic-partitions.js';
+import type { Encodable } from '@millrace/protocol/kafka/field';
+import { noTopicId } from '@millrace/protocol/kafka/field';
+import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
+import { saslHandshake } from '@millrace/protocol/kafka/schema/17-sasl-handshake';
+import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
+import { deleteTopics } from '@millrace/protocol/kafka/schema/20-delete-topics';
+import { saslAuthenticate } from '@millrace/protocol/kafka/schema/36-sasl-authenticate';
+import { createPartitions } from '@millrace/protocol/kafka/schema/37-create-partitions';
+import { describeCluster } from '@millrace/protocol/kafka/schema/60-describe-cluster';
+import { describeTopicPartitions } from '@millrace/protocol/kafka/schema/75-describe-topic-partitions';
 import type { BrokerProbe } from './probe.js';
 import { unknownTopicId } from './producing.js';
 

@@ -1,6 +1,6 @@
 /**
  * A member of the group `mixed`, in Node or in a page. A page receives it as text, so it uses nothing from outside.
- * @param {typeof import('../../../ts/sdk/node/index.js')} sdk
+ * @param {typeof import('@millrace/client')} sdk
  * @param {readonly string[]} gateways
  * @param {number} concurrency
  * @param {(event: object) => unknown} report Resolves once the event would survive the member's death.

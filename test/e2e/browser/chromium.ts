@@ -1,6 +1,6 @@
 import { createHash, X509Certificate } from 'node:crypto';
 import { type Browser, chromium } from 'playwright-core';
-import { chromiumPath } from '../../../ts/tools/stages/chromium.js';
+import { chromiumPath } from '../../../tools/stages/chromium.js';
 
 /** Run headless, with all of Chromium's background network traffic disabled. */
 const flags = [

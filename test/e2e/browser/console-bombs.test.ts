@@ -1,6 +1,6 @@
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { connect } from '../../../ts/sdk/node/index.js';
+import { connect } from '@millrace/client';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Client } from '../../support/gateway/client.js';
 import { batchAround, encodedRecord, headersBomb, zerosBomb } from '../../support/hostile-batches.js';

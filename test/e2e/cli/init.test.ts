@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { connect, createServer } from 'node:tls';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { readAuthority } from '../../../ts/cli/init/directory.js';
-import { metadata } from '../../../ts/wire/kafka/schema/03-metadata.js';
+import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
 import { reserveHost } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll } from '../../support/node-process.mjs';

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { expect, onTestFinished, test } from 'vitest';
 import { exitCodes } from '../../../ts/model/exit-codes.js';
-import { writeProgramTree } from '../../../ts/tools/release/program-tree.js';
+import { writeProgramTree } from '../../../tools/release/program-tree.js';
 import { root } from '../../support/cli/command-wrapper.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 

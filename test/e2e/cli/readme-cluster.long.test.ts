@@ -12,7 +12,7 @@ removeDirectoriesAfterwards();
 async function prepare() {
   const [directory, host] = await Promise.all([newDirectory(), reserveHost()]);
   const { scripts } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
-  expect(scripts.cluster).toBe('exec node ts/tools/bootstrap.mjs cluster');
+  expect(scripts.cluster).toBe('exec node tools/bootstrap.mjs cluster');
   const tool = `#!/bin/sh\nexec "${process.execPath}" "${join(root, 'dist/tools/cluster.js')}" "$@" --host ${host}\n`;
   mkdirSync(join(directory, 'bin'));
   writeFileSync(join(directory, 'bin/cluster'), tool, { mode: 0o755 });

@@ -1,9 +1,9 @@
 import { closeSync, openSync, readdirSync, readFileSync, statSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { type Client, connect, text } from '../../../ts/sdk/node/index.js';
-import { fetch as kafkaFetch } from '../../../ts/wire/kafka/schema/01-fetch.js';
-import { createTopics } from '../../../ts/wire/kafka/schema/19-create-topics.js';
+import { type Client, connect, text } from '@millrace/client';
+import { fetch as kafkaFetch } from '@millrace/protocol/kafka/schema/01-fetch';
+import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
 import { commandsAt } from '../../support/cli/command.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory } from '../../support/directory.js';

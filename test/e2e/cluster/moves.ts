@@ -2,7 +2,7 @@
 
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Client, text } from '../../../ts/sdk/node/index.js';
+import { type Client, text } from '@millrace/client';
 
 export const patience = { timeout: 60_000, interval: 50 };
 

@@ -1,6 +1,6 @@
 import { afterAll, expect, test } from 'vitest';
-import type { NodeUsage } from '../../../ts/model/node-usage.js';
-import { connect } from '../../../ts/sdk/node/index.js';
+import type { NodeUsage } from '@millrace/protocol/admin/node-usage';
+import { connect } from '@millrace/client';
 import { commandsAt } from '../../support/cli/command.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';

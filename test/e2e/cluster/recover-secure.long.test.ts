@@ -3,7 +3,7 @@
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
-import { type Client, text } from '../../../ts/sdk/node/index.js';
+import { type Client, text } from '@millrace/client';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll } from '../../support/node-process.mjs';
 import { countersSchema } from '../../support/order-schemas.js';

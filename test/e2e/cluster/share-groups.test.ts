@@ -1,11 +1,11 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { TopicId } from '../../../ts/model/ids.js';
-import { produce } from '../../../ts/wire/kafka/schema/00-produce.js';
-import { createTopics } from '../../../ts/wire/kafka/schema/19-create-topics.js';
-import { shareGroupDescribe } from '../../../ts/wire/kafka/schema/77-share-group-describe.js';
-import { describeShareGroupOffsets } from '../../../ts/wire/kafka/schema/90-describe-share-group-offsets.js';
-import { alterShareGroupOffsets } from '../../../ts/wire/kafka/schema/91-alter-share-group-offsets.js';
-import { deleteShareGroupOffsets } from '../../../ts/wire/kafka/schema/92-delete-share-group-offsets.js';
+import type { TopicId } from '@millrace/protocol/ids';
+import { produce } from '@millrace/protocol/kafka/schema/00-produce';
+import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
+import { shareGroupDescribe } from '@millrace/protocol/kafka/schema/77-share-group-describe';
+import { describeShareGroupOffsets } from '@millrace/protocol/kafka/schema/90-describe-share-group-offsets';
+import { alterShareGroupOffsets } from '@millrace/protocol/kafka/schema/91-alter-share-group-offsets';
+import { deleteShareGroupOffsets } from '@millrace/protocol/kafka/schema/92-delete-share-group-offsets';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { batchOf } from '../../support/gateway/test-gateway.js';
 import { eventually, KafkaCluster } from '../../support/kafka/cluster.js';

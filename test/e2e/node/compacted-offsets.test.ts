@@ -1,9 +1,9 @@
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { type Client, connect, text } from '../../../ts/sdk/node/index.js';
-import { offsetCommit } from '../../../ts/wire/kafka/schema/08-offset-commit.js';
-import { initProducerId } from '../../../ts/wire/kafka/schema/22-init-producer-id.js';
-import { endTxn } from '../../../ts/wire/kafka/schema/26-end-txn.js';
-import { txnOffsetCommit } from '../../../ts/wire/kafka/schema/28-txn-offset-commit.js';
+import { type Client, connect, text } from '@millrace/client';
+import { offsetCommit } from '@millrace/protocol/kafka/schema/08-offset-commit';
+import { initProducerId } from '@millrace/protocol/kafka/schema/22-init-producer-id';
+import { endTxn } from '@millrace/protocol/kafka/schema/26-end-txn';
+import { txnOffsetCommit } from '@millrace/protocol/kafka/schema/28-txn-offset-commit';
 import { eagerCleaner, eagerCompaction, patience } from '../../support/compacted-topic.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';

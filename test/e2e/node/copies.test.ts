@@ -1,10 +1,10 @@
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
-import { connect } from '../../../ts/sdk/node/index.js';
-import { produce } from '../../../ts/wire/kafka/schema/00-produce.js';
-import { fetch as fetchApi } from '../../../ts/wire/kafka/schema/01-fetch.js';
-import { BatchPlan } from '../../../ts/wire/records/build.js';
-import { crc32c } from '../../../ts/wire/records/crc32c.js';
+import { connect } from '@millrace/client';
+import { produce } from '@millrace/protocol/kafka/schema/00-produce';
+import { fetch as fetchApi } from '@millrace/protocol/kafka/schema/01-fetch';
+import { BatchPlan } from '@millrace/protocol/records/build';
+import { crc32c } from '@millrace/protocol/records/crc32c';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { library } from '../../support/gateway/transports.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';

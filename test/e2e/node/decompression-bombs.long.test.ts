@@ -1,8 +1,8 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { produce } from '../../../ts/wire/kafka/schema/00-produce.js';
-import { listOffsets } from '../../../ts/wire/kafka/schema/02-list-offsets.js';
-import { layout } from '../../../ts/wire/records/layout.js';
+import { produce } from '@millrace/protocol/kafka/schema/00-produce';
+import { listOffsets } from '@millrace/protocol/kafka/schema/02-list-offsets';
+import { layout } from '@millrace/protocol/records/layout';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { batchAround, encodedRecord, headersBomb, sealed, zerosBomb } from '../../support/hostile-batches.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';

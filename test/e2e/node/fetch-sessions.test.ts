@@ -1,11 +1,11 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { kafkaErrors } from '../../../ts/wire/kafka/error-codes.js';
-import type { Encodable } from '../../../ts/wire/kafka/field.js';
-import { produce } from '../../../ts/wire/kafka/schema/00-produce.js';
-import { fetch } from '../../../ts/wire/kafka/schema/01-fetch.js';
-import { metadata } from '../../../ts/wire/kafka/schema/03-metadata.js';
-import { createTopics } from '../../../ts/wire/kafka/schema/19-create-topics.js';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import type { Encodable } from '@millrace/protocol/kafka/field';
+import { produce } from '@millrace/protocol/kafka/schema/00-produce';
+import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';
+import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
+import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
 import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';

@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from 'vitest';
-import { encodeRequest } from '../../../ts/wire/kafka/frames.js';
-import { metadata } from '../../../ts/wire/kafka/schema/03-metadata.js';
+import { encodeRequest } from '@millrace/protocol/kafka/frames';
+import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
 import { metricsOf, totalOf, valuesBy } from '../../support/metrics.js';

@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest';
-import type { LogMarker, LogRecord } from '../../../ts/model/group-ports.js';
-import { type Offset, offset } from '../../../ts/model/offset.js';
+import type { LogMarker, LogRecord } from '../../../ts/model/groups/group-ports.js';
+import { type Offset, offset } from '@millrace/protocol/offset';
 import type {
   Appended,
   FoundOffset,
@@ -16,10 +16,10 @@ import type {
   Tail,
   TransactionMarker,
 } from '../../../ts/model/ports.js';
-import type { Result } from '../../../ts/model/result.js';
-import { BatchPlan } from '../../../ts/wire/records/build.js';
-import { crc32c } from '../../../ts/wire/records/crc32c.js';
-import { attributeBits } from '../../../ts/wire/records/header.js';
+import type { Result } from '@millrace/common/result';
+import { BatchPlan } from '@millrace/protocol/records/build';
+import { crc32c } from '@millrace/protocol/records/crc32c';
+import { attributeBits } from '@millrace/protocol/records/header';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { append, request, startLink } from '../../support/shard-link.js';
 

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
 import type { ShardAssignment } from '../../../ts/model/assignment.js';
-import { type Offset, offset } from '../../../ts/model/offset.js';
+import { type Offset, offset } from '@millrace/protocol/offset';
 import type {
   Appended,
   Failure,
@@ -18,11 +18,11 @@ import type {
   Tail,
 } from '../../../ts/model/ports.js';
 import type { PartitionRole } from '../../../ts/model/replication.js';
-import { ok, type Result } from '../../../ts/model/result.js';
-import { runToEnd } from '../../../ts/model/stepwise.js';
-import { ShardEnd } from '../../../ts/ring/link/shard-end.js';
-import { crc32c } from '../../../ts/wire/records/crc32c.js';
-import { layout } from '../../../ts/wire/records/layout.js';
+import { ok, type Result } from '@millrace/common/result';
+import { runToEnd } from '@millrace/common/stepwise';
+import { ShardEnd } from '../../../ts/rpc/ring/link/shard-end.js';
+import { crc32c } from '@millrace/protocol/records/crc32c';
+import { layout } from '@millrace/protocol/records/layout';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { append, largeReadSizeMax, request, settings, startLink } from '../../support/shard-link.js';
 import { batchOf } from '../../support/store.js';

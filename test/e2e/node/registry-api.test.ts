@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { auditTopic } from '../../../ts/model/internal-topics.js';
+import { auditTopic } from '@millrace/protocol/internal-topics';
 import type { RegisteredSchema } from '../../../ts/model/schema-registry.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { metricsOf, totalOf } from '../../support/metrics.js';

@@ -1,10 +1,10 @@
 import { join } from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';
-import type { Offset } from '../../../ts/model/offset.js';
+import type { Offset } from '@millrace/protocol/offset';
 import { schemasTopic } from '../../../ts/model/schema-registry.js';
-import { stepsMax } from '../../../ts/registry/budget.js';
-import { connect } from '../../../ts/sdk/node/index.js';
-import { batchOf } from '../../../ts/wire/records/build.js';
+import { stepsMax } from '../../../ts/services/registry/budget.js';
+import { connect } from '@millrace/client';
+import { batchOf } from '@millrace/protocol/records/build';
 import { eagerCleaner } from '../../support/compacted-topic.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { metricsOf, totalOf } from '../../support/metrics.js';

@@ -1,6 +1,6 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { afterAll, beforeAll, expect, expectTypeOf, onTestFinished, test, vi } from 'vitest';
-import { deferred } from '../../../ts/sdk/core/deferred.js';
+import { deferred } from '@millrace/common/deferred';
 import {
   type Bytes,
   type Client,
@@ -11,7 +11,7 @@ import {
   type RequestHandler,
   type ServeOptions,
   text,
-} from '../../../ts/sdk/node/index.js';
+} from '@millrace/client';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll } from '../../support/node-process.mjs';
 import { password, startSecuredNode } from '../../support/security/secured-node.js';

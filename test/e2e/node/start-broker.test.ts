@@ -3,9 +3,9 @@ import { once } from 'node:events';
 import { existsSync, readdirSync } from 'node:fs';
 import { connect as connectSocket } from 'node:net';
 import { afterEach, expect, test, vi } from 'vitest';
-import { connect } from '../../../ts/sdk/node/index.js';
-import { firstLine } from '../../../ts/sdk/testing/first-line.js';
-import { startBroker } from '../../../ts/sdk/testing/index.js';
+import { connect } from '@millrace/client';
+import { firstLine } from '@millrace/client/internal/testing/first-line';
+import { startBroker } from '@millrace/client/testing';
 import { root } from '../../support/cli/command-wrapper.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 

@@ -4,7 +4,7 @@ import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
-import { type Application, ProcessingError, serdes, Topology, tumbling } from '../../../ts/streams/index.js';
+import { type Application, ProcessingError, serdes, Topology, tumbling } from '@millrace/streams';
 import { runCommand } from '../../support/cli/command.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { password } from '../../support/security/secured-node.js';

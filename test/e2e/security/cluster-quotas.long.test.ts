@@ -1,8 +1,8 @@
 import { afterAll, expect, test } from 'vitest';
-import { connect } from '../../../ts/sdk/node/index.js';
-import { produce } from '../../../ts/wire/kafka/schema/00-produce.js';
-import { fetch } from '../../../ts/wire/kafka/schema/01-fetch.js';
-import { createTopics } from '../../../ts/wire/kafka/schema/19-create-topics.js';
+import { connect } from '@millrace/client';
+import { produce } from '@millrace/protocol/kafka/schema/00-produce';
+import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';
+import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { eventually } from '../../support/kafka/cluster.js';

@@ -2,7 +2,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { request } from 'node:https';
 import { join } from 'node:path';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
-import { connect, type NewAcl } from '../../../ts/sdk/node/index.js';
+import { connect, type NewAcl } from '@millrace/client';
 import { TestAuthority } from '../../support/certificates.js';
 import { commandsAt } from '../../support/cli/command.js';
 import { killWorkers, startWorker } from '../../support/connect.js';

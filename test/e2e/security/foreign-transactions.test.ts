@@ -1,11 +1,11 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { produce } from '../../../ts/wire/kafka/schema/00-produce.js';
-import { initProducerId } from '../../../ts/wire/kafka/schema/22-init-producer-id.js';
-import { txnOffsetCommit } from '../../../ts/wire/kafka/schema/28-txn-offset-commit.js';
-import { stampBatch } from '../../../ts/wire/records/batch-writer.js';
-import { crc32c } from '../../../ts/wire/records/crc32c.js';
-import { attributeBits } from '../../../ts/wire/records/header.js';
-import { layout } from '../../../ts/wire/records/layout.js';
+import { produce } from '@millrace/protocol/kafka/schema/00-produce';
+import { initProducerId } from '@millrace/protocol/kafka/schema/22-init-producer-id';
+import { txnOffsetCommit } from '@millrace/protocol/kafka/schema/28-txn-offset-commit';
+import { stampBatch } from '@millrace/protocol/records/batch-writer';
+import { crc32c } from '@millrace/protocol/records/crc32c';
+import { attributeBits } from '@millrace/protocol/records/header';
+import { layout } from '@millrace/protocol/records/layout';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import type { KafkaSocket } from '../../support/kafka/socket.js';
 import { killAll, type RunningNode } from '../../support/node-process.mjs';

@@ -4,9 +4,9 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Attacker, type Credentials } from '../../../bench/load/hostile/attacker.js';
 import type { Scene } from '../../../bench/load/hostile/inflate.js';
 import * as hostile from '../../../bench/load/hostile/requests.js';
-import { apis } from '../../../ts/wire/kafka/apis.js';
-import { encodeRequest } from '../../../ts/wire/kafka/frames.js';
-import { metadata } from '../../../ts/wire/kafka/schema/03-metadata.js';
+import { apis } from '@millrace/protocol/kafka/apis';
+import { encodeRequest } from '@millrace/protocol/kafka/frames';
+import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
 import { metricsOf, totalOf } from '../../support/metrics.js';
 import type { RunningNode } from '../../support/node-process.mjs';
 import { aclOf } from '../../support/security/kafka-acls.js';
@@ -33,7 +33,7 @@ const clientMessage = hostile.loadClientMessage(fileURLToPath(new URL('../../../
 const turnMeter = new URL('../../support/security/turn-meter.mjs', import.meta.url);
 /**
  * The bytes that a thread may allocate in one turn, for each element of the largest request. Decoding is one step, and takes up to
- * 350. A handler that does much more for each element must yield (ts/model/stepwise.ts). The topics of a subscription are also
+ * 350. A handler that does much more for each element must yield (packages/common/src/stepwise.ts). The topics of a subscription are also
  * authorized in one step.
  */
 const turnSizePerElementMax = (name: string) => (/subscribedTopicNames|^join\w+ \w+ \.topics/.test(name) ? 1500 : 450);

@@ -1,6 +1,6 @@
 import { afterAll, expect, test } from 'vitest';
-import { apis } from '../../../ts/wire/kafka/apis.js';
-import { noTopicId } from '../../../ts/wire/kafka/field.js';
+import { apis } from '@millrace/protocol/kafka/apis';
+import { noTopicId } from '@millrace/protocol/kafka/field';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll } from '../../support/node-process.mjs';
 import { kafkaCases } from '../../support/security/kafka-cases.js';

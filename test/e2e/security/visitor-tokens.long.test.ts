@@ -1,12 +1,12 @@
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { startSlowLink } from '../../../bench/load/slow-link.js';
-import { type Client, connect, type TokenOptions } from '../../../ts/sdk/node/index.js';
-import { produce } from '../../../ts/wire/kafka/schema/00-produce.js';
-import { initProducerId } from '../../../ts/wire/kafka/schema/22-init-producer-id.js';
-import { BatchWriter, type ProducerSequence, stampBatch } from '../../../ts/wire/records/batch-writer.js';
-import { crc32c } from '../../../ts/wire/records/crc32c.js';
-import { layout } from '../../../ts/wire/records/layout.js';
+import { type Client, connect, type TokenOptions } from '@millrace/client';
+import { produce } from '@millrace/protocol/kafka/schema/00-produce';
+import { initProducerId } from '@millrace/protocol/kafka/schema/22-init-producer-id';
+import { BatchWriter, type ProducerSequence, stampBatch } from '@millrace/protocol/records/batch-writer';
+import { crc32c } from '@millrace/protocol/records/crc32c';
+import { layout } from '@millrace/protocol/records/layout';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { eagerCleaner, eagerCompaction, patience } from '../../support/compacted-topic.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';

@@ -21,7 +21,7 @@ export function findCompactedDifference(replicas) {
  * @param {readonly { bytes: Uint8Array }[]} batches
  */
 export function replay(batches) {
-  /** @typedef {import('../../../ts/wire/records/iterate.js').BatchRecord} BatchRecord */
+  /** @typedef {import('@millrace/protocol/records/iterate').BatchRecord} BatchRecord */
   /** @type {Map<bigint, BatchRecord[]>} */
   const open = new Map();
   /** @type {BatchRecord[]} */
@@ -52,7 +52,7 @@ function headerOf(batch) {
   return valueOrThrow(BatchHeader.parse(batch));
 }
 
-/** @template T @param {import('../../../ts/model/result.js').Result<T, string>} result */
+/** @template T @param {import('@millrace/common/result').Result<T, string>} result */
 function valueOrThrow(result) {
   if (!result.ok) throw new Error(`a stored batch is invalid: ${result.error}`);
   return result.value;

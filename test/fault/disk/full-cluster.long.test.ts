@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { text as readText } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { connect, text } from '../../../ts/sdk/node/index.js';
+import { connect, text } from '@millrace/client';
 import { kcat } from '../../conformance/kafka-clients.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { FaultyDisk } from '../../support/faulty-disk.mjs';

@@ -6,7 +6,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { connect } from '../../../ts/sdk/node/index.js';
+import { connect } from '@millrace/client';
 import { confluentKafka, java } from '../../conformance/client-libraries.js';
 import { SdkLoad } from '../../e2e/cluster/sdk-load.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';

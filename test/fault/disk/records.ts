@@ -1,4 +1,4 @@
-import { type Client, connect, MillraceError } from '../../../ts/sdk/node/index.js';
+import { type Client, connect, MillraceError } from '@millrace/client';
 
 const partitions = 2;
 const inFlight = 16;

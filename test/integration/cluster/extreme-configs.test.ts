@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { checkTopicConfigs, longMax } from '../../../ts/model/topic-config.js';
-import { settingsOf } from '../../../ts/model/topic-settings.js';
+import { checkTopicConfigs, longMax } from '@millrace/protocol/topic-config';
+import { settingsOf } from '../../../ts/model/config/topic-settings.js';
 import { DataDirectory, LogStore } from '../../../ts/native/log.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { batchOf, clock, EventRecorder, opened, tickUntil } from '../../support/store.js';

@@ -1,7 +1,7 @@
 // The shipped control plane on simulated nodes whose metadata writes are slow or never end.
 
 import { expect, test } from 'vitest';
-import { failureTimeoutsOf } from '../../../ts/model/failure-timeouts.js';
+import { failureTimeoutsOf } from '../../../ts/model/config/failure-timeouts.js';
 import { type Simulation, simulate } from '../../support/control-plane/simulation.js';
 
 const threeVoters = { votersCount: 3, learnersCount: 0 };

@@ -1,11 +1,11 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Operations } from '../../../ts/gateway/operations/operations.js';
 import { SerialTasks } from '../../../ts/gateway/operations/serial-tasks.js';
-import type { Failure } from '../../../ts/model/errors.js';
-import type { CommitGroupOffsets, GroupOffset } from '../../../ts/model/group-offsets.js';
-import { offset } from '../../../ts/model/offset.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { CommitGroupOffsets, GroupOffset } from '../../../ts/model/groups/group-offsets.js';
+import { offset } from '@millrace/protocol/offset';
 import type { ProducerIdentity } from '../../../ts/model/ports.js';
-import type { Result } from '../../../ts/model/result.js';
+import type { Result } from '@millrace/common/result';
 import type { TransactionalProducer } from '../../../ts/model/transactions.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Broker } from '../../support/groups/broker.mjs';

@@ -1,8 +1,8 @@
 import { afterEach, expect, test } from 'vitest';
-import { produce } from '../../../ts/wire/kafka/schema/00-produce.js';
-import { metadata } from '../../../ts/wire/kafka/schema/03-metadata.js';
-import { offsetCommit } from '../../../ts/wire/kafka/schema/08-offset-commit.js';
-import { findCoordinator } from '../../../ts/wire/kafka/schema/10-find-coordinator.js';
+import { produce } from '@millrace/protocol/kafka/schema/00-produce';
+import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
+import { offsetCommit } from '@millrace/protocol/kafka/schema/08-offset-commit';
+import { findCoordinator } from '@millrace/protocol/kafka/schema/10-find-coordinator';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Broker } from '../../support/groups/broker.mjs';
 import { Consumer, newest } from '../../support/groups/consumer.js';

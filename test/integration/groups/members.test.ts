@@ -1,9 +1,9 @@
 import { afterEach, expect, test } from 'vitest';
-import { findCoordinator } from '../../../ts/wire/kafka/schema/10-find-coordinator.js';
-import { joinGroup } from '../../../ts/wire/kafka/schema/11-join-group.js';
-import { describeGroups } from '../../../ts/wire/kafka/schema/15-describe-groups.js';
-import { listGroups } from '../../../ts/wire/kafka/schema/16-list-groups.js';
-import { deleteGroups } from '../../../ts/wire/kafka/schema/42-delete-groups.js';
+import { findCoordinator } from '@millrace/protocol/kafka/schema/10-find-coordinator';
+import { joinGroup } from '@millrace/protocol/kafka/schema/11-join-group';
+import { describeGroups } from '@millrace/protocol/kafka/schema/15-describe-groups';
+import { listGroups } from '@millrace/protocol/kafka/schema/16-list-groups';
+import { deleteGroups } from '@millrace/protocol/kafka/schema/42-delete-groups';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Broker, type BrokerOptions } from '../../support/groups/broker.mjs';
 import { bytes, Consumer, newest, oldest, text, whenLoaded } from '../../support/groups/consumer.js';

@@ -1,13 +1,13 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { longMax } from '../../../ts/model/topic-config.js';
-import { kafkaErrors } from '../../../ts/wire/kafka/error-codes.js';
-import { metadata } from '../../../ts/wire/kafka/schema/03-metadata.js';
-import { createTopics } from '../../../ts/wire/kafka/schema/19-create-topics.js';
-import { describeConfigs } from '../../../ts/wire/kafka/schema/32-describe-configs.js';
-import { alterConfigs } from '../../../ts/wire/kafka/schema/33-alter-configs.js';
-import { incrementalAlterConfigs } from '../../../ts/wire/kafka/schema/44-incremental-alter-configs.js';
-import { listConfigResources } from '../../../ts/wire/kafka/schema/74-list-config-resources.js';
+import { longMax } from '@millrace/protocol/topic-config';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
+import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
+import { describeConfigs } from '@millrace/protocol/kafka/schema/32-describe-configs';
+import { alterConfigs } from '@millrace/protocol/kafka/schema/33-alter-configs';
+import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/44-incremental-alter-configs';
+import { listConfigResources } from '@millrace/protocol/kafka/schema/74-list-config-resources';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { KafkaHarness, versionsOf } from '../../support/kafka/harness.js';
 

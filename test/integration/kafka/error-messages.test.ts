@@ -2,15 +2,15 @@
 
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { kafkaErrors } from '../../../ts/wire/kafka/error-codes.js';
-import { noTopicId } from '../../../ts/wire/kafka/field.js';
-import { produce } from '../../../ts/wire/kafka/schema/00-produce.js';
-import { createTopics } from '../../../ts/wire/kafka/schema/19-create-topics.js';
-import { deleteTopics } from '../../../ts/wire/kafka/schema/20-delete-topics.js';
-import { describeConfigs } from '../../../ts/wire/kafka/schema/32-describe-configs.js';
-import { createPartitions } from '../../../ts/wire/kafka/schema/37-create-partitions.js';
-import { BatchWriter, stampBatch } from '../../../ts/wire/records/batch-writer.js';
-import { crc32c } from '../../../ts/wire/records/crc32c.js';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import { noTopicId } from '@millrace/protocol/kafka/field';
+import { produce } from '@millrace/protocol/kafka/schema/00-produce';
+import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
+import { deleteTopics } from '@millrace/protocol/kafka/schema/20-delete-topics';
+import { describeConfigs } from '@millrace/protocol/kafka/schema/32-describe-configs';
+import { createPartitions } from '@millrace/protocol/kafka/schema/37-create-partitions';
+import { BatchWriter, stampBatch } from '@millrace/protocol/records/batch-writer';
+import { crc32c } from '@millrace/protocol/records/crc32c';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { KafkaHarness } from '../../support/kafka/harness.js';
 

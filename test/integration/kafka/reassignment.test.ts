@@ -2,11 +2,11 @@
 
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { kafkaErrors } from '../../../ts/wire/kafka/error-codes.js';
-import { describeConfigs } from '../../../ts/wire/kafka/schema/32-describe-configs.js';
-import { alterReplicaLogDirs } from '../../../ts/wire/kafka/schema/34-alter-replica-log-dirs.js';
-import { incrementalAlterConfigs } from '../../../ts/wire/kafka/schema/44-incremental-alter-configs.js';
-import { alterPartitionReassignments } from '../../../ts/wire/kafka/schema/45-alter-partition-reassignments.js';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import { describeConfigs } from '@millrace/protocol/kafka/schema/32-describe-configs';
+import { alterReplicaLogDirs } from '@millrace/protocol/kafka/schema/34-alter-replica-log-dirs';
+import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/44-incremental-alter-configs';
+import { alterPartitionReassignments } from '@millrace/protocol/kafka/schema/45-alter-partition-reassignments';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { KafkaHarness, versionsOf } from '../../support/kafka/harness.js';
 

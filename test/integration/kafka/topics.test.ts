@@ -1,15 +1,15 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { TopicId } from '../../../ts/model/ids.js';
-import { kafkaErrors } from '../../../ts/wire/kafka/error-codes.js';
-import { noTopicId } from '../../../ts/wire/kafka/field.js';
-import { metadata } from '../../../ts/wire/kafka/schema/03-metadata.js';
-import { createTopics } from '../../../ts/wire/kafka/schema/19-create-topics.js';
-import { deleteTopics } from '../../../ts/wire/kafka/schema/20-delete-topics.js';
-import { describeConfigs } from '../../../ts/wire/kafka/schema/32-describe-configs.js';
-import { createPartitions } from '../../../ts/wire/kafka/schema/37-create-partitions.js';
-import { incrementalAlterConfigs } from '../../../ts/wire/kafka/schema/44-incremental-alter-configs.js';
-import { describeTopicPartitions } from '../../../ts/wire/kafka/schema/75-describe-topic-partitions.js';
+import type { TopicId } from '@millrace/protocol/ids';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import { noTopicId } from '@millrace/protocol/kafka/field';
+import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
+import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
+import { deleteTopics } from '@millrace/protocol/kafka/schema/20-delete-topics';
+import { describeConfigs } from '@millrace/protocol/kafka/schema/32-describe-configs';
+import { createPartitions } from '@millrace/protocol/kafka/schema/37-create-partitions';
+import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/44-incremental-alter-configs';
+import { describeTopicPartitions } from '@millrace/protocol/kafka/schema/75-describe-topic-partitions';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { KafkaHarness, versionsOf } from '../../support/kafka/harness.js';
 

@@ -1,6 +1,6 @@
-import { errorNameOf } from '../../../ts/wire/proto/enums.js';
-import type { ServerMessage, StartAt } from '../../../ts/wire/proto/generated/messages.js';
-import type { Draft } from '../../../ts/wire/proto/messages.js';
+import { errorNameOf } from '@millrace/protocol/proto/enums';
+import type { ServerMessage, StartAt } from '@millrace/protocol/proto/generated/messages';
+import type { Draft } from '@millrace/protocol/proto/messages';
 import type { Client } from '../../support/gateway/client.js';
 import { batchOf } from '../../support/gateway/test-gateway.js';
 

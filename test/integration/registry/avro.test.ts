@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { avro } from '../../../ts/registry/avro/avro.js';
+import { avro } from '../../../ts/services/registry/avro/avro.js';
 import { brokenRules, canonical } from '../../support/registry/formats.js';
 
 const record = (...fields: readonly object[]) => ({ type: 'record', name: 'R', fields });

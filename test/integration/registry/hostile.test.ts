@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { formats } from '../../../ts/registry/candidate.js';
-import { RegistryError } from '../../../ts/registry/errors.js';
+import { formats } from '../../../ts/services/registry/candidate.js';
+import { RegistryError } from '../../../ts/services/registry/errors.js';
 import { brokenRules, canonical } from '../../support/registry/formats.js';
 import { type HostileCase, hostileCases } from '../../support/registry/hostile-schemas.js';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { registryLimits } from '../../../ts/registry/limits.js';
+import { registryLimits } from '../../../ts/services/registry/limits.js';
 import { MemoryRegistry, readOptions } from '../../support/registry/memory-registry.js';
 import { avroRecord } from '../../support/registry/rest.js';
 

@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
 import { dropDeadLease, NativeRingReader } from '../../../ts/native/ring.js';
-import { Lease } from '../../../ts/ring/lease.js';
-import { ringBytes } from '../../../ts/ring/memory.js';
-import { noDoorbell } from '../../../ts/ring/wakeup.js';
-import { claimError, RingWriter } from '../../../ts/ring/writer.js';
+import { Lease } from '../../../ts/rpc/ring/lease.js';
+import { ringBytes } from '../../../ts/rpc/ring/memory.js';
+import { noDoorbell } from '../../../ts/rpc/ring/wakeup.js';
+import { claimError, RingWriter } from '../../../ts/rpc/ring/writer.js';
 import { capacity, counter, newRing } from './rings.js';
 
 /** A full ring of four slots, all read but none freed. */

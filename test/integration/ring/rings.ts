@@ -1,5 +1,5 @@
 import { initialiseRing } from '../../../ts/native/ring.js';
-import { allocateRing, type RingMemory, type RingShape } from '../../../ts/ring/memory.js';
+import { allocateRing, type RingMemory, type RingShape } from '../../../ts/rpc/ring/memory.js';
 
 export const capacity = 64 << 10;
 

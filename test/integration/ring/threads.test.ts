@@ -3,7 +3,7 @@ import { MessageChannel, type Transferable, Worker } from 'node:worker_threads';
 import { expect, it } from 'vitest';
 import { declareProducerDead, NativeRingReader } from '../../../ts/native/ring.js';
 import { createDoorbell } from '../../../ts/native/wakeup.js';
-import { ringBytes } from '../../../ts/ring/memory.js';
+import { ringBytes } from '../../../ts/rpc/ring/memory.js';
 import { capacity, newRing, pattern } from './rings.js';
 
 const dist = new URL('../../../dist/', import.meta.url).href;

@@ -1,10 +1,10 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { declareProducerDead, NativeRingReader, NativeRingWriter } from '../../../ts/native/ring.js';
-import { ringBytes } from '../../../ts/ring/memory.js';
-import { RingReader } from '../../../ts/ring/reader.js';
-import { noDoorbell } from '../../../ts/ring/wakeup.js';
-import { claimError, RingWriter } from '../../../ts/ring/writer.js';
+import { ringBytes } from '../../../ts/rpc/ring/memory.js';
+import { RingReader } from '../../../ts/rpc/ring/reader.js';
+import { noDoorbell } from '../../../ts/rpc/ring/wakeup.js';
+import { claimError, RingWriter } from '../../../ts/rpc/ring/writer.js';
 import { capacity, newRing, pattern } from './rings.js';
 
 // Sends the same random traffic from TypeScript to Rust and back, to check that both implementations agree.

@@ -1,7 +1,7 @@
-import { crc32c } from '../../../ts/wire/records/crc32c.js';
-import { attributeBits } from '../../../ts/wire/records/header.js';
-import { layout, magic } from '../../../ts/wire/records/layout.js';
-import { putVarint } from '../../../ts/wire/records/varint.js';
+import { crc32c } from '@millrace/protocol/records/crc32c';
+import { attributeBits } from '@millrace/protocol/records/header';
+import { layout, magic } from '@millrace/protocol/records/layout';
+import { putVarint } from '@millrace/protocol/records/varint';
 import type { ModelPartition } from './model-log.js';
 
 export interface KeptRecord {

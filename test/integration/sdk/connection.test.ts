@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { systemClock } from '../../../ts/sdk/core/clock.js';
-import { Connection } from '../../../ts/sdk/core/connection/connection.js';
-import type { Transport, TransportEvents } from '../../../ts/sdk/core/connection/transport.js';
-import type { ServerMessage } from '../../../ts/wire/proto/generated/messages.js';
-import { type Draft, decodeClientMessage, encodeServerMessage } from '../../../ts/wire/proto/messages.js';
+import { systemClock } from '@millrace/common/clock';
+import { Connection } from '@millrace/client/internal/core/connection/connection';
+import type { Transport, TransportEvents } from '@millrace/client/internal/core/connection/transport';
+import type { ServerMessage } from '@millrace/protocol/proto/generated/messages';
+import { type Draft, decodeClientMessage, encodeServerMessage } from '@millrace/protocol/proto/messages';
 import { until } from './model-client.js';
 import { wireError } from './model-session.js';
 

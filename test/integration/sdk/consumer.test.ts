@@ -1,16 +1,16 @@
 import { getEventListeners } from 'node:events';
 import { expect, test } from 'vitest';
-import { systemClock } from '../../../ts/sdk/core/clock.js';
-import { codecLoaders } from '../../../ts/sdk/core/compression/loaders.js';
-import type { Consumer } from '../../../ts/sdk/core/consumer/consumer.js';
-import type { ConsumerEvent } from '../../../ts/sdk/core/consumer/events.js';
-import type { ConsumerOptions } from '../../../ts/sdk/core/consumer/options.js';
-import type { Position } from '../../../ts/sdk/core/consumer/positions.js';
-import type { StartPosition } from '../../../ts/sdk/core/consumer/start.js';
-import type { RecordError } from '../../../ts/sdk/core/errors.js';
-import { json, text } from '../../../ts/sdk/core/serde.js';
-import { BatchWriter, stampBatch } from '../../../ts/wire/records/batch-writer.js';
-import { crc32c } from '../../../ts/wire/records/crc32c.js';
+import { systemClock } from '@millrace/common/clock';
+import { codecLoaders } from '@millrace/client/internal/core/compression/loaders';
+import type { Consumer } from '@millrace/client/internal/core/consumer/consumer';
+import type { ConsumerEvent } from '@millrace/client/internal/core/consumer/events';
+import type { ConsumerOptions } from '@millrace/client/internal/core/consumer/options';
+import type { Position } from '@millrace/client/internal/core/consumer/positions';
+import type { StartPosition } from '@millrace/client/internal/core/consumer/start';
+import type { RecordError } from '@millrace/client/internal/core/errors';
+import { json, text } from '@millrace/client/internal/core/serde';
+import { BatchWriter, stampBatch } from '@millrace/protocol/records/batch-writer';
+import { crc32c } from '@millrace/protocol/records/crc32c';
 import { connectToModel, sleep, until } from './model-client.js';
 import { ModelServer } from './model-server.js';
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { type Client, text } from '../../../ts/sdk/node/index.js';
+import { type Client, text } from '@millrace/client';
 import { ModelNodes } from './model-nodes.js';
 import { wireError } from './model-session.js';
 

@@ -1,6 +1,6 @@
 import { afterEach, expect, test } from 'vitest';
-import { text } from '../../../ts/sdk/core/serde.js';
-import { type Client, connect } from '../../../ts/sdk/node/index.js';
+import { text } from '@millrace/client/internal/core/serde';
+import { type Client, connect } from '@millrace/client';
 import { TestGateway } from '../../support/gateway/test-gateway.js';
 import { until } from './model-client.js';
 

@@ -1,6 +1,6 @@
 import { describe, expect, test, vi } from 'vitest';
-import { deferred } from '../../../ts/sdk/core/deferred.js';
-import { CommitFailedError, TransactionAbortedError } from '../../../ts/sdk/core/index.js';
+import { deferred } from '@millrace/common/deferred';
+import { CommitFailedError, TransactionAbortedError } from '@millrace/client/internal/core/index';
 import { until } from './model-client.js';
 import { joinModelGroup } from './model-group.js';
 

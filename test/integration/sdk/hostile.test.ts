@@ -1,9 +1,9 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { TransportEvents } from '../../../ts/sdk/core/connection/transport.js';
-import { MillraceError } from '../../../ts/sdk/core/errors.js';
-import type { ServerMessage, SubscriptionEvent } from '../../../ts/wire/proto/generated/messages.js';
-import { type Draft, encodeServerMessage } from '../../../ts/wire/proto/messages.js';
+import type { TransportEvents } from '@millrace/client/internal/core/connection/transport';
+import { MillraceError } from '@millrace/client/internal/core/errors';
+import type { ServerMessage, SubscriptionEvent } from '@millrace/protocol/proto/generated/messages';
+import { type Draft, encodeServerMessage } from '@millrace/protocol/proto/messages';
 import { connectToModel } from './model-client.js';
 import { ModelServer } from './model-server.js';
 

@@ -1,9 +1,9 @@
 import { afterEach } from 'vitest';
 import type { Clock } from '../../../ts/model/ports.js';
-import { Client, type ConnectOptions, type Runtime } from '../../../ts/sdk/core/client.js';
-import { systemClock } from '../../../ts/sdk/core/clock.js';
-import { codecLoaders } from '../../../ts/sdk/core/compression/loaders.js';
-import type { InstrumentationEvents } from '../../../ts/sdk/core/observer.js';
+import { Client, type ConnectOptions, type Runtime } from '@millrace/client/internal/core/client';
+import { systemClock } from '@millrace/common/clock';
+import { codecLoaders } from '@millrace/client/internal/core/compression/loaders';
+import type { InstrumentationEvents } from '@millrace/client/internal/core/observer';
 import type { ModelServer } from './model-server.js';
 
 const clients: Client[] = [];

@@ -1,8 +1,8 @@
-import type { ErrorName } from '../../../ts/model/errors.js';
-import { systemClock } from '../../../ts/sdk/core/clock.js';
-import { type ConnectOptions, type GroupConsumerOptions, text } from '../../../ts/sdk/core/index.js';
-import type { ClientMessage, GroupOffset, JoinGroupRequest, ServerMessage } from '../../../ts/wire/proto/generated/messages.js';
-import type { Draft } from '../../../ts/wire/proto/messages.js';
+import type { ErrorName } from '@millrace/protocol/errors';
+import { systemClock } from '@millrace/common/clock';
+import { type ConnectOptions, type GroupConsumerOptions, text } from '@millrace/client/internal/core/index';
+import type { ClientMessage, GroupOffset, JoinGroupRequest, ServerMessage } from '@millrace/protocol/proto/generated/messages';
+import type { Draft } from '@millrace/protocol/proto/messages';
 import { connectToModel, until } from './model-client.js';
 import { ModelServer } from './model-server.js';
 import { wireError } from './model-session.js';

@@ -1,8 +1,8 @@
-import type { ErrorName } from '../../../ts/model/errors.js';
-import { type TopicId, topicIdOf } from '../../../ts/model/ids.js';
-import { crc32c } from '../../../ts/wire/records/crc32c.js';
-import { BatchHeader, hasValidCrc } from '../../../ts/wire/records/header.js';
-import { layout } from '../../../ts/wire/records/layout.js';
+import type { ErrorName } from '@millrace/protocol/errors';
+import { type TopicId, topicIdOf } from '@millrace/protocol/ids';
+import { crc32c } from '@millrace/protocol/records/crc32c';
+import { BatchHeader, hasValidCrc } from '@millrace/protocol/records/header';
+import { layout } from '@millrace/protocol/records/layout';
 
 export interface StoredBatch {
   readonly base: number;

@@ -1,10 +1,10 @@
-import type { ErrorName } from '../../../ts/model/errors.js';
-import type { Dial, TransportEvents } from '../../../ts/sdk/core/connection/transport.js';
-import { durabilities } from '../../../ts/wire/proto/enums.js';
-import type { ClientMessage, ServerMessage } from '../../../ts/wire/proto/generated/messages.js';
-import type { Draft } from '../../../ts/wire/proto/messages.js';
-import { BatchHeader, recordsOf } from '../../../ts/wire/records/header.js';
-import { iterateRecords } from '../../../ts/wire/records/iterate.js';
+import type { ErrorName } from '@millrace/protocol/errors';
+import type { Dial, TransportEvents } from '@millrace/client/internal/core/connection/transport';
+import { durabilities } from '@millrace/protocol/proto/enums';
+import type { ClientMessage, ServerMessage } from '@millrace/protocol/proto/generated/messages';
+import type { Draft } from '@millrace/protocol/proto/messages';
+import { BatchHeader, recordsOf } from '@millrace/protocol/records/header';
+import { iterateRecords } from '@millrace/protocol/records/iterate';
 import { ModelTopic } from './model-log.js';
 import { ModelSession, wireError } from './model-session.js';
 

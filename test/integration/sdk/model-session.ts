@@ -1,6 +1,6 @@
-import { type ErrorName, errors } from '../../../ts/model/errors.js';
-import { topicIdOf } from '../../../ts/model/ids.js';
-import { durabilities, retries } from '../../../ts/wire/proto/enums.js';
+import { type ErrorName, errors } from '@millrace/protocol/errors';
+import { topicIdOf } from '@millrace/protocol/ids';
+import { durabilities, retries } from '@millrace/protocol/proto/enums';
 import type {
   ClientMessage,
   FetchRequest,
@@ -11,8 +11,8 @@ import type {
   SubscribeRequest,
   SubscriptionEvent,
   Welcome,
-} from '../../../ts/wire/proto/generated/messages.js';
-import { type Draft, decodeClientMessage, encodeServerMessage, pushFrame } from '../../../ts/wire/proto/messages.js';
+} from '@millrace/protocol/proto/generated/messages';
+import { type Draft, decodeClientMessage, encodeServerMessage, pushFrame } from '@millrace/protocol/proto/messages';
 import type { ModelPartition, ModelTopic } from './model-log.js';
 
 /** The parts of the server that a session uses. */

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { version } from '../../../ts/sdk/core/version.js';
+import { version } from '@millrace/client/internal/core/version';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 const folder = mkdtempSync(join(tmpdir(), 'millrace-client-'));
@@ -57,7 +57,7 @@ declare module 'node:diagnostics_channel' {
  * as parameters.
  */
 function readmeProgram(): string {
-  const blocks = [...readFileSync(join(root, 'ts/sdk/README.md'), 'utf8').matchAll(/```js\n([\s\S]*?)```/g)].map(
+  const blocks = [...readFileSync(join(root, 'packages/client/README.md'), 'utf8').matchAll(/```js\n([\s\S]*?)```/g)].map(
     ([, code = '']) => code,
   );
   const imports = new Set(blocks.flatMap((code) => code.match(/^import .*$/gm) ?? []));
@@ -155,7 +155,7 @@ test('the packed SDK is small, contains only JavaScript and types, and imports a
 });
 
 test("the SDK's manifest pins the dependency versions that this repository tests, and has no install scripts", () => {
-  const own = read(join(root, 'ts/sdk/package.json'));
+  const own = read(join(root, 'packages/client/package.json'));
   const whole = read(join(root, 'package.json'));
   expect(own.version).toBe(version);
   for (const [name, pinned] of Object.entries(own.dependencies)) expect([name, whole.dependencies[name]]).toEqual([name, pinned]);

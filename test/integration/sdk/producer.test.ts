@@ -1,9 +1,9 @@
 import { expect, test, vi } from 'vitest';
-import { codecLoaders } from '../../../ts/sdk/core/compression/loaders.js';
-import { deferred } from '../../../ts/sdk/core/deferred.js';
-import type { Producer } from '../../../ts/sdk/core/producer/producer.js';
-import { json, text } from '../../../ts/sdk/core/serde.js';
-import { decodeClientMessage, decodeServerMessage } from '../../../ts/wire/proto/messages.js';
+import { codecLoaders } from '@millrace/client/internal/core/compression/loaders';
+import { deferred } from '@millrace/common/deferred';
+import type { Producer } from '@millrace/client/internal/core/producer/producer';
+import { json, text } from '@millrace/client/internal/core/serde';
+import { decodeClientMessage, decodeServerMessage } from '@millrace/protocol/proto/messages';
 import { connectToModel, sleep, until } from './model-client.js';
 import { ModelServer } from './model-server.js';
 

@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { errors } from '../../../ts/model/errors.js';
-import { closeCodeBase } from '../../../ts/sdk/core/connection/transport.js';
-import { decodeClientMessage, encodeClientMessage } from '../../../ts/wire/proto/messages.js';
-import { BatchWriter, stampBatch } from '../../../ts/wire/records/batch-writer.js';
-import { crc32c } from '../../../ts/wire/records/crc32c.js';
+import { errors } from '@millrace/protocol/errors';
+import { closeCodeBase } from '@millrace/client/internal/core/connection/transport';
+import { decodeClientMessage, encodeClientMessage } from '@millrace/protocol/proto/messages';
+import { BatchWriter, stampBatch } from '@millrace/protocol/records/batch-writer';
+import { crc32c } from '@millrace/protocol/records/crc32c';
 
 const page = readFileSync(new URL('../../../docs/reference/websocket-protocol.md', import.meta.url), 'utf8');
 

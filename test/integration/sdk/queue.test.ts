@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { acknowledgeTypes } from '../../../ts/model/share-records.js';
-import { systemClock } from '../../../ts/sdk/core/clock.js';
-import type { QueueOptions } from '../../../ts/sdk/core/index.js';
-import type { AcquiredPartition, AcquireResponse } from '../../../ts/wire/proto/generated/messages.js';
-import type { Draft } from '../../../ts/wire/proto/messages.js';
+import { acknowledgeTypes } from '../../../ts/model/groups/share-records.js';
+import { systemClock } from '@millrace/common/clock';
+import type { QueueOptions } from '@millrace/client/internal/core/index';
+import type { AcquiredPartition, AcquireResponse } from '@millrace/protocol/proto/generated/messages';
+import type { Draft } from '@millrace/protocol/proto/messages';
 import { connectToModel, until } from './model-client.js';
 import { ModelServer } from './model-server.js';
 import { wireError } from './model-session.js';

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
-import * as node from '../../../ts/sdk/node/index.js';
+import * as node from '@millrace/client';
 import { listenAs } from './model-listener.js';
 import { ModelServer } from './model-server.js';
 

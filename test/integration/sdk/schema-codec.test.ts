@@ -1,14 +1,14 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { Result } from '../../../ts/model/result.js';
-import { decode, encode, type Field, unpackSchema } from '../../../ts/sdk/browser/schema-codec.js';
-import { clientSchema, packSchema } from '../../../ts/tools/bootstrap/client-schema.mjs';
+import type { Result } from '@millrace/common/result';
+import { decode, encode, type Field, unpackSchema } from '@millrace/client/internal/browser/schema-codec';
+import { clientSchema, packSchema } from '../../../tools/bootstrap/client-schema.mjs';
 import {
   decodeClientMessage,
   decodeServerMessage,
   encodeClientMessage,
   encodeServerMessage,
-} from '../../../ts/wire/proto/messages.js';
+} from '@millrace/protocol/proto/messages';
 
 // Compares the codec of sdk.js with the generated one, on random messages of every type.
 

@@ -1,9 +1,9 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { errors } from '../../../ts/model/errors.js';
-import { systemClock } from '../../../ts/sdk/core/clock.js';
-import { json, type Skip, type TableChange, type TableStatus, text } from '../../../ts/sdk/core/index.js';
-import { attributeBits } from '../../../ts/wire/records/header.js';
+import { errors } from '@millrace/protocol/errors';
+import { systemClock } from '@millrace/common/clock';
+import { json, type Skip, type TableChange, type TableStatus, text } from '@millrace/client/internal/core/index';
+import { attributeBits } from '@millrace/protocol/records/header';
 import { type KeptRecord, storeBatch, storeMarker } from './compacted-batches.js';
 import { connectToModel, until } from './model-client.js';
 import type { ModelPartition } from './model-log.js';

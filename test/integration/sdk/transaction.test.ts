@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest';
-import type { ErrorName } from '../../../ts/model/errors.js';
+import type { ErrorName } from '@millrace/protocol/errors';
 import {
   ProducerFencedError,
   type Transaction,
   TransactionAbortedError,
   type TransactionalProducerOptions,
   TransactionOutcomeUnknownError,
-} from '../../../ts/sdk/core/index.js';
-import { BatchHeader } from '../../../ts/wire/records/header.js';
+} from '@millrace/client/internal/core/index';
+import { BatchHeader } from '@millrace/protocol/records/header';
 import { connectToModel, until } from './model-client.js';
 import { ModelServer } from './model-server.js';
 import { wireError } from './model-session.js';

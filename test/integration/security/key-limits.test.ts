@@ -7,14 +7,14 @@ import { AclAuthorizer } from '../../../ts/gateway/authorization/acl-authorizer.
 import { keyCheckOf } from '../../../ts/gateway/authorization/key-limited-writes.js';
 import { RequestScheduler, type SchedulerPorts, senderOf } from '../../../ts/gateway/requests/scheduler.js';
 import { defaultSettings } from '../../../ts/gateway/settings.js';
-import { filterLimits, type KeyList, matchAll, parseFilter } from '../../../ts/model/record-filter.js';
-import { actions } from '../../../ts/model/security/actions.js';
+import { filterLimits, type KeyList, matchAll, parseFilter } from '@millrace/protocol/record-filter';
+import { actions } from '@millrace/protocol/security/actions';
 import { noAuditLog } from '../../../ts/model/security/audit.js';
 import { revocationKey, revocationsMax } from '../../../ts/model/security/revocations.js';
-import { parseTokenLimits } from '../../../ts/model/security/token-limits.js';
-import { BatchWriter, stampBatch } from '../../../ts/wire/records/batch-writer.js';
-import { crc32c } from '../../../ts/wire/records/crc32c.js';
-import { BatchHeader } from '../../../ts/wire/records/header.js';
+import { parseTokenLimits } from '@millrace/protocol/security/token-limits';
+import { BatchWriter, stampBatch } from '@millrace/protocol/records/batch-writer';
+import { crc32c } from '@millrace/protocol/records/crc32c';
+import { BatchHeader } from '@millrace/protocol/records/header';
 import { admin, client, errorIn, LoginFixture, origin, valueIn } from './login-fixture.js';
 
 const browser = { ...client, protocol: 'websocket' } as const;

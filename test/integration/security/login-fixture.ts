@@ -6,9 +6,9 @@ import { alterUsers, createTokenKey, storeInitialUsers } from '../../../ts/clust
 import { emptyImage, type Image } from '../../../ts/cluster/metadata/image.js';
 import { reduce } from '../../../ts/cluster/metadata/reducer.js';
 import { loginOperations } from '../../../ts/gateway/login.js';
-import type { Failure } from '../../../ts/model/errors.js';
+import type { Failure } from '@millrace/protocol/errors';
 import type { ClusterCommands } from '../../../ts/model/ports.js';
-import { ok, type Result } from '../../../ts/model/result.js';
+import { ok, type Result } from '@millrace/common/result';
 import type { AuditEvent } from '../../../ts/model/security/audit.js';
 import type { LoginClient } from '../../../ts/model/security/login.js';
 import { SecurityReplica, securityChanges } from '../../../ts/model/security/tables.js';

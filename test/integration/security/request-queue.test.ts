@@ -4,12 +4,12 @@ import { gatherBounded, mapBounded, mapBoundedAsync, mapInSteps } from '../../..
 import { inRequest, onPartitions, RequestQueue, watchRequest } from '../../../ts/gateway/requests/queue.js';
 import type { RequestSettings } from '../../../ts/gateway/requests/scheduler.js';
 import { ShareFetch } from '../../../ts/gateway/share/share-fetch.js';
-import { BrokenInvariant, StorageFault } from '../../../ts/model/assert.js';
-import type { TopicId } from '../../../ts/model/ids.js';
+import { BrokenInvariant, StorageFault } from '@millrace/common/assert';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { ClusterView } from '../../../ts/model/ports.js';
-import { ok } from '../../../ts/model/result.js';
+import { ok } from '@millrace/common/result';
 import type { Authorizer } from '../../../ts/model/security/authorizer.js';
-import type { ShareHost } from '../../../ts/model/share-records.js';
+import type { ShareHost } from '../../../ts/model/groups/share-records.js';
 import { ManualClock } from '../../support/gateway/memory-cluster.js';
 import { quietScheduler } from '../../support/gateway/quiet-scheduler.js';
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { emptyImage } from '../../../ts/cluster/metadata/image.js';
-import { settingsConflict } from '../../../ts/model/broker-config-conflicts.js';
-import { readBrokerConfig } from '../../../ts/model/broker-config-reader.js';
+import { settingsConflict } from '../../../ts/model/config/broker-config-conflicts.js';
+import { readBrokerConfig } from '../../../ts/model/config/broker-config-reader.js';
 import { type UserChange, usersMax } from '../../../ts/model/security/users.js';
 import { formatInitialUsers, parseInitialUsers } from '../../../ts/security/initial-users.js';
 import { deriveCredentials } from '../../../ts/security/scram-keys.js';

@@ -3,9 +3,9 @@ import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import { systemClock } from '../../../ts/broker/clock.js';
 import { DroppedFiles } from '../../../ts/broker/repair/dropped-files.js';
-import type { DroppedFile } from '../../../ts/model/dropped-records.js';
-import type { Offset } from '../../../ts/model/offset.js';
-import { batchOf } from '../../../ts/wire/records/build.js';
+import type { DroppedFile } from '@millrace/protocol/admin/dropped-records';
+import type { Offset } from '@millrace/protocol/offset';
+import { batchOf } from '@millrace/protocol/records/build';
 import { jsonLinesOf, runCommand } from '../../support/cli/command.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 

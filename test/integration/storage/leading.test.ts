@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { crc32c } from '../../../ts/native/codec.js';
 import { diskSpace } from '../../../ts/native/disk-space.js';
 import type { Tail } from '../../../ts/native/log.js';
-import { BatchPlan } from '../../../ts/wire/records/build.js';
+import { BatchPlan } from '@millrace/protocol/records/build';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { attachRing, batchOf, opened, openLog, publish, tickUntil } from '../../support/store.js';
 

@@ -3,7 +3,7 @@ import { crc32c } from '../../../ts/native/codec.js';
 import { loadAddon } from '../../../ts/native/load.js';
 import { DataDirectory, LogStore } from '../../../ts/native/log.js';
 import { rejectionCodes, storeCodes } from '../../../ts/native/log-events.js';
-import { BatchHeader, hasValidCrc } from '../../../ts/wire/records/header.js';
+import { BatchHeader, hasValidCrc } from '@millrace/protocol/records/header';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import {
   attachRing,

@@ -1,6 +1,6 @@
 import { X509Certificate } from 'node:crypto';
 import { expect, test } from 'vitest';
-import { describeCertificate } from '../../../ts/wire/certificate.js';
+import { describeCertificate } from '../../../ts/security/client-certificate.js';
 import { subjects, TestAuthority } from '../../support/certificates.js';
 
 const authority = new TestAuthority();

@@ -6,8 +6,8 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vit
 import { HttpHandler } from '../../../ts/gateway/http/http.js';
 import { Connection } from '../../../ts/gateway/websocket/connection.js';
 import { createTlsCredentials } from '../../../ts/native/tls.js';
-import type { ClientMessage } from '../../../ts/wire/proto/generated/messages.js';
-import { type Draft, encodeClientMessage } from '../../../ts/wire/proto/messages.js';
+import type { ClientMessage } from '@millrace/protocol/proto/generated/messages';
+import { type Draft, encodeClientMessage } from '@millrace/protocol/proto/messages';
 import { TestAuthority } from '../../support/certificates.js';
 import { Client } from '../../support/gateway/client.js';
 import { frame, RawWebSocket } from '../../support/gateway/raw-websocket.js';

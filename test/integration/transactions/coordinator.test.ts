@@ -1,17 +1,17 @@
 import { setImmediate } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
-import { createMetricsBuffer, valuesIn } from '../../../ts/metrics/buffer.js';
-import type { ErrorName, Failure } from '../../../ts/model/errors.js';
-import type { CoordinatorLog, LogRecord } from '../../../ts/model/group-ports.js';
-import { offset } from '../../../ts/model/offset.js';
+import { createMetricsBuffer, valuesIn } from '@millrace/common/metrics/buffer';
+import type { ErrorName, Failure } from '@millrace/protocol/errors';
+import type { CoordinatorLog, LogRecord } from '../../../ts/model/groups/group-ports.js';
+import { offset } from '@millrace/protocol/offset';
 import type { TransactionMarker } from '../../../ts/model/ports.js';
-import { failed, ok, type Result } from '../../../ts/model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { TransactionCall, TransactionOperation, TransactionRequest } from '../../../ts/model/transactions.js';
-import { producerEpochMax } from '../../../ts/transactions/machine/transaction.js';
-import { transactionMetrics } from '../../../ts/transactions/metrics.js';
-import { encodeRecord, Replay } from '../../../ts/transactions/records.js';
-import { type TransactionSettings, transactionDefaults } from '../../../ts/transactions/settings.js';
-import { ShardTransactions } from '../../../ts/transactions/shard-transactions.js';
+import { producerEpochMax } from '../../../ts/coordinator/transactions/machine/transaction.js';
+import { transactionMetrics } from '../../../ts/coordinator/transactions/metrics.js';
+import { encodeRecord, Replay } from '../../../ts/coordinator/transactions/records.js';
+import { type TransactionSettings, transactionDefaults } from '../../../ts/coordinator/transactions/settings.js';
+import { ShardTransactions } from '../../../ts/coordinator/transactions/shard-transactions.js';
 import { Process, Scheduler } from '../../support/control-plane/scheduler.js';
 
 type Response = Result<unknown, Failure>;

@@ -6,10 +6,10 @@ import { type Fetched, fetchPartition } from '../../../ts/gateway/operations/par
 import { Routing } from '../../../ts/gateway/routing.js';
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
 import { Tails } from '../../../ts/gateway/tails.js';
-import type { Offset } from '../../../ts/model/offset.js';
+import type { Offset } from '@millrace/protocol/offset';
 import type { Failure, ReadResult, SubmitStatus } from '../../../ts/model/ports.js';
-import type { Result } from '../../../ts/model/result.js';
-import { MemoryBudget } from '../../../ts/ring/memory-budget.js';
+import type { Result } from '@millrace/common/result';
+import { MemoryBudget } from '../../../ts/rpc/ring/memory-budget.js';
 import { localLeaders } from '../../support/gateway/local-leaders.js';
 import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
 import { MemoryShard } from '../../support/gateway/memory-shard.js';

@@ -5,9 +5,9 @@ import { Fetch } from '../../../ts/gateway/operations/fetch.js';
 import type { FetchResult } from '../../../ts/gateway/operations/fetch-types.js';
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
 import { Tails } from '../../../ts/gateway/tails.js';
-import type { Offset } from '../../../ts/model/offset.js';
+import type { Offset } from '@millrace/protocol/offset';
 import type { Clock } from '../../../ts/model/ports.js';
-import { MemoryBudget } from '../../../ts/ring/memory-budget.js';
+import { MemoryBudget } from '../../../ts/rpc/ring/memory-budget.js';
 import { MemoryShard } from '../../support/gateway/memory-shard.js';
 import { routedTopic } from './routed-topic.js';
 

@@ -11,10 +11,10 @@ import type { SubscriberEvent } from '../../../ts/gateway/subscriptions/ports.js
 import { ConnectionSubscriptions, Subscriptions } from '../../../ts/gateway/subscriptions/subscriptions.js';
 import { Tails } from '../../../ts/gateway/tails.js';
 import type { Isolation, ShardPort } from '../../../ts/model/ports.js';
-import { parseFilter } from '../../../ts/model/record-filter.js';
-import type { Result } from '../../../ts/model/result.js';
-import { concatBytes } from '../../../ts/wire/concat.js';
-import { decodeServerMessage } from '../../../ts/wire/proto/messages.js';
+import { parseFilter } from '@millrace/protocol/record-filter';
+import type { Result } from '@millrace/common/result';
+import { concatBytes } from '@millrace/common/concat';
+import { decodeServerMessage } from '@millrace/protocol/proto/messages';
 import { filterOptions } from '../../support/gateway/filter-options.js';
 import { localLeaders, quietFollowerReads } from '../../support/gateway/local-leaders.js';
 import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';

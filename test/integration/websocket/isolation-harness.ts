@@ -10,10 +10,10 @@ import { Flow, SendBudget, type SocketWriter } from '../../../ts/gateway/subscri
 import type { DelegationProgress, FeedDelegate } from '../../../ts/gateway/subscriptions/feed.js';
 import { ConnectionSubscriptions, Subscriptions } from '../../../ts/gateway/subscriptions/subscriptions.js';
 import { Tails } from '../../../ts/gateway/tails.js';
-import { type Offset, offset } from '../../../ts/model/offset.js';
+import { type Offset, offset } from '@millrace/protocol/offset';
 import type { Isolation } from '../../../ts/model/ports.js';
-import { MemoryBudget } from '../../../ts/ring/memory-budget.js';
-import { concatBytes } from '../../../ts/wire/concat.js';
+import { MemoryBudget } from '../../../ts/rpc/ring/memory-budget.js';
+import { concatBytes } from '@millrace/common/concat';
 import { filterOptions } from '../../support/gateway/filter-options.js';
 import { localLeaders, quietFollowerReads } from '../../support/gateway/local-leaders.js';
 import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';

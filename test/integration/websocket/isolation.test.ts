@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Start } from '../../../ts/gateway/operations/start.js';
-import { offset } from '../../../ts/model/offset.js';
+import { offset } from '@millrace/protocol/offset';
 import type { Isolation } from '../../../ts/model/ports.js';
 import { type Consumer, Fetcher, IsolationHarness } from './isolation-harness.js';
 

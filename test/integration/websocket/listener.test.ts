@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import { afterEach, expect, test } from 'vitest';
 import type { GatewaySettings } from '../../../ts/gateway/settings.js';
 import { createConnectionLimiter } from '../../../ts/native/connection-limiter.js';
-import { encodeClientMessage } from '../../../ts/wire/proto/messages.js';
+import { encodeClientMessage } from '@millrace/protocol/proto/messages';
 import { Client } from '../../support/gateway/client.js';
 import { frame, RawWebSocket } from '../../support/gateway/raw-websocket.js';
 import { TestGateway } from '../../support/gateway/test-gateway.js';

@@ -2,11 +2,11 @@ import { beforeEach, expect, test } from 'vitest';
 import { Deadlines } from '../../../ts/gateway/deadlines.js';
 import type { Join, MemberEvent } from '../../../ts/gateway/members/member.js';
 import { ConnectionMembers, Members } from '../../../ts/gateway/members/members.js';
-import type { GroupError } from '../../../ts/model/group-errors.js';
-import type { ConsumerHeartbeat } from '../../../ts/model/group-members.js';
-import type { TopicId } from '../../../ts/model/ids.js';
+import type { GroupError } from '../../../ts/model/groups/group-errors.js';
+import type { ConsumerHeartbeat } from '../../../ts/model/groups/group-members.js';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { Failure } from '../../../ts/model/ports.js';
-import { failed, ok, type Result } from '../../../ts/model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import { ManualClock } from '../../support/gateway/memory-cluster.js';
 
 // The gateway's side of a WebSocket group member. The test plays both the client and the coordinator.

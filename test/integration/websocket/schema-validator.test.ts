@@ -3,13 +3,13 @@ import { expect, test } from 'vitest';
 import { Deadlines } from '../../../ts/gateway/deadlines.js';
 import { expiryMs, type LookupResult, refreshMs } from '../../../ts/gateway/operations/schema-id-cache.js';
 import { SchemaValidator } from '../../../ts/gateway/operations/schema-validator.js';
-import type { Failure } from '../../../ts/model/errors.js';
-import { produceRulesOf } from '../../../ts/model/produce-rules.js';
-import { failed, ok } from '../../../ts/model/result.js';
+import type { Failure } from '@millrace/protocol/errors';
+import { produceRulesOf } from '@millrace/protocol/produce-rules';
+import { failed, ok } from '@millrace/common/result';
 import type { ServiceCaller } from '../../../ts/model/services.js';
 import { recordWork } from '../../../ts/native/codec.js';
-import { BatchPlan, type NewRecord } from '../../../ts/wire/records/build.js';
-import { crc32c } from '../../../ts/wire/records/crc32c.js';
+import { BatchPlan, type NewRecord } from '@millrace/protocol/records/build';
+import { crc32c } from '@millrace/protocol/records/crc32c';
 import { ManualClock } from '../../support/gateway/memory-cluster.js';
 
 const withId = (id: number) => Uint8Array.of(0, 0, 0, id >> 8, id, 42);

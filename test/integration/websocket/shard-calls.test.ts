@@ -3,9 +3,9 @@ import { runInNewContext } from 'node:vm';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
-import type { Offset } from '../../../ts/model/offset.js';
+import type { Offset } from '@millrace/protocol/offset';
 import type { AppendSubmitStatus, ShardPort } from '../../../ts/model/ports.js';
-import { failed } from '../../../ts/model/result.js';
+import { failed } from '@millrace/common/result';
 import { MemoryShard } from '../../support/gateway/memory-shard.js';
 import { batchOf, TestGateway } from '../../support/gateway/test-gateway.js';
 

@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
 import { Tails } from '../../../ts/gateway/tails.js';
-import type { Offset } from '../../../ts/model/offset.js';
+import type { Offset } from '@millrace/protocol/offset';
 import type { Failure, PartitionOffsets, SubmitStatus, Tail } from '../../../ts/model/ports.js';
-import { ok, type Result } from '../../../ts/model/result.js';
+import { ok, type Result } from '@millrace/common/result';
 import { MemoryShard } from '../../support/gateway/memory-shard.js';
 import { routedTopic } from './routed-topic.js';
 

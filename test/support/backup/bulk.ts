@@ -1,5 +1,5 @@
 import { createHash, randomBytes } from 'node:crypto';
-import type { Client } from '../../../ts/sdk/node/index.js';
+import type { Client } from '@millrace/client';
 import type { FaultProxy, ProxiedRequest } from '../s3/fault-proxy.js';
 
 const valueSize = 2 ** 16;

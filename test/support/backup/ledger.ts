@@ -3,7 +3,7 @@
 // Each teller owns one partition of three topics, and a group. A transfer writes its number to all three partitions, and commits
 // the offset after its debit for the group.
 
-import { type Client, MillraceError, type TransactionalProducer } from '../../../ts/sdk/node/index.js';
+import { type Client, MillraceError, type TransactionalProducer } from '@millrace/client';
 import { readRecords } from './engine.js';
 
 const topicConfigs = {

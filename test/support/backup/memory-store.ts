@@ -1,5 +1,5 @@
-import type { ByteRange, Cancellable, ListedObject, ObjectStore } from '../../../ts/backup/s3/client.js';
-import { S3Error } from '../../../ts/backup/s3/errors.js';
+import type { ByteRange, Cancellable, ListedObject, ObjectStore } from '@millrace/common/s3/client';
+import { S3Error } from '@millrace/common/s3/errors';
 
 /** A bucket in memory, for tests that choose the order of requests. The conformance tests use a real server. */
 export class MemoryStore implements ObjectStore {

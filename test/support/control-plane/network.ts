@@ -3,10 +3,10 @@
 
 import type { ControlPlane } from '../../../ts/cluster/control-plane.js';
 import type { ControlNetwork, OpenChannel } from '../../../ts/cluster/quorum/network.js';
-import { failed, ok } from '../../../ts/model/result.js';
-import type { FrameStreamEvents } from '../../../ts/peer/frame-stream.js';
-import { failureOfRejection } from '../../../ts/peer/handshake.js';
-import { type Hello, isRejection, peerVersions } from '../../../ts/peer/hello.js';
+import { failed, ok } from '@millrace/common/result';
+import type { FrameStreamEvents } from '../../../ts/rpc/peer/frame-stream.js';
+import { failureOfRejection } from '../../../ts/rpc/peer/handshake.js';
+import { type Hello, isRejection, peerVersions } from '../../../ts/rpc/peer/hello.js';
 import type { Process, Scheduler, SeededRandom } from './scheduler.js';
 
 export interface Host {

@@ -1,9 +1,9 @@
 import { type ClientOptions, WebSocket } from 'ws';
-import { offset } from '../../../ts/model/offset.js';
-import type { ClientMessage, ServerMessage } from '../../../ts/wire/proto/generated/messages.js';
-import { type Draft, decodeServerMessage, encodeClientMessage } from '../../../ts/wire/proto/messages.js';
-import { BatchHeader, recordsOf } from '../../../ts/wire/records/header.js';
-import { iterateRecords } from '../../../ts/wire/records/iterate.js';
+import { offset } from '@millrace/protocol/offset';
+import type { ClientMessage, ServerMessage } from '@millrace/protocol/proto/generated/messages';
+import { type Draft, decodeServerMessage, encodeClientMessage } from '@millrace/protocol/proto/messages';
+import { BatchHeader, recordsOf } from '@millrace/protocol/records/header';
+import { iterateRecords } from '@millrace/protocol/records/iterate';
 
 type Body = Draft<ClientMessage>;
 

@@ -3,7 +3,7 @@ import { FollowerReads } from '../../../ts/gateway/follower-reads.js';
 import { Leaders } from '../../../ts/gateway/leaders.js';
 import type { Routing } from '../../../ts/gateway/routing.js';
 import type { Clock } from '../../../ts/model/ports.js';
-import { failed } from '../../../ts/model/result.js';
+import { failed } from '@millrace/common/result';
 
 /** Creates `Leaders` for a gateway that can reach no other node. */
 export function localLeaders(routing: Routing, deadlines: Deadlines, clock: Clock): Leaders {

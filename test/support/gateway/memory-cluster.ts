@@ -1,5 +1,5 @@
-import { GroupConfigTable } from '../../../ts/model/group-config-table.js';
-import type { TopicId } from '../../../ts/model/ids.js';
+import { GroupConfigTable } from '../../../ts/model/config/group-config-table.js';
+import type { TopicId } from '@millrace/protocol/ids';
 import type {
   ClusterCommands,
   ClusterView,
@@ -11,12 +11,12 @@ import type {
   SystemClock,
   TopicRoute,
 } from '../../../ts/model/ports.js';
-import { produceRulesOf } from '../../../ts/model/produce-rules.js';
-import { failed, ok, type Result } from '../../../ts/model/result.js';
-import type { Acl, AclFilter } from '../../../ts/model/security/acl.js';
+import { produceRulesOf } from '@millrace/protocol/produce-rules';
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { Acl, AclFilter } from '@millrace/protocol/security/acl';
 import { aclKey, aclOfKey, matchesFilter } from '../../../ts/model/security/acl-table.js';
 import { SecurityReplica } from '../../../ts/model/security/tables.js';
-import type { TopicConfigs } from '../../../ts/model/topic-config.js';
+import type { TopicConfigs } from '@millrace/protocol/topic-config';
 
 // An in-memory single-node cluster for tests.
 

@@ -1,4 +1,4 @@
-import type { Offset } from '../../../ts/model/offset.js';
+import type { Offset } from '@millrace/protocol/offset';
 import type {
   AbortedTransaction,
   Appended,
@@ -18,8 +18,8 @@ import type {
   SubmitStatus,
   Tail,
 } from '../../../ts/model/ports.js';
-import { failed, ok, type Result } from '../../../ts/model/result.js';
-import { layout } from '../../../ts/wire/records/layout.js';
+import { failed, ok, type Result } from '@millrace/common/result';
+import { layout } from '@millrace/protocol/records/layout';
 
 // An in-memory shard for tests. Calls complete only when the test runs them, in any order.
 

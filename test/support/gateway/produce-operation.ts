@@ -2,7 +2,7 @@ import { Produce, type ProduceOptions } from '../../../ts/gateway/operations/pro
 import { SchemaValidator } from '../../../ts/gateway/operations/schema-validator.js';
 import { VerificationQueues } from '../../../ts/gateway/operations/verification-queues.js';
 import type { Routing } from '../../../ts/gateway/routing.js';
-import { failed } from '../../../ts/model/result.js';
+import { failed } from '@millrace/common/result';
 import { noServices } from '../../../ts/model/services.js';
 import { recordWork } from '../../../ts/native/codec.js';
 import { localLeaders } from './local-leaders.js';

@@ -1,6 +1,6 @@
-import type { Offset } from '../../../ts/model/offset.js';
+import type { Offset } from '@millrace/protocol/offset';
 import type { Appended, AppendSubmitStatus, Failure, ShardPort, SubmitStatus } from '../../../ts/model/ports.js';
-import { failed, ok, type Result } from '../../../ts/model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import { MemoryShard, type StoredBatch } from './memory-shard.js';
 
 type Done<T> = (result: Result<T, Failure>) => void;

@@ -1,8 +1,8 @@
-import type { Offset } from '../../../ts/model/offset.js';
-import { BatchPlan, type NewRecord } from '../../../ts/wire/records/build.js';
-import { crc32c } from '../../../ts/wire/records/crc32c.js';
-import { attributeBits, BatchHeader, hasValidCrc, recordsOf } from '../../../ts/wire/records/header.js';
-import { iterateRecords } from '../../../ts/wire/records/iterate.js';
+import type { Offset } from '@millrace/protocol/offset';
+import { BatchPlan, type NewRecord } from '@millrace/protocol/records/build';
+import { crc32c } from '@millrace/protocol/records/crc32c';
+import { attributeBits, BatchHeader, hasValidCrc, recordsOf } from '@millrace/protocol/records/header';
+import { iterateRecords } from '@millrace/protocol/records/iterate';
 import type { MemoryShard, StoredBatch } from './memory-shard.js';
 
 /** Stores a real batch, whose records have the base offset as their timestamp. A marker's one record has the value `marker`. */

@@ -1,7 +1,7 @@
 import { loadServerLibrary } from '../../../ts/native/server-library.js';
 
 // The server implementations that tests can run on this system. Where uWebSockets.js does not load, the variants that need
-// it are left out, and `npm test` reports that as a skip (`partlyNeeds` in ts/tools/stages/table.ts).
+// it are left out, and `npm test` reports that as a skip (`partlyNeeds` in tools/stages/table.ts).
 
 const loaded = await loadServerLibrary();
 if (!loaded.ok) console.warn(`Leaving out the tests that need uWebSockets.js, which does not load: ${loaded.error}`);

@@ -1,11 +1,11 @@
-import type { TopicId } from '../../../ts/model/ids.js';
-import { type Encodable, noTopicId } from '../../../ts/wire/kafka/field.js';
-import { offsetCommit } from '../../../ts/wire/kafka/schema/08-offset-commit.js';
-import { offsetFetch } from '../../../ts/wire/kafka/schema/09-offset-fetch.js';
-import { joinGroup } from '../../../ts/wire/kafka/schema/11-join-group.js';
-import { heartbeat } from '../../../ts/wire/kafka/schema/12-heartbeat.js';
-import { leaveGroup } from '../../../ts/wire/kafka/schema/13-leave-group.js';
-import { syncGroup } from '../../../ts/wire/kafka/schema/14-sync-group.js';
+import type { TopicId } from '@millrace/protocol/ids';
+import { type Encodable, noTopicId } from '@millrace/protocol/kafka/field';
+import { offsetCommit } from '@millrace/protocol/kafka/schema/08-offset-commit';
+import { offsetFetch } from '@millrace/protocol/kafka/schema/09-offset-fetch';
+import { joinGroup } from '@millrace/protocol/kafka/schema/11-join-group';
+import { heartbeat } from '@millrace/protocol/kafka/schema/12-heartbeat';
+import { leaveGroup } from '@millrace/protocol/kafka/schema/13-leave-group';
+import { syncGroup } from '@millrace/protocol/kafka/schema/14-sync-group';
 import { type Peer, type RequestOptions, sendRequest } from '../kafka/send-request.js';
 import { Broker } from './broker.mjs';
 

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
-import { errorNameOf } from '../../../ts/wire/proto/enums.js';
-import type { GroupAssignment, JoinGroupRequest, ServerMessage } from '../../../ts/wire/proto/generated/messages.js';
-import type { Draft } from '../../../ts/wire/proto/messages.js';
+import { errorNameOf } from '@millrace/protocol/proto/enums';
+import type { GroupAssignment, JoinGroupRequest, ServerMessage } from '@millrace/protocol/proto/generated/messages';
+import type { Draft } from '@millrace/protocol/proto/messages';
 import { Client } from '../gateway/client.js';
 
 /** The name of a response's error, or else of its body. */

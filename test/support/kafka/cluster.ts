@@ -1,9 +1,9 @@
 import { expect, vi } from 'vitest';
-import type { Api } from '../../../ts/wire/kafka/api.js';
-import type { Decoded, Encodable, Fields } from '../../../ts/wire/kafka/field.js';
-import { metadata } from '../../../ts/wire/kafka/schema/03-metadata.js';
-import { findCoordinator } from '../../../ts/wire/kafka/schema/10-find-coordinator.js';
-import { createTopics } from '../../../ts/wire/kafka/schema/19-create-topics.js';
+import type { Api } from '@millrace/protocol/kafka/api';
+import type { Decoded, Encodable, Fields } from '@millrace/protocol/kafka/field';
+import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
+import { findCoordinator } from '@millrace/protocol/kafka/schema/10-find-coordinator';
+import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
 import { ProcessCluster } from '../cluster-process.mjs';
 import { newDirectory } from '../directory.js';
 import { KafkaSocket } from './socket.js';

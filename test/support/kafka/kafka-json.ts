@@ -1,4 +1,4 @@
-import { type Field, type Fields, noUuid } from '../../../ts/wire/kafka/field.js';
+import { type Field, type Fields, noUuid } from '@millrace/protocol/kafka/field';
 
 // Converts the output of Kafka's JSON converters to the values that the decoder should produce. It does not use the codec's
 // compiler, so that a wrong default there is detected.

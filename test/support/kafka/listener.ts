@@ -3,10 +3,10 @@ import { KafkaListener } from '../../../ts/broker/kafka-listener.js';
 import { KafkaFastPath } from '../../../ts/gateway/kafka/fast-path.js';
 import { KafkaServer as Server } from '../../../ts/gateway/kafka/server.js';
 import type { Operations } from '../../../ts/gateway/operations/operations.js';
-import { parseAddress } from '../../../ts/model/quantities.js';
-import { anonymous } from '../../../ts/model/security/principal.js';
+import { parseAddress } from '@millrace/common/quantities';
+import { anonymous } from '@millrace/protocol/security/principal';
 import { createConnectionLimiter } from '../../../ts/native/connection-limiter.js';
-import { MemoryBudget } from '../../../ts/ring/memory-budget.js';
+import { MemoryBudget } from '../../../ts/rpc/ring/memory-budget.js';
 import { quietScheduler } from '../gateway/quiet-scheduler.js';
 import { KafkaHarness } from './harness.js';
 

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
-import type { Api, Message } from '../../../ts/wire/kafka/api.js';
-import type { Fields } from '../../../ts/wire/kafka/field.js';
-import { type Encoded, Writer } from '../../../ts/wire/kafka/writer.js';
+import type { Api, Message } from '@millrace/protocol/kafka/api';
+import type { Fields } from '@millrace/protocol/kafka/field';
+import { type Encoded, Writer } from '@millrace/protocol/kafka/writer';
 
 export interface VersionedMessage {
   readonly api: Api;

@@ -1,5 +1,5 @@
 import * as fc from 'fast-check';
-import type { Field, Fields, Scalar } from '../../../ts/wire/kafka/field.js';
+import type { Field, Fields, Scalar } from '@millrace/protocol/kafka/field';
 
 const text = fc.oneof(
   fc.string(),

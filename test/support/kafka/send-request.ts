@@ -1,7 +1,7 @@
-import type { Api } from '../../../ts/wire/kafka/api.js';
-import type { Decoded, Encodable, Fields } from '../../../ts/wire/kafka/field.js';
-import { encodeRequest, responseHeaderVersion } from '../../../ts/wire/kafka/frames.js';
-import { Reader } from '../../../ts/wire/kafka/reader.js';
+import type { Api } from '@millrace/protocol/kafka/api';
+import type { Decoded, Encodable, Fields } from '@millrace/protocol/kafka/field';
+import { encodeRequest, responseHeaderVersion } from '@millrace/protocol/kafka/frames';
+import { Reader } from '@millrace/protocol/kafka/reader';
 import { toWireBytes } from './messages.js';
 
 /** Anything that takes a request frame, without its size prefix, and returns the response frame. */

@@ -1,10 +1,10 @@
 import { expect } from 'vitest';
-import type { TopicId } from '../../../ts/model/ids.js';
-import { type AcknowledgeType, acknowledgeTypes } from '../../../ts/model/share-records.js';
-import type { Encodable } from '../../../ts/wire/kafka/field.js';
-import { shareGroupHeartbeat } from '../../../ts/wire/kafka/schema/76-share-group-heartbeat.js';
-import { shareFetch } from '../../../ts/wire/kafka/schema/78-share-fetch.js';
-import { shareAcknowledge } from '../../../ts/wire/kafka/schema/79-share-acknowledge.js';
+import type { TopicId } from '@millrace/protocol/ids';
+import { type AcknowledgeType, acknowledgeTypes } from '../../../ts/model/groups/share-records.js';
+import type { Encodable } from '@millrace/protocol/kafka/field';
+import { shareGroupHeartbeat } from '@millrace/protocol/kafka/schema/76-share-group-heartbeat';
+import { shareFetch } from '@millrace/protocol/kafka/schema/78-share-fetch';
+import { shareAcknowledge } from '@millrace/protocol/kafka/schema/79-share-acknowledge';
 import { recordsIn } from '../gateway/transactional-batches.js';
 import { eventually } from './cluster.js';
 import { KafkaSocket } from './socket.js';

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
-import type { Api } from '../../../ts/wire/kafka/api.js';
-import type { Decoded, Encodable, Fields } from '../../../ts/wire/kafka/field.js';
+import type { Api } from '@millrace/protocol/kafka/api';
+import type { Decoded, Encodable, Fields } from '@millrace/protocol/kafka/field';
 import { FrameStream } from './frame-stream.js';
 import { type Peer, sendRequest } from './send-request.js';
 

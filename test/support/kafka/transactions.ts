@@ -1,15 +1,15 @@
 import { expect } from 'vitest';
-import { kafkaErrors } from '../../../ts/wire/kafka/error-codes.js';
-import { produce } from '../../../ts/wire/kafka/schema/00-produce.js';
-import { fetch } from '../../../ts/wire/kafka/schema/01-fetch.js';
-import { findCoordinator } from '../../../ts/wire/kafka/schema/10-find-coordinator.js';
-import { initProducerId } from '../../../ts/wire/kafka/schema/22-init-producer-id.js';
-import { addPartitionsToTxn } from '../../../ts/wire/kafka/schema/24-add-partitions-to-txn.js';
-import { endTxn } from '../../../ts/wire/kafka/schema/26-end-txn.js';
-import { describeTransactions } from '../../../ts/wire/kafka/schema/65-describe-transactions.js';
-import { BatchPlan } from '../../../ts/wire/records/build.js';
-import { crc32c } from '../../../ts/wire/records/crc32c.js';
-import { attributeBits, BatchHeader } from '../../../ts/wire/records/header.js';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import { produce } from '@millrace/protocol/kafka/schema/00-produce';
+import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';
+import { findCoordinator } from '@millrace/protocol/kafka/schema/10-find-coordinator';
+import { initProducerId } from '@millrace/protocol/kafka/schema/22-init-producer-id';
+import { addPartitionsToTxn } from '@millrace/protocol/kafka/schema/24-add-partitions-to-txn';
+import { endTxn } from '@millrace/protocol/kafka/schema/26-end-txn';
+import { describeTransactions } from '@millrace/protocol/kafka/schema/65-describe-transactions';
+import { BatchPlan } from '@millrace/protocol/records/build';
+import { crc32c } from '@millrace/protocol/records/crc32c';
+import { attributeBits, BatchHeader } from '@millrace/protocol/records/header';
 import { eventually, type KafkaCluster } from './cluster.js';
 
 export type Flow = 'classic' | 'KIP-890';

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll } from 'vitest';
-import type { TemporaryPostgres } from '../../../ts/tools/temporary-postgres.js';
+import type { TemporaryPostgres } from '../../../tools/temporary-postgres.js';
 import { type ServerOptions, startServer } from './server.js';
 
 let databasesCount = 0;

@@ -4,7 +4,7 @@ import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { type CondaPackage, condaProgram } from '../../../bench/peers/conda.js';
 import { isAvailable } from '../../../bench/peers/outcome.js';
-import { TemporaryPostgres } from '../../../ts/tools/temporary-postgres.js';
+import { TemporaryPostgres } from '../../../tools/temporary-postgres.js';
 
 export type ServerOptions = NonNullable<Parameters<typeof TemporaryPostgres.start>[0]>;
 

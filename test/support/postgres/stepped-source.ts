@@ -1,10 +1,10 @@
 import { onTestFinished } from 'vitest';
-import type { RawConfig } from '../../../ts/connect/api/config.js';
-import type { SourceRecord } from '../../../ts/connect/api/records.js';
-import { postgresSource } from '../../../ts/connect/connectors/postgres/source/connector.js';
-import { stringifyJson } from '../../../ts/connect/data/json.js';
-import { validateSettings } from '../../../ts/connect/testing/context.js';
-import { SourceTestDriver } from '../../../ts/connect/testing/source-driver.js';
+import type { RawConfig } from '@millrace/connect/internal/api/config';
+import type { SourceRecord } from '@millrace/connect/internal/api/records';
+import { postgresSource } from '@millrace/connect/internal/connectors/postgres/source/connector';
+import { stringifyJson } from '@millrace/connect/internal/data/json';
+import { validateSettings } from '@millrace/connect/internal/testing/context';
+import { SourceTestDriver } from '@millrace/connect/internal/testing/source-driver';
 import type { TestDatabase } from './database.js';
 import { type ChangeEvent, RebuiltTable } from './rebuilt-table.js';
 

@@ -1,4 +1,4 @@
-import { SeededRandom } from '../../../ts/tools/fuzz/mutations.js';
+import { SeededRandom } from '../../../tools/fuzz/mutations.js';
 
 /** Picks one of the options. `place` names the decision within the schema. */
 export type Choose = <T>(place: string, options: readonly T[]) => T;

@@ -1,9 +1,9 @@
 import { setImmediate } from 'node:timers/promises';
 import type { SchemaContent, SchemaRequest } from '../../../ts/model/schema-registry.js';
-import type { RegistryLog, RegistryRecord, Update } from '../../../ts/registry/records.js';
-import { createRegistry } from '../../../ts/registry/registry.js';
-import { RegistryState } from '../../../ts/registry/state.js';
-import { WorkQueue } from '../../../ts/registry/work-queue.js';
+import type { RegistryLog, RegistryRecord, Update } from '../../../ts/services/registry/records.js';
+import { createRegistry } from '../../../ts/services/registry/registry.js';
+import { RegistryState } from '../../../ts/services/registry/state.js';
+import { WorkQueue } from '../../../ts/services/registry/work-queue.js';
 
 /** A registry whose log is a map. An update is decided two passes of the event loop later, so other jobs run meanwhile. */
 export class MemoryRegistry implements RegistryLog {

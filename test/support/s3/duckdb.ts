@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { installed, installPython } from '../../../bench/peers/installed.js';
-import type { ObjectStore } from '../../../ts/backup/s3/client.js';
+import type { ObjectStore } from '@millrace/common/s3/client';
 import { newDirectory } from '../directory.js';
 import { keysOf } from './server.js';
 

@@ -1,8 +1,8 @@
 import { aclFields } from '../../../ts/gateway/kafka/apis/acl-codes.js';
-import { type Acl, type AclOperation, aclOperations, type ResourceType, resourceTypes } from '../../../ts/model/security/acl.js';
-import type { ScopeEntry } from '../../../ts/model/security/principal.js';
-import { createAcls } from '../../../ts/wire/kafka/schema/30-create-acls.js';
-import { deleteAcls } from '../../../ts/wire/kafka/schema/31-delete-acls.js';
+import { type Acl, type AclOperation, aclOperations, type ResourceType, resourceTypes } from '@millrace/protocol/security/acl';
+import type { ScopeEntry } from '@millrace/protocol/security/principal';
+import { createAcls } from '@millrace/protocol/kafka/schema/30-create-acls';
+import { deleteAcls } from '@millrace/protocol/kafka/schema/31-delete-acls';
 import type { KafkaSocket } from '../kafka/socket.js';
 import { errorName } from '../kafka/transactions.js';
 

@@ -1,9 +1,9 @@
 // What each WebSocket request and HTTP route needs, written independently of the gateway's own rules.
 
-import { topicIdBytes } from '../../../ts/model/ids.js';
-import type { Acl, AclOperation } from '../../../ts/model/security/acl.js';
-import type { ClientMessage } from '../../../ts/wire/proto/generated/messages.js';
-import type { Draft } from '../../../ts/wire/proto/messages.js';
+import { topicIdBytes } from '@millrace/protocol/ids';
+import type { Acl, AclOperation } from '@millrace/protocol/security/acl';
+import type { ClientMessage } from '@millrace/protocol/proto/generated/messages';
+import type { Draft } from '@millrace/protocol/proto/messages';
 import { aclOf } from './kafka-acls.js';
 import type { Resources } from './kafka-cases.js';
 import { batchWith } from './web-clients.js';

@@ -1,8 +1,8 @@
 import type { ClientOptions } from 'ws';
-import type { AuthOptions } from '../../../ts/sdk/node/index.js';
-import { errorNameOf } from '../../../ts/wire/proto/enums.js';
-import { BatchWriter, stampBatch } from '../../../ts/wire/records/batch-writer.js';
-import { crc32c } from '../../../ts/wire/records/crc32c.js';
+import type { AuthOptions } from '@millrace/client';
+import { errorNameOf } from '@millrace/protocol/proto/enums';
+import { BatchWriter, stampBatch } from '@millrace/protocol/records/batch-writer';
+import { crc32c } from '@millrace/protocol/records/crc32c';
 import { Client } from '../gateway/client.js';
 import { fieldsIn } from './kafka-acls.js';
 import { password } from './secured-node.js';

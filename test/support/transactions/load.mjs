@@ -8,7 +8,7 @@ const { findUnstablePartition } = await loadBuilt('bench/load/cluster/admin.js')
 /** @type {typeof import('../../../bench/load/cluster/until.js')} */
 const { until } = await loadBuilt('bench/load/cluster/until.js');
 
-/** @typedef {import('../../../ts/sdk/node/index.js').Client} Client */
+/** @typedef {import('@millrace/client').Client} Client */
 /** @typedef {import('./workload.mjs').Transactor} Transactor */
 
 const tableConfigs = {

@@ -1,12 +1,12 @@
 import { type Claim, Verifier } from '../../../ts/gateway/operations/verifier.js';
-import { createMetricsBuffer } from '../../../ts/metrics/buffer.js';
-import type { Failure } from '../../../ts/model/errors.js';
+import { createMetricsBuffer } from '@millrace/common/metrics/buffer';
+import type { Failure } from '@millrace/protocol/errors';
 import type { TransactionMarker } from '../../../ts/model/ports.js';
-import { failed, ok, type Result } from '../../../ts/model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import { partitionOfCall, type TransactionCall } from '../../../ts/model/transactions.js';
-import { transactionMetrics } from '../../../ts/transactions/metrics.js';
-import { transactionDefaults } from '../../../ts/transactions/settings.js';
-import { ShardTransactions } from '../../../ts/transactions/shard-transactions.js';
+import { transactionMetrics } from '../../../ts/coordinator/transactions/metrics.js';
+import { transactionDefaults } from '../../../ts/coordinator/transactions/settings.js';
+import { ShardTransactions } from '../../../ts/coordinator/transactions/shard-transactions.js';
 import type { Process } from '../control-plane/scheduler.js';
 import { failOnInternalError } from '../internal-errors.js';
 import { type ModelPartition, routeTo } from './model-partition.js';

@@ -1,6 +1,6 @@
-import type { ErrorName, Failure } from '../../../ts/model/errors.js';
+import type { ErrorName, Failure } from '@millrace/protocol/errors';
 import type { ProducerIdentity, TransactionVersion } from '../../../ts/model/ports.js';
-import type { Result } from '../../../ts/model/result.js';
+import type { Result } from '@millrace/common/result';
 import { partitionOfCall, type TransactionCall } from '../../../ts/model/transactions.js';
 import { topic } from './model-partition.js';
 import type { SimulatedNode } from './simulated-node.js';

@@ -1,6 +1,6 @@
 import type { PartitionName } from '../../model/assignment.js';
-import type { BrokerConfig } from '../../model/broker-config.js';
-import type { TopicId } from '../../model/ids.js';
+import type { BrokerConfig } from '../../model/config/broker-config.js';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { Clock } from '../../model/ports.js';
 import { cancelCleaning, type PassLimits } from '../../native/cleaner.js';
 import { diskSpace } from '../../native/disk-space.js';

@@ -1,4 +1,4 @@
-import { counter, gauge } from '../../metrics/definitions.js';
+import { counter, gauge } from '@millrace/common/metrics/definitions';
 
 /** Metrics of the node's log cleaner. The gauges are updated every `log.cleaner.backoff.ms`. */
 export const cleanerMetrics = {

@@ -1,6 +1,6 @@
 import type { Logger } from 'pino';
-import { type MetricsBuffer, MetricsWriter } from '../../metrics/buffer.js';
-import type { TopicId } from '../../model/ids.js';
+import { type MetricsBuffer, MetricsWriter } from '@millrace/common/metrics/buffer';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { CompactedLog } from '../../shard/cleaning.js';
 import type { FinishedPass } from './scheduler.js';
 

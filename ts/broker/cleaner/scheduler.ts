@@ -1,4 +1,4 @@
-import type { TopicId } from '../../model/ids.js';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { Clock } from '../../model/ports.js';
 import type { PassReport } from '../../native/cleaner.js';
 import type { CleaningPlan } from '../../native/cleaning.js';

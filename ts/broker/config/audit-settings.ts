@@ -1,4 +1,4 @@
-import type { BrokerConfig } from '../../model/broker-config.js';
+import type { BrokerConfig } from '../../model/config/broker-config.js';
 import type { NewTopic } from '../../model/ports.js';
 import { auditStreams } from '../../model/security/audit.js';
 

@@ -1,6 +1,6 @@
-import { groupSizeMaxIn } from '../../coordinator/group/settings.js';
-import { type CoordinatorSettings, coordinatorDefaults } from '../../coordinator/settings.js';
-import type { BrokerConfig } from '../../model/broker-config.js';
+import { groupSizeMaxIn } from '../../coordinator/groups/machine/settings.js';
+import { type CoordinatorSettings, coordinatorDefaults } from '../../coordinator/groups/settings.js';
+import type { BrokerConfig } from '../../model/config/broker-config.js';
 import type { NewTopic } from '../../model/ports.js';
 import { coordinatorMemory } from './memory.js';
 

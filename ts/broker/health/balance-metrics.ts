@@ -1,6 +1,6 @@
-import { counter, gauge } from '../../metrics/definitions.js';
-import type { Collected } from '../../metrics/registry.js';
-import type { BalanceCounts } from '../../model/rebalance.js';
+import { counter, gauge } from '@millrace/common/metrics/definitions';
+import type { Collected } from '@millrace/common/metrics/registry';
+import type { BalanceCounts } from '@millrace/protocol/admin/rebalance';
 
 // Only the controller balances, so each of these metrics adds up over the nodes.
 

@@ -1,7 +1,7 @@
-import { counter, gauge, type Metric, valuesOf } from '../../metrics/definitions.js';
-import type { Collected } from '../../metrics/registry.js';
+import { counter, gauge, type Metric, valuesOf } from '@millrace/common/metrics/definitions';
+import type { Collected } from '@millrace/common/metrics/registry';
 import { noNode } from '../../model/cluster.js';
-import { countPartitions } from '../../model/cluster-status.js';
+import { countPartitions } from '@millrace/protocol/admin/cluster-status';
 import type { ClusterView } from '../../model/ports.js';
 import { policyDifferences } from '../../model/security/node-policies.js';
 

@@ -1,5 +1,5 @@
 import type { Clock, Failure } from '../../model/ports.js';
-import type { Result } from '../../model/result.js';
+import type { Result } from '@millrace/common/result';
 import type { DiskSpace } from '../../native/disk-space.js';
 
 export interface DiskHeadroom extends DiskSpace {

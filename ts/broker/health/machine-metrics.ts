@@ -1,4 +1,4 @@
-import { gauge } from '../../metrics/definitions.js';
+import { gauge } from '@millrace/common/metrics/definitions';
 
 /** Machine-wide utilization, including other processes. */
 export const machineMetrics = {

@@ -1,4 +1,4 @@
-import { type Gauge, type MetricsBuffer, MetricsWriter } from '../../metrics/buffer.js';
+import { type Gauge, type MetricsBuffer, MetricsWriter } from '@millrace/common/metrics/buffer';
 import type { Clock } from '../../model/ports.js';
 import { type BusyTime, coresAllowed, coresTime, quotaTime } from '../../native/cores.js';
 import { type CardTraffic, trafficOfCards } from '../../native/network.js';

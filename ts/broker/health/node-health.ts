@@ -1,7 +1,7 @@
 import type { Logger } from 'pino';
 import { type ClockStatus, clockProblems } from '../../model/clocks.js';
-import { isLevelEnabled, type LogLevel } from '../../model/log-level.js';
-import type { DiskUsage } from '../../model/node-usage.js';
+import { isLevelEnabled, type LogLevel } from '../../model/config/log-level.js';
+import type { DiskUsage } from '@millrace/protocol/admin/node-usage';
 import type { Failure } from '../../model/ports.js';
 import type { NodeHealth, ThreadUsage } from '../threads/messages.js';
 import type { DiskState } from './disk-stall.js';

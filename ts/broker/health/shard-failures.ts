@@ -1,8 +1,8 @@
 import type { Logger } from 'pino';
 import type { HostResult } from '../../model/assignment.js';
-import { retryOf } from '../../model/errors.js';
-import { groupBy } from '../../model/group-by.js';
-import type { TopicId } from '../../model/ids.js';
+import { retryOf } from '@millrace/protocol/errors';
+import { groupBy } from '@millrace/common/group-by';
+import type { TopicId } from '@millrace/protocol/ids';
 import { LogDeduplicator } from '../../model/log-dedup.js';
 import type { Clock } from '../../model/ports.js';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { createMetricsBuffer, MetricsWriter } from '../../metrics/buffer.js';
+import { createMetricsBuffer, MetricsWriter } from '@millrace/common/metrics/buffer';
 import { shardMetrics } from '../../shard/metrics.js';
 import { threadMetrics } from '../threads/thread-metrics.js';
 import { StallDetector } from './stall-detector.js';

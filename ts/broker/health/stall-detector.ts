@@ -1,5 +1,5 @@
 import type { Logger } from 'pino';
-import { type MetricsBuffer, valuesIn } from '../../metrics/buffer.js';
+import { type MetricsBuffer, valuesIn } from '@millrace/common/metrics/buffer';
 import type { Clock } from '../../model/ports.js';
 import { shardMetrics } from '../../shard/metrics.js';
 import { threadMetrics } from '../threads/thread-metrics.js';

@@ -1,6 +1,6 @@
 import { readdir } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import { type DroppedFile, droppedFolder, parseDroppedName } from '../../model/dropped-records.js';
+import { type DroppedFile, droppedFolder, parseDroppedName } from '@millrace/protocol/admin/dropped-records';
 import type { Clock } from '../../model/ports.js';
 
 const listIntervalMs = 2000;

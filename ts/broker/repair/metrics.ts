@@ -1,4 +1,4 @@
-import { counter, gauge } from '../../metrics/definitions.js';
+import { counter, gauge } from '@millrace/common/metrics/definitions';
 
 /** Metrics of the node's scrub and repairs. */
 export const repairMetrics = {

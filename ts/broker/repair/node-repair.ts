@@ -1,12 +1,12 @@
 import { isNeededInIsr } from '../../cluster/commands/partition-rules.js';
 import type { ControlPlane } from '../../cluster/control-plane.js';
 import type { PartitionName } from '../../model/assignment.js';
-import type { BrokerConfig } from '../../model/broker-config.js';
+import type { BrokerConfig } from '../../model/config/broker-config.js';
 import { noNode } from '../../model/cluster.js';
-import type { ReplicaUsage } from '../../model/node-usage.js';
+import type { ReplicaUsage } from '@millrace/protocol/admin/node-usage';
 import type { Clock } from '../../model/ports.js';
-import type { NodeScrubStatus, ScrubStatus } from '../../model/scrub.js';
-import { minInSyncReplicasOf } from '../../model/topic-config.js';
+import type { NodeScrubStatus, ScrubStatus } from '@millrace/protocol/admin/scrub';
+import { minInSyncReplicasOf } from '@millrace/protocol/topic-config';
 import { type Suspect, unavailable } from '../../shard/repair.js';
 import { DroppedFiles } from './dropped-files.js';
 import { Limiter } from './limiter.js';

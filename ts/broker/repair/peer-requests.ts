@@ -1,9 +1,9 @@
 // The requests about repair that one node sends to another over their control link, as JSON.
 
 import type { PartitionName } from '../../model/assignment.js';
-import { isTopicId } from '../../model/ids.js';
-import type { ScrubStatus } from '../../model/scrub.js';
-import { isCount, isRecord, isText, listOf, optional, shape } from '../../peer/json.js';
+import { isTopicId } from '@millrace/protocol/ids';
+import type { ScrubStatus } from '@millrace/protocol/admin/scrub';
+import { isCount, isRecord, isText, listOf, optional, shape } from '../../rpc/peer/json.js';
 
 export type PeerRequest =
   /** The response is `{ batches }`, in base64. */

@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
-import type { TopicId } from '../../model/ids.js';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { Clock } from '../../model/ports.js';
 
 export const topicId = '1'.repeat(32) as TopicId;

@@ -1,7 +1,7 @@
 import type { PartitionName } from '../../model/assignment.js';
-import type { ReplicaUsage } from '../../model/node-usage.js';
+import type { ReplicaUsage } from '@millrace/protocol/admin/node-usage';
 import type { Clock } from '../../model/ports.js';
-import type { ScrubProgress } from '../../model/scrub.js';
+import type { ScrubProgress } from '@millrace/protocol/admin/scrub';
 import { keyOf } from '../../shard/partition.js';
 import type { Suspect } from '../../shard/repair.js';
 import { checkSizeMax, checksOf, type RunStep } from './replica-checks.js';

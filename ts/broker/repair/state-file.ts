@@ -4,9 +4,9 @@
 import { readFileSync } from 'node:fs';
 import { rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { isTopicId } from '../../model/ids.js';
+import { isTopicId } from '@millrace/protocol/ids';
 import type { Clock } from '../../model/ports.js';
-import { isCount, isText, listOf, optional, parseJson, shape } from '../../peer/json.js';
+import { isCount, isText, listOf, optional, parseJson, shape } from '../../rpc/peer/json.js';
 import type { Suspect } from '../../shard/repair.js';
 import type { ScrubPosition } from './scrubber.js';
 

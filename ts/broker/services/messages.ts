@@ -3,12 +3,12 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { StaticViewInfo, ViewChange } from '../../cluster/view.js';
 import type { HttpResponse } from '../../gateway/http/message.js';
-import type { MetricsBuffer } from '../../metrics/buffer.js';
-import type { Collected } from '../../metrics/registry.js';
-import type { BrokerConfig } from '../../model/broker-config.js';
-import type { Failure } from '../../model/errors.js';
-import type { TopicId } from '../../model/ids.js';
-import type { Result } from '../../model/result.js';
+import type { MetricsBuffer } from '@millrace/common/metrics/buffer';
+import type { Collected } from '@millrace/common/metrics/registry';
+import type { BrokerConfig } from '../../model/config/broker-config.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { Result } from '@millrace/common/result';
 import type { ServiceName } from '../../model/services.js';
 import type { ServiceLogLevel } from '../../services/service.js';
 import type { SharedTime } from '../clock.js';

@@ -1,4 +1,4 @@
-import { counter, gauge } from '../../metrics/definitions.js';
+import { counter, gauge } from '@millrace/common/metrics/definitions';
 
 /** Each series has the label `service`. */
 export const serviceMetrics = {

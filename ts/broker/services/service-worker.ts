@@ -1,13 +1,13 @@
 // Entry point of a service's thread. An uncaught error ends the thread, and the supervisor then starts it again.
 
 import { parentPort, workerData } from 'node:worker_threads';
-import { MetricsWriter } from '../../metrics/buffer.js';
-import { type ErrorName, errors, type Failure } from '../../model/errors.js';
-import { failed, ok, type Result } from '../../model/result.js';
+import { MetricsWriter } from '@millrace/common/metrics/buffer';
+import { type ErrorName, errors, type Failure } from '@millrace/protocol/errors';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { ServiceName } from '../../model/services.js';
-import { Client } from '../../sdk/core/client.js';
-import { MillraceError } from '../../sdk/core/errors.js';
-import { nodeRuntime } from '../../sdk/node/runtime.js';
+import { Client } from '@millrace/client/internal/core/client';
+import { MillraceError } from '@millrace/client/internal/core/errors';
+import { nodeRuntime } from '@millrace/client/internal/node/runtime';
 import type { ServiceLog, ServiceLogLevel, StartService } from '../../services/service.js';
 import { systemClock } from '../clock.js';
 import { ViewWatch } from '../cluster-watch.js';
@@ -15,11 +15,11 @@ import { GatewayLinks } from './gateway-links.js';
 import type { ServiceLogLine, ServiceStart, ServiceViewChange } from './messages.js';
 
 const loaders: Readonly<Record<ServiceName, () => Promise<StartService>>> = {
-  registry: async () => (await import('../../registry/service.js')).startRegistry,
+  registry: async () => (await import('../../services/registry/service.js')).startRegistry,
 
-  mirror: async () => (await import('../../mirror/service.js')).startMirrors,
+  mirror: async () => (await import('../../services/mirror/service.js')).startMirrors,
 
-  backup: async () => (await import('../../backup/service/service.js')).startBackupService,
+  backup: async () => (await import('../../services/backup/service/service.js')).startBackupService,
 
   tier: async () => (await import('./tier-start.js')).tierStarter(shards, deletedTopics),
 };

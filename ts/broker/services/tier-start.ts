@@ -1,5 +1,5 @@
-import { TierService } from '../../backup/tier/service.js';
-import type { TopicId } from '../../model/ids.js';
+import { TierService } from '../../services/tiering/service.js';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { LocalLogs } from '../../model/tiering.js';
 import { decompressRecords } from '../../native/codec.js';
 import { copierOf } from '../../native/copy.js';

@@ -1,5 +1,5 @@
 import { parentPort } from 'node:worker_threads';
-import { assert } from '../../model/assert.js';
+import { assert } from '@millrace/common/assert';
 import { systemClock } from '../clock.js';
 import { exitOnFailure } from '../fault.js';
 import { DataThread, type DataThreadStart } from './data-thread.js';

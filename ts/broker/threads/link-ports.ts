@@ -1,5 +1,5 @@
 import type { MessagePort } from 'node:worker_threads';
-import type { GatewayPort, LinkPort, ShardLinkPort } from '../../ring/link/large-batches.js';
+import type { GatewayPort, LinkPort, ShardLinkPort } from '../../rpc/ring/link/large-batches.js';
 
 /** `onMessage` is called after each message is delivered, because the receiver then has work to do. */
 function linkPort<Out, In>(port: MessagePort, onMessage: () => void): LinkPort<Out, In> {

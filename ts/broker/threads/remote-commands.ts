@@ -1,6 +1,6 @@
 import type { RecordViews } from '../../gateway/http/ports.js';
 import type { ClusterCommands, Failure, NodeCommands } from '../../model/ports.js';
-import type { Result } from '../../model/result.js';
+import type { Result } from '@millrace/common/result';
 import type { ServiceName } from '../../model/services.js';
 import type { CommandCall, CommandName } from './messages.js';
 import { PendingRequests } from './requests.js';

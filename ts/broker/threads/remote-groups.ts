@@ -1,5 +1,5 @@
 import type { MessagePort } from 'node:worker_threads';
-import type { GroupCoordinator } from '../../model/group-ports.js';
+import type { GroupCoordinator } from '../../model/groups/group-ports.js';
 import type {
   GroupOperation,
   GroupOperations,
@@ -7,8 +7,8 @@ import type {
   GroupResponse,
   ListedGroup,
   ListRequest,
-} from '../../model/group-requests.js';
-import type { Result } from '../../model/result.js';
+} from '../../model/groups/group-requests.js';
+import type { Result } from '@millrace/common/result';
 import { PendingRequests } from './requests.js';
 
 // Forwards group requests from a gateway to a coordinator on another thread. These requests are few and small compared with

@@ -1,7 +1,7 @@
 import type { MessagePort } from 'node:worker_threads';
-import type { Failure } from '../../model/errors.js';
-import type { Result } from '../../model/result.js';
-import type { FetchedShare, ShareCall, ShareHost } from '../../model/share-records.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Result } from '@millrace/common/result';
+import type { FetchedShare, ShareCall, ShareHost } from '../../model/groups/share-records.js';
 import { PendingRequests } from './requests.js';
 
 // Forwards calls from a gateway to the share partitions on another thread, as remote-groups.ts does for groups.

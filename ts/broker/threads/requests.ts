@@ -1,4 +1,4 @@
-import { assert } from '../../model/assert.js';
+import { assert } from '@millrace/common/assert';
 
 /** Matches responses to requests over a message port, by request ID. */
 export class PendingRequests<T> {

@@ -1,4 +1,4 @@
-import { isLevelEnabled, type LogLevel } from '../../model/log-level.js';
+import { isLevelEnabled, type LogLevel } from '../../model/config/log-level.js';
 import type { Clock, DebugLog } from '../../model/ports.js';
 
 export interface LogLine {

@@ -1,4 +1,4 @@
-import { counter, gauge } from '../../metrics/definitions.js';
+import { counter, gauge } from '@millrace/common/metrics/definitions';
 
 /** Metrics of every data thread, whatever it hosts: its load and its calls between JavaScript and native code. */
 export const threadMetrics = {

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { brokerSettings } from '../../model/broker-config.js';
-import { layout } from '../../ring/layout.js';
+import { brokerSettings } from '../../model/config/broker-config.js';
+import { layout } from '../../rpc/ring/layout.js';
 import { memoryMin, planMemory, threadsMax } from '../config/memory.js';
 import { defaultShardsCount } from './thread-plan.js';
 

@@ -1,6 +1,6 @@
 import { availableParallelism } from 'node:os';
-import type { BrokerConfig } from '../../model/broker-config.js';
-import { layout } from '../../ring/layout.js';
+import type { BrokerConfig } from '../../model/config/broker-config.js';
+import { layout } from '../../rpc/ring/layout.js';
 import { defaultMemory, memoryMin, threadsMax } from '../config/memory.js';
 
 /** The numbers of the gateways and shards that one thread hosts. */

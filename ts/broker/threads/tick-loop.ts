@@ -1,5 +1,5 @@
 import type { Clock } from '../../model/ports.js';
-import { type Doorbell, type Sleeper, Wakeup } from '../../ring/wakeup.js';
+import { type Doorbell, type Sleeper, Wakeup } from '../../rpc/ring/wakeup.js';
 
 /** A component on a data thread that does a bounded amount of work in each tick. */
 export interface Worker {

@@ -1,6 +1,6 @@
 // The options that the acl commands share. Each may be repeated, and a command covers every combination.
 
-import { suggestion } from '../../model/nearest.js';
+import { suggestion } from '@millrace/common/nearest';
 import {
   type Acl,
   type AclFilter,
@@ -9,8 +9,8 @@ import {
   clusterResourceName,
   permissions,
   type ResourceType,
-} from '../../model/security/acl.js';
-import { principalFromInput } from '../../model/security/acl-mistakes.js';
+} from '@millrace/protocol/security/acl';
+import { principalFromInput } from '@millrace/protocol/security/acl-mistakes';
 import { aclKey } from '../../model/security/acl-table.js';
 import { columns } from '../client/columns.js';
 import type { OptionTable, OptionValues } from '../options.js';

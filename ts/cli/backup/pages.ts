@@ -1,6 +1,6 @@
-import type { PruneResult } from '../../backup/bucket/prune.js';
-import type { BackupRun, BackupStatus } from '../../model/backup.js';
-import { durationText } from '../../model/quantities.js';
+import type { PruneResult } from '../../services/backup/bucket/prune.js';
+import type { BackupRun, BackupStatus } from '@millrace/protocol/admin/backup';
+import { durationText } from '@millrace/common/quantities';
 import { columns, counted, printable, sizeText } from '../client/columns.js';
 
 const runsShownMax = 10;

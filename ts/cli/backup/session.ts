@@ -1,13 +1,13 @@
 // Connects a backup command to its bucket and its cluster.
 
 import { setMaxListeners } from 'node:events';
-import { ClusterClient, type SendRequest } from '../../backup/cluster-client.js';
-import { BackupError, type Job, JobProgress } from '../../backup/job.js';
-import { S3Client } from '../../backup/s3/client.js';
-import { isLostObject, S3Error } from '../../backup/s3/errors.js';
-import { type S3Address, s3SettingsOf } from '../../backup/s3/settings.js';
+import { ClusterClient, type SendRequest } from '../../services/backup/cluster-client.js';
+import { BackupError, type Job, JobProgress } from '../../services/backup/job.js';
+import { S3Client } from '@millrace/common/s3/client';
+import { isLostObject, S3Error } from '@millrace/common/s3/errors';
+import { type S3Address, s3SettingsOf } from '@millrace/common/s3/settings';
 import type { ExitReason } from '../../model/exit-codes.js';
-import { MillraceError } from '../../sdk/node/index.js';
+import { MillraceError } from '@millrace/client';
 import type { ClientOptions, GatewayAddress } from '../client/bootstrap.js';
 import { withClientOf, withGateway } from '../client/client-session.js';
 import { printable } from '../client/columns.js';

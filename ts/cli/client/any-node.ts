@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { AuthenticationError, AuthorizationError, MillraceError } from '../../sdk/node/index.js';
+import { AuthenticationError, AuthorizationError, MillraceError } from '@millrace/client';
 import type { GatewayAddress } from './bootstrap.js';
 import { type RestRequest, requestNode } from './rest.js';
 

@@ -1,5 +1,5 @@
 import { createSecureContext } from 'node:tls';
-import { type Address, parseAddress } from '../../model/quantities.js';
+import { type Address, parseAddress } from '@millrace/common/quantities';
 import type { OptionTable } from '../options.js';
 import { UsageError } from '../usage-error.js';
 import { type Credentials, credentialOptions } from './credentials.js';

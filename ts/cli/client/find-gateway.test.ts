@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import type { Address } from '../../model/quantities.js';
+import type { Address } from '@millrace/common/quantities';
 import { findGateway } from './find-gateway.js';
 
 const dead = { host: '127.0.0.1', port: 1 };

@@ -1,6 +1,6 @@
 import { type ClientRequest, request as httpRequest, type IncomingMessage, type RequestOptions } from 'node:http';
 import { request as httpsRequest } from 'node:https';
-import { formatAddress } from '../../model/quantities.js';
+import { formatAddress } from '@millrace/common/quantities';
 import type { GatewayAddress } from './bootstrap.js';
 import { authorizationHeader } from './credentials.js';
 

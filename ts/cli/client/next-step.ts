@@ -1,5 +1,5 @@
-import { AuthorizationError, ConnectionError, type MillraceError } from '../../sdk/node/index.js';
-import { isNotFound } from '../../sdk/registry/errors.js';
+import { AuthorizationError, ConnectionError, type MillraceError } from '@millrace/client';
+import { isNotFound } from '@millrace/client/internal/registry/errors';
 
 /** Suggested next steps for server errors whose message does not include one. */
 const steps: Readonly<Record<string, string>> = {

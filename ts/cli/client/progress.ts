@@ -1,4 +1,4 @@
-import { durationText } from '../../model/quantities.js';
+import { durationText } from '@millrace/common/quantities';
 import type { Terminal } from '../command.js';
 
 const refreshIntervalMs = 250;

@@ -1,4 +1,4 @@
-import type { NodeShare, PlannedNode, RebalancePreview } from '../../model/rebalance.js';
+import type { NodeShare, PlannedNode, RebalancePreview } from '@millrace/protocol/admin/rebalance';
 import { columns, counted, sizeText } from '../client/columns.js';
 
 const listedMovesMax = 20;

@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ExitReason } from '../../model/exit-codes.js';
-import type { ReassignmentList } from '../../model/reassignment.js';
+import type { ReassignmentList } from '@millrace/protocol/admin/reassignment';
 import { requestAnyNode } from '../client/any-node.js';
 import type { GatewayAddress } from '../client/bootstrap.js';
 import { withClientOf } from '../client/client-session.js';

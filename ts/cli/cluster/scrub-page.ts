@@ -1,6 +1,6 @@
-import { offsetsText } from '../../model/dropped-records.js';
-import { durationText } from '../../model/quantities.js';
-import type { NodeScrubStatus, ScrubStatus } from '../../model/scrub.js';
+import { offsetsText } from '@millrace/protocol/admin/dropped-records';
+import { durationText } from '@millrace/common/quantities';
+import type { NodeScrubStatus, ScrubStatus } from '@millrace/protocol/admin/scrub';
 import type { GatewayAddress } from '../client/bootstrap.js';
 import { columns, counted, sizeText } from '../client/columns.js';
 import { requestNode } from '../client/rest.js';

@@ -1,8 +1,8 @@
 import { clockProblems } from '../../model/clocks.js';
-import type { ClusterStatus, NodeStatus } from '../../model/cluster-status.js';
-import { durationText } from '../../model/quantities.js';
-import type { NodeScrubStatus } from '../../model/scrub.js';
-import type { NodeDescription } from '../../sdk/node/index.js';
+import type { ClusterStatus, NodeStatus } from '@millrace/protocol/admin/cluster-status';
+import { durationText } from '@millrace/common/quantities';
+import type { NodeScrubStatus } from '@millrace/protocol/admin/scrub';
+import type { NodeDescription } from '@millrace/client';
 import { columns, counted, nodeIdText, sizeText } from '../client/columns.js';
 import { damageTable, droppedTable } from './scrub-page.js';
 

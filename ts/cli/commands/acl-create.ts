@@ -1,5 +1,5 @@
-import { patternTypes, permissions } from '../../model/security/acl.js';
-import { aclWarnings, whyAclNeverMatches } from '../../model/security/acl-mistakes.js';
+import { patternTypes, permissions } from '@millrace/protocol/security/acl';
+import { aclWarnings, whyAclNeverMatches } from '@millrace/protocol/security/acl-mistakes';
 import { aclTable, combinationsOf, selectionOptions } from '../access/acl-options.js';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';

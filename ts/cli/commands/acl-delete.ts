@@ -1,4 +1,4 @@
-import { patternTypes } from '../../model/security/acl.js';
+import { patternTypes } from '@millrace/protocol/security/acl';
 import { aclsOfEach, aclTable, filterOptions, filtersOf } from '../access/acl-options.js';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';

@@ -1,7 +1,7 @@
-import { type BackupSummary, summaryOf } from '../../backup/bucket/manifest.js';
-import { pruneBackups } from '../../backup/bucket/prune.js';
-import { createBackup } from '../../backup/create/create.js';
-import { runRecordOf } from '../../backup/run-record.js';
+import { type BackupSummary, summaryOf } from '../../services/backup/bucket/manifest.js';
+import { pruneBackups } from '../../services/backup/bucket/prune.js';
+import { createBackup } from '../../services/backup/create/create.js';
+import { runRecordOf } from '../../services/backup/run-record.js';
 import { pruneText } from '../backup/pages.js';
 import { bucketAddressOf, toOptions, withCluster, withJob } from '../backup/session.js';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';

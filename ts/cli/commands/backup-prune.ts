@@ -1,4 +1,4 @@
-import { pruneBackups } from '../../backup/bucket/prune.js';
+import { pruneBackups } from '../../services/backup/bucket/prune.js';
 import { pruneText } from '../backup/pages.js';
 import { bucketAddressOf, bucketOnlyOptions, withJob } from '../backup/session.js';
 import { jsonOption } from '../client/bootstrap.js';

@@ -1,4 +1,4 @@
-import { type RestoreResult, restoreBackup } from '../../backup/restore/restore.js';
+import { type RestoreResult, restoreBackup } from '../../services/backup/restore/restore.js';
 import { timeText } from '../backup/pages.js';
 import { bucketAddressOf, fromOptions, withCluster, withJob } from '../backup/session.js';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';

@@ -1,4 +1,4 @@
-import { type BackupStatus, backupsPath } from '../../model/backup.js';
+import { type BackupStatus, backupsPath } from '@millrace/protocol/admin/backup';
 import { schedulePage } from '../backup/pages.js';
 import { toOptions } from '../backup/session.js';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';

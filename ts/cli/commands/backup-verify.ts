@@ -1,6 +1,6 @@
-import { chunksOf, findManifests, readManifest } from '../../backup/bucket/manifest.js';
-import { verifyBackup } from '../../backup/bucket/verify.js';
-import { BackupError } from '../../backup/job.js';
+import { chunksOf, findManifests, readManifest } from '../../services/backup/bucket/manifest.js';
+import { verifyBackup } from '../../services/backup/bucket/verify.js';
+import { BackupError } from '../../services/backup/job.js';
 import { bucketAddressOf, bucketOnlyOptions, withJob } from '../backup/session.js';
 import { jsonOption } from '../client/bootstrap.js';
 import { counted, sizeText } from '../client/columns.js';

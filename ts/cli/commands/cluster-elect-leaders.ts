@@ -1,4 +1,4 @@
-import type { Client, ElectionResult } from '../../sdk/node/index.js';
+import type { Client, ElectionResult } from '@millrace/client';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { columns, counted, nodeIdText } from '../client/columns.js';

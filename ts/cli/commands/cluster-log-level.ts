@@ -1,4 +1,4 @@
-import { logLevels } from '../../model/log-level.js';
+import { logLevels } from '../../model/config/log-level.js';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withNode } from '../client/client-session.js';
 import { requestNode } from '../client/rest.js';

@@ -1,13 +1,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ExitReason } from '../../model/exit-codes.js';
-import { durationText } from '../../model/quantities.js';
+import { durationText } from '@millrace/common/quantities';
 import {
   movesPerNodeLimit,
   partDone,
   type RebalancePreview,
   type RebalanceProgress,
   type RebalanceStatus,
-} from '../../model/rebalance.js';
+} from '@millrace/protocol/admin/rebalance';
 import { requestAnyNode } from '../client/any-node.js';
 import { clientOptions, type GatewayAddress, jsonOption } from '../client/bootstrap.js';
 import { withGateway } from '../client/client-session.js';

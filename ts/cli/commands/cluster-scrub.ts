@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { NodeScrubStatus, ScrubProgress } from '../../model/scrub.js';
+import type { NodeScrubStatus, ScrubProgress } from '@millrace/protocol/admin/scrub';
 import { clientOptions, type GatewayAddress, jsonOption } from '../client/bootstrap.js';
 import { withNode } from '../client/client-session.js';
 import { Progress } from '../client/progress.js';

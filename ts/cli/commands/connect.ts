@@ -1,12 +1,12 @@
 import { existsSync, statSync } from 'node:fs';
-import type { Logger } from '../../connect/api/connector.js';
-import { defaultGroup } from '../../connect/control/status.js';
-import { messageOf } from '../../connect/errors.js';
-import type { ListenOptions } from '../../connect/rest/server.js';
-import { checkLimits } from '../../connect/security/access.js';
-import type { WorkerOptions } from '../../connect/worker/worker.js';
+import type { Logger } from '@millrace/connect/internal/api/connector';
+import { defaultGroup } from '@millrace/connect/internal/control/status';
+import { messageOf } from '@millrace/connect/internal/errors';
+import type { ListenOptions } from '@millrace/connect/internal/rest/server';
+import { checkLimits } from '@millrace/connect/internal/security/access';
+import type { WorkerOptions } from '@millrace/connect/internal/worker/worker';
 import type { ExitReason } from '../../model/exit-codes.js';
-import { formatAddress, isLoopback, parseAddress } from '../../model/quantities.js';
+import { formatAddress, isLoopback, parseAddress } from '@millrace/common/quantities';
 import { clientOptions } from '../client/bootstrap.js';
 import { withGateway } from '../client/client-session.js';
 import { printable } from '../client/columns.js';
@@ -58,7 +58,7 @@ export const command = defineCommand({
   async run({ options }, terminal) {
     const listen = listenOptionsOf(options);
     const limits = limitsOf(options);
-    const { loadPlugins } = await import('../../connect/worker/load-plugins.js');
+    const { loadPlugins } = await import('@millrace/connect/internal/worker/load-plugins');
     const plugins = await loadPlugins(options.plugin).catch((error: unknown) => {
       throw new UsageError(messageOf(error));
     });
@@ -73,7 +73,7 @@ export const command = defineCommand({
 });
 
 async function runWorker(options: Omit<WorkerOptions, 'onFailure'>, terminal: Terminal): Promise<ExitReason> {
-  const { ConnectWorker } = await import('../../connect/worker/worker.js');
+  const { ConnectWorker } = await import('@millrace/connect/internal/worker/worker');
   let end: (reason: ExitReason) => void = () => undefined;
   const ended = new Promise<ExitReason>((resolve) => {
     end = resolve;

@@ -1,5 +1,5 @@
-import { activityOf, type ConnectorOverview, describeAuthor, overallState } from '../../connect/control/control-client.js';
-import { ServerError } from '../../sdk/node/index.js';
+import { activityOf, type ConnectorOverview, describeAuthor, overallState } from '@millrace/connect/internal/control/control-client';
+import { ServerError } from '@millrace/client';
 import { jsonOption } from '../client/bootstrap.js';
 import { columns, printable } from '../client/columns.js';
 import { defineCommand } from '../command.js';

@@ -1,4 +1,4 @@
-import { overallState, totalOf } from '../../connect/control/control-client.js';
+import { overallState, totalOf } from '@millrace/connect/internal/control/control-client';
 import { checkTableOptions, tableOptions } from '../client/bootstrap.js';
 import { columns, plainRows } from '../client/columns.js';
 import { defineCommand } from '../command.js';

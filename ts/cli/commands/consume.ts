@@ -1,6 +1,6 @@
 import type { ExitReason } from '../../model/exit-codes.js';
-import type { Client, ConsumerEvent, Isolation, RecordFilter, TopicDescription } from '../../sdk/node/index.js';
-import { Inspector } from '../../sdk/registry/inspector.js';
+import type { Client, ConsumerEvent, Isolation, RecordFilter, TopicDescription } from '@millrace/client';
+import { Inspector } from '@millrace/client/internal/registry/inspector';
 import { clientOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { parseRecord } from '../client/pairs.js';

@@ -1,6 +1,6 @@
-import type { ConsumerRecord } from '../../sdk/node/index.js';
-import { readFrame } from '../../sdk/registry/framing.js';
-import { Inspector } from '../../sdk/registry/inspector.js';
+import type { ConsumerRecord } from '@millrace/client';
+import { readFrame } from '@millrace/client/internal/registry/framing';
+import { Inspector } from '@millrace/client/internal/registry/inspector';
 import { clientOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { existingTopic } from '../client/topics.js';

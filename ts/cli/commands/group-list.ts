@@ -1,5 +1,5 @@
-import { totalLagOf } from '../../model/group-lag.js';
-import type { Client, GroupSummary } from '../../sdk/node/index.js';
+import { totalLagOf } from '@millrace/protocol/admin/group-lag';
+import type { Client, GroupSummary } from '@millrace/client';
 import { checkTableOptions, clientOptions, tableOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { columns, plainRows } from '../client/columns.js';

@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
-import { assert } from '../../model/assert.js';
-import { nodeIdMax } from '../../model/broker-config.js';
-import { settingsConflict } from '../../model/broker-config-conflicts.js';
+import { assert } from '@millrace/common/assert';
+import { nodeIdMax } from '../../model/config/broker-config.js';
+import { settingsConflict } from '../../model/config/broker-config-conflicts.js';
 import { CertificateAuthority, isCertifiableHost } from '../../security/certificate-authority.js';
 import { formatInitialUsers } from '../../security/initial-users.js';
 import { permittedNamesFor } from '../../security/name-constraints.js';

@@ -1,4 +1,4 @@
-import { mirrorModes } from '../../model/mirror.js';
+import { mirrorModes } from '@millrace/protocol/admin/mirror';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { warnOfClearText, withGateway } from '../client/client-session.js';
 import { defineCommand } from '../command.js';

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { MirrorStatus } from '../../model/mirror.js';
+import type { MirrorStatus } from '@millrace/protocol/admin/mirror';
 import { clientOptions, type GatewayAddress } from '../client/bootstrap.js';
 import { withGateway } from '../client/client-session.js';
 import { Progress } from '../client/progress.js';

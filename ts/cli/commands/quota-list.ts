@@ -1,4 +1,4 @@
-import type { QuotaEntry } from '../../sdk/node/index.js';
+import type { QuotaEntry } from '@millrace/client';
 import { checkTableOptions, clientOptions, tableOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { columns, plainRows } from '../client/columns.js';

@@ -1,5 +1,5 @@
-import { suggestion } from '../../model/nearest.js';
-import { type QuotaEntity, quotaChangeProblem, quotaNames } from '../../model/security/quotas.js';
+import { suggestion } from '@millrace/common/nearest';
+import { type QuotaEntity, quotaChangeProblem, quotaNames } from '@millrace/protocol/security/quotas';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { defineCommand, type Invocation } from '../command.js';

@@ -1,4 +1,4 @@
-import type { ReassignmentList } from '../../model/reassignment.js';
+import type { ReassignmentList } from '@millrace/protocol/admin/reassignment';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withGateway } from '../client/client-session.js';
 import { columns, counted, sizeText } from '../client/columns.js';

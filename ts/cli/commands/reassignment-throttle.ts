@@ -1,4 +1,4 @@
-import { parseSize } from '../../model/quantities.js';
+import { parseSize } from '@millrace/common/quantities';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withGateway } from '../client/client-session.js';
 import { changeReassignments, checkTopic, reassignmentsPath, reportResults, topicOption } from '../cluster/reassignments.js';

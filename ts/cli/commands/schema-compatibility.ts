@@ -1,4 +1,4 @@
-import { compatibilityLevels } from '../../sdk/registry/schema.js';
+import { compatibilityLevels } from '@millrace/client/internal/registry/schema';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { defineCommand } from '../command.js';
 import { optionalSubjectArgument } from '../schema/arguments.js';

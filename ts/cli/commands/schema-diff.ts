@@ -1,4 +1,4 @@
-import { diffSchemas } from '../../sdk/registry/display.js';
+import { diffSchemas } from '@millrace/client/internal/registry/display';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { printable } from '../client/columns.js';
 import { defineCommand } from '../command.js';

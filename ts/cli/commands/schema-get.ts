@@ -1,4 +1,4 @@
-import { schemaText } from '../../sdk/registry/display.js';
+import { schemaText } from '@millrace/client/internal/registry/display';
 import { clientOptions } from '../client/bootstrap.js';
 import { defineCommand } from '../command.js';
 import { parseVersion, subjectArgument, versionArgument } from '../schema/arguments.js';

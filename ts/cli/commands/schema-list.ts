@@ -1,4 +1,4 @@
-import type { SchemaRegistry, SchemaVersion } from '../../sdk/registry/node.js';
+import type { SchemaRegistry, SchemaVersion } from '@millrace/client/registry';
 import { checkTableOptions, clientOptions, tableOptions } from '../client/bootstrap.js';
 import { columns, plainRows } from '../client/columns.js';
 import { defineCommand } from '../command.js';

@@ -1,4 +1,4 @@
-import { registryModes } from '../../sdk/registry/schema.js';
+import { registryModes } from '@millrace/client/internal/registry/schema';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { defineCommand } from '../command.js';
 import { optionalSubjectArgument } from '../schema/arguments.js';

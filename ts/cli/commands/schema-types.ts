@@ -1,5 +1,5 @@
-import { messageOf } from '../../sdk/registry/errors.js';
-import { loadSource } from '../../sdk/registry/load.js';
+import { messageOf } from '@millrace/client/internal/registry/errors';
+import { loadSource } from '@millrace/client/internal/registry/load';
 import { clientOptions } from '../client/bootstrap.js';
 import { defineCommand } from '../command.js';
 import { parseVersion, subjectArgument, versionArgument } from '../schema/arguments.js';

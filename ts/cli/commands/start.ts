@@ -1,8 +1,8 @@
 import { runNode } from '../../broker/main.js';
 import { insufficientMemoryError } from '../../broker/threads/thread-plan.js';
-import { type BrokerConfig, describeSettings } from '../../model/broker-config.js';
-import { settingsConflict } from '../../model/broker-config-conflicts.js';
-import type { SettingSources } from '../../model/broker-config-reader.js';
+import { type BrokerConfig, describeSettings } from '../../model/config/broker-config.js';
+import { settingsConflict } from '../../model/config/broker-config-conflicts.js';
+import type { SettingSources } from '../../model/config/broker-config-reader.js';
 import { defineCommand, type Terminal } from '../command.js';
 import { findProfile } from '../hardware-profiles.js';
 import type { OptionTable } from '../options.js';

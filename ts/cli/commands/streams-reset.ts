@@ -1,4 +1,4 @@
-import { GroupError } from '../../sdk/node/index.js';
+import { GroupError } from '@millrace/client';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { counted } from '../client/columns.js';

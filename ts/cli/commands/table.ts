@@ -1,4 +1,4 @@
-import type { Table } from '../../sdk/node/index.js';
+import type { Table } from '@millrace/client';
 import { clientOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { existingTopic } from '../client/topics.js';

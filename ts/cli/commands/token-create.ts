@@ -1,4 +1,4 @@
-import type { TopicLimit } from '../../model/security/token-limits.js';
+import type { TopicLimit } from '@millrace/protocol/security/token-limits';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { defineCommand } from '../command.js';

@@ -1,4 +1,4 @@
-import { type Client, MillraceError } from '../../sdk/node/index.js';
+import { type Client, MillraceError } from '@millrace/client';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withClientOf, withGateway } from '../client/client-session.js';
 import { parseConfigChanges } from '../client/pairs.js';

@@ -1,4 +1,4 @@
-import type { PartitionDescription, PartitionUsage, TopicDetails } from '../../sdk/node/index.js';
+import type { PartitionDescription, PartitionUsage, TopicDetails } from '@millrace/client';
 import { checkTableOptions, clientOptions, tableOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { columns, counted, nodeIdText, plainRows, sizeText } from '../client/columns.js';

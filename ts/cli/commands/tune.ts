@@ -1,6 +1,6 @@
 import { existsSync, mkdirSync, realpathSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import type { HardwareProfile } from '../../model/hardware-profile.js';
+import type { HardwareProfile } from '../../model/config/hardware-profile.js';
 import { probeDirectory } from '../../native/doctor.js';
 import { lockHolder } from '../../native/lock-holder.js';
 import { jsonOption } from '../client/bootstrap.js';

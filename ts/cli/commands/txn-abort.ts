@@ -1,4 +1,4 @@
-import type { HangingTransaction } from '../../sdk/node/index.js';
+import type { HangingTransaction } from '@millrace/client';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { defineCommand, type Invocation } from '../command.js';

@@ -1,5 +1,5 @@
-import { durationText } from '../../model/quantities.js';
-import type { TransactionStatus } from '../../sdk/node/index.js';
+import { durationText } from '@millrace/common/quantities';
+import type { TransactionStatus } from '@millrace/client';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { columns } from '../client/columns.js';

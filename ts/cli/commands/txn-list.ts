@@ -1,5 +1,5 @@
-import { durationText } from '../../model/quantities.js';
-import { hangingPartsOf, heldBackBy, type TransactionStatus } from '../../model/transaction-status.js';
+import { durationText } from '@millrace/common/quantities';
+import { hangingPartsOf, heldBackBy, type TransactionStatus } from '@millrace/protocol/admin/transaction-status';
 import { checkTableOptions, clientOptions, tableOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { columns, plainRows } from '../client/columns.js';

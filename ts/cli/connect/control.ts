@@ -4,10 +4,10 @@ import {
   ControlClient,
   type GroupOverview,
   type PostToNode,
-} from '../../connect/control/control-client.js';
-import { defaultGroup } from '../../connect/control/status.js';
+} from '@millrace/connect/internal/control/control-client';
+import { defaultGroup } from '@millrace/connect/internal/control/status';
 import type { ExitReason } from '../../model/exit-codes.js';
-import { UnknownTopicError } from '../../sdk/node/index.js';
+import { UnknownTopicError } from '@millrace/client';
 import { clientOptions, type GatewayAddress } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { printable } from '../client/columns.js';

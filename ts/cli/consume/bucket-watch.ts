@@ -1,7 +1,7 @@
 // A subscription waits silently while the bucket of a tiered topic is slow or down, which looks like an empty topic.
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Client } from '../../sdk/node/index.js';
+import type { Client } from '@millrace/client';
 import type { Terminal } from '../command.js';
 import type { ConsumeTracker } from './consume-tracker.js';
 import type { Source } from './sources.js';

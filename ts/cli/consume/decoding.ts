@@ -1,6 +1,6 @@
-import { nullLength, type RecordScan, readHeaders } from '../../sdk/node/index.js';
-import { type Frame, mayHavePrefix, readFrame } from '../../sdk/registry/framing.js';
-import type { Inspected, Inspector } from '../../sdk/registry/inspector.js';
+import { nullLength, type RecordScan, readHeaders } from '@millrace/client';
+import { type Frame, mayHavePrefix, readFrame } from '@millrace/client/internal/registry/framing';
+import type { Inspected, Inspector } from '@millrace/client/internal/registry/inspector';
 
 export interface Frames {
   readonly key: Frame | undefined;

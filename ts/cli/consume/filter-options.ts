@@ -1,4 +1,4 @@
-import type { KeyFilter } from '../../sdk/node/index.js';
+import type { KeyFilter } from '@millrace/client';
 
 export const keyFilterOptions = {
   key: { kind: 'list', value: 'KEY', help: 'print only this key; the node sends no others' },

@@ -1,4 +1,4 @@
-import type { ConsumerRecord } from '../../sdk/node/index.js';
+import type { ConsumerRecord } from '@millrace/client';
 import type { Decoded } from './decoding.js';
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });

@@ -1,5 +1,5 @@
-import { nullLength, type RawBatch, type RecordScan, readHeaders } from '../../sdk/node/index.js';
-import type { Inspector } from '../../sdk/registry/inspector.js';
+import { nullLength, type RawBatch, type RecordScan, readHeaders } from '@millrace/client';
+import type { Inspector } from '@millrace/client/internal/registry/inspector';
 import { type Decoded, decodeFrames, framesOf } from './decoding.js';
 import { jsonLine } from './json-lines.js';
 import type { Output } from './output.js';

@@ -1,4 +1,4 @@
-import type { Client, ConsumerEvent, Isolation, ListedOffset, RecordFilter, StartPosition } from '../../sdk/node/index.js';
+import type { Client, ConsumerEvent, Isolation, ListedOffset, RecordFilter, StartPosition } from '@millrace/client';
 import type { Terminal } from '../command.js';
 import type { ConsumeTracker } from './consume-tracker.js';
 import type { OffsetRange } from './from.js';

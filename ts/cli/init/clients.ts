@@ -2,7 +2,7 @@
 // password, because terminals and CI logs keep what is printed.
 
 import { join, resolve } from 'node:path';
-import { type Address, formatAddress } from '../../model/quantities.js';
+import { type Address, formatAddress } from '@millrace/common/quantities';
 import type { CertificateAuthority } from '../../security/certificate-authority.js';
 import { type Files, fileNames, serverDirectoryName } from './directory.js';
 import { adminName, defaultPeerPort, type NodePlan, secureLimits } from './node-plan.js';

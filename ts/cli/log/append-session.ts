@@ -1,8 +1,8 @@
-import { ok, type Result } from '../../model/result.js';
+import { ok, type Result } from '@millrace/common/result';
 import type { Failure } from '../../native/failure.js';
 import type { Ack, DataDirectory, LogClock, StoreCounters, Topic } from '../../native/log.js';
 import { watchEvent } from '../../native/wakeup.js';
-import { Wakeup } from '../../ring/wakeup.js';
+import { Wakeup } from '../../rpc/ring/wakeup.js';
 import type { AckLines } from './ack-lines.js';
 import { type FeedOwner, ShardFeed, type StopCause } from './shard-feed.js';
 

@@ -1,10 +1,10 @@
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
-import type { DroppedRange } from '../../model/dropped-records.js';
-import { ok } from '../../model/result.js';
+import type { DroppedRange } from '@millrace/protocol/admin/dropped-records';
+import { ok } from '@millrace/common/result';
 import { crc32c } from '../../native/codec.js';
 import type { InspectedBatch, Inspection } from '../../native/inspection.js';
-import { BatchHeader, hasValidCrc } from '../../wire/records/header.js';
-import { layout, magic } from '../../wire/records/layout.js';
+import { BatchHeader, hasValidCrc } from '@millrace/protocol/records/header';
+import { layout, magic } from '@millrace/protocol/records/layout';
 
 /** What `log dump` prints. */
 export interface BatchSource extends Pick<Inspection, 'outcome' | 'batches' | 'bytes' | 'close'> {

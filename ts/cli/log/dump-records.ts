@@ -1,7 +1,7 @@
-import { failed, ok, type Result } from '../../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import { decompressRecords } from '../../native/codec.js';
-import { BatchHeader } from '../../wire/records/header.js';
-import { type BatchRecord, iterateRecords } from '../../wire/records/iterate.js';
+import { BatchHeader } from '@millrace/protocol/records/header';
+import { type BatchRecord, iterateRecords } from '@millrace/protocol/records/iterate';
 
 /** Maximum decompressed size of one batch's records. */
 const recordsSizeMax = 1 << 30;

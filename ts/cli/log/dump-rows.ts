@@ -1,6 +1,6 @@
 import type { InspectedBatch } from '../../native/inspection.js';
-import { BatchHeader } from '../../wire/records/header.js';
-import { decodeMarker } from '../../wire/records/marker.js';
+import { BatchHeader } from '@millrace/protocol/records/header';
+import { decodeMarker } from '@millrace/protocol/records/marker';
 
 /** A batch as printed by `log dump`. */
 export interface DumpRow {

@@ -1,6 +1,6 @@
-import { assert } from '../../model/assert.js';
+import { assert } from '@millrace/common/assert';
 import type { ExitReason } from '../../model/exit-codes.js';
-import { ok, type Result } from '../../model/result.js';
+import { ok, type Result } from '@millrace/common/result';
 import { crc32c } from '../../native/codec.js';
 import type { Failure } from '../../native/failure.js';
 import {
@@ -14,10 +14,10 @@ import {
   type Topic,
 } from '../../native/log.js';
 import { initialiseRing } from '../../native/ring.js';
-import { allocateRing, ringBytes } from '../../ring/memory.js';
-import { noDoorbell } from '../../ring/wakeup.js';
-import { claimError, RingWriter } from '../../ring/writer.js';
-import { BatchPlan } from '../../wire/records/build.js';
+import { allocateRing, ringBytes } from '../../rpc/ring/memory.js';
+import { noDoorbell } from '../../rpc/ring/wakeup.js';
+import { claimError, RingWriter } from '../../rpc/ring/writer.js';
+import { BatchPlan } from '@millrace/protocol/records/build';
 
 /** Maximum total size of unacknowledged oversize batches, which bypass the ring in their own buffers. */
 const largeSizeMax = 64 << 20;

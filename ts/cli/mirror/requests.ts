@@ -1,4 +1,4 @@
-import type { MirrorChange, MirrorStatus, MirrorSummary, NewMirror } from '../../model/mirror.js';
+import type { MirrorChange, MirrorStatus, MirrorSummary, NewMirror } from '@millrace/protocol/admin/mirror';
 import { requestAnyNode } from '../client/any-node.js';
 import type { GatewayAddress } from '../client/bootstrap.js';
 import { type RestRequest, requestNode } from '../client/rest.js';

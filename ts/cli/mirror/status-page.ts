@@ -1,4 +1,4 @@
-import { type MirrorProblem, type MirrorStatus, problemText } from '../../model/mirror.js';
+import { type MirrorProblem, type MirrorStatus, problemText } from '@millrace/protocol/admin/mirror';
 import { columns, counted, printable } from '../client/columns.js';
 
 export const noMirrors = 'this cluster has no mirrors; millrace mirror create adds one\n';

@@ -1,6 +1,6 @@
-import { exactJson } from '../../model/exact-json.js';
-import type { RecordPart } from '../../sdk/node/index.js';
-import type { SchemaSerializer } from '../../sdk/registry/node.js';
+import { exactJson } from '@millrace/common/exact-json';
+import type { RecordPart } from '@millrace/client';
+import type { SchemaSerializer } from '@millrace/client/registry';
 import { InputError } from '../input.js';
 
 /** The serializers of `--key-subject` and `--subject`. */

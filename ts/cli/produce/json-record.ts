@@ -1,7 +1,7 @@
-import { decodeBase64 } from '../../model/base64.js';
-import { exactJson } from '../../model/exact-json.js';
-import { suggestion } from '../../model/nearest.js';
-import { schemaIdHeaders } from '../../sdk/node/index.js';
+import { decodeBase64 } from '@millrace/common/base64';
+import { exactJson } from '@millrace/common/exact-json';
+import { suggestion } from '@millrace/common/nearest';
+import { schemaIdHeaders } from '@millrace/client';
 import { InputError } from '../input.js';
 import { encodeValue, type Serializers } from './encoding.js';
 import type { OutgoingHeaders } from './record-batcher.js';

@@ -1,4 +1,4 @@
-import { BatchWriter, MillraceError, maxRecordSize, type Producer, partitionForKey } from '../../sdk/node/index.js';
+import { BatchWriter, MillraceError, maxRecordSize, type Producer, partitionForKey } from '@millrace/client';
 import { InputError } from '../input.js';
 
 export type OutgoingHeaders = readonly { readonly name: Uint8Array; readonly value: Uint8Array | null }[];

@@ -1,4 +1,4 @@
-import type { AckedDurability, BatchFailure, BatchMetadata, MillraceError, ProducerCallbacks } from '../../sdk/node/index.js';
+import type { AckedDurability, BatchFailure, BatchMetadata, MillraceError, ProducerCallbacks } from '@millrace/client';
 import type { ProgressSnapshot } from '../client/progress.js';
 
 const durabilityDescriptions: Readonly<Record<AckedDurability, string>> = {

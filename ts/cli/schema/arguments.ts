@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { text } from 'node:stream/consumers';
-import type { SchemaDefinition, SchemaReference, SchemaType } from '../../sdk/registry/node.js';
+import type { SchemaDefinition, SchemaReference, SchemaType } from '@millrace/client/registry';
 import type { OptionValues } from '../options.js';
 import { UsageError } from '../usage-error.js';
 

@@ -1,7 +1,7 @@
-import { type AvroType, logicalOf, nameOf, parseAvro } from '../../sdk/registry/formats/avro/types.js';
-import type { SchemaSource } from '../../sdk/registry/formats/format.js';
-import { type ProtoField, type ProtoMessage, parseProtobuf } from '../../sdk/registry/formats/protobuf/types.js';
-import type { SchemaType } from '../../sdk/registry/node.js';
+import { type AvroType, logicalOf, nameOf, parseAvro } from '@millrace/client/internal/registry/formats/avro/types';
+import type { SchemaSource } from '@millrace/client/internal/registry/formats/format';
+import { type ProtoField, type ProtoMessage, parseProtobuf } from '@millrace/client/internal/registry/formats/protobuf/types';
+import type { SchemaType } from '@millrace/client/registry';
 import { arrayOf, Declarations, literal, mapOf, objectOf, propertyName, unionOf } from './declarations.js';
 import { declareJsonSchema } from './json-schema-types.js';
 

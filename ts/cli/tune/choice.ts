@@ -1,4 +1,4 @@
-import type { ProfileSetting } from '../../model/hardware-profile.js';
+import type { ProfileSetting } from '../../model/config/hardware-profile.js';
 
 /** A setting chosen by the tuner, with a one-line reason. */
 export interface Choice {

@@ -1,4 +1,4 @@
-import { brokerSettings } from '../../model/broker-config.js';
+import { brokerSettings } from '../../model/config/broker-config.js';
 import { type Choice, significanceRatio } from './choice.js';
 import type { DepthPoint, DirectAppendPoint, Measurements } from './measurements.js';
 

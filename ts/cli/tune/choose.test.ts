@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { profileSettings, readProfile } from '../../model/hardware-profile.js';
+import { profileSettings, readProfile } from '../../model/config/hardware-profile.js';
 import { choose, reasonsOf, settingsOf } from './choose.js';
 import type { DirectAppendPoint, Measurements, SyncPoint } from './measurements.js';
 

@@ -1,6 +1,6 @@
-import { brokerSettings } from '../../model/broker-config.js';
-import { formatCores } from '../../model/core-list.js';
-import type { ProfileSettings } from '../../model/hardware-profile.js';
+import { brokerSettings } from '../../model/config/broker-config.js';
+import { formatCores } from '../../model/config/core-list.js';
+import type { ProfileSettings } from '../../model/config/hardware-profile.js';
 import { type Choice, significanceRatio } from './choice.js';
 import { directAppendChoice, reserveChoice, segmentWritesChoice } from './choose-segments.js';
 import type { Measurements, SegmentWritePoint, SendPoint, StorePoint, SyncMethod, SyncPoint } from './measurements.js';

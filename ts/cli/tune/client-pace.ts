@@ -1,9 +1,9 @@
 import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import type { Transport } from '../../sdk/core/connection/transport.js';
-import { BatchWriter } from '../../sdk/node/index.js';
-import { dial } from '../../sdk/node/websocket.js';
-import { firstLine } from '../../sdk/testing/first-line.js';
+import type { Transport } from '@millrace/client/internal/core/connection/transport';
+import { BatchWriter } from '@millrace/client';
+import { dial } from '@millrace/client/internal/node/websocket';
+import { firstLine } from '@millrace/client/internal/testing/first-line';
 import { programFile } from '../program.js';
 import { latenciesAtRate, makeBatch, steadyValue } from './workloads.js';
 

@@ -1,5 +1,5 @@
 import { totalmem } from 'node:os';
-import type { HardwareProfile } from '../../model/hardware-profile.js';
+import type { HardwareProfile } from '../../model/config/hardware-profile.js';
 import { coresAllowed } from '../../native/cores.js';
 import { sizeText } from '../client/columns.js';
 

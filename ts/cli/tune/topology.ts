@@ -1,6 +1,6 @@
 import { realpathSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { parseCores } from '../../model/core-list.js';
+import { parseCores } from '../../model/config/core-list.js';
 import { coresAllowed } from '../../native/cores.js';
 import { type NetworkCard, networkCards } from '../../native/network.js';
 import { tryListDirectory, tryReadText } from '../../native/system-files.js';

@@ -4,7 +4,7 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import type { HardwareProfile } from '../../model/hardware-profile.js';
+import type { HardwareProfile } from '../../model/config/hardware-profile.js';
 import { measureClient } from './client-pace.js';
 import type { Prediction } from './predict.js';
 import { trialsText } from './report.js';

@@ -1,4 +1,4 @@
-import { BatchWriter, type Client } from '../../sdk/node/index.js';
+import { BatchWriter, type Client } from '@millrace/client';
 
 // The three standard workloads, run by real WebSocket clients. Each is bounded in time and in bytes.
 

@@ -2,8 +2,8 @@
 // same assignments.
 
 import type { HostedPartition, PartitionName, ShardAssignment } from '../../model/assignment.js';
-import type { TopicId } from '../../model/ids.js';
-import { areSameSettings, compactionOf, tieringOf } from '../../model/topic-settings.js';
+import type { TopicId } from '@millrace/protocol/ids';
+import { areSameSettings, compactionOf, tieringOf } from '../../model/config/topic-settings.js';
 import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
 import { localShards, type NodeLayout } from './layout.js';
 

@@ -1,4 +1,4 @@
-import type { TopicId } from '../../model/ids.js';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { PartitionImage } from '../metadata/image.js';
 import { replicaShard, shardsOfTopic } from './shard-of.js';
 

@@ -1,10 +1,10 @@
 // Computes the roles of one node's replicas from the metadata image.
 
 import { noNode } from '../../model/cluster.js';
-import type { TopicId } from '../../model/ids.js';
-import { requiredIsrCount } from '../../model/reassignment.js';
+import type { TopicId } from '@millrace/protocol/ids';
+import { requiredIsrCount } from '@millrace/protocol/admin/reassignment';
 import type { PartitionRole, RoleUpdate } from '../../model/replication.js';
-import { minInSyncReplicasOf } from '../../model/topic-config.js';
+import { minInSyncReplicasOf } from '@millrace/protocol/topic-config';
 import { whenFull } from '../metadata/full-disks.js';
 import { clusterNodesOf, type Image } from '../metadata/image.js';
 import { localShards, type NodeLayout } from './layout.js';

@@ -7,10 +7,10 @@
 
 import type { PartitionName } from '../../model/assignment.js';
 import { noNode } from '../../model/cluster.js';
-import type { NodeConfigName } from '../../model/node-configs.js';
-import { addingReplicas } from '../../model/reassignment.js';
+import type { NodeConfigName } from '../../model/config/node-configs.js';
+import { addingReplicas } from '@millrace/protocol/admin/reassignment';
 import type { LinkThrottle } from '../../model/replication.js';
-import { listOf } from '../../model/topic-config.js';
+import { listOf } from '@millrace/protocol/topic-config';
 import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
 import type { NodeLayout } from './layout.js';
 import { replicaShard, shardsOfTopic } from './shard-of.js';

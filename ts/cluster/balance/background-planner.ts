@@ -1,5 +1,5 @@
 import type { Clock } from '../../model/ports.js';
-import type { RebalancePreview } from '../../model/rebalance.js';
+import type { RebalancePreview } from '@millrace/protocol/admin/rebalance';
 import type { Image } from '../metadata/image.js';
 import { type PlanGoal, planCluster } from './cluster-plan.js';
 import type { Steps } from './layout.js';

@@ -1,9 +1,9 @@
 import { noNode } from '../../model/cluster.js';
-import type { Failure } from '../../model/errors.js';
-import type { NodeUsage, ReplicaSize } from '../../model/node-usage.js';
-import type { BalanceCounts, RebalancePreview, RebalanceStatus } from '../../model/rebalance.js';
-import { failed, ok, type Result } from '../../model/result.js';
-import { isCount, isRecord, optional, shape } from '../../peer/json.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { NodeUsage, ReplicaSize } from '@millrace/protocol/admin/node-usage';
+import type { BalanceCounts, RebalancePreview, RebalanceStatus } from '@millrace/protocol/admin/rebalance';
+import { failed, ok, type Result } from '@millrace/common/result';
+import { isCount, isRecord, optional, shape } from '../../rpc/peer/json.js';
 import { withDeadline } from '../node/with-deadline.js';
 import { BackgroundPlanner } from './background-planner.js';
 import { Balancer } from './balancer.js';

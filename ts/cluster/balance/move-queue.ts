@@ -1,5 +1,5 @@
-import type { PartitionTarget } from '../../model/reassignment.js';
-import type { PlannedMove, RebalanceProgress } from '../../model/rebalance.js';
+import type { PartitionTarget } from '@millrace/protocol/admin/reassignment';
+import type { PlannedMove, RebalanceProgress } from '@millrace/protocol/admin/rebalance';
 import type { Image, PartitionImage } from '../metadata/image.js';
 import { areSameNodes } from '../metadata/partition-state.js';
 

@@ -3,7 +3,7 @@
 // The goals, in order of priority: empty the given nodes, spread each partition over racks, and then even out the nodes' replica
 // counts, bytes and preferred leaders. A later goal never undoes an earlier one.
 
-import type { NodeShare, PlannedMove, RebalancePlan, StuckPartition } from '../../model/rebalance.js';
+import type { NodeShare, PlannedMove, RebalancePlan, StuckPartition } from '@millrace/protocol/admin/rebalance';
 import { evenOutLeaders } from './even-leaders.js';
 import { evenOutReplicas } from './even-replicas.js';
 import { type ClusterDescription, type LayoutNode, type LayoutPartition, layoutOf, type Steps } from './layout.js';

@@ -1,4 +1,4 @@
-import type { RebalanceLimits } from '../../model/rebalance.js';
+import type { RebalanceLimits } from '@millrace/protocol/admin/rebalance';
 
 export interface BalanceSettings {
   /** Time between checks. Undefined if leaders, or replicas, are not balanced automatically. */

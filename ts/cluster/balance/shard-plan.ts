@@ -1,4 +1,4 @@
-import { isInternalTopic } from '../../model/internal-topics.js';
+import { isInternalTopic } from '@millrace/protocol/internal-topics';
 import { type ShardMove, shardMovesMax } from '../../model/shard-moves.js';
 import { replicaShard, shardsOfTopic } from '../assignments/shard-of.js';
 import { cheapest } from '../commands/tally.js';

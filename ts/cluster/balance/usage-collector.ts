@@ -1,8 +1,8 @@
 import type { PartitionName } from '../../model/assignment.js';
-import type { TopicId } from '../../model/ids.js';
-import type { DiskUsage, NodeUsage, ReplicaSize, ReplicaUsage } from '../../model/node-usage.js';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { DiskUsage, NodeUsage, ReplicaSize, ReplicaUsage } from '@millrace/protocol/admin/node-usage';
 import type { Clock } from '../../model/ports.js';
-import { type Check, isCount, listOf, recordOf, shape } from '../../peer/json.js';
+import { type Check, isCount, listOf, recordOf, shape } from '../../rpc/peer/json.js';
 import type { Image } from '../metadata/image.js';
 import { withDeadline } from '../node/with-deadline.js';
 import type { ControlLinks } from '../quorum/links.js';

@@ -1,7 +1,7 @@
-import { groupBy } from '../../model/group-by.js';
+import { groupBy } from '@millrace/common/group-by';
 import { checkFeature } from '../../model/metadata-features.js';
-import { failed, ok } from '../../model/result.js';
-import type { Acl, AclFilter } from '../../model/security/acl.js';
+import { failed, ok } from '@millrace/common/result';
+import type { Acl, AclFilter } from '@millrace/protocol/security/acl';
 import {
   aclFilterProblem,
   aclKey,

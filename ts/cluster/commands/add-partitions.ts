@@ -1,7 +1,7 @@
-import type { TopicId } from '../../model/ids.js';
-import { targetReplicas } from '../../model/reassignment.js';
-import { ok } from '../../model/result.js';
-import type { Assignments } from '../../model/topic-changes.js';
+import type { TopicId } from '@millrace/protocol/ids';
+import { targetReplicas } from '@millrace/protocol/admin/reassignment';
+import { ok } from '@millrace/common/result';
+import type { Assignments } from '../../model/config/topic-changes.js';
 import type { Image } from '../metadata/image.js';
 import type { ClusterDefaults, Decision } from './decision.js';
 import { placePartitions } from './place.js';

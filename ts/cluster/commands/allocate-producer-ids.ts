@@ -1,4 +1,4 @@
-import { failed, ok } from '../../model/result.js';
+import { failed, ok } from '@millrace/common/result';
 import type { Image } from '../metadata/image.js';
 import type { Decision } from './decision.js';
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { defaultGroupConfigSettings } from '../../model/group-config.js';
-import type { ConfigChange } from '../../model/topic-changes.js';
+import { defaultGroupConfigSettings } from '../../model/config/group-config.js';
+import type { ConfigChange } from '../../model/config/topic-changes.js';
 import { emptyImage, type Image } from '../metadata/image.js';
 import { reduce } from '../metadata/reducer.js';
 import { snapshotRecords } from '../metadata/snapshot.js';

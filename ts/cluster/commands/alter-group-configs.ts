@@ -4,10 +4,10 @@ import {
   type GroupConfigs,
   groupConfigNameError,
   groupConfigsConflict,
-} from '../../model/group-config.js';
+} from '../../model/config/group-config.js';
 import { checkFeature } from '../../model/metadata-features.js';
-import { failed, ok, type Result } from '../../model/result.js';
-import type { ConfigChange } from '../../model/topic-changes.js';
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { ConfigChange } from '../../model/config/topic-changes.js';
 import type { Image } from '../metadata/image.js';
 import { areSameValues, type Decision } from './decision.js';
 

@@ -1,7 +1,7 @@
 import { checkFeature } from '../../model/metadata-features.js';
-import { isNodeConfigName, nodeConfigDocs } from '../../model/node-configs.js';
-import { failed, ok } from '../../model/result.js';
-import type { ConfigChange } from '../../model/topic-changes.js';
+import { isNodeConfigName, nodeConfigDocs } from '../../model/config/node-configs.js';
+import { failed, ok } from '@millrace/common/result';
+import type { ConfigChange } from '../../model/config/topic-changes.js';
 import type { Image } from '../metadata/image.js';
 import { areSameValues, type Decision } from './decision.js';
 

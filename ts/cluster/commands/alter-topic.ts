@@ -1,7 +1,7 @@
-import type { TopicId } from '../../model/ids.js';
-import { auditTopic, isInternalTopic } from '../../model/internal-topics.js';
-import { failed, ok, type Result } from '../../model/result.js';
-import type { ConfigChange } from '../../model/topic-changes.js';
+import type { TopicId } from '@millrace/protocol/ids';
+import { auditTopic, isInternalTopic } from '@millrace/protocol/internal-topics';
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { ConfigChange } from '../../model/config/topic-changes.js';
 import {
   checkTopicConfigs,
   effectiveConfig,
@@ -12,8 +12,8 @@ import {
   topicConfigs,
   topicConfigsConflict,
   unknownConfig,
-} from '../../model/topic-config.js';
-import { settingsOf } from '../../model/topic-settings.js';
+} from '@millrace/protocol/topic-config';
+import { settingsOf } from '../../model/config/topic-settings.js';
 import type { Image, TopicImage } from '../metadata/image.js';
 import { areSameValues, type ClusterDefaults, type Decision } from './decision.js';
 import { PartitionChanges } from './partition-changes.js';

@@ -1,5 +1,5 @@
-import type { Failure } from '../../model/errors.js';
-import type { Assignments } from '../../model/topic-changes.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Assignments } from '../../model/config/topic-changes.js';
 import type { Image } from '../metadata/image.js';
 
 /** Validates a manual assignment of replicas to `added` new partitions, and returns the failure, if any. */

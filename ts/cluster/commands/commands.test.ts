@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import type { TopicId } from '../../model/ids.js';
-import type { ConfigChange } from '../../model/topic-changes.js';
-import { topicNameError } from '../../model/topic-name.js';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { ConfigChange } from '../../model/config/topic-changes.js';
+import { topicNameError } from '@millrace/protocol/topic-name';
 import type { Image, SettingValues } from '../metadata/image.js';
 import { reduce } from '../metadata/reducer.js';
 import { addPartitions } from './add-partitions.js';

@@ -1,5 +1,5 @@
-import type { Failure } from '../../model/errors.js';
-import type { Result } from '../../model/result.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Result } from '@millrace/common/result';
 import type { Image, NodeImage } from '../metadata/image.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
 

@@ -4,10 +4,10 @@
 //   marked ─► leaderships move ─► replicas are reassigned ─► its vote is given up (quorum/voters.ts) ─► removed
 
 import { type Departure, type DepartureRequest, noNode } from '../../model/cluster.js';
-import type { Failure } from '../../model/errors.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { checkFeature } from '../../model/metadata-features.js';
-import { removingReplicas, targetReplicas } from '../../model/reassignment.js';
-import { failed, ok } from '../../model/result.js';
+import { removingReplicas, targetReplicas } from '@millrace/protocol/admin/reassignment';
+import { failed, ok } from '@millrace/common/result';
 import { type Image, type NodeImage, type PartitionImage, stayingNodes, type TopicImage } from '../metadata/image.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
 import type { ClusterDefaults, Decision } from './decision.js';

@@ -12,8 +12,8 @@
 import type { PartitionName } from '../../model/assignment.js';
 import { noNode } from '../../model/cluster.js';
 import type { ReplicaLogEnd } from '../../model/replication.js';
-import { ok } from '../../model/result.js';
-import { allowsUncleanElection } from '../../model/topic-config.js';
+import { ok } from '@millrace/common/result';
+import { allowsUncleanElection } from '@millrace/protocol/topic-config';
 import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
 import { type Decision, type NodeRun, nodeOfRun } from './decision.js';
 import { PartitionChanges } from './partition-changes.js';

@@ -1,4 +1,4 @@
-import type { TopicId } from '../../model/ids.js';
+import type { TopicId } from '@millrace/protocol/ids';
 import { shardsOfTopic } from '../assignments/shard-of.js';
 import type { Image, TopicImage } from '../metadata/image.js';
 import { cheapest, Tally } from './tally.js';

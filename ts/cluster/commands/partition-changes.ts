@@ -1,8 +1,8 @@
 import type { PartitionName } from '../../model/assignment.js';
-import type { TopicId } from '../../model/ids.js';
+import type { TopicId } from '@millrace/protocol/ids';
 import { hasFeature } from '../../model/metadata-features.js';
 import { isReadOnlyEpoch, isReadOnlyTopic } from '../../model/read-only.js';
-import { allowsUncleanElection, minInSyncReplicasOf } from '../../model/topic-config.js';
+import { allowsUncleanElection, minInSyncReplicasOf } from '@millrace/protocol/topic-config';
 import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
 import { partitionsRecord } from '../metadata/records/partitions-reassigned.js';
 import type { MetadataRecord } from '../metadata/records/record.js';

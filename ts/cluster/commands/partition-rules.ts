@@ -24,7 +24,7 @@
 
 import { type NodeState, noNode } from '../../model/cluster.js';
 import { leaderEpochFrom } from '../../model/read-only.js';
-import { replicationFactorOf, requiredIsrCount } from '../../model/reassignment.js';
+import { replicationFactorOf, requiredIsrCount } from '@millrace/protocol/admin/reassignment';
 import type { PartitionImage } from '../metadata/image.js';
 import { areSameNodes } from '../metadata/partition-state.js';
 

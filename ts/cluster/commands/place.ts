@@ -1,7 +1,7 @@
-import type { Failure } from '../../model/errors.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { isReadOnlyTopic, leaderEpochFrom } from '../../model/read-only.js';
-import { failed, ok, type Result } from '../../model/result.js';
-import type { Assignments } from '../../model/topic-changes.js';
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { Assignments } from '../../model/config/topic-changes.js';
 import {
   type Image,
   type PartitionImage,

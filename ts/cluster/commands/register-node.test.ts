@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { ConfigChange } from '../../model/topic-changes.js';
+import type { ConfigChange } from '../../model/config/topic-changes.js';
 import { emptyImage } from '../metadata/image.js';
 import { encodeRecords, metadataVersionOf } from '../metadata/records/record.js';
 import { snapshotRecords } from '../metadata/snapshot.js';

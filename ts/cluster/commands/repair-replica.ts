@@ -3,7 +3,7 @@
 
 import type { PartitionName } from '../../model/assignment.js';
 import { checkFeature } from '../../model/metadata-features.js';
-import { failed, ok } from '../../model/result.js';
+import { failed, ok } from '@millrace/common/result';
 import type { Image } from '../metadata/image.js';
 import { type Decision, type NodeRun, nodeOfRun } from './decision.js';
 import { PartitionChanges } from './partition-changes.js';

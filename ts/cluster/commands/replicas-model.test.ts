@@ -5,8 +5,8 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { noNode } from '../../model/cluster.js';
-import { requiredIsrCount, targetReplicas } from '../../model/reassignment.js';
-import { minInSyncReplicasOf } from '../../model/topic-config.js';
+import { requiredIsrCount, targetReplicas } from '@millrace/protocol/admin/reassignment';
+import { minInSyncReplicasOf } from '@millrace/protocol/topic-config';
 import { emptyImage, type Image, type PartitionImage, unplaced } from '../metadata/image.js';
 import { snapshotRecords } from '../metadata/snapshot.js';
 import { type AlterIsr, alterIsr } from './alter-isr.js';

@@ -7,8 +7,8 @@ import {
   type ReplicationFactorChange,
   replicationFactorOf,
   targetReplicas,
-} from '../../model/reassignment.js';
-import { failed, ok } from '../../model/result.js';
+} from '@millrace/protocol/admin/reassignment';
+import { failed, ok } from '@millrace/common/result';
 import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
 import type { ClusterDefaults, Decision } from './decision.js';
 import { replicasOn } from './place.js';

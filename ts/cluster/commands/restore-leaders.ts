@@ -1,4 +1,4 @@
-import { ok } from '../../model/result.js';
+import { ok } from '@millrace/common/result';
 import type { Image } from '../metadata/image.js';
 import type { Decision } from './decision.js';
 import { PartitionChanges } from './partition-changes.js';

@@ -2,7 +2,7 @@
 // partition, load nodes and shards evenly within the topic, and load them evenly across all topics.
 
 import type { NodeState } from '../../model/cluster.js';
-import type { Assignments } from '../../model/topic-changes.js';
+import type { Assignments } from '../../model/config/topic-changes.js';
 import { shardsOfTopic } from '../assignments/shard-of.js';
 import { type Image, type NodeImage, type NodeLoad, stayingNodes, type TopicImage } from '../metadata/image.js';
 import { cheapest, Tally } from './tally.js';

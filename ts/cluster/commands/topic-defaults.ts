@@ -1,11 +1,11 @@
 // Changes to the cluster's defaults for topic configs: dynamic ones from an operator, and static ones from a node's settings.
 
-import { suggestion } from '../../model/nearest.js';
-import { failed, ok, type Result } from '../../model/result.js';
-import type { ConfigChange } from '../../model/topic-changes.js';
-import { effectiveConfig, listOf, type TopicDefaults, topicConfigs, topicConfigsConflict } from '../../model/topic-config.js';
-import { checkTopicDefault, clusterTopicDefaults, topicDefaultRow, topicDefaultSettings } from '../../model/topic-defaults.js';
-import { areSameSettings, settingsOf } from '../../model/topic-settings.js';
+import { suggestion } from '@millrace/common/nearest';
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { ConfigChange } from '../../model/config/topic-changes.js';
+import { effectiveConfig, listOf, type TopicDefaults, topicConfigs, topicConfigsConflict } from '@millrace/protocol/topic-config';
+import { checkTopicDefault, clusterTopicDefaults, topicDefaultRow, topicDefaultSettings } from '../../model/config/topic-defaults.js';
+import { areSameSettings, settingsOf } from '../../model/config/topic-settings.js';
 import type { Image, SettingValues } from '../metadata/image.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
 import { areSameValues, type Decision } from './decision.js';

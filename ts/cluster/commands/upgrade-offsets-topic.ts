@@ -1,4 +1,4 @@
-import { offsetsTopic } from '../../model/internal-topics.js';
+import { offsetsTopic } from '@millrace/protocol/internal-topics';
 import type { Image } from '../metadata/image.js';
 import { changeConfigs } from './alter-topic.js';
 import type { Decision } from './decision.js';

@@ -1,6 +1,6 @@
-import type { Failure } from '../../model/errors.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { checkFeature } from '../../model/metadata-features.js';
-import { failed, ok, type Result } from '../../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import {
   encodeUser,
   findUser,

@@ -1,6 +1,6 @@
-import { errors, type Failure } from '../../model/errors.js';
-import { failed } from '../../model/result.js';
-import { isCount, isRecord, isText, optional, shape } from '../../peer/json.js';
+import { errors, type Failure } from '@millrace/protocol/errors';
+import { failed } from '@millrace/common/result';
+import { isCount, isRecord, isText, optional, shape } from '../../rpc/peer/json.js';
 import type { ControlLinks } from '../quorum/links.js';
 import type { RaftHost } from '../raft/host.js';
 import type { Controller, ControllerResponse } from './controller.js';

@@ -1,4 +1,4 @@
-import { auditTopic, offsetsTopic, serviceTopics, transactionsTopic } from '../../model/internal-topics.js';
+import { auditTopic, offsetsTopic, serviceTopics, transactionsTopic } from '@millrace/protocol/internal-topics';
 import type { NewTopic } from '../../model/ports.js';
 import type { MinimumReplication } from '../commands/replication-factor.js';
 

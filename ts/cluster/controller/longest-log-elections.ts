@@ -1,6 +1,6 @@
 import type { PartitionName } from '../../model/assignment.js';
 import type { PendingElection } from '../../model/cluster.js';
-import { unhealthyMax } from '../../model/cluster-status.js';
+import { unhealthyMax } from '@millrace/protocol/admin/cluster-status';
 import type { ReplicaLogEnd } from '../../model/replication.js';
 import type { NodeRun } from '../commands/decision.js';
 import {

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { metadataVersions } from '../../model/cluster.js';
-import type { Failure } from '../../model/errors.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { metadataFeatures } from '../../model/metadata-features.js';
-import { failed, ok } from '../../model/result.js';
+import { failed, ok } from '@millrace/common/result';
 import { TestCluster } from '../commands/cluster.fixture.js';
 import { decodeRecords, type MetadataRecord } from '../metadata/records/record.js';
 import { type Command, CommandQueue } from './queue.js';

@@ -1,8 +1,8 @@
-import { assert } from '../../model/assert.js';
-import type { Failure } from '../../model/errors.js';
+import { assert } from '@millrace/common/assert';
+import type { Failure } from '@millrace/protocol/errors';
 import { checkMetadataVersion } from '../../model/metadata-features.js';
 import type { Clock } from '../../model/ports.js';
-import { failed, ok, type Result } from '../../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { Decision } from '../commands/decision.js';
 import type { Image } from '../metadata/image.js';
 import { decodeRecords, encodeRecords, type MetadataRecord, metadataVersionOf } from '../metadata/records/record.js';

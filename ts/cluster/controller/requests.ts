@@ -2,15 +2,15 @@
 // values are validated where the request is decided.
 
 import type { DepartureRequest, LeaderElectionRequest, QuorumDescription } from '../../model/cluster.js';
-import type { GroupConfigSettings } from '../../model/group-config.js';
-import { isTopicId, type TopicId } from '../../model/ids.js';
-import { auditTopic, offsetsTopic, transactionsTopic } from '../../model/internal-topics.js';
+import type { GroupConfigSettings } from '../../model/config/group-config.js';
+import { isTopicId, type TopicId } from '@millrace/protocol/ids';
+import { auditTopic, offsetsTopic, transactionsTopic } from '@millrace/protocol/internal-topics';
 import type { NewTopic } from '../../model/ports.js';
-import type { RebalanceLimits } from '../../model/rebalance.js';
-import { ok } from '../../model/result.js';
+import type { RebalanceLimits } from '@millrace/protocol/admin/rebalance';
+import { ok } from '@millrace/common/result';
 import { scramMechanisms } from '../../model/security/users.js';
-import { isVersionRange } from '../../peer/hello.js';
-import { type Check, isCount, isRecord, isText, listOf, optional, recordOf, shape } from '../../peer/json.js';
+import { isVersionRange } from '../../rpc/peer/hello.js';
+import { type Check, isCount, isRecord, isText, listOf, optional, recordOf, shape } from '../../rpc/peer/json.js';
 import { type BalanceSettings, manualBalancing } from '../balance/settings.js';
 import { createAcls, deleteAcls } from '../commands/acls.js';
 import { addPartitions } from '../commands/add-partitions.js';

@@ -1,4 +1,4 @@
-import { ok } from '../../model/result.js';
+import { ok } from '@millrace/common/result';
 import type { Decision } from '../commands/decision.js';
 import { forgetRegrownTopics, formerReplicationFactors } from '../commands/recover-cluster.js';
 import { growTopics, needsGrowth } from '../commands/replication-factor.js';

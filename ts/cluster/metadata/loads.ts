@@ -1,4 +1,4 @@
-import type { TopicId } from '../../model/ids.js';
+import type { TopicId } from '@millrace/protocol/ids';
 import { replicaShard, shardsOfTopic } from '../assignments/shard-of.js';
 import type { NodeLoad, PartitionImage, TopicImage } from './image.js';
 

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { TopicId } from '../../model/ids.js';
-import { logDefaults, settingsOf } from '../../model/topic-settings.js';
+import type { TopicId } from '@millrace/protocol/ids';
+import { logDefaults, settingsOf } from '../../model/config/topic-settings.js';
 import { assignAll, assignChanges } from '../assignments/diff.js';
 import { addPartitions } from '../commands/add-partitions.js';
 import { allocateProducerIds } from '../commands/allocate-producer-ids.js';

@@ -2,12 +2,12 @@
 // contradict the image produce an error, which during replay means that the log is corrupt.
 
 import { type Departure, noNode } from '../../model/cluster.js';
-import type { GroupConfigs } from '../../model/group-config.js';
-import type { TopicId } from '../../model/ids.js';
-import { failed, ok, type Result } from '../../model/result.js';
+import type { GroupConfigs } from '../../model/config/group-config.js';
+import type { TopicId } from '@millrace/protocol/ids';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { SecurityChange, SecurityTableName } from '../../model/security/tables.js';
-import { clusterTopicDefaults, topicDefaultsError } from '../../model/topic-defaults.js';
-import { configsOf } from '../../model/topic-settings.js';
+import { clusterTopicDefaults, topicDefaultsError } from '../../model/config/topic-defaults.js';
+import { configsOf } from '../../model/config/topic-settings.js';
 import {
   collisionKey,
   type Image,

@@ -1,4 +1,4 @@
-import { stackOfContained } from '../../model/assert.js';
+import { stackOfContained } from '@millrace/common/assert';
 import { noNode } from '../../model/cluster.js';
 import { policyDifferences } from '../../model/security/node-policies.js';
 import type { Image } from '../metadata/image.js';

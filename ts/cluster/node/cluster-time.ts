@@ -12,7 +12,7 @@
 
 import type { ClockStatus } from '../../model/clocks.js';
 import type { Clock } from '../../model/ports.js';
-import { isRecord } from '../../peer/json.js';
+import { isRecord } from '../../rpc/peer/json.js';
 import type { Link } from '../quorum/link.js';
 import { SteadyTime } from './steady-time.js';
 

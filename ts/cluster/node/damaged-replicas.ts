@@ -1,5 +1,5 @@
 import type { PartitionName } from '../../model/assignment.js';
-import type { Failure } from '../../model/errors.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { hasFeature } from '../../model/metadata-features.js';
 import type { ControllerClient } from '../controller/client.js';
 import type { MetadataPublisher } from '../publisher/publisher.js';

@@ -1,5 +1,5 @@
 import type { HostResult, PartitionName } from '../../model/assignment.js';
-import { retryOf } from '../../model/errors.js';
+import { retryOf } from '@millrace/protocol/errors';
 import { replicaShard, shardsOfTopic } from '../assignments/shard-of.js';
 import { whenFull } from '../metadata/full-disks.js';
 import type { Image, NodeImage } from '../metadata/image.js';

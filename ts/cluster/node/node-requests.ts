@@ -1,11 +1,11 @@
 // The requests that any node answers, as opposed to those for the controller.
 
 import type { PartitionName } from '../../model/assignment.js';
-import { isTopicId } from '../../model/ids.js';
+import { isTopicId } from '@millrace/protocol/ids';
 import type { Clock } from '../../model/ports.js';
 import type { ReplicaLogEnd } from '../../model/replication.js';
-import { failed } from '../../model/result.js';
-import { isCount, isText, listOf, optional, shape } from '../../peer/json.js';
+import { failed } from '@millrace/common/result';
+import { isCount, isText, listOf, optional, shape } from '../../rpc/peer/json.js';
 import type { Balancing } from '../balance/balancing.js';
 import type { ControllerClient } from '../controller/client.js';
 import type { Controller, ControllerResponse } from '../controller/controller.js';

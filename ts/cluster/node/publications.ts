@@ -1,5 +1,5 @@
-import type { Failure } from '../../model/errors.js';
-import type { TopicId } from '../../model/ids.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { Delta } from '../metadata/reducer.js';
 import type { MetadataPublisher } from '../publisher/publisher.js';
 import type { RaftHost } from '../raft/host.js';

@@ -1,6 +1,6 @@
 import type { HostResult, PartitionName } from '../../model/assignment.js';
-import { retryOf } from '../../model/errors.js';
-import type { TopicId } from '../../model/ids.js';
+import { retryOf } from '@millrace/protocol/errors';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { Clock } from '../../model/ports.js';
 
 /** Bounds of the retry delay, which doubles after each failed attempt. */

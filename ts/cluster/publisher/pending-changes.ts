@@ -1,5 +1,5 @@
-import type { Failure } from '../../model/errors.js';
-import type { TopicId } from '../../model/ids.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { TopicId } from '@millrace/protocol/ids';
 
 interface Waiter {
   readonly topicId: TopicId | undefined;

@@ -1,6 +1,6 @@
 import type { HostResult, PartitionName, ShardAssignment } from '../../model/assignment.js';
-import type { Failure } from '../../model/errors.js';
-import type { TopicId } from '../../model/ids.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { Clock, TopicRoute } from '../../model/ports.js';
 import type { PartitionRole, RoleUpdate } from '../../model/replication.js';
 import { assignAgain, assignAll, assignChanges, regroup } from '../assignments/diff.js';

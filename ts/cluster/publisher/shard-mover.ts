@@ -8,7 +8,7 @@
 //   3. A replica that cannot be released stays, and the metadata is changed back to say so.
 
 import type { HostResult, PartitionName } from '../../model/assignment.js';
-import type { TopicId } from '../../model/ids.js';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { Clock } from '../../model/ports.js';
 import type { HandoverCall, HandoverResult, ShardMove } from '../../model/shard-moves.js';
 import { hostedPartition } from '../assignments/diff.js';

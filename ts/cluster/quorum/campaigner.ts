@@ -1,4 +1,4 @@
-import type { FailureTimeouts } from '../../model/failure-timeouts.js';
+import type { FailureTimeouts } from '../../model/config/failure-timeouts.js';
 import type { Clock } from '../../model/ports.js';
 import type { RaftHost } from '../raft/host.js';
 import { ticksIn } from './network.js';

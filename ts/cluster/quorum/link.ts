@@ -5,7 +5,7 @@
 //   request    2 · JSON { id, name, body }
 //   response   3 · JSON { id, body }
 
-import { isCount, isRecord, isText, parseJson } from '../../peer/json.js';
+import { isCount, isRecord, isText, parseJson } from '../../rpc/peer/json.js';
 import { type Channel, type OpenChannel, tickMs } from './network.js';
 import type { RunIdentity } from './run-identity.js';
 

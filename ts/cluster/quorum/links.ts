@@ -1,7 +1,7 @@
 import { noNode } from '../../model/cluster.js';
 import type { Clock } from '../../model/ports.js';
-import type { HandshakeFailure } from '../../peer/handshake.js';
-import type { Hello, Rejection, Welcome } from '../../peer/hello.js';
+import type { HandshakeFailure } from '../../rpc/peer/handshake.js';
+import type { Hello, Rejection, Welcome } from '../../rpc/peer/hello.js';
 import type { NodeImage } from '../metadata/image.js';
 import { Link, type LinkEvents } from './link.js';
 import { nodeOf } from './members.js';

@@ -1,9 +1,9 @@
 // The network as the control plane sees it. ts/broker supplies TCP, and simulations supply their own.
 
-import type { Result } from '../../model/result.js';
-import type { FrameStreamEvents } from '../../peer/frame-stream.js';
-import type { HandshakeFailure } from '../../peer/handshake.js';
-import type { Hello, Welcome } from '../../peer/hello.js';
+import type { Result } from '@millrace/common/result';
+import type { FrameStreamEvents } from '../../rpc/peer/frame-stream.js';
+import type { HandshakeFailure } from '../../rpc/peer/handshake.js';
+import type { Hello, Welcome } from '../../rpc/peer/hello.js';
 
 /** An ordered stream of frames to one other node. */
 export interface Channel {

@@ -11,7 +11,7 @@
 // with it the list of its topics, until the snapshot replaces it in one step.
 
 import type { LogPosition } from '../../native/raft.js';
-import { isCount, listOf, recordOf, shape } from '../../peer/json.js';
+import { isCount, listOf, recordOf, shape } from '../../rpc/peer/json.js';
 import {
   type HeldPartitions,
   heldPartitions,

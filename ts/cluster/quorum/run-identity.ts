@@ -1,8 +1,8 @@
 // What a node says about itself when it opens a control link, and the rules for accepting it.
 
 import type { ConsensusMember } from '../../native/raft.js';
-import { isVersionRange, type PeerIdentity, type Rejection, type VersionRange } from '../../peer/hello.js';
-import { isCount, isText, listOf, shape } from '../../peer/json.js';
+import { isVersionRange, type PeerIdentity, type Rejection, type VersionRange } from '../../rpc/peer/hello.js';
+import { isCount, isText, listOf, shape } from '../../rpc/peer/json.js';
 import type { Image } from '../metadata/image.js';
 import { newestMemberOf, nodeOf, noMember } from './members.js';
 

@@ -1,4 +1,4 @@
-import { isRecord } from '../../peer/json.js';
+import { isRecord } from '../../rpc/peer/json.js';
 import type { RaftHost } from '../raft/host.js';
 import type { ControlLinks } from './links.js';
 

@@ -1,4 +1,4 @@
-import type { Result } from '../../model/result.js';
+import type { Result } from '@millrace/common/result';
 import type { Failure } from '../../native/failure.js';
 import type {
   ConsensusMember,

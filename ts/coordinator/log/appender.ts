@@ -1,6 +1,6 @@
-import { assert } from '../../model/assert.js';
-import type { Failure } from '../../model/errors.js';
-import type { CoordinatorLog, LogRecord } from '../../model/group-ports.js';
+import { assert } from '@millrace/common/assert';
+import type { Failure } from '@millrace/protocol/errors';
+import type { CoordinatorLog, LogRecord } from '../../model/groups/group-ports.js';
 import type { ProducerIdentity } from '../../model/ports.js';
 
 /** The sequence number of an append. Numbers increase, so "all earlier appends" is a simple comparison. */

@@ -1,5 +1,5 @@
-import type { ClockJump } from '../group/retention.js';
-import type { Now } from '../group/step-context.js';
+import type { ClockJump } from '../groups/machine/retention.js';
+import type { Now } from '../groups/machine/step-context.js';
 
 /**
  * Detects forward corrections of the wall clock. A machine may boot with its clock years behind until it syncs with a time

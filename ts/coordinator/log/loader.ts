@@ -1,7 +1,7 @@
-import { stackOfContained } from '../../model/assert.js';
+import { stackOfContained } from '@millrace/common/assert';
 import { expiryTimeOf } from '../../model/clocks.js';
-import type { Failure } from '../../model/errors.js';
-import type { CoordinatorLog, LogMarker, LogRecord } from '../../model/group-ports.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { CoordinatorLog, LogMarker, LogRecord } from '../../model/groups/group-ports.js';
 import type { Clock } from '../../model/ports.js';
 
 /** Why a coordinator is not serving. */

@@ -1,4 +1,4 @@
-import type { CoordinatorLog } from '../../model/group-ports.js';
+import type { CoordinatorLog } from '../../model/groups/group-ports.js';
 import type { PartitionRoute } from '../../model/ports.js';
 import type { Unavailable } from './loader.js';
 

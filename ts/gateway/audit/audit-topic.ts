@@ -1,6 +1,6 @@
-import type { Failure } from '../../model/errors.js';
-import { auditTopic } from '../../model/internal-topics.js';
-import { batchOf } from '../../wire/records/build.js';
+import type { Failure } from '@millrace/protocol/errors';
+import { auditTopic } from '@millrace/protocol/internal-topics';
+import { batchOf } from '@millrace/protocol/records/build';
 import { InternalTopic } from '../operations/internal-topic.js';
 import type { Operations } from '../operations/operations.js';
 import type { AuditWriterPorts } from './audit-writer.js';

@@ -1,4 +1,4 @@
-import { type Failure, retryOf } from '../../model/errors.js';
+import { type Failure, retryOf } from '@millrace/protocol/errors';
 import type { Clock, DebugLog } from '../../model/ports.js';
 import { type AuditEvent, type AuditLog, type AuditStream, auditStreams } from '../../model/security/audit.js';
 import { type AuditLimits, AuditQueue } from './audit-queue.js';

@@ -1,11 +1,11 @@
-import type { Failure } from '../../model/errors.js';
-import { type ByteString, firstOutside, type KeySet, type RecordFilter } from '../../model/record-filter.js';
-import { failed, ok, type Result } from '../../model/result.js';
-import { type Action, actions } from '../../model/security/actions.js';
+import type { Failure } from '@millrace/protocol/errors';
+import { type ByteString, firstOutside, type KeySet, type RecordFilter } from '@millrace/protocol/record-filter';
+import { failed, ok, type Result } from '@millrace/common/result';
+import { type Action, actions } from '@millrace/protocol/security/actions';
 import type { AuditLog, Requester } from '../../model/security/audit.js';
 import type { Authorizer } from '../../model/security/authorizer.js';
 import { allowedKeys } from '../../model/security/key-limits.js';
-import type { Principal } from '../../model/security/principal.js';
+import type { Principal } from '@millrace/protocol/security/principal';
 
 export interface AccessPorts {
   readonly authorizer: Authorizer;

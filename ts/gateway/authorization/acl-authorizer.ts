@@ -1,10 +1,10 @@
 import { hash } from 'node:crypto';
-import type { ErrorName, Failure } from '../../model/errors.js';
-import type { ResourceType } from '../../model/security/acl.js';
-import { type Action, actions } from '../../model/security/actions.js';
+import type { ErrorName, Failure } from '@millrace/protocol/errors';
+import type { ResourceType } from '@millrace/protocol/security/acl';
+import { type Action, actions } from '@millrace/protocol/security/actions';
 import type { Requester } from '../../model/security/audit.js';
 import type { Authorizer, TopicView } from '../../model/security/authorizer.js';
-import type { Principal } from '../../model/security/principal.js';
+import type { Principal } from '@millrace/protocol/security/principal';
 import type { SecurityChange, SecurityView } from '../../model/security/tables.js';
 import type { AuthorizationSettings } from '../settings.js';
 import { AclIndex } from './acl-index.js';

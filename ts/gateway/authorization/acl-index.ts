@@ -1,6 +1,6 @@
-import { type Acl, type ResourceType, resourceTypes, wildcard } from '../../model/security/acl.js';
+import { type Acl, type ResourceType, resourceTypes, wildcard } from '@millrace/protocol/security/acl';
 import { aclOfKey } from '../../model/security/acl-table.js';
-import { canonicalHost } from '../../model/security/host.js';
+import { canonicalHost } from '@millrace/protocol/security/host';
 
 export interface IndexedAcl {
   readonly acl: Acl;

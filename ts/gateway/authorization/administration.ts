@@ -2,8 +2,8 @@
 // except for HTTP routes with `isForApplications` and the WebSocket requests in `applicationRequests`. A new route or request is
 // therefore refused on the public listeners until it is marked.
 
-import type { Failure } from '../../model/errors.js';
-import type { ClientTransport } from '../../model/listeners.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { ClientTransport } from '../../model/config/listeners.js';
 import type { GatewayListenerSettings } from '../settings.js';
 
 /** Returns the error for an administrative request of this client, or `undefined` if its listener serves those. */

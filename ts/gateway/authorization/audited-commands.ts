@@ -1,6 +1,6 @@
-import type { Failure } from '../../model/errors.js';
+import type { Failure } from '@millrace/protocol/errors';
 import type { ClusterCommands, ConfigChange } from '../../model/ports.js';
-import type { Result } from '../../model/result.js';
+import type { Result } from '@millrace/common/result';
 import type { Access } from './access.js';
 
 export type AuditedCommands = Pick<

@@ -6,13 +6,13 @@
 //
 // The users and ACLs may be out of date, so callers first ask `node.clientRejection()` whether the node serves the request at all.
 
-import type { Failure } from '../../model/errors.js';
-import type { ClientTransport } from '../../model/listeners.js';
-import { failed, ok, type Result } from '../../model/result.js';
-import { aclOperations, resourceTypes } from '../../model/security/acl.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { ClientTransport } from '../../model/config/listeners.js';
+import { failed, ok, type Result } from '@millrace/common/result';
+import { aclOperations, resourceTypes } from '@millrace/protocol/security/acl';
 import type { Authorizer } from '../../model/security/authorizer.js';
 import type { Authenticator, Login, LoginClient, LoginResult } from '../../model/security/login.js';
-import { anonymous, nodePrincipalName, type Principal } from '../../model/security/principal.js';
+import { anonymous, nodePrincipalName, type Principal } from '@millrace/protocol/security/principal';
 
 export type Credentials = { readonly username: string; readonly password: string } | { readonly token: string };
 

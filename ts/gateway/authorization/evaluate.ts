@@ -12,8 +12,8 @@
 //
 // An action with an alternative is allowed if either is. All functions here are pure.
 
-import { isServiceTopic } from '../../model/internal-topics.js';
-import { mirrorIdPrefix, mirrorPositionsTopic } from '../../model/mirror.js';
+import { isServiceTopic } from '@millrace/protocol/internal-topics';
+import { mirrorIdPrefix, mirrorPositionsTopic } from '@millrace/protocol/admin/mirror';
 import {
   type Acl,
   coversName,
@@ -23,16 +23,16 @@ import {
   type Verdict,
   wildcard,
   wildcardPrincipal,
-} from '../../model/security/acl.js';
-import type { Action } from '../../model/security/actions.js';
-import { canonicalHost } from '../../model/security/host.js';
+} from '@millrace/protocol/security/acl';
+import type { Action } from '@millrace/protocol/security/actions';
+import { canonicalHost } from '@millrace/protocol/security/host';
 import {
   anonymousName,
   isKeyLimited,
   nodePrincipalName,
   type Principal,
   type ScopeEntry,
-} from '../../model/security/principal.js';
+} from '@millrace/protocol/security/principal';
 import type { AuthorizationSettings } from '../settings.js';
 import type { AclIndex, IndexedAcl } from './acl-index.js';
 

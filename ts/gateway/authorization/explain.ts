@@ -1,6 +1,6 @@
-import type { Acl, Explanation, Verdict } from '../../model/security/acl.js';
-import type { Action } from '../../model/security/actions.js';
-import type { Principal } from '../../model/security/principal.js';
+import type { Acl, Explanation, Verdict } from '@millrace/protocol/security/acl';
+import type { Action } from '@millrace/protocol/security/actions';
+import type { Principal } from '@millrace/protocol/security/principal';
 import { type AccessPolicy, evaluate } from './evaluate.js';
 
 /** Evaluates an action exactly as a request would be evaluated, and says why. */

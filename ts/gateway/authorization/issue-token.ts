@@ -1,6 +1,6 @@
-import type { Failure } from '../../model/errors.js';
-import { failed, type Result } from '../../model/result.js';
-import { actions } from '../../model/security/actions.js';
+import type { Failure } from '@millrace/protocol/errors';
+import { failed, type Result } from '@millrace/common/result';
+import { actions } from '@millrace/protocol/security/actions';
 import type { Authenticator, IssuedToken, TokenRequest } from '../../model/security/login.js';
 import type { Users } from '../operations/users.js';
 import type { Access } from './access.js';

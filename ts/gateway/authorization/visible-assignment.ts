@@ -1,5 +1,5 @@
-import type { MemberHeartbeat, NamedPartitions } from '../../model/group-members.js';
-import { actions } from '../../model/security/actions.js';
+import type { MemberHeartbeat, NamedPartitions } from '../../model/groups/group-members.js';
+import { actions } from '@millrace/protocol/security/actions';
 import type { Access } from './access.js';
 
 type Assignment = readonly NamedPartitions[];

@@ -1,5 +1,5 @@
-import type { Failure } from '../../model/errors.js';
-import { failed, ok, type Result } from '../../model/result.js';
+import type { Failure } from '@millrace/protocol/errors';
+import { failed, ok, type Result } from '@millrace/common/result';
 import {
   type AccessQuestion,
   type Acl,
@@ -9,8 +9,8 @@ import {
   patternTypes,
   permissions,
   resourceTypes,
-} from '../../model/security/acl.js';
-import { actions } from '../../model/security/actions.js';
+} from '@millrace/protocol/security/acl';
+import { actions } from '@millrace/protocol/security/actions';
 import { createAcls, deleteAcls, explainAccess } from '../operations/acl-requests.js';
 import { isFields, jsonBody, unknownField } from './body.js';
 import type { HttpRequest, HttpResponse } from './message.js';

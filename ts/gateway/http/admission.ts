@@ -3,7 +3,7 @@
 // their own host name at this node after the page has loaded (DNS rebinding), in which case Host carries that name. So Host
 // must be one of this node's names, and Origin, if present, must match Host or be explicitly allowed.
 
-import { isWildcard } from '../../model/quantities.js';
+import { isWildcard } from '@millrace/common/quantities';
 import { abbreviate } from '../abbreviate.js';
 
 export interface AdmissionSettings {

@@ -1,4 +1,4 @@
-import { failed } from '../../model/result.js';
+import { failed } from '@millrace/common/result';
 import type { LoginClient } from '../../model/security/login.js';
 import {
   type CallerPorts,

@@ -1,6 +1,6 @@
 // The routes that a running backup or restore calls, from the CLI or from the backup service. All are for super users only.
 
-import { backupsPath } from '../../model/backup.js';
+import { backupsPath } from '@millrace/protocol/admin/backup';
 import { exportMetadata, listPendingCommits, restoreGroup, restoreUsers, retentionDefaultsOf } from '../operations/backups.js';
 import { audited, backupServiceOf, doneReply, isShortText, responseOf, toManageBackups } from './backups.js';
 import { checkedBody, isFields, isFlag, isListOf, isNonNegativeInteger, isText } from './body.js';

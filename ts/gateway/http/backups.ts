@@ -1,9 +1,9 @@
 // The backup schedule and its history. backup-steps.ts has the routes that a running backup or restore calls.
 
-import { type BackupService, backupsPath, backupsTopic } from '../../model/backup.js';
-import type { Failure } from '../../model/errors.js';
-import type { Result } from '../../model/result.js';
-import { actions } from '../../model/security/actions.js';
+import { type BackupService, backupsPath, backupsTopic } from '@millrace/protocol/admin/backup';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Result } from '@millrace/common/result';
+import { actions } from '@millrace/protocol/security/actions';
 import { remoteService } from '../../model/services.js';
 import { checkedBody, isFlag, isNonNegativeInteger, isText, optional } from './body.js';
 import type { HttpResponse } from './message.js';

@@ -1,5 +1,5 @@
 import type { ConfigChange } from '../../model/ports.js';
-import { failed, ok, type Result } from '../../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { HttpRequest } from './message.js';
 
 export type Fields = Readonly<Record<string, unknown>>;

@@ -19,12 +19,12 @@ import {
   connectTopicsOf,
   ownerActions,
   ticketLifetimeMs,
-} from '../../model/connect.js';
-import type { Failure } from '../../model/errors.js';
-import { failed, ok, type Result } from '../../model/result.js';
-import { type Action, actions } from '../../model/security/actions.js';
-import { canonicalHost, networkOf } from '../../model/security/host.js';
-import type { Principal } from '../../model/security/principal.js';
+} from '@millrace/protocol/admin/connect';
+import type { Failure } from '@millrace/protocol/errors';
+import { failed, ok, type Result } from '@millrace/common/result';
+import { type Action, actions } from '@millrace/protocol/security/actions';
+import { canonicalHost, networkOf } from '@millrace/protocol/security/host';
+import type { Principal } from '@millrace/protocol/security/principal';
 import { findUser, secretNames } from '../../model/security/users.js';
 import { Access } from '../authorization/access.js';
 import type { Caller } from '../authorization/caller.js';

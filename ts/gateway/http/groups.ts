@@ -1,6 +1,6 @@
-import type { GroupReset, PartitionSelection, ResetTarget } from '../../model/group-status.js';
-import { failed, ok, type Result } from '../../model/result.js';
-import { actions } from '../../model/security/actions.js';
+import type { GroupReset, PartitionSelection, ResetTarget } from '@millrace/protocol/admin/group-status';
+import { failed, ok, type Result } from '@millrace/common/result';
+import { actions } from '@millrace/protocol/security/actions';
 import { visibleGroup, visibleGroups, withoutTopicNames } from '../authorization/web-rules.js';
 import { alterGroupConfigs, deleteGroup, describeGroup, groupConfigsOf, listGroups } from '../operations/group-admin.js';
 import { resetOffsets } from '../operations/group-reset.js';

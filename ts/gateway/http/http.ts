@@ -1,10 +1,10 @@
-import { exposition } from '../../metrics/exposition.js';
-import type { MetricsRegistry } from '../../metrics/registry.js';
-import type { Failure } from '../../model/errors.js';
+import { exposition } from '@millrace/common/metrics/exposition';
+import type { MetricsRegistry } from '@millrace/common/metrics/registry';
+import type { Failure } from '@millrace/protocol/errors';
 import type { NodeView } from '../../model/ports.js';
-import { failed } from '../../model/result.js';
+import { failed } from '@millrace/common/result';
 import { unsecuredStartError } from '../../model/security/node-policies.js';
-import { anonymous } from '../../model/security/principal.js';
+import { anonymous } from '@millrace/protocol/security/principal';
 import { Access } from '../authorization/access.js';
 import type { Caller } from '../authorization/caller.js';
 import type { Operations } from '../operations/operations.js';

@@ -1,5 +1,5 @@
-import type { ClientTransport } from '../../model/listeners.js';
-import type { Result } from '../../model/result.js';
+import type { ClientTransport } from '../../model/config/listeners.js';
+import type { Result } from '@millrace/common/result';
 
 /** An HTTP request whose body has been fully received. */
 export interface HttpRequest {

@@ -1,5 +1,5 @@
-import { type MirrorChange, type MirrorService, mirrorModes, mirrorStates, sourceMechanisms } from '../../model/mirror.js';
-import { actions } from '../../model/security/actions.js';
+import { type MirrorChange, type MirrorService, mirrorModes, mirrorStates, sourceMechanisms } from '@millrace/protocol/admin/mirror';
+import { actions } from '@millrace/protocol/security/actions';
 import { remoteService } from '../../model/services.js';
 import { ofVisibleTopics } from '../authorization/web-rules.js';
 import { checkedBody, isFlag, isObjectOf, isText, optional } from './body.js';

@@ -1,9 +1,9 @@
-import { decodeBase64 } from '../../model/base64.js';
-import { exactJson } from '../../model/exact-json.js';
-import { failed, ok, type Result } from '../../model/result.js';
-import type { NewRecord } from '../../wire/records/build.js';
-import type { RecordHeader } from '../../wire/records/iterate.js';
-import { partitionOfKey } from '../../wire/records/murmur2.js';
+import { decodeBase64 } from '@millrace/common/base64';
+import { exactJson } from '@millrace/common/exact-json';
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { NewRecord } from '@millrace/protocol/records/build';
+import type { RecordHeader } from '@millrace/protocol/records/iterate';
+import { partitionOfKey } from '@millrace/protocol/records/murmur2';
 import { isFields, isNonNegativeInteger, unknownField } from './body.js';
 
 /** A record from a request, with its explicit partition if it has one. */

@@ -1,6 +1,6 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { failed, ok, type Result } from '../../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { HttpServer } from './message.js';
 import { type RelayedClient, type RelayedClients, relayHeaderSize, tokenIn } from './relayed-clients.js';
 import { HttpDispatcher, type HttpExchange, type HttpServerPorts, headSizeMax, socketErrorMessage } from './server.js';

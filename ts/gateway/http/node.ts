@@ -1,7 +1,7 @@
-import { expositionType } from '../../metrics/exposition.js';
-import { isIsolated } from '../../model/cluster-status.js';
-import { withGatewaysFor } from '../../model/listeners.js';
-import { actions } from '../../model/security/actions.js';
+import { expositionType } from '@millrace/common/metrics/exposition';
+import { isIsolated } from '@millrace/protocol/admin/cluster-status';
+import { withGatewaysFor } from '../../model/config/listeners.js';
+import { actions } from '@millrace/protocol/security/actions';
 import { json, text } from './responses.js';
 import type { Route } from './route.js';
 

@@ -1,7 +1,7 @@
-import type { Offset } from '../../model/offset.js';
+import type { Offset } from '@millrace/protocol/offset';
 import type { Failure } from '../../model/ports.js';
-import type { RecordFilter } from '../../model/record-filter.js';
-import type { Result } from '../../model/result.js';
+import type { RecordFilter } from '@millrace/protocol/record-filter';
+import type { Result } from '@millrace/common/result';
 
 /**
  * Bytes as shown in JSON. Valid UTF-8 is shown as text. Anything else is base64, with `encoding` set. A null key or value

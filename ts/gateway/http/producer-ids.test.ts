@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Failure } from '../../model/ports.js';
-import { failed, ok, type Result } from '../../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import { idsMax, type ProducerIdentity, ProducerIds } from './producer-ids.js';
 
 type Allocated = Result<ProducerIdentity, Failure>;

@@ -1,5 +1,5 @@
-import { actions } from '../../model/security/actions.js';
-import { entityFields, type QuotaChange, quotaNames } from '../../model/security/quotas.js';
+import { actions } from '@millrace/protocol/security/actions';
+import { entityFields, type QuotaChange, quotaNames } from '@millrace/protocol/security/quotas';
 import type { ClientMeter } from '../quotas/client-meter.js';
 import { jsonBody, unknownField } from './body.js';
 import type { HttpRequest, HttpResponse } from './message.js';

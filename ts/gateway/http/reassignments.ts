@@ -1,5 +1,5 @@
-import type { PartitionTarget, ReassignmentList, ReassignmentRequest } from '../../model/reassignment.js';
-import { actions } from '../../model/security/actions.js';
+import type { PartitionTarget, ReassignmentList, ReassignmentRequest } from '@millrace/protocol/admin/reassignment';
+import { actions } from '@millrace/protocol/security/actions';
 import { auditedCommands } from '../authorization/audited-commands.js';
 import { ofVisibleTopics } from '../authorization/web-rules.js';
 import {

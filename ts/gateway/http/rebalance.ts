@@ -1,4 +1,4 @@
-import { actions } from '../../model/security/actions.js';
+import { actions } from '@millrace/protocol/security/actions';
 import { ofVisibleTopics } from '../authorization/web-rules.js';
 import { isNonNegativeInteger, jsonBody, unknownField } from './body.js';
 import { badRequest, failure, json } from './responses.js';

@@ -1,13 +1,13 @@
 import { isUtf8 } from 'node:buffer';
-import type { Offset } from '../../model/offset.js';
+import type { Offset } from '@millrace/protocol/offset';
 import type { Failure } from '../../model/ports.js';
-import { byteString } from '../../model/record-filter.js';
-import { failed, ok, type Result } from '../../model/result.js';
-import { matchesFilter } from '../../wire/records/filter.js';
-import { BatchHeader, recordsOf } from '../../wire/records/header.js';
-import { type BatchRecord, recordAt } from '../../wire/records/iterate.js';
-import { layout } from '../../wire/records/layout.js';
-import { absent, RecordScan } from '../../wire/records/scan.js';
+import { byteString } from '@millrace/protocol/record-filter';
+import { failed, ok, type Result } from '@millrace/common/result';
+import { matchesFilter } from '@millrace/protocol/records/filter';
+import { BatchHeader, recordsOf } from '@millrace/protocol/records/header';
+import { type BatchRecord, recordAt } from '@millrace/protocol/records/iterate';
+import { layout } from '@millrace/protocol/records/layout';
+import { absent, RecordScan } from '@millrace/protocol/records/scan';
 import type { BytesView, DecodedRecords, RecordView, ViewLimits } from './ports.js';
 
 // Turns stored batches into JSON for the REST API. A batch of 2 KB can decompress to 64 MiB, JSON spells a zero byte with six

@@ -1,9 +1,9 @@
-import type { Offset } from '../../model/offset.js';
+import type { Offset } from '@millrace/protocol/offset';
 import type { Failure, Isolation, PartitionOffsets } from '../../model/ports.js';
-import { parseFilter, type RecordFilter } from '../../model/record-filter.js';
-import { failed, ok, type Result } from '../../model/result.js';
-import { actions } from '../../model/security/actions.js';
-import { concatBytes } from '../../wire/concat.js';
+import { parseFilter, type RecordFilter } from '@millrace/protocol/record-filter';
+import { failed, ok, type Result } from '@millrace/common/result';
+import { actions } from '@millrace/protocol/security/actions';
+import { concatBytes } from '@millrace/common/concat';
 import { checkRecordKeys } from '../authorization/key-limited-writes.js';
 import { checkAutoCreation } from '../authorization/web-rules.js';
 import { offsetsOf } from '../isolation.js';

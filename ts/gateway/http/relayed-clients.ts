@@ -6,7 +6,7 @@
 // of its own only makes its connection unknown, and the server closes it.
 
 import { randomBytes } from 'node:crypto';
-import type { ClientTransport } from '../../model/listeners.js';
+import type { ClientTransport } from '../../model/config/listeners.js';
 import type { LimitedInput } from '../websocket/native/limited-input.js';
 
 /** The signature, version 2 with the PROXY command, TCP over IPv6, and the 36 bytes of two addresses and two ports. */

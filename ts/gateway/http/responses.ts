@@ -1,6 +1,6 @@
-import { type ErrorName, errorRow } from '../../model/errors.js';
+import { type ErrorName, errorRow } from '@millrace/protocol/errors';
 import type { Failure } from '../../model/ports.js';
-import { rejectedHeader } from '../../model/rejected-header.js';
+import { rejectedHeader } from '@millrace/protocol/rejected-header';
 import type { HttpResponse } from './message.js';
 
 /** Headers sent with every response. They forbid framing and content sniffing, and make caches revalidate. */

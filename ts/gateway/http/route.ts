@@ -1,5 +1,5 @@
-import type { Failure } from '../../model/errors.js';
-import type { Action } from '../../model/security/actions.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Action } from '@millrace/protocol/security/actions';
 import type { Access } from '../authorization/access.js';
 import type { Caller } from '../authorization/caller.js';
 import type { Operations } from '../operations/operations.js';

@@ -1,4 +1,4 @@
-import type { Principal } from '../../model/security/principal.js';
+import type { Principal } from '@millrace/protocol/security/principal';
 import type { ClientMeter } from '../quotas/client-meter.js';
 import { RequestQueue, tooManyElements } from '../requests/queue.js';
 import { type RequestScheduler, smallElementsMax } from '../requests/scheduler.js';

@@ -1,4 +1,4 @@
-import { actions } from '../../model/security/actions.js';
+import { actions } from '@millrace/protocol/security/actions';
 import { visibleDamage } from '../authorization/web-rules.js';
 import { failure, json } from './responses.js';
 import type { Route } from './route.js';

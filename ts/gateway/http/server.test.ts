@@ -1,5 +1,5 @@
 import { afterEach, expect, test, vi } from 'vitest';
-import type { ClientTransport } from '../../model/listeners.js';
+import type { ClientTransport } from '../../model/config/listeners.js';
 import { type EncodedResponse, HttpDispatcher } from './server.js';
 
 const addresses = {

@@ -1,4 +1,4 @@
-import { actions } from '../../model/security/actions.js';
+import { actions } from '@millrace/protocol/security/actions';
 import { shardMovesMax } from '../../model/shard-moves.js';
 import { auditedCommands } from '../authorization/audited-commands.js';
 import { ofVisibleTopics } from '../authorization/web-rules.js';

@@ -1,7 +1,7 @@
-import { partitionStatus, worstHealth } from '../../model/cluster-status.js';
+import { partitionStatus, worstHealth } from '@millrace/protocol/admin/cluster-status';
 import type { TopicRoute } from '../../model/ports.js';
-import { replicationFactorOf } from '../../model/reassignment.js';
-import { actions } from '../../model/security/actions.js';
+import { replicationFactorOf } from '@millrace/protocol/admin/reassignment';
+import { actions } from '@millrace/protocol/security/actions';
 import { auditedCommands } from '../authorization/audited-commands.js';
 import { visibleConfigs, visibleTopics } from '../authorization/web-rules.js';
 import { describeTopic } from '../operations/describe-topic.js';

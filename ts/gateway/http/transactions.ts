@@ -1,4 +1,4 @@
-import { actions } from '../../model/security/actions.js';
+import { actions } from '@millrace/protocol/security/actions';
 import { toAbort, visibleTransaction, visibleTransactions } from '../authorization/web-rules.js';
 import { abortTransaction, describeTransaction, listTransactions } from '../operations/transaction-admin.js';
 import { isNonNegativeInteger, jsonBody, unknownField } from './body.js';

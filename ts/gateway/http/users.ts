@@ -1,5 +1,5 @@
-import { failed, ok, type Result } from '../../model/result.js';
-import { actions } from '../../model/security/actions.js';
+import { failed, ok, type Result } from '@millrace/common/result';
+import { actions } from '@millrace/protocol/security/actions';
 import { scramMechanisms } from '../../model/security/users.js';
 import { jsonBody, unknownField } from './body.js';
 import type { HttpRequest } from './message.js';

@@ -1,6 +1,6 @@
-import type { Failure } from '../../model/errors.js';
-import { failed, ok, type Result } from '../../model/result.js';
-import { actions } from '../../model/security/actions.js';
+import type { Failure } from '@millrace/protocol/errors';
+import { failed, ok, type Result } from '@millrace/common/result';
+import { actions } from '@millrace/protocol/security/actions';
 import type { TransactionalProducer } from '../../model/transactions.js';
 import { checkRecordKeys } from '../authorization/key-limited-writes.js';
 import { askCoordinator } from '../operations/transaction-admin.js';

@@ -1,11 +1,11 @@
 // The access rule of every Kafka API. The table's type has a required field for each API, and dispatch.ts applies the rule before
 // it starts a handler. test/e2e/security/kafka-matrix.test.ts checks every row against a running node.
 
-import type { Failure } from '../../model/errors.js';
-import { type Action, actions } from '../../model/security/actions.js';
-import type { Api } from '../../wire/kafka/api.js';
-import type { apis } from '../../wire/kafka/apis.js';
-import type { Decoded, Encodable, Fields } from '../../wire/kafka/field.js';
+import type { Failure } from '@millrace/protocol/errors';
+import { type Action, actions } from '@millrace/protocol/security/actions';
+import type { Api } from '@millrace/protocol/kafka/api';
+import type { apis } from '@millrace/protocol/kafka/apis';
+import type { Decoded, Encodable, Fields } from '@millrace/protocol/kafka/field';
 import { codeOf } from './apis/handler.js';
 import { outcomeOf } from './apis/outcome.js';
 

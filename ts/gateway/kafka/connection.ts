@@ -1,5 +1,5 @@
-import type { Failure } from '../../model/errors.js';
-import { anonymous, type Principal } from '../../model/security/principal.js';
+import type { Failure } from '@millrace/protocol/errors';
+import { anonymous, type Principal } from '@millrace/protocol/security/principal';
 import type { ClientMeter } from '../quotas/client-meter.js';
 import { type DecodedRequest, inRequest, RequestQueue, type RequestSource } from '../requests/queue.js';
 import { type RequestScheduler, senderOf } from '../requests/scheduler.js';

@@ -1,4 +1,4 @@
-import { isInternalTopic } from '../../model/internal-topics.js';
+import { isInternalTopic } from '@millrace/protocol/internal-topics';
 import type { TopicRoute } from '../../model/ports.js';
 import { isReadOnlyEpoch } from '../../model/read-only.js';
 import type { ProducePolicy, TopicPolicy } from '../../native/fast-path.js';

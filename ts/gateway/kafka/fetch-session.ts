@@ -1,11 +1,11 @@
-import { failed, ok, type Result } from '../../model/result.js';
-import { topicNameLengthMax } from '../../model/topic-name.js';
+import { failed, ok, type Result } from '@millrace/common/result';
+import { topicNameLengthMax } from '@millrace/protocol/topic-name';
 import type { FastPath, SessionFetch } from '../../native/fast-path.js';
-import { kafkaErrors } from '../../wire/kafka/error-codes.js';
-import type { Decoded, Encodable } from '../../wire/kafka/field.js';
-import { encodeRequest, readRequestHeader } from '../../wire/kafka/frames.js';
-import { Reader } from '../../wire/kafka/reader.js';
-import { fetch } from '../../wire/kafka/schema/01-fetch.js';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import type { Decoded, Encodable } from '@millrace/protocol/kafka/field';
+import { encodeRequest, readRequestHeader } from '@millrace/protocol/kafka/frames';
+import { Reader } from '@millrace/protocol/kafka/reader';
+import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';
 
 type FetchRequest = Decoded<typeof fetch.request.fields>;
 type FetchResponse = Encodable<typeof fetch.response.fields>;

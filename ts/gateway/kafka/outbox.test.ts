@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { Writer } from '../../wire/kafka/writer.js';
+import { Writer } from '@millrace/protocol/kafka/writer';
 import { Outbox } from './outbox.js';
 
 /** A span of two parts. */

@@ -1,4 +1,4 @@
-import type { Encoded } from '../../wire/kafka/writer.js';
+import type { Encoded } from '@millrace/protocol/kafka/writer';
 
 /** The response to a completed request. */
 export interface FinishedResponse {

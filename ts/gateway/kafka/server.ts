@@ -1,10 +1,10 @@
-import { assert } from '../../model/assert.js';
-import { type ClientTransport, type KafkaProtocol, usesTls } from '../../model/listeners.js';
+import { assert } from '@millrace/common/assert';
+import { type ClientTransport, type KafkaProtocol, usesTls } from '../../model/config/listeners.js';
 import type { ClusterWatch, ConnectionUsage, DebugLog, SystemClock } from '../../model/ports.js';
-import type { Address } from '../../model/quantities.js';
+import type { Address } from '@millrace/common/quantities';
 import type { Net, NetCounters, NetEvents } from '../../native/net.js';
 import type { RejectCode } from '../../native/net-abi.js';
-import type { MemoryBudget } from '../../ring/memory-budget.js';
+import type { MemoryBudget } from '../../rpc/ring/memory-budget.js';
 import type { LoginSettings } from '../../security/settings.js';
 import { VisibleAssignment } from '../authorization/visible-assignment.js';
 import type { Operations } from '../operations/operations.js';

@@ -1,12 +1,12 @@
-import { failed, ok, type Result } from '../../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import {
   type FetchedShare,
   partitionKeyOf,
   type SharedPartition,
   type ShareMember,
   shareLimits,
-} from '../../model/share-records.js';
-import { kafkaErrors } from '../../wire/kafka/error-codes.js';
+} from '../../model/groups/share-records.js';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import type { Shares } from '../share/shares.js';
 
 /** Session epochs that have a special meaning in a request. */

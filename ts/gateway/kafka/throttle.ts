@@ -1,7 +1,7 @@
 import type { Clock } from '../../model/ports.js';
-import { produce } from '../../wire/kafka/schema/00-produce.js';
-import { fetch } from '../../wire/kafka/schema/01-fetch.js';
-import { shareFetch } from '../../wire/kafka/schema/78-share-fetch.js';
+import { produce } from '@millrace/protocol/kafka/schema/00-produce';
+import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';
+import { shareFetch } from '@millrace/protocol/kafka/schema/78-share-fetch';
 import type { ByteQuota, QuotaCounts } from '../quotas/client-meter.js';
 import type { ConnectionQuota } from '../quotas/connection-quota.js';
 

@@ -13,11 +13,11 @@
 //   leaving  The client has left or closed its connection, or its lease has run out. Only now is the coordinator asked to
 //            give the partitions to other members.
 
-import type { Failure } from '../../model/errors.js';
-import { type ConsumerHeartbeat, type HeartbeatResult, memberEpochs, type NamedPartitions } from '../../model/group-members.js';
-import type { GroupResponse } from '../../model/group-requests.js';
+import type { Failure } from '@millrace/protocol/errors';
+import { type ConsumerHeartbeat, type HeartbeatResult, memberEpochs, type NamedPartitions } from '../../model/groups/group-members.js';
+import type { GroupResponse } from '../../model/groups/group-requests.js';
 import type { Clock } from '../../model/ports.js';
-import { failed, ok, type Result } from '../../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { Deadline, Deadlines } from '../deadlines.js';
 import { groupFailure } from '../operations/group-failures.js';
 import type { GroupRouting } from '../operations/group-routing.js';

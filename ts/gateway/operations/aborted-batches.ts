@@ -2,11 +2,11 @@
 // receive those records. Each aborted batch is replaced by an empty one with the same offsets, as compaction would leave it,
 // so a client's position advances over it without any rule of its own.
 
-import { assert } from '../../model/assert.js';
+import { assert } from '@millrace/common/assert';
 import type { Failure, ReadResult } from '../../model/ports.js';
-import { failed, ok, type Result } from '../../model/result.js';
-import { concatBytes } from '../../wire/concat.js';
-import { emptyAborted } from '../../wire/records/aborted.js';
+import { failed, ok, type Result } from '@millrace/common/result';
+import { concatBytes } from '@millrace/common/concat';
+import { emptyAborted } from '@millrace/protocol/records/aborted';
 
 export function hasAborted({ aborted }: Pick<ReadResult, 'aborted'>): boolean {
   return aborted !== undefined && aborted.length > 0;

@@ -1,7 +1,7 @@
-import type { Failure } from '../../model/errors.js';
+import type { Failure } from '@millrace/protocol/errors';
 import type { ClusterCommands } from '../../model/ports.js';
-import { failed, ok, type Result } from '../../model/result.js';
-import { type Acl, type AclFilter, aclOperations, type Explanation, resourceTypes } from '../../model/security/acl.js';
+import { failed, ok, type Result } from '@millrace/common/result';
+import { type Acl, type AclFilter, aclOperations, type Explanation, resourceTypes } from '@millrace/protocol/security/acl';
 import {
   aclFilterProblem,
   aclKey,
@@ -11,8 +11,8 @@ import {
   changeSizeProblem,
   matchesFilter,
 } from '../../model/security/acl-table.js';
-import { type Action, actions } from '../../model/security/actions.js';
-import type { Principal } from '../../model/security/principal.js';
+import { type Action, actions } from '@millrace/protocol/security/actions';
+import type { Principal } from '@millrace/protocol/security/principal';
 import type { Access } from '../authorization/access.js';
 import type { AccessPolicy } from '../authorization/evaluate.js';
 import { explain } from '../authorization/explain.js';

@@ -1,9 +1,9 @@
-import type { ErrorName, Failure } from '../../model/errors.js';
-import type { CommitRequest, PartitionCommit } from '../../model/group-requests.js';
-import { offsetsTopic } from '../../model/internal-topics.js';
-import { offsetMax } from '../../model/offset.js';
-import type { Result } from '../../model/result.js';
-import type { Stepwise } from '../../model/stepwise.js';
+import type { ErrorName, Failure } from '@millrace/protocol/errors';
+import type { CommitRequest, PartitionCommit } from '../../model/groups/group-requests.js';
+import { offsetsTopic } from '@millrace/protocol/internal-topics';
+import { offsetMax } from '@millrace/protocol/offset';
+import type { Result } from '@millrace/common/result';
+import type { Stepwise } from '@millrace/common/stepwise';
 import { producerIdentityProblem } from '../../model/transactions.js';
 import type { Routing } from '../routing.js';
 import { type Groups, partitionsPerRequestMax } from './groups.js';

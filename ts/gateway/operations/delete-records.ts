@@ -1,8 +1,8 @@
-import { isInternalTopic } from '../../model/internal-topics.js';
-import type { Offset } from '../../model/offset.js';
+import { isInternalTopic } from '@millrace/protocol/internal-topics';
+import type { Offset } from '@millrace/protocol/offset';
 import type { Failure } from '../../model/ports.js';
-import { failed, type Result } from '../../model/result.js';
-import { effectiveConfig, listOf } from '../../model/topic-config.js';
+import { failed, type Result } from '@millrace/common/result';
+import { effectiveConfig, listOf } from '@millrace/protocol/topic-config';
 import type { Leaders } from '../leaders.js';
 import type { Routing } from '../routing.js';
 

@@ -1,5 +1,5 @@
 import { noNode, type QuorumDescription } from '../../model/cluster.js';
-import { type ClusterStatus, clusterStatus } from '../../model/cluster-status.js';
+import { type ClusterStatus, clusterStatus } from '@millrace/protocol/admin/cluster-status';
 import type { Operations } from './operations.js';
 
 /** The status matters most when the controller is in trouble, so it does not wait for the controller longer than this. */

@@ -1,5 +1,5 @@
 import type { Failure, PartitionDescription } from '../../model/ports.js';
-import type { Result } from '../../model/result.js';
+import type { Result } from '@millrace/common/result';
 import type { RoutedPartition } from '../routing.js';
 import { mapBounded } from './map-bounded.js';
 

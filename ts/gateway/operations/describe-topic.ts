@@ -1,7 +1,7 @@
 import { noNode } from '../../model/cluster.js';
-import type { ErrorName } from '../../model/errors.js';
+import type { ErrorName } from '@millrace/protocol/errors';
 import type { Failure, PartitionDescription, PartitionRoute, TieringState, TopicRoute } from '../../model/ports.js';
-import { failed, ok, type Result } from '../../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import { remoteReadPending } from '../../model/tiering.js';
 import { onPartitions } from '../requests/queue.js';
 import type { RoutedPartition } from '../routing.js';

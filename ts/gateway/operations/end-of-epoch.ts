@@ -1,6 +1,6 @@
-import type { Offset } from '../../model/offset.js';
+import type { Offset } from '@millrace/protocol/offset';
 import type { Failure } from '../../model/ports.js';
-import { ok, type Result } from '../../model/result.js';
+import { ok, type Result } from '@millrace/common/result';
 import type { RoutedPartition } from '../routing.js';
 
 export interface EpochEnd {

@@ -1,7 +1,7 @@
-import type { Offset } from '../../model/offset.js';
+import type { Offset } from '@millrace/protocol/offset';
 import type { Failure, HeldRead, Isolation } from '../../model/ports.js';
-import type { Result } from '../../model/result.js';
-import type { MemoryBudget } from '../../ring/memory-budget.js';
+import type { Result } from '@millrace/common/result';
+import type { MemoryBudget } from '../../rpc/ring/memory-budget.js';
 import type { Deadlines } from '../deadlines.js';
 import type { RoutedPartition } from '../routing.js';
 import type { Tails } from '../tails.js';

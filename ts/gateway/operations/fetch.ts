@@ -1,4 +1,4 @@
-import type { Offset } from '../../model/offset.js';
+import type { Offset } from '@millrace/protocol/offset';
 import type { Batches, HeldRead, LargerBatch } from '../../model/ports.js';
 import { inRequest } from '../requests/queue.js';
 import type { RoutedPartition } from '../routing.js';

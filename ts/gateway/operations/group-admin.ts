@@ -1,18 +1,18 @@
-import type { Failure } from '../../model/errors.js';
-import type { ForwardedOperation } from '../../model/group-calls.js';
-import { groupConfigNameError } from '../../model/group-config.js';
-import type { GroupOverview } from '../../model/group-members.js';
-import type { GroupOperations } from '../../model/group-requests.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { ForwardedOperation } from '../../model/groups/group-calls.js';
+import { groupConfigNameError } from '../../model/config/group-config.js';
+import type { GroupOverview } from '../../model/groups/group-members.js';
+import type { GroupOperations } from '../../model/groups/group-requests.js';
 import type {
   GroupConfigStatus,
   GroupMemberStatus,
   GroupPartitionStatus,
   GroupStatus,
   GroupSummary,
-} from '../../model/group-status.js';
+} from '@millrace/protocol/admin/group-status';
 import type { ConfigChange } from '../../model/ports.js';
-import { failed, ok, type Result } from '../../model/result.js';
-import { toSetGroupConfigs } from '../../model/security/actions.js';
+import { failed, ok, type Result } from '@millrace/common/result';
+import { toSetGroupConfigs } from '@millrace/protocol/security/actions';
 import type { Access } from '../authorization/access.js';
 import { auditedCommands } from '../authorization/audited-commands.js';
 import { onWholeGroup } from '../requests/queue.js';

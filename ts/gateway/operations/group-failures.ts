@@ -1,5 +1,5 @@
-import { type ErrorName, errors, type Failure } from '../../model/errors.js';
-import type { GroupError } from '../../model/group-errors.js';
+import { type ErrorName, errors, type Failure } from '@millrace/protocol/errors';
+import type { GroupError } from '../../model/groups/group-errors.js';
 
 /** The coordinator's errors that only Kafka's protocol has, and what WebSocket and REST clients get instead. */
 const counterparts: Readonly<Partial<Record<GroupError | ErrorName, Required<Pick<Failure, 'error' | 'message'>>>>> = {

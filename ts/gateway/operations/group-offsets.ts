@@ -1,9 +1,9 @@
-import type { Failure } from '../../model/errors.js';
-import type { GroupOffsetsCall } from '../../model/group-calls.js';
-import type { CommitGroupOffsets, FetchGroupOffsets, GroupOffset } from '../../model/group-offsets.js';
-import type { PartitionSelection } from '../../model/group-status.js';
-import { failed, ok, type Result } from '../../model/result.js';
-import { runToEnd } from '../../model/stepwise.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { GroupOffsetsCall } from '../../model/groups/group-calls.js';
+import type { CommitGroupOffsets, FetchGroupOffsets, GroupOffset } from '../../model/groups/group-offsets.js';
+import type { PartitionSelection } from '@millrace/protocol/admin/group-status';
+import { failed, ok, type Result } from '@millrace/common/result';
+import { runToEnd } from '@millrace/common/stepwise';
 import { abbreviate } from '../abbreviate.js';
 import { type CommitPorts, commitOffsets } from './commit-offsets.js';
 import { type FetchOffsets, fetchOffsets } from './fetch-offsets.js';

@@ -1,8 +1,8 @@
-import { errors, type Failure } from '../../model/errors.js';
-import type { GroupReset, GroupSummary, OffsetChange, PartitionSelection, ResetTarget } from '../../model/group-status.js';
-import type { Offset } from '../../model/offset.js';
-import { failed, ok, type Result } from '../../model/result.js';
-import { actions } from '../../model/security/actions.js';
+import { errors, type Failure } from '@millrace/protocol/errors';
+import type { GroupReset, GroupSummary, OffsetChange, PartitionSelection, ResetTarget } from '@millrace/protocol/admin/group-status';
+import type { Offset } from '@millrace/protocol/offset';
+import { failed, ok, type Result } from '@millrace/common/result';
+import { actions } from '@millrace/protocol/security/actions';
 import type { Access } from '../authorization/access.js';
 import { ofVisibleTopics, withoutTopicNames } from '../authorization/web-rules.js';
 import { onWholeGroup } from '../requests/queue.js';

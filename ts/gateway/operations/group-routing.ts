@@ -1,9 +1,9 @@
-import { isIsolated } from '../../model/cluster-status.js';
-import type { Failure } from '../../model/errors.js';
-import type { ForwardedOperation, GroupCall, ListGroupsCall, OperationCall } from '../../model/group-calls.js';
-import type { GroupOperations, GroupRejection, GroupResponse, ListedGroup } from '../../model/group-requests.js';
-import { offsetsTopic } from '../../model/internal-topics.js';
-import { failed, ok, type Result } from '../../model/result.js';
+import { isIsolated } from '@millrace/protocol/admin/cluster-status';
+import type { Failure } from '@millrace/protocol/errors';
+import type { ForwardedOperation, GroupCall, ListGroupsCall, OperationCall } from '../../model/groups/group-calls.js';
+import type { GroupOperations, GroupRejection, GroupResponse, ListedGroup } from '../../model/groups/group-requests.js';
+import { offsetsTopic } from '@millrace/protocol/internal-topics';
+import { failed, ok, type Result } from '@millrace/common/result';
 import { isLeaderFailure, leaderWaitMs } from '../leader-waits.js';
 import { type Leaders, remoteShard } from '../leaders.js';
 import { callRemote } from '../remote-calls.js';

@@ -1,5 +1,5 @@
-import type { Failure } from '../../model/errors.js';
-import type { GroupCoordinator } from '../../model/group-ports.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { GroupCoordinator } from '../../model/groups/group-ports.js';
 import type {
   GroupOperation,
   GroupOperations,
@@ -7,12 +7,12 @@ import type {
   GroupResponse,
   ListedGroup,
   ListRequest,
-} from '../../model/group-requests.js';
-import { offsetsTopic } from '../../model/internal-topics.js';
-import { listGroups } from '../../model/list-groups.js';
-import { partitionOfGroup } from '../../model/partition-of-group.js';
+} from '../../model/groups/group-requests.js';
+import { offsetsTopic } from '@millrace/protocol/internal-topics';
+import { listGroups } from '../../model/groups/list-groups.js';
+import { partitionOfGroup } from '../../model/groups/partition-of-group.js';
 import type { ClusterCommands, PartitionRoute } from '../../model/ports.js';
-import { failed, ok, type Result } from '../../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import { inRequest } from '../requests/queue.js';
 import type { Routing } from '../routing.js';
 import { InternalTopic } from './internal-topic.js';

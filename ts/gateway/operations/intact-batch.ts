@@ -1,5 +1,5 @@
-import { crc32c } from '../../wire/records/crc32c.js';
-import { BatchHeader, hasValidCrc } from '../../wire/records/header.js';
+import { crc32c } from '@millrace/protocol/records/crc32c';
+import { BatchHeader, hasValidCrc } from '@millrace/protocol/records/header';
 
 /**
  * Whether the batch has a valid header and CRC. Validators leave corrupt batches for the log to reject, because a producer

@@ -1,7 +1,7 @@
-import type { TopicId } from '../../model/ids.js';
-import type { Offset } from '../../model/offset.js';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { Offset } from '@millrace/protocol/offset';
 import type { Failure, Isolation, PartitionDescription } from '../../model/ports.js';
-import { failed, ok, type Result } from '../../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { Leaders } from '../leaders.js';
 import { onPartitions } from '../requests/queue.js';
 import { leaderCallsMax, mapBounded } from './map-bounded.js';

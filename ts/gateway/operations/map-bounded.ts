@@ -1,4 +1,4 @@
-import { mapStepwise } from '../../model/stepwise.js';
+import { mapStepwise } from '@millrace/common/stepwise';
 import { continueLater, inRequest, mustYield, runInSteps, runningQueue } from '../requests/queue.js';
 
 /** Maximum concurrent calls per request, so that a request listing a huge number of items cannot crowd out others. */

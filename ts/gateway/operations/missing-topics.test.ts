@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { ClusterCommands, Failure } from '../../model/ports.js';
-import { ok } from '../../model/result.js';
+import { ok } from '@millrace/common/result';
 import type { Routing } from '../routing.js';
 import { MissingTopics } from './missing-topics.js';
 

@@ -1,5 +1,5 @@
-import type { ErrorName } from '../../model/errors.js';
-import type { TopicId } from '../../model/ids.js';
+import type { ErrorName } from '@millrace/protocol/errors';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { TopicRoute } from '../../model/ports.js';
 import type { Routing } from '../routing.js';
 

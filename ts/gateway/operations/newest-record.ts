@@ -1,5 +1,5 @@
 import type { Failure, FoundOffset, Isolation } from '../../model/ports.js';
-import { failed, ok, type Result } from '../../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { RoutedPartition } from '../routing.js';
 
 type Done = (result: Result<FoundOffset | undefined, Failure>) => void;

@@ -1,10 +1,10 @@
 // Adapts the fetch operation for WebSocket and REST clients, which read one partition and are told where to resume if their
 // position is not in the log.
 
-import { assert } from '../../model/assert.js';
-import type { Offset } from '../../model/offset.js';
+import { assert } from '@millrace/common/assert';
+import type { Offset } from '@millrace/protocol/offset';
 import type { Batches, Failure, PartitionDescription, PartitionOffsets } from '../../model/ports.js';
-import { failed, ok, type Result } from '../../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import { offsetsOf } from '../isolation.js';
 import { leaderWaitMs } from '../leader-waits.js';
 import type { RoutedPartition } from '../routing.js';

@@ -1,8 +1,8 @@
 // A gateway's calls to the transaction state of partitions. Callbacks may be called synchronously.
 
-import { assert } from '../../model/assert.js';
+import { assert } from '@millrace/common/assert';
 import type { Failure, OpenTransaction, SubmitStatus, TransactionMarker, TransactionPort } from '../../model/ports.js';
-import { failed, ok, type Result } from '../../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { OpenPartitionTransaction, TopicPartition, TransactionPartitions } from '../../model/transactions.js';
 import { type Leaders, remoteShard } from '../leaders.js';
 import { callRemote } from '../remote-calls.js';

@@ -1,5 +1,5 @@
-import type { ErrorName } from '../../model/errors.js';
-import { auditTopic, isInternalTopic } from '../../model/internal-topics.js';
+import type { ErrorName } from '@millrace/protocol/errors';
+import { auditTopic, isInternalTopic } from '@millrace/protocol/internal-topics';
 import type {
   Appended,
   Durability,
@@ -9,11 +9,11 @@ import type {
   SystemClock,
   TransactionContext,
 } from '../../model/ports.js';
-import type { TopicCompression } from '../../model/produce-rules.js';
-import { failed, ok, type Result } from '../../model/result.js';
-import { runToEnd, type Stepwise } from '../../model/stepwise.js';
-import { attributeBits, isTransactionalBatch } from '../../wire/records/header.js';
-import { layout } from '../../wire/records/layout.js';
+import type { TopicCompression } from '@millrace/protocol/produce-rules';
+import { failed, ok, type Result } from '@millrace/common/result';
+import { runToEnd, type Stepwise } from '@millrace/common/stepwise';
+import { attributeBits, isTransactionalBatch } from '@millrace/protocol/records/header';
+import { layout } from '@millrace/protocol/records/layout';
 import type { CancelHandle } from '../call-queue.js';
 import type { Deadline, Deadlines } from '../deadlines.js';
 import { leaderWaitMs } from '../leader-waits.js';

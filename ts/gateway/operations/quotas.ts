@@ -1,7 +1,7 @@
-import type { Failure } from '../../model/errors.js';
+import type { Failure } from '@millrace/protocol/errors';
 import type { ClusterCommands } from '../../model/ports.js';
-import { failed, ok, type Result } from '../../model/result.js';
-import { actions } from '../../model/security/actions.js';
+import { failed, ok, type Result } from '@millrace/common/result';
+import { actions } from '@millrace/protocol/security/actions';
 import {
   type DefaultQuotas,
   type QuotaChange,
@@ -11,7 +11,7 @@ import {
   quotaKey,
   quotaLimits,
   quotaNames,
-} from '../../model/security/quotas.js';
+} from '@millrace/protocol/security/quotas';
 import type { SecurityView } from '../../model/security/tables.js';
 import type { Access } from '../authorization/access.js';
 

@@ -1,4 +1,4 @@
-import type { Failure } from '../../model/errors.js';
+import type { Failure } from '@millrace/protocol/errors';
 import type { ClusterView, PartitionRoute } from '../../model/ports.js';
 import {
   addingReplicas,
@@ -8,8 +8,8 @@ import {
   type ReassignmentRequest,
   type ReassignmentResult,
   removingReplicas,
-} from '../../model/reassignment.js';
-import { failed, ok, type Result } from '../../model/result.js';
+} from '@millrace/protocol/admin/reassignment';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { Access } from '../authorization/access.js';
 import { auditedCommands } from '../authorization/audited-commands.js';
 import type { Operations } from './operations.js';

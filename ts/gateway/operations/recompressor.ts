@@ -1,11 +1,11 @@
 import { constants, crc32, deflateRawSync } from 'node:zlib';
 import type { Failure, RecordProcessor } from '../../model/ports.js';
-import { compressionNames, type TopicCompression } from '../../model/produce-rules.js';
-import { failed, ok, type Result } from '../../model/result.js';
-import type { Stepwise } from '../../model/stepwise.js';
-import { concatBytes } from '../../wire/concat.js';
-import { compressionIdOf } from '../../wire/records/header.js';
-import { layout } from '../../wire/records/layout.js';
+import { compressionNames, type TopicCompression } from '@millrace/protocol/produce-rules';
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { Stepwise } from '@millrace/common/stepwise';
+import { concatBytes } from '@millrace/common/concat';
+import { compressionIdOf } from '@millrace/protocol/records/header';
+import { layout } from '@millrace/protocol/records/layout';
 import { isIntact } from './intact-batch.js';
 
 const gzipId = compressionNames.indexOf('gzip');

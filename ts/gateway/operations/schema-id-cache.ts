@@ -1,5 +1,5 @@
 import type { Clock } from '../../model/ports.js';
-import type { Result } from '../../model/result.js';
+import type { Result } from '@millrace/common/result';
 import type { RegistryApi } from '../../model/schema-registry.js';
 import { type RemoteService, remoteService, type ServiceCaller } from '../../model/services.js';
 

@@ -5,8 +5,8 @@
 // 3. While the registry cannot say, a batch is rejected with a retriable error. It is never accepted unchecked.
 
 import type { Clock, Failure, RecordProcessor, TopicRoute } from '../../model/ports.js';
-import { failed, ok, type Result } from '../../model/result.js';
-import type { SchemaUse } from '../../model/schema-ids.js';
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { SchemaUse } from '@millrace/protocol/schema-ids';
 import type { ServiceCaller } from '../../model/services.js';
 import type { CancelHandle } from '../call-queue.js';
 import type { Deadlines } from '../deadlines.js';

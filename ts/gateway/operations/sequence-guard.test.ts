@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { prematureSequence } from '../../model/errors.js';
-import { BatchPlan } from '../../wire/records/build.js';
-import { crc32c } from '../../wire/records/crc32c.js';
+import { prematureSequence } from '@millrace/protocol/errors';
+import { BatchPlan } from '@millrace/protocol/records/build';
+import { crc32c } from '@millrace/protocol/records/crc32c';
 import { ProducerSequenceGuard } from './sequence-guard.js';
 
 const overloaded = { error: 'overloaded' } as const;

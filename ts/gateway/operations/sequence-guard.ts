@@ -1,6 +1,6 @@
-import { type ErrorName, type Failure, prematureSequence } from '../../model/errors.js';
+import { type ErrorName, type Failure, prematureSequence } from '@millrace/protocol/errors';
 import type { Clock } from '../../model/ports.js';
-import { BatchHeader, noProducerId } from '../../wire/records/header.js';
+import { BatchHeader, noProducerId } from '@millrace/protocol/records/header';
 
 /** The sequence check for one batch of an idempotent producer. */
 export interface SequenceCheck {

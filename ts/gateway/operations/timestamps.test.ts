@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import { produceRulesOf } from '../../model/produce-rules.js';
-import { longMax } from '../../model/topic-config.js';
-import { BatchPlan } from '../../wire/records/build.js';
-import { crc32c } from '../../wire/records/crc32c.js';
-import { layout } from '../../wire/records/layout.js';
+import { produceRulesOf } from '@millrace/protocol/produce-rules';
+import { longMax } from '@millrace/protocol/topic-config';
+import { BatchPlan } from '@millrace/protocol/records/build';
+import { crc32c } from '@millrace/protocol/records/crc32c';
+import { layout } from '@millrace/protocol/records/layout';
 import { validateTimestamp } from './timestamps.js';
 
 const now = 1_700_000_000_000;

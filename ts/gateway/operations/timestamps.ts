@@ -1,7 +1,7 @@
 import type { Failure, SystemClock } from '../../model/ports.js';
-import type { ProduceRules } from '../../model/produce-rules.js';
-import { noTimestamp } from '../../wire/records/header.js';
-import { layout } from '../../wire/records/layout.js';
+import type { ProduceRules } from '@millrace/protocol/produce-rules';
+import { noTimestamp } from '@millrace/protocol/records/header';
+import { layout } from '@millrace/protocol/records/layout';
 import { isIntact } from './intact-batch.js';
 
 /**

@@ -1,7 +1,7 @@
 import type { Failure, FoundRecord, RecordProcessor, SystemClock, TopicRoute } from '../../model/ports.js';
-import type { ProduceRules } from '../../model/produce-rules.js';
-import { failed, ok, type Result } from '../../model/result.js';
-import { BatchHeader, compressionIdOf, recordsOf } from '../../wire/records/header.js';
+import type { ProduceRules } from '@millrace/protocol/produce-rules';
+import { failed, ok, type Result } from '@millrace/common/result';
+import { BatchHeader, compressionIdOf, recordsOf } from '@millrace/protocol/records/header';
 import { isIntact } from './intact-batch.js';
 
 // Record-level validation on the produce path. Only topics whose configs require it, and tokens that are limited to keys, pay the

@@ -1,7 +1,7 @@
-import type { Failure } from '../../model/errors.js';
-import type { Offset } from '../../model/offset.js';
-import { failed, ok, type Result } from '../../model/result.js';
-import type { HangingTransaction, TransactionStatus } from '../../model/transaction-status.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Offset } from '@millrace/protocol/offset';
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { HangingTransaction, TransactionStatus } from '@millrace/protocol/admin/transaction-status';
 import type {
   ListedTransaction,
   OpenPartitionTransaction,

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { ErrorName } from '../../model/errors.js';
-import { failed } from '../../model/result.js';
+import type { ErrorName } from '@millrace/protocol/errors';
+import { failed } from '@millrace/common/result';
 import { TransactionRouting, type TransactionRoutingOptions } from './transaction-routing.js';
 
 /** Forwards the end of a transaction to a coordinator that responds with `errors` in turn, and returns the result. */

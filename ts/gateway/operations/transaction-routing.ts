@@ -1,8 +1,8 @@
-import type { ErrorName, Failure } from '../../model/errors.js';
-import { transactionsTopic } from '../../model/internal-topics.js';
-import { partitionOfGroup } from '../../model/partition-of-group.js';
+import type { ErrorName, Failure } from '@millrace/protocol/errors';
+import { transactionsTopic } from '@millrace/protocol/internal-topics';
+import { partitionOfGroup } from '../../model/groups/partition-of-group.js';
 import type { ClusterCommands, PartitionRoute } from '../../model/ports.js';
-import { failed, type Result } from '../../model/result.js';
+import { failed, type Result } from '@millrace/common/result';
 import {
   partitionOfCall,
   producerIdentityProblem,

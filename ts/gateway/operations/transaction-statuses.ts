@@ -1,4 +1,4 @@
-import type { TransactionPartition, TransactionStatus } from '../../model/transaction-status.js';
+import type { TransactionPartition, TransactionStatus } from '@millrace/protocol/admin/transaction-status';
 import type {
   ListedTransaction,
   OpenPartitionTransaction,

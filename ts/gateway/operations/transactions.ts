@@ -1,7 +1,7 @@
-import type { Failure } from '../../model/errors.js';
-import type { Offset } from '../../model/offset.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Offset } from '@millrace/protocol/offset';
 import type { KnownProducer, ProducerIdentity } from '../../model/ports.js';
-import { failed, ok, type Result } from '../../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type {
   ListedTransaction,
   OpenPartitionTransaction,

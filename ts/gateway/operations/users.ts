@@ -1,10 +1,10 @@
-import type { ExportedUser } from '../../model/backup.js';
+import type { ExportedUser } from '@millrace/protocol/admin/backup';
 import type { ClusterCommands, Failure, SystemClock } from '../../model/ports.js';
-import { failed, type Result } from '../../model/result.js';
+import { failed, type Result } from '@millrace/common/result';
 import type { AuditLog, Requester } from '../../model/security/audit.js';
-import { networkOf } from '../../model/security/host.js';
+import { networkOf } from '@millrace/protocol/security/host';
 import type { SecurityView } from '../../model/security/tables.js';
-import { subjectProblem } from '../../model/security/token-limits.js';
+import { subjectProblem } from '@millrace/protocol/security/token-limits';
 import {
   certificateNameLengthMax,
   findUser,

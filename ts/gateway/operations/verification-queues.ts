@@ -1,4 +1,4 @@
-import type { Failure } from '../../model/errors.js';
+import type { Failure } from '@millrace/protocol/errors';
 import type { CancelHandle } from '../call-queue.js';
 import type { RoutedPartition } from '../routing.js';
 import type { Claim, Verifier } from './verifier.js';

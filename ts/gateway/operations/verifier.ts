@@ -1,6 +1,6 @@
-import type { Failure } from '../../model/errors.js';
+import type { Failure } from '@millrace/protocol/errors';
 import type { ProducerIdentity, TransactionContext } from '../../model/ports.js';
-import { failed, ok, type Result } from '../../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { AddedPartition, TransactionCall } from '../../model/transactions.js';
 import type { RoutedPartition } from '../routing.js';
 import { callLocal } from './partition-transactions.js';

@@ -1,8 +1,8 @@
-import type { FailureTimeouts } from '../../model/failure-timeouts.js';
+import type { FailureTimeouts } from '../../model/config/failure-timeouts.js';
 import type { Clock, CopyInto, DebugLog } from '../../model/ports.js';
-import { FrameStream, type FrameStreamLimits } from '../../peer/frame-stream.js';
-import { isRecord, parseJson } from '../../peer/json.js';
-import type { PeerSocket } from '../../peer/transport.js';
+import { FrameStream, type FrameStreamLimits } from '../../rpc/peer/frame-stream.js';
+import { isRecord, parseJson } from '../../rpc/peer/json.js';
+import type { PeerSocket } from '../../rpc/peer/transport.js';
 import type { Header } from './protocol.js';
 
 export interface ProxyCounts {

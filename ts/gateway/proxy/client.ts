@@ -1,7 +1,7 @@
 import type { ClusterNode } from '../../model/cluster.js';
-import type { TopicId } from '../../model/ids.js';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { Failure, PartitionRoute, TopicRoute } from '../../model/ports.js';
-import { failed, ok, type Result } from '../../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import { type RemoteRouting, remoteShard } from '../leaders.js';
 import type { RoutedPartition } from '../routing.js';
 import { type ProxySettings, queueLimitsOf } from './budgets.js';

@@ -1,11 +1,11 @@
 // Checks the calls of a proxy connection that go to a group coordinator, and their results.
 
-import type { ForwardedOperation, GroupCall } from '../../model/group-calls.js';
-import { groupErrors } from '../../model/group-errors.js';
-import { isTopicId } from '../../model/ids.js';
-import { parseScope } from '../../model/security/token-limits.js';
-import { archiveCauses, type UnfinishedRange } from '../../model/share-requests.js';
-import { type Check, isCount, isRecord, isText, listOf, optional, shape } from '../../peer/json.js';
+import type { ForwardedOperation, GroupCall } from '../../model/groups/group-calls.js';
+import { groupErrors } from '../../model/groups/group-errors.js';
+import { isTopicId } from '@millrace/protocol/ids';
+import { parseScope } from '@millrace/protocol/security/token-limits';
+import { archiveCauses, type UnfinishedRange } from '../../model/groups/share-requests.js';
+import { type Check, isCount, isRecord, isText, listOf, optional, shape } from '../../rpc/peer/json.js';
 import { isDeliveredRanges } from './share-calls.js';
 
 interface Checks {

@@ -1,8 +1,8 @@
-import { stackOfContained } from '../../model/assert.js';
+import { stackOfContained } from '@millrace/common/assert';
 import type { ClusterNode } from '../../model/cluster.js';
 import type { ClusterWatch } from '../../model/ports.js';
-import { dialPeer } from '../../peer/dial.js';
-import type { PeerSocket, PeerTls } from '../../peer/transport.js';
+import { dialPeer } from '../../rpc/peer/dial.js';
+import type { PeerSocket, PeerTls } from '../../rpc/peer/transport.js';
 import type { CallLimits } from '../call-queue.js';
 import type { Deadlines } from '../deadlines.js';
 import { ShardCalls } from '../shard-calls.js';

@@ -12,11 +12,11 @@
 //
 // The gateway stays within the window, so the leader never has to stop reading. Unknown header fields are ignored.
 
-import { errors, type Failure } from '../../model/errors.js';
-import { isTopicId, type TopicId } from '../../model/ids.js';
-import type { Offset } from '../../model/offset.js';
+import { errors, type Failure } from '@millrace/protocol/errors';
+import { isTopicId, type TopicId } from '@millrace/protocol/ids';
+import type { Offset } from '@millrace/protocol/offset';
 import type { Batches, Isolation, ReadResult, Tail, TransactionContext } from '../../model/ports.js';
-import { isCount, isRecord, isText } from '../../peer/json.js';
+import { isCount, isRecord, isText } from '../../rpc/peer/json.js';
 import type { RemoteTransactionCall } from '../remote-calls.js';
 import { isGroupCall, isGroupResult } from './group-calls.js';
 import { isShareCall, isShareResult } from './share-calls.js';

@@ -1,4 +1,4 @@
-import type { Offset } from '../../model/offset.js';
+import type { Offset } from '@millrace/protocol/offset';
 import type {
   Acks,
   AppendContext,
@@ -16,7 +16,7 @@ import type {
   SubmitStatus,
   Tail,
 } from '../../model/ports.js';
-import { failed, ok, type Result } from '../../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { Deadlines } from '../deadlines.js';
 import { offsetsOf } from '../isolation.js';
 import type { EpochEnd } from '../operations/end-of-epoch.js';

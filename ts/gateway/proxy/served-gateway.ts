@@ -1,7 +1,7 @@
 import type { Failure, ReadResult, ShardPort, SubmitStatus } from '../../model/ports.js';
-import { failed, type Result } from '../../model/result.js';
-import type { FetchedShare, ShareCall, ShareHost } from '../../model/share-records.js';
-import type { PeerSocket } from '../../peer/transport.js';
+import { failed, type Result } from '@millrace/common/result';
+import type { FetchedShare, ShareCall, ShareHost } from '../../model/groups/share-records.js';
+import type { PeerSocket } from '../../rpc/peer/transport.js';
 import type { LeaderWaits } from '../leader-waits.js';
 import type { GroupOffsets } from '../operations/group-offsets.js';
 import type { GroupRouting } from '../operations/group-routing.js';

@@ -1,5 +1,5 @@
 import type { Failure, PartitionOffsets, ReadResult, Tail } from '../../model/ports.js';
-import type { Result } from '../../model/result.js';
+import type { Result } from '@millrace/common/result';
 import { hasAdvanced, offsetsOf } from '../isolation.js';
 import type { RoutedPartition } from '../routing.js';
 import type { TailFollower, Tails } from '../tails.js';

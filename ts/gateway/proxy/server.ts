@@ -1,4 +1,4 @@
-import type { PeerSocket } from '../../peer/transport.js';
+import type { PeerSocket } from '../../rpc/peer/transport.js';
 import type { Deadlines } from '../deadlines.js';
 import { LeaderWaits } from '../leader-waits.js';
 import { type ProxySettings, windowOf } from './budgets.js';

@@ -1,9 +1,9 @@
 // Checks the calls of a proxy connection that go to share partitions, and their results. The batches of an acquisition follow
 // the header, which has their sizes in their place.
 
-import type { Failure } from '../../model/errors.js';
-import { isTopicId } from '../../model/ids.js';
-import { ok, type Result } from '../../model/result.js';
+import type { Failure } from '@millrace/protocol/errors';
+import { isTopicId } from '@millrace/protocol/ids';
+import { ok, type Result } from '@millrace/common/result';
 import {
   type Acknowledgement,
   acknowledgeTypes,
@@ -13,8 +13,8 @@ import {
   type SharedPartition,
   type ShareMember,
   shareLimits,
-} from '../../model/share-records.js';
-import { type Check, isCount, isRecord, isText, listOf, shape } from '../../peer/json.js';
+} from '../../model/groups/share-records.js';
+import { type Check, isCount, isRecord, isText, listOf, shape } from '../../rpc/peer/json.js';
 import { acknowledgementsProblem, memberProblem } from '../share/checks.js';
 
 interface FetchedHeader extends SharedPartition {

@@ -1,8 +1,8 @@
 // Checks the transaction calls of a proxy connection, and their results.
 
-import { isTopicId } from '../../model/ids.js';
+import { isTopicId } from '@millrace/protocol/ids';
 import { type TransactionOperation, transactionStates } from '../../model/transactions.js';
-import { type Check, isCount, isRecord, isText, listOf, optional, shape } from '../../peer/json.js';
+import { type Check, isCount, isRecord, isText, listOf, optional, shape } from '../../rpc/peer/json.js';
 import type { RemoteTransactionCall } from '../remote-calls.js';
 
 const isNumber: Check = (value) => Number.isFinite(value);

@@ -1,6 +1,6 @@
-import type { Failure } from '../../model/errors.js';
-import { failed } from '../../model/result.js';
-import type { ShareMember } from '../../model/share-records.js';
+import type { Failure } from '@millrace/protocol/errors';
+import { failed } from '@millrace/common/result';
+import type { ShareMember } from '../../model/groups/share-records.js';
 import type { Members } from '../members/members.js';
 import {
   type AcquireRequest,

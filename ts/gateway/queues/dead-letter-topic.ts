@@ -1,8 +1,8 @@
-import { errorRow, type Failure } from '../../model/errors.js';
-import type { ClientTransport } from '../../model/listeners.js';
-import type { Result } from '../../model/result.js';
-import { type Action, actions, toSetGroupConfigs } from '../../model/security/actions.js';
-import { topicNameError } from '../../model/topic-name.js';
+import { errorRow, type Failure } from '@millrace/protocol/errors';
+import type { ClientTransport } from '../../model/config/listeners.js';
+import type { Result } from '@millrace/common/result';
+import { type Action, actions, toSetGroupConfigs } from '@millrace/protocol/security/actions';
+import { topicNameError } from '@millrace/protocol/topic-name';
 import type { Access } from '../authorization/access.js';
 import { auditedCommands } from '../authorization/audited-commands.js';
 import type { Operations } from '../operations/operations.js';

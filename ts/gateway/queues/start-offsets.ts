@@ -1,7 +1,7 @@
-import type { Failure } from '../../model/errors.js';
-import type { NamedPartitions } from '../../model/group-members.js';
-import type { Result } from '../../model/result.js';
-import type { SharedPartition } from '../../model/share-records.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { NamedPartitions } from '../../model/groups/group-members.js';
+import type { Result } from '@millrace/common/result';
+import type { SharedPartition } from '../../model/groups/share-records.js';
 import { groupFailure } from '../operations/group-failures.js';
 import { partitionsPerRequestMax } from '../operations/groups.js';
 import { type ListedOffsets, listOffsets } from '../operations/list-offsets.js';

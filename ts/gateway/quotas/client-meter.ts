@@ -1,4 +1,4 @@
-import type { QuotaName } from '../../model/security/quotas.js';
+import type { QuotaName } from '@millrace/protocol/security/quotas';
 import type { TokenBucket } from './token-bucket.js';
 
 export const rateQuotas = ['producer_byte_rate', 'consumer_byte_rate', 'request_percentage'] as const;

@@ -1,5 +1,5 @@
-import type { Failure } from '../../model/errors.js';
-import type { Principal } from '../../model/security/principal.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Principal } from '@millrace/protocol/security/principal';
 import type { ByteQuota, ClientMeter } from './client-meter.js';
 import { type ClientLimits, noLimits, type QuotaEnforcer } from './quota-enforcer.js';
 

@@ -1,6 +1,6 @@
 import type { Clock } from '../../model/ports.js';
-import { networkOf } from '../../model/security/host.js';
-import { anonymousName, type Principal } from '../../model/security/principal.js';
+import { networkOf } from '@millrace/protocol/security/host';
+import { anonymousName, type Principal } from '@millrace/protocol/security/principal';
 import {
   type AppliedQuota,
   type AppliedQuotas,
@@ -8,9 +8,9 @@ import {
   type QuotaName,
   quotasOfAddress,
   quotasOfClient,
-} from '../../model/security/quotas.js';
+} from '@millrace/protocol/security/quotas';
 import type { SecurityView } from '../../model/security/tables.js';
-import { createSharedTable, SharedTable, type SharedTableMemory } from '../../ring/shared-table.js';
+import { createSharedTable, SharedTable, type SharedTableMemory } from '../../rpc/ring/shared-table.js';
 import { ClientMeter, type QuotaCounts, rateQuotas } from './client-meter.js';
 import { TokenBucket } from './token-bucket.js';
 

@@ -1,5 +1,5 @@
 import type { Clock } from '../../model/ports.js';
-import type { SharedTable, TableKey } from '../../ring/shared-table.js';
+import type { SharedTable, TableKey } from '../../rpc/ring/shared-table.js';
 
 export interface BucketShape {
   readonly perSecond: number;

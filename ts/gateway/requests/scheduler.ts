@@ -3,20 +3,20 @@
 // Work is counted in elements: one for each item of a list, and one for every 256 bytes that are not records.
 //
 // 1. Requests get about 1 ms of each turn of the event loop. The others wait, and their senders take turns. A long loop over a
-//    request's items or a response's rows continues in a later turn (ts/model/stepwise.ts), after about 0.25 ms.
+//    request's items or a response's rows continues in a later turn (packages/common/src/stepwise.ts), after about 0.25 ms.
 // 2. Some steps, such as decoding and garbage collection, cannot be split. They take time in proportion to the elements, so the
 //    elements are limited. Each request may have 1,000, plus 8 for each partition that its client may describe. Further elements are
 //    charged to the sender's `quota.request.element.rate`, and one request may use 20 s of that quota.
 // 3. Decoding stops at that limit, or at `request.elements.max` if that is lower, and the request is rejected.
 // 4. A small request can concern thousands of partitions. A sender runs one such operation at a time, with a pause after each.
 
-import { StorageFault } from '../../model/assert.js';
+import { StorageFault } from '@millrace/common/assert';
 import type { Clock, ClusterWatch, DebugLog } from '../../model/ports.js';
-import { actions } from '../../model/security/actions.js';
+import { actions } from '@millrace/protocol/security/actions';
 import type { Authorizer } from '../../model/security/authorizer.js';
-import { networkOf } from '../../model/security/host.js';
-import { anonymousName, type Principal } from '../../model/security/principal.js';
-import { createSharedTable, SharedTable, type SharedTableMemory } from '../../ring/shared-table.js';
+import { networkOf } from '@millrace/protocol/security/host';
+import { anonymousName, type Principal } from '@millrace/protocol/security/principal';
+import { createSharedTable, SharedTable, type SharedTableMemory } from '../../rpc/ring/shared-table.js';
 import { SerialTasks } from '../operations/serial-tasks.js';
 import { TokenBucket } from '../quotas/token-bucket.js';
 

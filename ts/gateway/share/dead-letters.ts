@@ -1,14 +1,14 @@
 // Dead-letter topics of share groups. The rules for the topic and the format of a dead letter are those of Kafka 4.4 (KIP-1191).
 
-import type { GroupConfig } from '../../model/group-config.js';
-import type { Offset } from '../../model/offset.js';
+import type { GroupConfig } from '../../model/config/group-config.js';
+import type { Offset } from '@millrace/protocol/offset';
 import type { ClusterCommands, ClusterView, Failure, PartitionDescription, SystemClock, TopicRoute } from '../../model/ports.js';
-import { failed, ok, type Result } from '../../model/result.js';
-import type { ArchiveCause } from '../../model/share-requests.js';
-import { effectiveConfig } from '../../model/topic-config.js';
-import { BatchPlan, batchOf, type NewRecord } from '../../wire/records/build.js';
-import { recordAt } from '../../wire/records/iterate.js';
-import { layout } from '../../wire/records/layout.js';
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { ArchiveCause } from '../../model/groups/share-requests.js';
+import { effectiveConfig } from '@millrace/protocol/topic-config';
+import { BatchPlan, batchOf, type NewRecord } from '@millrace/protocol/records/build';
+import { recordAt } from '@millrace/protocol/records/iterate';
+import { layout } from '@millrace/protocol/records/layout';
 import type { Produce, ProduceResult } from '../operations/produce.js';
 import { SerialTasks } from '../operations/serial-tasks.js';
 import type { RoutedPartition, Routing } from '../routing.js';

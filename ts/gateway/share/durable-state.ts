@@ -1,9 +1,9 @@
-import type { GroupConfig } from '../../model/group-config.js';
-import type { GroupRejection } from '../../model/group-requests.js';
-import type { Offset } from '../../model/offset.js';
+import type { GroupConfig } from '../../model/config/group-config.js';
+import type { GroupRejection } from '../../model/groups/group-requests.js';
+import type { Offset } from '@millrace/protocol/offset';
 import type { Clock, Failure, PartitionDescription } from '../../model/ports.js';
-import { failed, ok, type Result } from '../../model/result.js';
-import type { SharePartitionKey, ShareState } from '../../model/share-requests.js';
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { SharePartitionKey, ShareState } from '../../model/groups/share-requests.js';
 import type { GroupRouting } from '../operations/group-routing.js';
 import { findCommonOffset, findStartWithin, type Start } from '../operations/start.js';
 import type { RoutedPartition } from '../routing.js';

@@ -1,8 +1,8 @@
-import type { Offset } from '../../model/offset.js';
+import type { Offset } from '@millrace/protocol/offset';
 import type { CopyInto, Failure, Isolation, PartitionDescription, ReadResult } from '../../model/ports.js';
-import { failed, ok, type Result } from '../../model/result.js';
-import type { AcquiredRecords, DeliveredRange } from '../../model/share-records.js';
-import { BatchHeader } from '../../wire/records/header.js';
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { AcquiredRecords, DeliveredRange } from '../../model/groups/share-records.js';
+import { BatchHeader } from '@millrace/protocol/records/header';
 import { visibleEndOf } from '../isolation.js';
 import { withoutAborted } from '../operations/aborted-batches.js';
 import type { RoutedPartition } from '../routing.js';

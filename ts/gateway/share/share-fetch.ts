@@ -1,8 +1,8 @@
-import type { ErrorName } from '../../model/errors.js';
+import type { ErrorName } from '@millrace/protocol/errors';
 import type { Clock, Failure } from '../../model/ports.js';
-import { failed, type Result } from '../../model/result.js';
-import type { FetchedShare, ShareCall, SharedPartition, ShareFetchRequest, ShareHost } from '../../model/share-records.js';
-import { partitionKeyOf } from '../../model/share-records.js';
+import { failed, type Result } from '@millrace/common/result';
+import type { FetchedShare, ShareCall, SharedPartition, ShareFetchRequest, ShareHost } from '../../model/groups/share-records.js';
+import { partitionKeyOf } from '../../model/groups/share-records.js';
 import type { Deadlines } from '../deadlines.js';
 import { isLeaderFailure } from '../leader-waits.js';
 import { runningQueue } from '../requests/queue.js';

@@ -1,8 +1,8 @@
-import type { GroupConfig } from '../../model/group-config.js';
-import type { Offset } from '../../model/offset.js';
+import type { GroupConfig } from '../../model/config/group-config.js';
+import type { Offset } from '@millrace/protocol/offset';
 import type { Clock, CopyInto, Failure, PartitionOffsets } from '../../model/ports.js';
-import { failed, ok, type Result } from '../../model/result.js';
-import type { Acknowledgement, AcquiredRecords, AcquireLimits } from '../../model/share-records.js';
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { Acknowledgement, AcquiredRecords, AcquireLimits } from '../../model/groups/share-records.js';
 import type { Deadlines } from '../deadlines.js';
 import { visibleEndOf } from '../isolation.js';
 import type { RoutedPartition } from '../routing.js';

@@ -1,5 +1,5 @@
 import type { DebugLog, Failure } from '../../model/ports.js';
-import { failed, ok, type Result } from '../../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import {
   countOf,
   type FetchedShare,
@@ -10,8 +10,8 @@ import {
   type ShareHost,
   type ShareMember,
   shareLimits,
-} from '../../model/share-records.js';
-import { isEndOfStep, runToEnd, type Stepwise } from '../../model/stepwise.js';
+} from '../../model/groups/share-records.js';
+import { isEndOfStep, runToEnd, type Stepwise } from '@millrace/common/stepwise';
 import { SerialTasks } from '../operations/serial-tasks.js';
 import { type RequestQueue, runInSteps, runningQueue } from '../requests/queue.js';
 import type { RoutedPartition, Routing } from '../routing.js';

@@ -1,5 +1,5 @@
 import type { Failure, TopicRoute } from '../../model/ports.js';
-import { failed, type Result } from '../../model/result.js';
+import { failed, type Result } from '@millrace/common/result';
 import {
   type FetchedShare,
   type PartitionAcknowledgements,
@@ -9,7 +9,7 @@ import {
   type ShareHost,
   type ShareMember,
   shareLimits,
-} from '../../model/share-records.js';
+} from '../../model/groups/share-records.js';
 import type { Deadlines } from '../deadlines.js';
 import { type Leaders, remoteShard } from '../leaders.js';
 import { mapBounded } from '../operations/map-bounded.js';

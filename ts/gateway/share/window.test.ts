@@ -1,8 +1,8 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { Offset } from '../../model/offset.js';
-import { type Acknowledgement, acknowledgeTypes, type DeliveredRange } from '../../model/share-records.js';
-import type { ArchiveCause, ShareState } from '../../model/share-requests.js';
+import type { Offset } from '@millrace/protocol/offset';
+import { type Acknowledgement, acknowledgeTypes, type DeliveredRange } from '../../model/groups/share-records.js';
+import type { ArchiveCause, ShareState } from '../../model/groups/share-requests.js';
 import {
   type BatchSpan,
   type Claim,

@@ -1,8 +1,8 @@
-import { assert } from '../../model/assert.js';
-import type { Offset } from '../../model/offset.js';
+import { assert } from '@millrace/common/assert';
+import type { Offset } from '@millrace/protocol/offset';
 import type { Clock } from '../../model/ports.js';
-import { type Acknowledgement, type AcquireLimits, countOf, type DeliveredRange } from '../../model/share-records.js';
-import { type ArchiveCause, remainingDelayMs, type ShareState, type UnfinishedRange } from '../../model/share-requests.js';
+import { type Acknowledgement, type AcquireLimits, countOf, type DeliveredRange } from '../../model/groups/share-records.js';
+import { type ArchiveCause, remainingDelayMs, type ShareState, type UnfinishedRange } from '../../model/groups/share-requests.js';
 
 /**
  * The events that the metrics count. A record at its delivery limit counts as `discarded`, and also as `released` or `expired`.

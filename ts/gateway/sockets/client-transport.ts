@@ -1,7 +1,7 @@
-import type { ClientTransport } from '../../model/listeners.js';
+import type { ClientTransport } from '../../model/config/listeners.js';
 import type { DebugLog } from '../../model/ports.js';
 import type { Net } from '../../native/net.js';
-import { describeCertificate } from '../../wire/certificate.js';
+import { describeCertificate } from '../../security/client-certificate.js';
 
 /**
  * Describes a connection that has just been accepted. Returns `undefined` if it has already closed, or its certificate cannot be

@@ -1,7 +1,7 @@
-import type { ErrorName } from '../../model/errors.js';
-import { offset } from '../../model/offset.js';
+import type { ErrorName } from '@millrace/protocol/errors';
+import { offset } from '@millrace/protocol/offset';
 import type { Failure } from '../../model/ports.js';
-import { failed, ok, type Result } from '../../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { FastPath, FastPathOutcome } from '../../native/fast-path.js';
 import type { RejectionReason } from '../../native/log.js';
 import type { StoredBatch } from '../operations/produce.js';

@@ -1,5 +1,5 @@
 import type { Net } from '../../native/net.js';
-import { MemoryBudget } from '../../ring/memory-budget.js';
+import { MemoryBudget } from '../../rpc/ring/memory-budget.js';
 
 /**
  * Allocates buffers for frames that are too large for the receive pool. Requests are served in FIFO order from a fixed

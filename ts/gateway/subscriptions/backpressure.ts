@@ -1,4 +1,4 @@
-import { assert } from '../../model/assert.js';
+import { assert } from '@millrace/common/assert';
 import type { Clock } from '../../model/ports.js';
 import type { Deadline, Deadlines } from '../deadlines.js';
 import type { Frame } from '../frame.js';

@@ -1,6 +1,6 @@
-import type { Offset } from '../../model/offset.js';
+import type { Offset } from '@millrace/protocol/offset';
 import type { Batches, Failure, Isolation, PartitionOffsets, ReadResult, Tail } from '../../model/ports.js';
-import { ok, type Result } from '../../model/result.js';
+import { ok, type Result } from '@millrace/common/result';
 import type { Frame } from '../frame.js';
 import { hasAdvanced, offsetsOf, visibleEndOf } from '../isolation.js';
 import { remoteShard } from '../leaders.js';

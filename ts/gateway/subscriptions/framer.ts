@@ -1,6 +1,6 @@
-import { topicIdBytes } from '../../model/ids.js';
+import { topicIdBytes } from '@millrace/protocol/ids';
 import type { Batches, PartitionOffsets, TopicRoute } from '../../model/ports.js';
-import { pushFrame } from '../../wire/proto/messages.js';
+import { pushFrame } from '@millrace/protocol/proto/messages';
 import type { Frame } from '../frame.js';
 import type { RoutedPartition } from '../routing.js';
 

@@ -1,14 +1,14 @@
 // Looks up the latest record of one key. A lookup is a short subscription to the latest values of that key, so it shares their
 // memory, and survives a change of leader as a subscription does.
 
-import type { Offset } from '../../model/offset.js';
+import type { Offset } from '@millrace/protocol/offset';
 import type { Batches, Failure } from '../../model/ports.js';
-import { parseFilter, type RecordFilter } from '../../model/record-filter.js';
-import { failed, ok, type Result } from '../../model/result.js';
-import { effectiveConfig } from '../../model/topic-config.js';
-import { BatchHeader, recordsOf } from '../../wire/records/header.js';
-import { absent } from '../../wire/records/scan.js';
-import { type SparseRecord, sparseBatch } from '../../wire/records/sparse.js';
+import { parseFilter, type RecordFilter } from '@millrace/protocol/record-filter';
+import { failed, ok, type Result } from '@millrace/common/result';
+import { effectiveConfig } from '@millrace/protocol/topic-config';
+import { BatchHeader, recordsOf } from '@millrace/protocol/records/header';
+import { absent } from '@millrace/protocol/records/scan';
+import { type SparseRecord, sparseBatch } from '@millrace/protocol/records/sparse';
 import type { Access } from '../authorization/access.js';
 import type { Deadline } from '../deadlines.js';
 import { runningQueue } from '../requests/queue.js';

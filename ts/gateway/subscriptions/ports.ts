@@ -1,5 +1,5 @@
-import type { TopicId } from '../../model/ids.js';
-import type { Offset } from '../../model/offset.js';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { Offset } from '@millrace/protocol/offset';
 import type { Batches, Failure, Isolation, PartitionOffsets } from '../../model/ports.js';
 import type { Deadlines } from '../deadlines.js';
 import type { FollowerReads } from '../follower-reads.js';

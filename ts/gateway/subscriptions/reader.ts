@@ -1,9 +1,9 @@
-import { assert } from '../../model/assert.js';
-import { errorRow } from '../../model/errors.js';
-import type { TopicId } from '../../model/ids.js';
-import type { Offset } from '../../model/offset.js';
+import { assert } from '@millrace/common/assert';
+import { errorRow } from '@millrace/protocol/errors';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { Offset } from '@millrace/protocol/offset';
 import type { Batches, Failure, Isolation, PartitionDescription, PartitionOffsets, TopicRoute } from '../../model/ports.js';
-import { ok, type Result } from '../../model/result.js';
+import { ok, type Result } from '@millrace/common/result';
 import type { CancelHandle } from '../call-queue.js';
 import type { Deadline } from '../deadlines.js';
 import { isAtFollower } from '../follower-reads.js';

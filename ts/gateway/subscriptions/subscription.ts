@@ -1,8 +1,8 @@
-import { retryOf } from '../../model/errors.js';
-import type { TopicId } from '../../model/ids.js';
-import type { Offset } from '../../model/offset.js';
+import { retryOf } from '@millrace/protocol/errors';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { Offset } from '@millrace/protocol/offset';
 import type { Failure, Isolation, PartitionOffsets, TopicRoute } from '../../model/ports.js';
-import { failed, ok, type Result } from '../../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { Deadline } from '../deadlines.js';
 import { isLeaderFailure, leaderWaitMs } from '../leader-waits.js';
 import { mapInSteps } from '../operations/map-bounded.js';

@@ -1,6 +1,6 @@
 import type { Failure, Isolation } from '../../model/ports.js';
-import { matchAll, type RecordFilter } from '../../model/record-filter.js';
-import { failed, type Result } from '../../model/result.js';
+import { matchAll, type RecordFilter } from '@millrace/protocol/record-filter';
+import { failed, type Result } from '@millrace/common/result';
 import type { Deadlines } from '../deadlines.js';
 import { type FollowerReads, isAtFollower } from '../follower-reads.js';
 import type { Frame } from '../frame.js';

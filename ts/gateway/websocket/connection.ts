@@ -1,8 +1,8 @@
-import { isIsolated } from '../../model/cluster-status.js';
-import type { ClientTransport } from '../../model/listeners.js';
+import { isIsolated } from '@millrace/protocol/admin/cluster-status';
+import type { ClientTransport } from '../../model/config/listeners.js';
 import type { Batches, DebugLog, Failure } from '../../model/ports.js';
-import { anonymous, type Principal } from '../../model/security/principal.js';
-import type { ClientMessage, FetchResponse, Hello, ServerMessage } from '../../wire/proto/generated/messages.js';
+import { anonymous, type Principal } from '@millrace/protocol/security/principal';
+import type { ClientMessage, FetchResponse, Hello, ServerMessage } from '@millrace/protocol/proto/generated/messages';
 import {
   type Draft,
   decodeClientMessage,
@@ -10,8 +10,8 @@ import {
   encodeServerMessage,
   fetchReplyFrame,
   longStrings,
-} from '../../wire/proto/messages.js';
-import { closeCodes } from '../../wire/websocket/frames.js';
+} from '@millrace/protocol/proto/messages';
+import { closeCodes } from './frames.js';
 import { Access } from '../authorization/access.js';
 import { clientName } from '../client-name.js';
 import { type Frame, frameOf } from '../frame.js';

@@ -1,9 +1,9 @@
 import { hash } from 'node:crypto';
-import type { Failure } from '../../model/errors.js';
-import type { ClientTransport } from '../../model/listeners.js';
-import { anonymous, hasSameLimits, isKeyLimited } from '../../model/security/principal.js';
-import type { Identity, Credentials as WireCredentials } from '../../wire/proto/generated/messages.js';
-import type { Draft } from '../../wire/proto/messages.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { ClientTransport } from '../../model/config/listeners.js';
+import { anonymous, hasSameLimits, isKeyLimited } from '@millrace/protocol/security/principal';
+import type { Identity, Credentials as WireCredentials } from '@millrace/protocol/proto/generated/messages';
+import type { Draft } from '@millrace/protocol/proto/messages';
 import {
   type Caller,
   type CallerResult,

@@ -2,7 +2,7 @@
 // code and reason that precede the closing of the port.
 
 import type { MessagePort } from 'node:worker_threads';
-import { inProcessTransport } from '../../model/listeners.js';
+import { inProcessTransport } from '../../model/config/listeners.js';
 import type { CopyInto } from '../../model/ports.js';
 import { type Frame, frameOf } from '../frame.js';
 import type { Socket } from './connection.js';

@@ -1,5 +1,5 @@
-import { concatBytes } from '../../wire/concat.js';
-import { closeCodes, opcodes, readClose } from '../../wire/websocket/frames.js';
+import { concatBytes } from '@millrace/common/concat';
+import { closeCodes, opcodes, readClose } from './frames.js';
 
 // Assembles a connection's WebSocket frames into messages and control actions (RFC 6455, sections 5.4 and 5.5). Does no I/O.
 // Native code has already validated each individual frame.

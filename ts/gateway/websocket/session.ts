@@ -1,6 +1,6 @@
-import { type ErrorName, errors } from '../../model/errors.js';
+import { type ErrorName, errors } from '@millrace/protocol/errors';
 import type { Failure } from '../../model/ports.js';
-import type { ClientMessage } from '../../wire/proto/generated/messages.js';
+import type { ClientMessage } from '@millrace/protocol/proto/generated/messages';
 
 // The protocol state machine of one WebSocket connection. It tracks which messages are allowed next and which requests are
 // in flight. It does no I/O: each event returns a verdict, which the connection carries out.

@@ -1,6 +1,6 @@
-import type { Failure } from '../../model/errors.js';
+import type { Failure } from '@millrace/protocol/errors';
 import type { Clock } from '../../model/ports.js';
-import { isStepwise, runToEnd, type Stepwise } from '../../model/stepwise.js';
+import { isStepwise, runToEnd, type Stepwise } from '@millrace/common/stepwise';
 import type { ByteQuota, QuotaCounts, Throttle } from '../quotas/client-meter.js';
 import type { ConnectionQuota } from '../quotas/connection-quota.js';
 import { runInSteps, watchRequest } from '../requests/queue.js';

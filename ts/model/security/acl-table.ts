@@ -10,8 +10,8 @@ import {
   permissions,
   resourceTypes,
   wildcard,
-} from './acl.js';
-import { canonicalHost } from './host.js';
+} from '@millrace/protocol/security/acl';
+import { canonicalHost } from '@millrace/protocol/security/host';
 
 /** Every thread of every node holds all ACLs, and the cluster thread tests each of them against each filter of a deletion. */
 export const aclLimits = {

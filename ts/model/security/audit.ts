@@ -1,5 +1,5 @@
-import type { Action } from './actions.js';
-import type { Principal } from './principal.js';
+import type { Action } from '@millrace/protocol/security/actions';
+import type { Principal } from '@millrace/protocol/security/principal';
 
 /** The origin of a request. */
 export interface Requester {

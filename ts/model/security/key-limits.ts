@@ -1,8 +1,8 @@
 // The record keys that the scope of a token allows.
 
-import { byteString, type KeySet, keySetOf, parseKeySet } from '../record-filter.js';
-import { coversName, impliesOperation } from './acl.js';
-import { isKeyLimited, type ScopeEntry } from './principal.js';
+import { byteString, type KeySet, keySetOf, parseKeySet } from '@millrace/protocol/record-filter';
+import { coversName, impliesOperation } from '@millrace/protocol/security/acl';
+import { isKeyLimited, type ScopeEntry } from '@millrace/protocol/security/principal';
 
 /** All of a scope's keys must fit in one filter, because a subscription that names no keys gets them as its filter. */
 export function keyLimitsProblem(scope: readonly ScopeEntry[]): string | undefined {

@@ -1,8 +1,8 @@
-import type { Failure } from '../errors.js';
-import type { ClientCertificate } from '../listeners.js';
-import type { Result } from '../result.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { ClientCertificate } from '../config/listeners.js';
+import type { Result } from '@millrace/common/result';
 import type { Requester } from './audit.js';
-import type { Principal, ScopeEntry } from './principal.js';
+import type { Principal, ScopeEntry } from '@millrace/protocol/security/principal';
 import type { ScramMechanism } from './users.js';
 
 /** `password` is SASL PLAIN or its equivalent in another protocol, and `token` is a JWT, as in SASL OAUTHBEARER. */

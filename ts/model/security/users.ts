@@ -6,7 +6,7 @@
 //             voucher-key          the key that signs the vouchers of Connect workers and the producer IDs of key-limited tokens, in base64
 //             initial-user:ID      the name of an initial user that has been stored once
 
-import type { Failure } from '../errors.js';
+import type { Failure } from '@millrace/protocol/errors';
 import type { SecurityTables } from './tables.js';
 
 /** A mechanism's index plus one is its code in the Kafka protocol. */

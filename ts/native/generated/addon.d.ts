@@ -45,7 +45,7 @@ export interface Addon {
   describeLogCodes(): string
   /** Returns both code lists as JSON, so that tests can compare them with those in ts/native. */
   describeNetCodes(): string
-  /** Returns every layout constant by name as JSON, so that tests can compare them with ts/ring/layout.ts. */
+  /** Returns every layout constant by name as JSON, so that tests can compare them with ts/rpc/ring/layout.ts. */
   describeRingLayout(): string
   /** Closes the connections that wait to be accepted on these ports and, with `includes_accepted`, shuts down all others. */
   disconnectClients(ports: ReadonlyArray<number>, includesAccepted: boolean): void
@@ -892,7 +892,7 @@ export interface CleaningPlan {
   readonly dirtySize: number
 }
 
-/** See `CompactionSettings` in ts/model/topic-settings.ts. */
+/** See `CompactionSettings` in ts/model/config/topic-settings.ts. */
 export interface CompactionConfig {
   readonly lagMinMs: number
   readonly lagMaxMs: number

@@ -1,9 +1,9 @@
-import { assert } from '../../model/assert.js';
+import { assert } from '@millrace/common/assert';
 import { expiryTimeOf } from '../../model/clocks.js';
 import type { Clock, Failure } from '../../model/ports.js';
-import { failed, ok, type Result } from '../../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { Leadership, LocalLogs, RemoteStatus, StableBatches } from '../../model/tiering.js';
-import { concatBytes } from '../../wire/concat.js';
+import { concatBytes } from '@millrace/common/concat';
 import { failureOfStore } from '../failures.js';
 import type { Operations } from '../operations.js';
 import type { Partition } from '../partition.js';

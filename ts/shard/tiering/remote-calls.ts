@@ -1,9 +1,9 @@
 import { expiryTimeOf } from '../../model/clocks.js';
 import type { Clock, Failure, FoundOffset } from '../../model/ports.js';
-import { failed, ok, type Result } from '../../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import { type RemoteLogs, type RemoteRange, type RemoteRead, remoteReadPending } from '../../model/tiering.js';
 import type { LogStore } from '../../native/log.js';
-import { ReplyBufferPool } from '../../ring/link/reply-buffer-pool.js';
+import { ReplyBufferPool } from '../../rpc/ring/link/reply-buffer-pool.js';
 import type { Partition } from '../partition.js';
 
 type Done<T> = (result: Result<T, Failure>) => void;

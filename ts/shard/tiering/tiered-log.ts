@@ -1,5 +1,5 @@
 import type { Leadership, LocalLog, RemoteStatus } from '../../model/tiering.js';
-import type { RetentionLimits, TieringSettings } from '../../model/topic-settings.js';
+import type { RetentionLimits, TieringSettings } from '../../model/config/topic-settings.js';
 import type { EpochEnd, LogStore } from '../../native/log.js';
 
 /** What a shard knows about a replica of a tiered partition. */
@@ -26,7 +26,7 @@ export class TieredLog {
     this.#store.tiering.setRemoteStart(this.#handle, remote.start);
   }
 
-  /** The words are those of a description (ts/ring/link/layout.ts). An earlier leader may have advanced the log start. */
+  /** The words are those of a description (ts/rpc/ring/link/layout.ts). An earlier leader may have advanced the log start. */
   describe(leaderEpoch: number): { readonly isLogStartKnown: boolean; readonly words: readonly number[] } {
     const { localStart } = this;
     const { end = 0, size = 0, lagSize = 0 } = this.#remote ?? {};

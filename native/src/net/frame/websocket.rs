@@ -3,7 +3,7 @@
 //! ```text
 //!   fin, 3 reserved bits, opcode | mask bit, size | 2- or 8-byte size if size is 126 or 127 | 4-byte masking key | payload
 //! ```
-//! This module validates each frame on its own. TypeScript validates their order (ts/wire/websocket).
+//! This module validates each frame on its own. TypeScript validates their order (ts/gateway/websocket).
 
 use super::{FrameError, FrameScan, FrameSize};
 
@@ -56,7 +56,7 @@ pub(super) fn scan(bytes: &[u8], size_max: u32) -> FrameScan {
     }
 }
 
-/// Appends the server-side header of an unfragmented binary message. Must match ts/wire/websocket.
+/// Appends the server-side header of an unfragmented binary message. Must match ts/gateway/websocket.
 pub fn write_header(size: usize, frame: &mut Vec<u8>) {
     frame.push(FINAL | BINARY);
     let sized = (size as u64).to_be_bytes();

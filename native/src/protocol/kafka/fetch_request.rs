@@ -1,4 +1,4 @@
-//! Decodes and encodes Fetch requests, versions 4 to 18. `ts/wire/kafka/schema/01-fetch.ts` explains each version.
+//! Decodes and encodes Fetch requests, versions 4 to 18. `packages/protocol/src/kafka/schema/01-fetch.ts` explains each version.
 //!
 //! ```text
 //!   ..14 replica i32 · max wait i32 · min bytes i32 · max bytes i32 · isolation i8 · 7+ session i32 · 7+ session epoch i32

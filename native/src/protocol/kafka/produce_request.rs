@@ -1,4 +1,4 @@
-//! Decodes Produce requests, versions 3 to 13. `ts/wire/kafka/schema/00-produce.ts` explains each version.
+//! Decodes Produce requests, versions 3 to 13. `packages/protocol/src/kafka/schema/00-produce.ts` explains each version.
 //!
 //! ```text
 //!   transactional id · acks i16 · timeout i32 · topics: name or id · partitions: index i32 · records

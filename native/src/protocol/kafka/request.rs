@@ -8,7 +8,7 @@
 use super::reader::Reader;
 use std::ops::RangeInclusive;
 
-/// A Kafka API's key and supported versions, matching its definition in `ts/wire/kafka/schema`.
+/// A Kafka API's key and supported versions, matching its definition in `packages/protocol/src/kafka/schema`.
 pub struct Api {
     pub key: i16,
     pub versions: RangeInclusive<i16>,

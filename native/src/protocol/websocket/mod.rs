@@ -5,7 +5,7 @@
 //!   message ─► produce_message.rs ─► batches to append ─► replies.rs ─► frame
 //!                                    batches to push ───► replies.rs ─► frame prefix that precedes them
 //! ```
-//! `ts/wire/proto` is the complete codec and the reference. Any message accepted here decodes to the same values there, and
+//! `packages/protocol/src/proto` is the complete codec and the reference. Any message accepted here decodes to the same values there, and
 //! the encoded output is byte-identical. A malformed or unusual message is declined and goes to the TypeScript codec.
 
 mod fields;

@@ -1,4 +1,4 @@
-//! The store's API for tiered storage. The store keeps only the local log; ts/backup/tier decides when its start advances.
+//! The store's API for tiered storage. The store keeps only the local log; ts/services/tiering decides when its start advances.
 
 use super::Store;
 use crate::storage::log::config::LogConfig;

@@ -1,4 +1,4 @@
-/** @type {typeof import('../../../../ts/sdk/node/index.js')} */
+/** @type {typeof import('@millrace/client')} */
 const { connect } = await import(new URL('../../../../dist/sdk/node/index.js', import.meta.url).href);
 
 /** @typedef {{ partition: number, offset: number, value: Uint8Array | null }} Taken */

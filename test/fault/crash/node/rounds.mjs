@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { startNode } from '../../../support/node-process.mjs';
 import { ResumingConsumer } from './resuming.mjs';
 
-/** @type {typeof import('../../../../ts/sdk/node/index.js')} */
+/** @type {typeof import('@millrace/client')} */
 const { connect } = await import(new URL('../../../../dist/sdk/node/index.js', import.meta.url).href);
 
 /** @typedef {Awaited<ReturnType<typeof connect>>} Client */

@@ -7,7 +7,7 @@ import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { afterEach, expect, test, vi } from 'vitest';
-import { type Client, text } from '../../../../ts/sdk/node/index.js';
+import { type Client, text } from '@millrace/client';
 import { removeDirectoriesAfterwards } from '../../../support/directory.js';
 import { killAll, type RunningNode } from '../../../support/node-process.mjs';
 import { initSecureCluster } from '../../../support/security/init.js';

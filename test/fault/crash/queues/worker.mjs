@@ -4,7 +4,7 @@
 import { writeSync } from 'node:fs';
 import { loadBuilt } from '../../../support/built.mjs';
 
-/** @type {typeof import('../../../../ts/sdk/node/index.js')} */
+/** @type {typeof import('@millrace/client')} */
 const { connect, text } = await loadBuilt('sdk/node/index.js');
 
 const { gateways, ...login } = JSON.parse(process.argv[2] ?? '');

@@ -5,11 +5,11 @@ import { createInterface } from 'node:readline';
 import { setTimeout } from 'node:timers/promises';
 import { loadBuilt } from '../../../support/built.mjs';
 
-/** @type {typeof import('../../../../ts/streams/index.js')} */
+/** @type {typeof import('@millrace/streams')} */
 const { serdes, start, Topology, tumbling } = await loadBuilt('streams/index.js');
 
 const print = (/** @type {object} */ line) => console.log(JSON.stringify(line));
-/** @type {import('../../../../ts/streams/index.js').Serde<{ id: number, page: string, amount: number }>} */
+/** @type {import('@millrace/streams').Serde<{ id: number, page: string, amount: number }>} */
 const value = serdes.json();
 
 const topology = new Topology();

@@ -4,8 +4,8 @@ import { rmSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
-import { json, text } from '../../../../ts/sdk/node/index.js';
-import { type ApplicationStatus, serdes } from '../../../../ts/streams/index.js';
+import { json, text } from '@millrace/client';
+import { type ApplicationStatus, serdes } from '@millrace/streams';
 import { removeDirectoriesAfterwards } from '../../../support/directory.js';
 import { StreamsFixture } from '../../../support/streams.js';
 

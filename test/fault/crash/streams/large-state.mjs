@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { loadBuilt } from '../../../support/built.mjs';
 
-/** @type {typeof import('../../../../ts/streams/index.js')} */
+/** @type {typeof import('@millrace/streams')} */
 const { serdes, start, Topology } = await loadBuilt('streams/index.js');
 
 // Each value is the size of a text to store for its key. The output is the key's count, or -1 if the stored text was wrong.

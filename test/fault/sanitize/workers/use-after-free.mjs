@@ -9,7 +9,7 @@ const { loadAddon } = await import(new URL('native/load.js', dist).href);
 const { DataDirectory } = await import(new URL('native/log.js', dist).href);
 /** @type {typeof import('../../../../ts/native/ring.js')} */
 const { initialiseRing } = await import(new URL('native/ring.js', dist).href);
-/** @type {typeof import('../../../../ts/ring/memory.js')} */
+/** @type {typeof import('../../../../ts/rpc/ring/memory.js')} */
 const { allocateRing, ringBytes } = await import(new URL('ring/memory.js', dist).href);
 
 const clock = { monotonicMs: () => performance.now(), wallMs: () => Date.now() };

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { groupDefaults } from '../../../../ts/coordinator/group/settings.js';
+import { groupDefaults } from '../../../../ts/coordinator/groups/machine/settings.js';
 import { flushMicrotasks, Harness, loadedHarness, offsetIn } from './harness.js';
 import { toPlainState } from './memory-log.js';
 import { errorOf, expectOk } from './scenario.js';

@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest';
-import { Targets } from '../../../../ts/coordinator/assignors/targets.js';
-import { coordinatorDefaults } from '../../../../ts/coordinator/settings.js';
-import type { ConsumerHeartbeat } from '../../../../ts/model/group-members.js';
+import { Targets } from '../../../../ts/coordinator/groups/assignors/targets.js';
+import { coordinatorDefaults } from '../../../../ts/coordinator/groups/settings.js';
+import type { ConsumerHeartbeat } from '../../../../ts/model/groups/group-members.js';
 import { flushMicrotasks, type Harness, loadedHarness } from './harness.js';
 import { encodeSubscription } from './model-classic.js';
 import { errorOf, expectOk } from './scenario.js';

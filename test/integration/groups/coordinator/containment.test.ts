@@ -1,8 +1,8 @@
 // What a hostile client can make a group coordinator do: throw, write and keep.
 
 import { describe, expect, test } from 'vitest';
-import { groupDefaults } from '../../../../ts/coordinator/group/settings.js';
-import type { GroupOperation } from '../../../../ts/model/group-requests.js';
+import { groupDefaults } from '../../../../ts/coordinator/groups/machine/settings.js';
+import type { GroupOperation } from '../../../../ts/model/groups/group-requests.js';
 import { flushMicrotasks, type Harness, loadedHarness, offsetIn } from './harness.js';
 import { errorOf, expectOk, type PendingResponse } from './scenario.js';
 

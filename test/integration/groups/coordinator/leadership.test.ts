@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
-import { coordinatorMetrics } from '../../../../ts/coordinator/metrics.js';
-import { coordinatorDefaults } from '../../../../ts/coordinator/settings.js';
-import { ShardGroups } from '../../../../ts/coordinator/shard-groups.js';
-import { createMetricsBuffer } from '../../../../ts/metrics/buffer.js';
-import type { LogRecord } from '../../../../ts/model/group-ports.js';
-import type { GroupOperation, GroupOperations } from '../../../../ts/model/group-requests.js';
-import { runToEnd } from '../../../../ts/model/stepwise.js';
+import { coordinatorMetrics } from '../../../../ts/coordinator/groups/metrics.js';
+import { coordinatorDefaults } from '../../../../ts/coordinator/groups/settings.js';
+import { ShardGroups } from '../../../../ts/coordinator/groups/shard-groups.js';
+import { createMetricsBuffer } from '@millrace/common/metrics/buffer';
+import type { LogRecord } from '../../../../ts/model/groups/group-ports.js';
+import type { GroupOperation, GroupOperations } from '../../../../ts/model/groups/group-requests.js';
+import { runToEnd } from '@millrace/common/stepwise';
 import { FakeGroupCluster } from '../../../support/fake-group-cluster.js';
 import { ManualClock } from '../../../support/gateway/memory-cluster.js';
 import { flushMicrotasks, offsetIn } from './harness.js';

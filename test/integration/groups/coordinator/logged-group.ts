@@ -1,11 +1,11 @@
 import { isDeepStrictEqual } from 'node:util';
-import { type Group, newGroup, nextDeadline, restoreGroup } from '../../../../ts/coordinator/group/group.js';
-import { groupDefaults } from '../../../../ts/coordinator/group/settings.js';
-import { type GroupEvent, step } from '../../../../ts/coordinator/group/step.js';
-import type { Effects } from '../../../../ts/coordinator/group/step-context.js';
-import type { StoredGroup } from '../../../../ts/coordinator/group/stored-group.js';
-import { encodeRecord } from '../../../../ts/coordinator/records/record.js';
-import type { GroupOperation, GroupOperations, GroupRequest, GroupResponse } from '../../../../ts/model/group-requests.js';
+import { type Group, newGroup, nextDeadline, restoreGroup } from '../../../../ts/coordinator/groups/machine/group.js';
+import { groupDefaults } from '../../../../ts/coordinator/groups/machine/settings.js';
+import { type GroupEvent, step } from '../../../../ts/coordinator/groups/machine/step.js';
+import type { Effects } from '../../../../ts/coordinator/groups/machine/step-context.js';
+import type { StoredGroup } from '../../../../ts/coordinator/groups/machine/stored-group.js';
+import { encodeRecord } from '../../../../ts/coordinator/groups/records/record.js';
+import type { GroupOperation, GroupOperations, GroupRequest, GroupResponse } from '../../../../ts/model/groups/group-requests.js';
 import type { TopicView } from '../../../../ts/model/security/authorizer.js';
 import { FakeGroupCluster } from '../../../support/fake-group-cluster.js';
 import { MemoryLog } from './memory-log.js';

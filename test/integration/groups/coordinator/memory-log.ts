@@ -1,9 +1,9 @@
-import { Replay } from '../../../../ts/coordinator/replay.js';
-import type { Failure } from '../../../../ts/model/errors.js';
-import type { CoordinatorLog, LogMarker, LogRecord } from '../../../../ts/model/group-ports.js';
-import { type Offset, offset } from '../../../../ts/model/offset.js';
+import { Replay } from '../../../../ts/coordinator/groups/replay.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { CoordinatorLog, LogMarker, LogRecord } from '../../../../ts/model/groups/group-ports.js';
+import { type Offset, offset } from '@millrace/protocol/offset';
 import type { ProducerIdentity } from '../../../../ts/model/ports.js';
-import { failed, ok, type Result } from '../../../../ts/model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 
 interface Append {
   readonly records: readonly LogRecord[];

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { typeOf } from '../../../../ts/coordinator/group/group.js';
-import type { GroupSettings } from '../../../../ts/coordinator/group/settings.js';
-import { decodeAssignment, encodeAssignment } from '../../../../ts/coordinator/records/consumer-protocol.js';
-import type { JoinRequest } from '../../../../ts/model/group-requests.js';
+import { typeOf } from '../../../../ts/coordinator/groups/machine/group.js';
+import type { GroupSettings } from '../../../../ts/coordinator/groups/machine/settings.js';
+import { decodeAssignment, encodeAssignment } from '../../../../ts/coordinator/groups/records/consumer-protocol.js';
+import type { JoinRequest } from '../../../../ts/model/groups/group-requests.js';
 import { encodeSubscription } from './model-classic.js';
 import { bytes, errorOf, expectOk, type ScenarioMember } from './scenario.js';
 import { ScenarioConsumer, withOrders } from './scenario-consumer.js';

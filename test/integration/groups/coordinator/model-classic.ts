@@ -1,13 +1,13 @@
-import type { Subscription } from '../../../../ts/coordinator/modern/state.js';
+import type { Subscription } from '../../../../ts/coordinator/groups/modern/state.js';
 import {
   type ClassicPartitions,
   decodeAssignment,
   decodeSubscription,
   encodeAssignment,
-} from '../../../../ts/coordinator/records/consumer-protocol.js';
-import { VersionedCodec } from '../../../../ts/coordinator/records/stored.js';
-import type { GroupRejection, JoinResult } from '../../../../ts/model/group-requests.js';
-import { bytes, int32, list, rows, string } from '../../../../ts/wire/kafka/field.js';
+} from '../../../../ts/coordinator/groups/records/consumer-protocol.js';
+import { VersionedCodec } from '../../../../ts/coordinator/groups/records/stored.js';
+import type { GroupRejection, JoinResult } from '../../../../ts/model/groups/group-requests.js';
+import { bytes, int32, list, rows, string } from '@millrace/protocol/kafka/field';
 import type { LoggedGroup } from './logged-group.js';
 import { type Key, keysOf, ModelClient, parseKey, rebalanceTimeoutMs, sessionTimeoutMs } from './model-client.js';
 

@@ -1,5 +1,5 @@
-import type { Subscription } from '../../../../ts/coordinator/modern/state.js';
-import { type HeartbeatResult, type ModernGroupType, memberEpochs } from '../../../../ts/model/group-members.js';
+import type { Subscription } from '../../../../ts/coordinator/groups/modern/state.js';
+import { type HeartbeatResult, type ModernGroupType, memberEpochs } from '../../../../ts/model/groups/group-members.js';
 import type { LoggedGroup } from './logged-group.js';
 import { type Key, keysOf, ModelClient, parseKey, rebalanceTimeoutMs } from './model-client.js';
 

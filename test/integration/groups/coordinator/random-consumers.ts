@@ -1,7 +1,7 @@
-import { toListedGroup } from '../../../../ts/coordinator/group/describe.js';
-import { membersCountOf, typeOf } from '../../../../ts/coordinator/group/group.js';
-import type { Subscription } from '../../../../ts/coordinator/modern/state.js';
-import type { MemberClaim } from '../../../../ts/model/group-requests.js';
+import { toListedGroup } from '../../../../ts/coordinator/groups/machine/describe.js';
+import { membersCountOf, typeOf } from '../../../../ts/coordinator/groups/machine/group.js';
+import type { Subscription } from '../../../../ts/coordinator/groups/modern/state.js';
+import type { MemberClaim } from '../../../../ts/model/groups/group-requests.js';
 import { LoggedGroup } from './logged-group.js';
 import { ModelClassic } from './model-classic.js';
 import { type Key, type ModelClient, parseKey, sessionTimeoutMs } from './model-client.js';

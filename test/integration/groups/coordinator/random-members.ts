@@ -1,7 +1,7 @@
-import { decodeRecord } from '../../../../ts/coordinator/records/record.js';
-import { GroupRuntime } from '../../../../ts/coordinator/runtime.js';
-import { coordinatorDefaults } from '../../../../ts/coordinator/settings.js';
-import type { GroupOperation, GroupOperations, GroupResponse, JoinResult } from '../../../../ts/model/group-requests.js';
+import { decodeRecord } from '../../../../ts/coordinator/groups/records/record.js';
+import { GroupRuntime } from '../../../../ts/coordinator/groups/runtime.js';
+import { coordinatorDefaults } from '../../../../ts/coordinator/groups/settings.js';
+import type { GroupOperation, GroupOperations, GroupResponse, JoinResult } from '../../../../ts/model/groups/group-requests.js';
 import { FakeGroupCluster } from '../../../support/fake-group-cluster.js';
 import { ManualClock } from '../../../support/gateway/memory-cluster.js';
 import { failOnInternalError } from '../../../support/internal-errors.js';

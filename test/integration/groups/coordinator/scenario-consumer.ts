@@ -1,5 +1,5 @@
-import type { GroupSettings } from '../../../../ts/coordinator/group/settings.js';
-import type { ConsumerHeartbeat } from '../../../../ts/model/group-members.js';
+import type { GroupSettings } from '../../../../ts/coordinator/groups/machine/settings.js';
+import type { ConsumerHeartbeat } from '../../../../ts/model/groups/group-members.js';
 import { expectOk, type PendingResponse, Scenario } from './scenario.js';
 
 type Fields = Partial<Omit<ConsumerHeartbeat, 'groupId'>>;

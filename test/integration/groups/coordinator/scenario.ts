@@ -1,9 +1,9 @@
-import { type Group, newGroup, nextDeadline, restoreGroup } from '../../../../ts/coordinator/group/group.js';
-import { type GroupSettings, groupDefaults } from '../../../../ts/coordinator/group/settings.js';
-import { type GroupEvent, step } from '../../../../ts/coordinator/group/step.js';
-import { StoredGroup } from '../../../../ts/coordinator/group/stored-group.js';
-import type { GroupRecord } from '../../../../ts/coordinator/records/record.js';
-import type { GroupError } from '../../../../ts/model/group-errors.js';
+import { type Group, newGroup, nextDeadline, restoreGroup } from '../../../../ts/coordinator/groups/machine/group.js';
+import { type GroupSettings, groupDefaults } from '../../../../ts/coordinator/groups/machine/settings.js';
+import { type GroupEvent, step } from '../../../../ts/coordinator/groups/machine/step.js';
+import { StoredGroup } from '../../../../ts/coordinator/groups/machine/stored-group.js';
+import type { GroupRecord } from '../../../../ts/coordinator/groups/records/record.js';
+import type { GroupError } from '../../../../ts/model/groups/group-errors.js';
 import type {
   GroupOperation,
   GroupOperations,
@@ -11,7 +11,7 @@ import type {
   GroupResponse,
   JoinRequest,
   JoinResult,
-} from '../../../../ts/model/group-requests.js';
+} from '../../../../ts/model/groups/group-requests.js';
 import { FakeGroupCluster } from '../../../support/fake-group-cluster.js';
 
 const groupId = 'g';

@@ -1,10 +1,10 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { groupDefaults } from '../../../../ts/coordinator/group/settings.js';
-import type { GroupOperation, GroupOperations } from '../../../../ts/model/group-requests.js';
-import type { TopicId } from '../../../../ts/model/ids.js';
-import { offset } from '../../../../ts/model/offset.js';
-import type { ShareState } from '../../../../ts/model/share-requests.js';
+import { groupDefaults } from '../../../../ts/coordinator/groups/machine/settings.js';
+import type { GroupOperation, GroupOperations } from '../../../../ts/model/groups/group-requests.js';
+import type { TopicId } from '@millrace/protocol/ids';
+import { offset } from '@millrace/protocol/offset';
+import type { ShareState } from '../../../../ts/model/groups/share-requests.js';
 import { flushMicrotasks, Harness, loadedHarness } from '../coordinator/harness.js';
 
 // The state of share partitions at the coordinator.

@@ -1,4 +1,4 @@
-import type { CoordinatorSettings } from '../../../../ts/coordinator/settings.js';
+import type { CoordinatorSettings } from '../../../../ts/coordinator/groups/settings.js';
 import { Deadlines } from '../../../../ts/gateway/deadlines.js';
 import { MissingTopics } from '../../../../ts/gateway/operations/missing-topics.js';
 import { Routing } from '../../../../ts/gateway/routing.js';
@@ -10,12 +10,12 @@ import { type HostLimits, hostLimitsWithin, SharePartitions } from '../../../../
 import { Shares } from '../../../../ts/gateway/share/shares.js';
 import { Scanner } from '../../../../ts/gateway/subscriptions/filtered/scanner.js';
 import { Tails } from '../../../../ts/gateway/tails.js';
-import { defaultGroupConfig, type GroupConfig } from '../../../../ts/model/group-config.js';
-import type { GroupOperation, GroupOperations } from '../../../../ts/model/group-requests.js';
-import type { TopicId } from '../../../../ts/model/ids.js';
-import type { Offset } from '../../../../ts/model/offset.js';
-import { failed } from '../../../../ts/model/result.js';
-import type { AcknowledgeType, FetchedShare, ShareFetchRequest } from '../../../../ts/model/share-records.js';
+import { defaultGroupConfig, type GroupConfig } from '../../../../ts/model/config/group-config.js';
+import type { GroupOperation, GroupOperations } from '../../../../ts/model/groups/group-requests.js';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { Offset } from '@millrace/protocol/offset';
+import { failed } from '@millrace/common/result';
+import type { AcknowledgeType, FetchedShare, ShareFetchRequest } from '../../../../ts/model/groups/share-records.js';
 import { recordWork } from '../../../../ts/native/codec.js';
 import { localLeaders } from '../../../support/gateway/local-leaders.js';
 import { MemoryCluster } from '../../../support/gateway/memory-cluster.js';

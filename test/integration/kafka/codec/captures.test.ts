@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { apiOf } from '../../../../ts/wire/kafka/apis.js';
-import { encodeRequest, readRequestHeader } from '../../../../ts/wire/kafka/frames.js';
-import { Reader } from '../../../../ts/wire/kafka/reader.js';
+import { apiOf } from '@millrace/protocol/kafka/apis';
+import { encodeRequest, readRequestHeader } from '@millrace/protocol/kafka/frames';
+import { Reader } from '@millrace/protocol/kafka/reader';
 import { toWireBytes } from '../../../support/kafka/messages.js';
 
 // Requests captured from real clients by test/conformance/captures.test.ts.

@@ -1,13 +1,13 @@
 import { existsSync, readFileSync } from 'node:fs';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { Api } from '../../../../ts/wire/kafka/api.js';
-import type { Decoded, Encodable, Fields } from '../../../../ts/wire/kafka/field.js';
-import { encodeRequest, encodeResponse, readRequestHeader } from '../../../../ts/wire/kafka/frames.js';
-import { Reader } from '../../../../ts/wire/kafka/reader.js';
-import { produce } from '../../../../ts/wire/kafka/schema/00-produce.js';
-import { fetch } from '../../../../ts/wire/kafka/schema/01-fetch.js';
-import type { Encoded } from '../../../../ts/wire/kafka/writer.js';
+import type { Api } from '@millrace/protocol/kafka/api';
+import type { Decoded, Encodable, Fields } from '@millrace/protocol/kafka/field';
+import { encodeRequest, encodeResponse, readRequestHeader } from '@millrace/protocol/kafka/frames';
+import { Reader } from '@millrace/protocol/kafka/reader';
+import { produce } from '@millrace/protocol/kafka/schema/00-produce';
+import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';
+import type { Encoded } from '@millrace/protocol/kafka/writer';
 import { toWireBytes, versionsOf } from '../../../support/kafka/messages.js';
 import { randomValue } from '../../../support/kafka/random-values.js';
 

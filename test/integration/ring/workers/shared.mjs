@@ -7,16 +7,16 @@ const built = (/** @type {string} */ path) => import(new URL(path, workerData.di
 export const native = await built('native/wakeup.js');
 /** @type {typeof import('../../../../ts/native/ring.js')} */
 export const nativeRing = await built('native/ring.js');
-/** @type {typeof import('../../../../ts/ring/writer.js')} */
+/** @type {typeof import('../../../../ts/rpc/ring/writer.js')} */
 export const { RingWriter, claimError } = await built('ring/writer.js');
-/** @type {typeof import('../../../../ts/ring/lease.js')} */
+/** @type {typeof import('../../../../ts/rpc/ring/lease.js')} */
 export const { Lease } = await built('ring/lease.js');
-/** @type {typeof import('../../../../ts/ring/wakeup.js')} */
+/** @type {typeof import('../../../../ts/rpc/ring/wakeup.js')} */
 export const { Wakeup } = await built('ring/wakeup.js');
-/** @type {typeof import('../../../../ts/ring/memory.js')} */
+/** @type {typeof import('../../../../ts/rpc/ring/memory.js')} */
 export const { ringBytes } = await built('ring/memory.js');
 
-/** @type {import('../../../../ts/ring/memory.js').RingMemory} */
+/** @type {import('../../../../ts/rpc/ring/memory.js').RingMemory} */
 export const memory = workerData.memory;
 export const producerBell = native.openDoorbell(workerData.producerBell);
 export const consumerBell = native.openDoorbell(workerData.consumerBell);

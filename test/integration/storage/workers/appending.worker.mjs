@@ -11,11 +11,11 @@ const { watchEvent } = await built('native/wakeup.js');
 const { initialiseRing } = await built('native/ring.js');
 /** @type {typeof import('../../../../ts/native/codec.js')} */
 const { crc32c } = await built('native/codec.js');
-/** @type {typeof import('../../../../ts/ring/memory.js')} */
+/** @type {typeof import('../../../../ts/rpc/ring/memory.js')} */
 const { allocateRing, ringBytes } = await built('ring/memory.js');
-/** @type {typeof import('../../../../ts/ring/writer.js')} */
+/** @type {typeof import('../../../../ts/rpc/ring/writer.js')} */
 const { RingWriter } = await built('ring/writer.js');
-/** @type {typeof import('../../../../ts/wire/records/build.js')} */
+/** @type {typeof import('@millrace/protocol/records/build')} */
 const { BatchPlan } = await built('wire/records/build.js');
 
 const { directory, shard, end, topic, index, leaderEpoch } = workerData;

@@ -11,7 +11,7 @@ const { DataDirectory, LogStore } = await import(new URL('native/log.js', dist).
 const { watchEvent } = await import(new URL('native/wakeup.js', dist).href);
 /** @type {typeof import('../../../../ts/native/codec.js')} */
 const { crc32c } = await import(new URL('native/codec.js', dist).href);
-/** @type {typeof import('../../../../ts/wire/records/build.js')} */
+/** @type {typeof import('@millrace/protocol/records/build')} */
 const { BatchPlan } = await import(new URL('wire/records/build.js', dist).href);
 
 const clock = { monotonicMs: () => performance.now(), wallMs: () => Date.now() };
@@ -76,7 +76,7 @@ const endings = {
 };
 endings[how]?.();
 
-/** @template T @param {import('../../../../ts/model/result.js').Result<T, { message: string }>} result @returns {T} */
+/** @template T @param {import('@millrace/common/result').Result<T, { message: string }>} result @returns {T} */
 function must(result) {
   if (!result.ok) throw new Error(result.error.message);
   return result.value;

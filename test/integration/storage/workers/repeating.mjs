@@ -8,7 +8,7 @@ const dist = new URL('../../../../dist/', import.meta.url).href;
 const { DataDirectory, LogStore } = await import(new URL('native/log.js', dist).href);
 /** @type {typeof import('../../../../ts/native/ring.js')} */
 const { initialiseRing } = await import(new URL('native/ring.js', dist).href);
-/** @type {typeof import('../../../../ts/ring/memory.js')} */
+/** @type {typeof import('../../../../ts/rpc/ring/memory.js')} */
 const { allocateRing, ringBytes } = await import(new URL('ring/memory.js', dist).href);
 
 const clock = { monotonicMs: () => performance.now(), wallMs: () => Date.now() };

@@ -1,4 +1,4 @@
-import type { GroupConfigs } from '../../../model/group-config.js';
+import type { GroupConfigs } from '../../../model/config/group-config.js';
 import type { Kind } from './kind.js';
 
 /** Replaces all of a group's configs. Layout: group ID text · count u32 · length-prefixed key and value per config. */

@@ -1,4 +1,4 @@
-import type { NodeConfigs } from '../../../model/node-configs.js';
+import type { NodeConfigs } from '../../../model/config/node-configs.js';
 import type { Kind } from './kind.js';
 
 /** Replaces all of a node's dynamic configs. Layout: node ID u32 · count u32 · length-prefixed key and value per config. */

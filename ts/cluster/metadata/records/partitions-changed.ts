@@ -1,4 +1,4 @@
-import type { TopicId } from '../../../model/ids.js';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { PartitionImage } from '../image.js';
 import type { FieldReader, FieldWriter } from './fields.js';
 import type { Kind } from './kind.js';

@@ -1,5 +1,5 @@
-import type { TopicId } from '../../../model/ids.js';
-import type { Reassignment } from '../../../model/reassignment.js';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { Reassignment } from '@millrace/protocol/admin/reassignment';
 import type { FieldReader } from './fields.js';
 import type { Kind } from './kind.js';
 import {

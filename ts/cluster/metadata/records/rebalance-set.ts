@@ -1,4 +1,4 @@
-import type { RebalanceLimits } from '../../../model/rebalance.js';
+import type { RebalanceLimits } from '@millrace/protocol/admin/rebalance';
 import type { Kind } from './kind.js';
 
 /** Starts a rebalance, changes its limits or ends it. Layout: moves per node u32, which is 0 at the end · throttle u64. */

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { TopicId } from '../../../model/ids.js';
-import { logDefaults } from '../../../model/topic-settings.js';
+import type { TopicId } from '@millrace/protocol/ids';
+import { logDefaults } from '../../../model/config/topic-settings.js';
 import { unplaced } from '../image.js';
 import { FieldReader, FieldWriter } from './fields.js';
 import { decodeRecords, encodeRecords, type MetadataRecord } from './record.js';

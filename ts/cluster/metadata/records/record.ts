@@ -5,7 +5,7 @@
 // (native/src/storage/topics/record.rs), and kinds from 256 belong to the consensus engine. test/fixtures/metadata-records.txt
 // holds the encoding of each kind.
 
-import { failed, ok, type Result } from '../../../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import { type ClusterNamed, clusterNamed } from './cluster-named.js';
 import { BadField, FieldReader, FieldWriter } from './fields.js';
 import { type GroupConfigsSet, groupConfigsSet } from './group-configs-set.js';

@@ -1,4 +1,4 @@
-import type { CompleteSettings } from '../../../model/topic-settings.js';
+import type { CompleteSettings } from '../../../model/config/topic-settings.js';
 import { BadField, type FieldReader, type FieldWriter } from './fields.js';
 
 // The encoding of log settings. Recovery reads the same layout in native/src/storage/topics/record.rs:

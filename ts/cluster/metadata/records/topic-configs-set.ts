@@ -1,5 +1,5 @@
-import type { TopicId } from '../../../model/ids.js';
-import type { TopicConfigs } from '../../../model/topic-config.js';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { TopicConfigs } from '@millrace/protocol/topic-config';
 import type { Kind } from './kind.js';
 import { decodeTopicId, encodeTopicId } from './topic-id.js';
 

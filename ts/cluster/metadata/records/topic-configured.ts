@@ -1,5 +1,5 @@
-import type { TopicId } from '../../../model/ids.js';
-import type { CompleteSettings } from '../../../model/topic-settings.js';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { CompleteSettings } from '../../../model/config/topic-settings.js';
 import type { Kind } from './kind.js';
 import { decodeSettings, encodeSettings } from './settings.js';
 import { decodeTopicId, encodeTopicId } from './topic-id.js';

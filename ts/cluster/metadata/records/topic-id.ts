@@ -1,4 +1,4 @@
-import { type TopicId, topicIdBytes, topicIdOf } from '../../../model/ids.js';
+import { type TopicId, topicIdBytes, topicIdOf } from '@millrace/protocol/ids';
 import { BadField, type FieldReader, type FieldWriter } from './fields.js';
 
 const topicIdSize = 16;

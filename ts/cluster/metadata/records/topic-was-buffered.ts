@@ -1,4 +1,4 @@
-import type { TopicId } from '../../../model/ids.js';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { Kind } from './kind.js';
 import { decodeTopicId, encodeTopicId } from './topic-id.js';
 

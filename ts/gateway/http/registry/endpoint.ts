@@ -1,4 +1,4 @@
-import type { Action } from '../../../model/security/actions.js';
+import type { Action } from '@millrace/protocol/security/actions';
 import type { HttpRequest } from '../message.js';
 import { text } from '../responses.js';
 import type { Method, Parameter, Route } from '../route.js';

@@ -1,4 +1,4 @@
-import type { Failure } from '../../../model/errors.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { type RegistryErrorName, type RegistryFailure, registryErrorCodes } from '../../../model/schema-registry.js';
 import type { HttpResponse } from '../message.js';
 import { errorJson, failure, text } from '../responses.js';

@@ -1,10 +1,10 @@
 import type { Failure, FoundOffset, Isolation, PartitionDescription } from '../../../model/ports.js';
-import type { Result } from '../../../model/result.js';
-import { actions } from '../../../model/security/actions.js';
+import type { Result } from '@millrace/common/result';
+import { actions } from '@millrace/protocol/security/actions';
 import { remoteReadPending } from '../../../model/tiering.js';
-import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
-import type { Decoded, Encodable } from '../../../wire/kafka/field.js';
-import { listOffsets } from '../../../wire/kafka/schema/02-list-offsets.js';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import type { Decoded, Encodable } from '@millrace/protocol/kafka/field';
+import { listOffsets } from '@millrace/protocol/kafka/schema/02-list-offsets';
 import { visibleEndOf } from '../../isolation.js';
 import { newestRecord } from '../../operations/newest-record.js';
 import type { RoutedPartition } from '../../routing.js';

@@ -1,10 +1,10 @@
-import type { TopicId } from '../../../model/ids.js';
-import { isInternalTopic } from '../../../model/internal-topics.js';
+import type { TopicId } from '@millrace/protocol/ids';
+import { isInternalTopic } from '@millrace/protocol/internal-topics';
 import type { ClusterView, Failure, PartitionRoute, TopicRoute } from '../../../model/ports.js';
-import { actions } from '../../../model/security/actions.js';
-import { topicNameError } from '../../../model/topic-name.js';
-import { type Decoded, type Encodable, mapLazily, noTopicId } from '../../../wire/kafka/field.js';
-import { metadata } from '../../../wire/kafka/schema/03-metadata.js';
+import { actions } from '@millrace/protocol/security/actions';
+import { topicNameError } from '@millrace/protocol/topic-name';
+import { type Decoded, type Encodable, mapLazily, noTopicId } from '@millrace/protocol/kafka/field';
+import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
 import { mapBounded, mapInSteps } from '../../operations/map-bounded.js';
 import { Brokers } from '../brokers.js';
 import { authorizedClusterOperations, authorizedOperationsOn } from './authorized.js';

@@ -1,4 +1,4 @@
-import { joinGroup } from '../../../wire/kafka/schema/11-join-group.js';
+import { joinGroup } from '@millrace/protocol/kafka/schema/11-join-group';
 import { formatClientHost, groupCode, orUndefined } from './group-codes.js';
 import { apiHandler } from './handler.js';
 

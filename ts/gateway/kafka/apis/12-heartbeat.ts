@@ -1,4 +1,4 @@
-import { heartbeat } from '../../../wire/kafka/schema/12-heartbeat.js';
+import { heartbeat } from '@millrace/protocol/kafka/schema/12-heartbeat';
 import { groupCode, orUndefined } from './group-codes.js';
 import { apiHandler } from './handler.js';
 

@@ -1,4 +1,4 @@
-import { leaveGroup } from '../../../wire/kafka/schema/13-leave-group.js';
+import { leaveGroup } from '@millrace/protocol/kafka/schema/13-leave-group';
 import { groupCode, orUndefined } from './group-codes.js';
 import { apiHandler } from './handler.js';
 

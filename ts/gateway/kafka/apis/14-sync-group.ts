@@ -1,4 +1,4 @@
-import { syncGroup } from '../../../wire/kafka/schema/14-sync-group.js';
+import { syncGroup } from '@millrace/protocol/kafka/schema/14-sync-group';
 import { groupCode, orUndefined } from './group-codes.js';
 import { apiHandler } from './handler.js';
 

@@ -1,10 +1,10 @@
-import type { Failure } from '../../../model/errors.js';
-import type { GroupResponse } from '../../../model/group-requests.js';
-import { failed, type Result } from '../../../model/result.js';
-import { actions } from '../../../model/security/actions.js';
-import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
-import { mapLazily } from '../../../wire/kafka/field.js';
-import { describeGroups } from '../../../wire/kafka/schema/15-describe-groups.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { GroupResponse } from '../../../model/groups/group-requests.js';
+import { failed, type Result } from '@millrace/common/result';
+import { actions } from '@millrace/protocol/security/actions';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import { mapLazily } from '@millrace/protocol/kafka/field';
+import { describeGroups } from '@millrace/protocol/kafka/schema/15-describe-groups';
 import { gatherBounded } from '../../operations/map-bounded.js';
 import { distinct } from './distinct.js';
 import { withGroupOperations } from './group-access.js';

@@ -1,6 +1,6 @@
-import { actions } from '../../../model/security/actions.js';
-import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
-import { listGroups } from '../../../wire/kafka/schema/16-list-groups.js';
+import { actions } from '@millrace/protocol/security/actions';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import { listGroups } from '@millrace/protocol/kafka/schema/16-list-groups';
 import { mapInSteps } from '../../operations/map-bounded.js';
 import { groupCode } from './group-codes.js';
 import { apiHandler } from './handler.js';

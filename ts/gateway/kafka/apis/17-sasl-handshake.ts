@@ -1,5 +1,5 @@
-import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
-import { saslHandshake } from '../../../wire/kafka/schema/17-sasl-handshake.js';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import { saslHandshake } from '@millrace/protocol/kafka/schema/17-sasl-handshake';
 import { apiHandler } from './handler.js';
 
 /** On a listener without SASL, the client gets an error with no mechanisms, instead of being disconnected repeatedly. */

@@ -1,6 +1,6 @@
 import { metadataVersions } from '../../../model/cluster.js';
 import type { ClusterView } from '../../../model/ports.js';
-import { apiVersions } from '../../../wire/kafka/schema/18-api-versions.js';
+import { apiVersions } from '@millrace/protocol/kafka/schema/18-api-versions';
 import { type ApiHandler, apiHandler } from './handler.js';
 
 /** Creates the ApiVersions handler, which advertises the given APIs and itself. */

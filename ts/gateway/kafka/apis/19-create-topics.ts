@@ -1,11 +1,11 @@
 import type { Assignments, NewTopic, TopicRoute } from '../../../model/ports.js';
-import { failed, ok, type Result } from '../../../model/result.js';
-import { actions } from '../../../model/security/actions.js';
-import { checkTopicConfigs } from '../../../model/topic-config.js';
-import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
-import type { Decoded } from '../../../wire/kafka/field.js';
-import { mapLazily, noTopicId } from '../../../wire/kafka/field.js';
-import { createTopics } from '../../../wire/kafka/schema/19-create-topics.js';
+import { failed, ok, type Result } from '@millrace/common/result';
+import { actions } from '@millrace/protocol/security/actions';
+import { checkTopicConfigs } from '@millrace/protocol/topic-config';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import type { Decoded } from '@millrace/protocol/kafka/field';
+import { mapLazily, noTopicId } from '@millrace/protocol/kafka/field';
+import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
 import { auditedCommands } from '../../authorization/audited-commands.js';
 import { mapBoundedAsync } from '../../operations/map-bounded.js';
 import { topicEntries } from './config-entries.js';

@@ -1,9 +1,9 @@
-import { type Offset, offset as offsetOf } from '../../../model/offset.js';
+import { type Offset, offset as offsetOf } from '@millrace/protocol/offset';
 import type { Failure } from '../../../model/ports.js';
-import { failed, type Result } from '../../../model/result.js';
-import { actions } from '../../../model/security/actions.js';
-import type { Encodable } from '../../../wire/kafka/field.js';
-import { deleteRecords } from '../../../wire/kafka/schema/21-delete-records.js';
+import { failed, type Result } from '@millrace/common/result';
+import { actions } from '@millrace/protocol/security/actions';
+import type { Encodable } from '@millrace/protocol/kafka/field';
+import { deleteRecords } from '@millrace/protocol/kafka/schema/21-delete-records';
 import { deleteRecords as deleteRecordsOperation } from '../../operations/delete-records.js';
 import { eachAllowedPartition } from './each-partition.js';
 import { apiHandler, codeOf } from './handler.js';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import type { ErrorName } from '../../../model/errors.js';
-import { failed } from '../../../model/result.js';
-import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
+import type { ErrorName } from '@millrace/protocol/errors';
+import { failed } from '@millrace/common/result';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { initProducerIdHandler } from './22-init-producer-id.js';
 import type { RequestContext } from './handler.js';
 

@@ -1,6 +1,6 @@
-import { type Failure, retryOf } from '../../../model/errors.js';
-import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
-import { initProducerId } from '../../../wire/kafka/schema/22-init-producer-id.js';
+import { type Failure, retryOf } from '@millrace/protocol/errors';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import { initProducerId } from '@millrace/protocol/kafka/schema/22-init-producer-id';
 import { allocateProducerFor } from '../../authorization/key-limited-writes.js';
 import { apiHandler, codeOf } from './handler.js';
 import { transactionCodeOf } from './transaction-codes.js';

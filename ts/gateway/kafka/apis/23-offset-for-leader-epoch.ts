@@ -1,8 +1,8 @@
 import type { Failure } from '../../../model/ports.js';
-import { failed, ok, type Result } from '../../../model/result.js';
-import { actions } from '../../../model/security/actions.js';
-import type { Encodable } from '../../../wire/kafka/field.js';
-import { offsetForLeaderEpoch } from '../../../wire/kafka/schema/23-offset-for-leader-epoch.js';
+import { failed, ok, type Result } from '@millrace/common/result';
+import { actions } from '@millrace/protocol/security/actions';
+import type { Encodable } from '@millrace/protocol/kafka/field';
+import { offsetForLeaderEpoch } from '@millrace/protocol/kafka/schema/23-offset-for-leader-epoch';
 import { type EpochEnd, endOfEpoch } from '../../operations/end-of-epoch.js';
 import { eachAllowedPartition } from './each-partition.js';
 import { apiHandler, consumerCodeOf } from './handler.js';

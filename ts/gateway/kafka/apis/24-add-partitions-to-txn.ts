@@ -1,9 +1,9 @@
-import { auditTopic, transactionsTopic } from '../../../model/internal-topics.js';
-import { actions } from '../../../model/security/actions.js';
-import { mapNested, mapStepwise } from '../../../model/stepwise.js';
-import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
-import { mapLazily } from '../../../wire/kafka/field.js';
-import { addPartitionsToTxn } from '../../../wire/kafka/schema/24-add-partitions-to-txn.js';
+import { auditTopic, transactionsTopic } from '@millrace/protocol/internal-topics';
+import { actions } from '@millrace/protocol/security/actions';
+import { mapNested, mapStepwise } from '@millrace/common/stepwise';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import { mapLazily } from '@millrace/protocol/kafka/field';
+import { addPartitionsToTxn } from '@millrace/protocol/kafka/schema/24-add-partitions-to-txn';
 import { distinctPartitions } from './distinct.js';
 import { apiHandler } from './handler.js';
 import { routeIn } from './leadership.js';

@@ -1,6 +1,6 @@
-import { offsetsTopic } from '../../../model/internal-topics.js';
-import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
-import { addOffsetsToTxn } from '../../../wire/kafka/schema/25-add-offsets-to-txn.js';
+import { offsetsTopic } from '@millrace/protocol/internal-topics';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import { addOffsetsToTxn } from '@millrace/protocol/kafka/schema/25-add-offsets-to-txn';
 import { apiHandler } from './handler.js';
 import { transactionCodeOf } from './transaction-codes.js';
 

@@ -1,4 +1,4 @@
-import { endTxn } from '../../../wire/kafka/schema/26-end-txn.js';
+import { endTxn } from '@millrace/protocol/kafka/schema/26-end-txn';
 import { apiHandler } from './handler.js';
 import { transactionCodeOf } from './transaction-codes.js';
 

@@ -1,8 +1,8 @@
-import type { Stepwise } from '../../../model/stepwise.js';
+import type { Stepwise } from '@millrace/common/stepwise';
 import type { TopicPartition } from '../../../model/transactions.js';
-import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
-import type { Decoded, Encodable } from '../../../wire/kafka/field.js';
-import { writeTxnMarkers } from '../../../wire/kafka/schema/27-write-txn-markers.js';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import type { Decoded, Encodable } from '@millrace/protocol/kafka/field';
+import { writeTxnMarkers } from '@millrace/protocol/kafka/schema/27-write-txn-markers';
 import { mapBounded } from '../../operations/map-bounded.js';
 import { runInSteps } from '../../requests/queue.js';
 import { distinctPartitions } from './distinct.js';

@@ -1,6 +1,6 @@
-import type { Failure } from '../../../model/errors.js';
-import type { Acl } from '../../../model/security/acl.js';
-import { describeAcls } from '../../../wire/kafka/schema/29-describe-acls.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Acl } from '@millrace/protocol/security/acl';
+import { describeAcls } from '@millrace/protocol/kafka/schema/29-describe-acls';
 import { aclFields, filterOf } from './acl-codes.js';
 import { apiHandler } from './handler.js';
 import { type Outcome, outcomeOf, rejected, succeeded } from './outcome.js';

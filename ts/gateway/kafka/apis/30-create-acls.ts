@@ -1,4 +1,4 @@
-import { createAcls } from '../../../wire/kafka/schema/30-create-acls.js';
+import { createAcls } from '@millrace/protocol/kafka/schema/30-create-acls';
 import { aclOutcomeOf } from './29-describe-acls.js';
 import { aclOfCreation } from './acl-codes.js';
 import { apiHandler } from './handler.js';

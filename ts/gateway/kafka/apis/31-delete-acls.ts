@@ -1,4 +1,4 @@
-import { deleteAcls } from '../../../wire/kafka/schema/31-delete-acls.js';
+import { deleteAcls } from '@millrace/protocol/kafka/schema/31-delete-acls';
 import { aclOutcomeOf } from './29-describe-acls.js';
 import { aclFields, filterOf } from './acl-codes.js';
 import { apiHandler } from './handler.js';

@@ -1,10 +1,10 @@
-import { isInternalTopic } from '../../../model/internal-topics.js';
-import { replicationFactorOf } from '../../../model/reassignment.js';
-import { type Action, actions } from '../../../model/security/actions.js';
-import { topicNameError } from '../../../model/topic-name.js';
-import type { Decoded } from '../../../wire/kafka/field.js';
-import { mapLazily } from '../../../wire/kafka/field.js';
-import { describeConfigs } from '../../../wire/kafka/schema/32-describe-configs.js';
+import { isInternalTopic } from '@millrace/protocol/internal-topics';
+import { replicationFactorOf } from '@millrace/protocol/admin/reassignment';
+import { type Action, actions } from '@millrace/protocol/security/actions';
+import { topicNameError } from '@millrace/protocol/topic-name';
+import type { Decoded } from '@millrace/protocol/kafka/field';
+import { mapLazily } from '@millrace/protocol/kafka/field';
+import { describeConfigs } from '@millrace/protocol/kafka/schema/32-describe-configs';
 import {
   type ConfigEntry,
   clusterEntries,

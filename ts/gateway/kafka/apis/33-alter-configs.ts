@@ -1,5 +1,5 @@
-import { failed, ok } from '../../../model/result.js';
-import { alterConfigs } from '../../../wire/kafka/schema/33-alter-configs.js';
+import { failed, ok } from '@millrace/common/result';
+import { alterConfigs } from '@millrace/protocol/kafka/schema/33-alter-configs';
 import { alterResources } from './alter-resource.js';
 import { apiHandler } from './handler.js';
 import { rejected } from './outcome.js';

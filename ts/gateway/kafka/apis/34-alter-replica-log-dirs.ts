@@ -1,5 +1,5 @@
-import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
-import { alterReplicaLogDirs } from '../../../wire/kafka/schema/34-alter-replica-log-dirs.js';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import { alterReplicaLogDirs } from '@millrace/protocol/kafka/schema/34-alter-replica-log-dirs';
 import { apiHandler } from './handler.js';
 import { routeIn } from './leadership.js';
 

@@ -1,4 +1,4 @@
-import { saslAuthenticate } from '../../../wire/kafka/schema/36-sasl-authenticate.js';
+import { saslAuthenticate } from '@millrace/protocol/kafka/schema/36-sasl-authenticate';
 import { apiHandler } from './handler.js';
 import { outcomeOf, rejected, succeeded } from './outcome.js';
 

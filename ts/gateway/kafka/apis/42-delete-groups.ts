@@ -1,5 +1,5 @@
-import { actions } from '../../../model/security/actions.js';
-import { deleteGroups } from '../../../wire/kafka/schema/42-delete-groups.js';
+import { actions } from '@millrace/protocol/security/actions';
+import { deleteGroups } from '@millrace/protocol/kafka/schema/42-delete-groups';
 import { mapBounded } from '../../operations/map-bounded.js';
 import type { PartitionError } from '../../operations/partition-requests.js';
 import { groupCode } from './group-codes.js';

@@ -1,9 +1,9 @@
 import type { LeaderElectionRequest, LeaderElectionResult } from '../../../model/cluster.js';
 import type { Failure } from '../../../model/ports.js';
-import type { Result } from '../../../model/result.js';
-import { isEndOfStep, mapNested, mapStepwise, type Stepwise } from '../../../model/stepwise.js';
-import type { Decoded, Encodable } from '../../../wire/kafka/field.js';
-import { electLeaders } from '../../../wire/kafka/schema/43-elect-leaders.js';
+import type { Result } from '@millrace/common/result';
+import { isEndOfStep, mapNested, mapStepwise, type Stepwise } from '@millrace/common/stepwise';
+import type { Decoded, Encodable } from '@millrace/protocol/kafka/field';
+import { electLeaders } from '@millrace/protocol/kafka/schema/43-elect-leaders';
 import { auditedCommands } from '../../authorization/audited-commands.js';
 import { inRequest, runInSteps } from '../../requests/queue.js';
 import { distinctPartitions } from './distinct.js';

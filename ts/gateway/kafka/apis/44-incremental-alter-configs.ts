@@ -1,8 +1,8 @@
 import type { ConfigChange } from '../../../model/ports.js';
-import { failed, ok, type Result } from '../../../model/result.js';
-import { listOf, storedKey } from '../../../model/topic-config.js';
-import type { Decoded } from '../../../wire/kafka/field.js';
-import { incrementalAlterConfigs } from '../../../wire/kafka/schema/44-incremental-alter-configs.js';
+import { failed, ok, type Result } from '@millrace/common/result';
+import { listOf, storedKey } from '@millrace/protocol/topic-config';
+import type { Decoded } from '@millrace/protocol/kafka/field';
+import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/44-incremental-alter-configs';
 import { alterResources } from './alter-resource.js';
 import { resourceType } from './config-entries.js';
 import { apiHandler } from './handler.js';

@@ -1,5 +1,5 @@
-import type { ReassignmentResult } from '../../../model/reassignment.js';
-import { alterPartitionReassignments } from '../../../wire/kafka/schema/45-alter-partition-reassignments.js';
+import type { ReassignmentResult } from '@millrace/protocol/admin/reassignment';
+import { alterPartitionReassignments } from '@millrace/protocol/kafka/schema/45-alter-partition-reassignments';
 import { reassignPartitions } from '../../operations/reassignments.js';
 import { apiHandler } from './handler.js';
 import { type Outcome, outcomeOf, succeeded } from './outcome.js';

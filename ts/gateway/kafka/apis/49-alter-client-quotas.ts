@@ -1,8 +1,8 @@
-import type { Failure } from '../../../model/errors.js';
-import { failed, ok, type Result } from '../../../model/result.js';
-import type { QuotaChange, QuotaEntity } from '../../../model/security/quotas.js';
-import type { Decoded } from '../../../wire/kafka/field.js';
-import { alterClientQuotas } from '../../../wire/kafka/schema/49-alter-client-quotas.js';
+import type { Failure } from '@millrace/protocol/errors';
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { QuotaChange, QuotaEntity } from '@millrace/protocol/security/quotas';
+import type { Decoded } from '@millrace/protocol/kafka/field';
+import { alterClientQuotas } from '@millrace/protocol/kafka/schema/49-alter-client-quotas';
 import { fieldOfEntityType } from './48-describe-client-quotas.js';
 import { apiHandler } from './handler.js';
 import { outcomeOf, succeeded } from './outcome.js';

@@ -1,6 +1,6 @@
 import { scramMechanisms, type UserDescription } from '../../../model/security/users.js';
-import { mapLazily } from '../../../wire/kafka/field.js';
-import { describeUserScramCredentials } from '../../../wire/kafka/schema/50-describe-user-scram-credentials.js';
+import { mapLazily } from '@millrace/protocol/kafka/field';
+import { describeUserScramCredentials } from '@millrace/protocol/kafka/schema/50-describe-user-scram-credentials';
 import { distinct } from './distinct.js';
 import { apiHandler } from './handler.js';
 import { rejected, succeeded } from './outcome.js';

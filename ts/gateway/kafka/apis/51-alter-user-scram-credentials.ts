@@ -1,4 +1,4 @@
-import { failed, ok, type Result } from '../../../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import {
   principalNameError,
   scramKeySizes,
@@ -7,11 +7,11 @@ import {
   userFailure,
   usersMax,
 } from '../../../model/security/users.js';
-import { isEndOfStep } from '../../../model/stepwise.js';
+import { isEndOfStep } from '@millrace/common/stepwise';
 import { credentialOf } from '../../../security/scram-keys.js';
-import type { Decoded } from '../../../wire/kafka/field.js';
-import { mapLazily } from '../../../wire/kafka/field.js';
-import { alterUserScramCredentials } from '../../../wire/kafka/schema/51-alter-user-scram-credentials.js';
+import type { Decoded } from '@millrace/protocol/kafka/field';
+import { mapLazily } from '@millrace/protocol/kafka/field';
+import { alterUserScramCredentials } from '@millrace/protocol/kafka/schema/51-alter-user-scram-credentials';
 import { distinct } from './distinct.js';
 import { apiHandler } from './handler.js';
 import { type Outcome, outcomeOf, rejected, succeeded } from './outcome.js';

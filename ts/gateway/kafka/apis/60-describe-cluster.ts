@@ -1,4 +1,4 @@
-import { describeCluster } from '../../../wire/kafka/schema/60-describe-cluster.js';
+import { describeCluster } from '@millrace/protocol/kafka/schema/60-describe-cluster';
 import { Brokers } from '../brokers.js';
 import { authorizedClusterOperations } from './authorized.js';
 import { apiHandler } from './handler.js';

@@ -1,8 +1,8 @@
 import type { Failure, KnownProducer } from '../../../model/ports.js';
-import { failed, type Result } from '../../../model/result.js';
-import { actions } from '../../../model/security/actions.js';
-import type { Encodable } from '../../../wire/kafka/field.js';
-import { describeProducers } from '../../../wire/kafka/schema/61-describe-producers.js';
+import { failed, type Result } from '@millrace/common/result';
+import { actions } from '@millrace/protocol/security/actions';
+import type { Encodable } from '@millrace/protocol/kafka/field';
+import { describeProducers } from '@millrace/protocol/kafka/schema/61-describe-producers';
 import { distinctPartitions } from './distinct.js';
 import { eachAllowedPartition } from './each-partition.js';
 import { apiHandler, codeOf, messageOf } from './handler.js';

@@ -1,7 +1,7 @@
-import { actions } from '../../../model/security/actions.js';
+import { actions } from '@millrace/protocol/security/actions';
 import { transactionStates } from '../../../model/transactions.js';
-import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
-import { listTransactions } from '../../../wire/kafka/schema/66-list-transactions.js';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import { listTransactions } from '@millrace/protocol/kafka/schema/66-list-transactions';
 import { distinct } from './distinct.js';
 import { apiHandler } from './handler.js';
 

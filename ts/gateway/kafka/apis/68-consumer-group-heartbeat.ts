@@ -1,4 +1,4 @@
-import { consumerGroupHeartbeat } from '../../../wire/kafka/schema/68-consumer-group-heartbeat.js';
+import { consumerGroupHeartbeat } from '@millrace/protocol/kafka/schema/68-consumer-group-heartbeat';
 import { emptyIdError, formatClientHost, groupErrorOf, orUndefined } from './group-codes.js';
 import { apiHandler } from './handler.js';
 

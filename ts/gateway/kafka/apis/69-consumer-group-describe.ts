@@ -1,7 +1,7 @@
-import type { DescribedMember, DescribedModernGroup, NamedPartitions } from '../../../model/group-members.js';
-import type { Result } from '../../../model/result.js';
-import { mapLazily } from '../../../wire/kafka/field.js';
-import { consumerGroupDescribe } from '../../../wire/kafka/schema/69-consumer-group-describe.js';
+import type { DescribedMember, DescribedModernGroup, NamedPartitions } from '../../../model/groups/group-members.js';
+import type { Result } from '@millrace/common/result';
+import { mapLazily } from '@millrace/protocol/kafka/field';
+import { consumerGroupDescribe } from '@millrace/protocol/kafka/schema/69-consumer-group-describe';
 import { gatherBounded } from '../../operations/map-bounded.js';
 import { distinct } from './distinct.js';
 import { describeModernGroup, withGroupOperations } from './group-access.js';

@@ -1,5 +1,5 @@
-import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
-import { listConfigResources } from '../../../wire/kafka/schema/74-list-config-resources.js';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import { listConfigResources } from '@millrace/protocol/kafka/schema/74-list-config-resources';
 import { resourceType } from './config-entries.js';
 import { apiHandler, type RequestContext } from './handler.js';
 

@@ -1,10 +1,10 @@
-import { isInternalTopic } from '../../../model/internal-topics.js';
+import { isInternalTopic } from '@millrace/protocol/internal-topics';
 import type { TopicRoute } from '../../../model/ports.js';
-import { actions } from '../../../model/security/actions.js';
-import { topicNameError } from '../../../model/topic-name.js';
-import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
-import { type Decoded, type Encodable, noTopicId } from '../../../wire/kafka/field.js';
-import { describeTopicPartitions } from '../../../wire/kafka/schema/75-describe-topic-partitions.js';
+import { actions } from '@millrace/protocol/security/actions';
+import { topicNameError } from '@millrace/protocol/topic-name';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import { type Decoded, type Encodable, noTopicId } from '@millrace/protocol/kafka/field';
+import { describeTopicPartitions } from '@millrace/protocol/kafka/schema/75-describe-topic-partitions';
 import type { Access } from '../../authorization/access.js';
 import type { Routing } from '../../routing.js';
 import { Brokers } from '../brokers.js';

@@ -1,4 +1,4 @@
-import { shareGroupHeartbeat } from '../../../wire/kafka/schema/76-share-group-heartbeat.js';
+import { shareGroupHeartbeat } from '@millrace/protocol/kafka/schema/76-share-group-heartbeat';
 import { emptyIdError, formatClientHost, groupErrorOf, orUndefined } from './group-codes.js';
 import { apiHandler } from './handler.js';
 

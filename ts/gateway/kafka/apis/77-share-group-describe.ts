@@ -1,7 +1,7 @@
-import type { DescribedModernGroup } from '../../../model/group-members.js';
-import type { Result } from '../../../model/result.js';
-import { mapLazily } from '../../../wire/kafka/field.js';
-import { shareGroupDescribe } from '../../../wire/kafka/schema/77-share-group-describe.js';
+import type { DescribedModernGroup } from '../../../model/groups/group-members.js';
+import type { Result } from '@millrace/common/result';
+import { mapLazily } from '@millrace/protocol/kafka/field';
+import { shareGroupDescribe } from '@millrace/protocol/kafka/schema/77-share-group-describe';
 import { gatherBounded } from '../../operations/map-bounded.js';
 import { distinct } from './distinct.js';
 import { describeModernGroup, withGroupOperations } from './group-access.js';

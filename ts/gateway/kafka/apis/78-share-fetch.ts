@@ -1,8 +1,8 @@
-import { failed } from '../../../model/result.js';
-import { actions } from '../../../model/security/actions.js';
-import { type FetchedShare, partitionKeyOf, type SharedPartition, type ShareFetchRequest } from '../../../model/share-records.js';
-import type { Decoded } from '../../../wire/kafka/field.js';
-import { shareFetch } from '../../../wire/kafka/schema/78-share-fetch.js';
+import { failed } from '@millrace/common/result';
+import { actions } from '@millrace/protocol/security/actions';
+import { type FetchedShare, partitionKeyOf, type SharedPartition, type ShareFetchRequest } from '../../../model/groups/share-records.js';
+import type { Decoded } from '@millrace/protocol/kafka/field';
+import { shareFetch } from '@millrace/protocol/kafka/schema/78-share-fetch';
 import { type ShareSession, shareSessionEpochs } from '../share-sessions.js';
 import { AuthorizedItems } from './authorized.js';
 import { apiHandler, type RequestContext } from './handler.js';

@@ -1,4 +1,4 @@
-import { shareAcknowledge } from '../../../wire/kafka/schema/79-share-acknowledge.js';
+import { shareAcknowledge } from '@millrace/protocol/kafka/schema/79-share-acknowledge';
 import { shareSessionEpochs } from '../share-sessions.js';
 import { apiHandler } from './handler.js';
 import { acknowledge, byTopic, invalidRequest, memberOf, sessionError, shareErrorOf } from './share-requests.js';

@@ -1,8 +1,8 @@
 import type { Failure } from '../../../model/ports.js';
-import { actions } from '../../../model/security/actions.js';
-import { mapStepwise } from '../../../model/stepwise.js';
-import { mapLazily, noTopicId } from '../../../wire/kafka/field.js';
-import { deleteShareGroupOffsets } from '../../../wire/kafka/schema/92-delete-share-group-offsets.js';
+import { actions } from '@millrace/protocol/security/actions';
+import { mapStepwise } from '@millrace/common/stepwise';
+import { mapLazily, noTopicId } from '@millrace/protocol/kafka/field';
+import { deleteShareGroupOffsets } from '@millrace/protocol/kafka/schema/92-delete-share-group-offsets';
 import { distinct } from './distinct.js';
 import { groupErrorOf } from './group-codes.js';
 import { apiHandler } from './handler.js';

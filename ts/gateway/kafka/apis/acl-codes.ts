@@ -8,10 +8,10 @@ import {
   patternTypes,
   permissions,
   resourceTypes,
-} from '../../../model/security/acl.js';
-import type { Decoded } from '../../../wire/kafka/field.js';
-import type { aclFilter } from '../../../wire/kafka/schema/29-describe-acls.js';
-import type { createAcls } from '../../../wire/kafka/schema/30-create-acls.js';
+} from '@millrace/protocol/security/acl';
+import type { Decoded } from '@millrace/protocol/kafka/field';
+import type { aclFilter } from '@millrace/protocol/kafka/schema/29-describe-acls';
+import type { createAcls } from '@millrace/protocol/kafka/schema/30-create-acls';
 
 /** In a filter, the code that matches every value. */
 const any = 1;

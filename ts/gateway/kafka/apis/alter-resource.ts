@@ -1,9 +1,9 @@
-import { isNodeConfigName } from '../../../model/node-configs.js';
+import { isNodeConfigName } from '../../../model/config/node-configs.js';
 import type { ConfigChange } from '../../../model/ports.js';
-import type { Result } from '../../../model/result.js';
-import { type Action, actions, toSetGroupConfigs } from '../../../model/security/actions.js';
-import { mapNested } from '../../../model/stepwise.js';
-import { topicDefaultRow } from '../../../model/topic-defaults.js';
+import type { Result } from '@millrace/common/result';
+import { type Action, actions, toSetGroupConfigs } from '@millrace/protocol/security/actions';
+import { mapNested } from '@millrace/common/stepwise';
+import { topicDefaultRow } from '../../../model/config/topic-defaults.js';
 import { auditedCommands } from '../../authorization/audited-commands.js';
 import { mapBoundedAsync } from '../../operations/map-bounded.js';
 import { brokerLoggerMessage, checkBrokerId } from './32-describe-configs.js';

@@ -1,9 +1,9 @@
 // Helpers for the handlers that authorize each resource of a request, and the authorized-operations bit fields.
 
-import type { Failure } from '../../../model/errors.js';
-import { clusterResourceName, type Operation } from '../../../model/security/acl.js';
-import { type Action, actions } from '../../../model/security/actions.js';
-import { mapStepwise, type Stepwise } from '../../../model/stepwise.js';
+import type { Failure } from '@millrace/protocol/errors';
+import { clusterResourceName, type Operation } from '@millrace/protocol/security/acl';
+import { type Action, actions } from '@millrace/protocol/security/actions';
+import { mapStepwise, type Stepwise } from '@millrace/common/stepwise';
 import type { Access } from '../../authorization/access.js';
 import type { NamedTopic } from '../../operations/named-topic.js';
 import { operationCodeOf } from './acl-codes.js';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { type ErrorName, errors } from '../../../model/errors.js';
-import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
+import { type ErrorName, errors } from '@millrace/protocol/errors';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { codeOf, messageOf } from './handler.js';
 import { outcomeOf } from './outcome.js';
 

@@ -1,7 +1,7 @@
-import { assert } from '../../../model/assert.js';
-import type { DescribedGroupConfig } from '../../../model/group-config.js';
-import { type NodeConfigs, nodeConfigDocs } from '../../../model/node-configs.js';
-import type { NodeSetting } from '../../../model/node-settings.js';
+import { assert } from '@millrace/common/assert';
+import type { DescribedGroupConfig } from '../../../model/config/group-config.js';
+import { type NodeConfigs, nodeConfigDocs } from '../../../model/config/node-configs.js';
+import type { NodeSetting } from '../../../model/config/node-settings.js';
 import {
   describeConfigs,
   effectiveConfig,
@@ -13,8 +13,8 @@ import {
   type TopicDefault,
   type TopicDefaults,
   topicConfigs,
-} from '../../../model/topic-config.js';
-import { topicDefaultRow } from '../../../model/topic-defaults.js';
+} from '@millrace/protocol/topic-config';
+import { topicDefaultRow } from '../../../model/config/topic-defaults.js';
 
 // Converts settings to the config entries of Kafka responses. No config is sensitive, and no topic config is read-only.
 

@@ -1,8 +1,8 @@
-import { errorRow, type Failure } from '../../../model/errors.js';
+import { errorRow, type Failure } from '@millrace/protocol/errors';
 import type { Isolation } from '../../../model/ports.js';
-import type { Api } from '../../../wire/kafka/api.js';
-import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
-import type { Decoded, Encodable, Fields } from '../../../wire/kafka/field.js';
+import type { Api } from '@millrace/protocol/kafka/api';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import type { Decoded, Encodable, Fields } from '@millrace/protocol/kafka/field';
 import type { Access } from '../../authorization/access.js';
 import type { VisibleAssignment } from '../../authorization/visible-assignment.js';
 import type { Operations } from '../../operations/operations.js';
@@ -61,7 +61,7 @@ type Respond<Response extends Fields> = (reply: Encodable<Response> | undefined,
  * called exactly once, possibly before this returns. The request's byte fields and records are valid only during the call. An
  * asynchronous handler must return its promise, so that a rejection is caught and closes the connection.
  *
- * A handler that loops over a request's lists is a generator (ts/model/stepwise.ts). The bytes then stay valid, and the connection's
+ * A handler that loops over a request's lists is a generator (packages/common/src/stepwise.ts). The bytes then stay valid, and the connection's
  * next request waits, until the generator has returned.
  */
 type Handle<Request extends Fields, Response extends Fields> = (

@@ -1,7 +1,7 @@
-import { isIsolated } from '../../../model/cluster-status.js';
+import { isIsolated } from '@millrace/protocol/admin/cluster-status';
 import type { ClusterView, Failure, PartitionRoute } from '../../../model/ports.js';
-import { failed, type Result } from '../../../model/result.js';
-import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
+import { failed, type Result } from '@millrace/common/result';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import type { RoutedPartition, Routing } from '../../routing.js';
 import { type Broker, Brokers, type Listener } from '../brokers.js';
 import { codeOf } from './handler.js';

@@ -1,5 +1,5 @@
 import type { Failure } from '../../../model/ports.js';
-import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { codeOf, messageOf } from './handler.js';
 
 /** The error code and message fields of a response. */

@@ -1,5 +1,5 @@
-import { failed, ok, type Result } from '../../../model/result.js';
-import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
+import { failed, ok, type Result } from '@millrace/common/result';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import type { RoutedPartition } from '../../routing.js';
 import { Brokers } from '../brokers.js';
 import type { RequestContext } from './handler.js';

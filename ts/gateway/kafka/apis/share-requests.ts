@@ -1,10 +1,10 @@
 // Code shared by ShareFetch and ShareAcknowledge: it reads the member and the acknowledgements, and builds responses by partition.
 
-import type { TopicId } from '../../../model/ids.js';
-import type { Offset } from '../../../model/offset.js';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { Offset } from '@millrace/protocol/offset';
 import type { Failure } from '../../../model/ports.js';
-import { failed, ok, type Result } from '../../../model/result.js';
-import { actions } from '../../../model/security/actions.js';
+import { failed, ok, type Result } from '@millrace/common/result';
+import { actions } from '@millrace/protocol/security/actions';
 import {
   type Acknowledgement,
   acknowledgeTypes,
@@ -12,9 +12,9 @@ import {
   partitionKeyOf,
   type SharedPartition,
   type ShareMember,
-} from '../../../model/share-records.js';
-import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
-import type { acknowledgedTopics } from '../../../wire/kafka/schema/78-share-fetch.js';
+} from '../../../model/groups/share-records.js';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import type { acknowledgedTopics } from '@millrace/protocol/kafka/schema/78-share-fetch';
 import { memberProblem } from '../../share/checks.js';
 import { topicDenial } from './authorized.js';
 import { consumerCodeOf, messageOf, type RequestContext } from './handler.js';

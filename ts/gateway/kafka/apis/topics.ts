@@ -1,6 +1,6 @@
-import type { TopicId } from '../../../model/ids.js';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { Failure } from '../../../model/ports.js';
-import { failed, ok, type Result } from '../../../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { Routing } from '../../routing.js';
 
 /** A request's reference to a topic: by name in older versions, by id in newer ones. */

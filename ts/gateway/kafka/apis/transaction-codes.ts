@@ -1,5 +1,5 @@
-import type { Failure } from '../../../model/errors.js';
-import { kafkaErrors } from '../../../wire/kafka/error-codes.js';
+import type { Failure } from '@millrace/protocol/errors';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { codeOf } from './handler.js';
 
 /**

@@ -1,6 +1,6 @@
-import type { Offset } from '../../../model/offset.js';
+import type { Offset } from '@millrace/protocol/offset';
 import type { Batches, Clock } from '../../../model/ports.js';
-import type { SparseRecord } from '../../../wire/records/sparse.js';
+import type { SparseRecord } from '@millrace/protocol/records/sparse';
 import type { Deadline, Deadlines } from '../../deadlines.js';
 import type { FeedMember } from '../feed.js';
 import type { Entry } from './latest-values.js';

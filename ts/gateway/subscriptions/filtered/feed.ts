@@ -1,8 +1,8 @@
-import type { Offset } from '../../../model/offset.js';
+import type { Offset } from '@millrace/protocol/offset';
 import type { Batches, Failure, Isolation, PartitionOffsets, Tail } from '../../../model/ports.js';
-import { filterLimits } from '../../../model/record-filter.js';
-import { failed, ok, type Result } from '../../../model/result.js';
-import { matchesFilter } from '../../../wire/records/filter.js';
+import { filterLimits } from '@millrace/protocol/record-filter';
+import { failed, ok, type Result } from '@millrace/common/result';
+import { matchesFilter } from '@millrace/protocol/records/filter';
 import { offsetsOf, visibleEndOf } from '../../isolation.js';
 import type { RoutedPartition } from '../../routing.js';
 import type { TailFollower } from '../../tails.js';

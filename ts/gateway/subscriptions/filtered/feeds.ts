@@ -1,7 +1,7 @@
 import type { Batches, Clock, RecordProcessor } from '../../../model/ports.js';
-import type { ByteString } from '../../../model/record-filter.js';
-import type { Crc32c } from '../../../wire/records/crc32c.js';
-import { headerTermsAt } from '../../../wire/records/filter.js';
+import type { ByteString } from '@millrace/protocol/record-filter';
+import type { Crc32c } from '@millrace/protocol/records/crc32c';
+import { headerTermsAt } from '@millrace/protocol/records/filter';
 import type { Deadline, Deadlines } from '../../deadlines.js';
 import type { ReaderFeed } from '../feed.js';
 import type { Audience } from './audience.js';

@@ -1,4 +1,4 @@
-import type { ByteString, RecordFilter } from '../../../model/record-filter.js';
+import type { ByteString, RecordFilter } from '@millrace/protocol/record-filter';
 
 /** The items whose filters have the same key or prefix, and the headers on the path to this node. */
 interface Node<Item> {

@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto';
-import { assert } from '../../../model/assert.js';
-import type { Offset } from '../../../model/offset.js';
-import { type ByteString, filterLimits, hasKey, type KeySet } from '../../../model/record-filter.js';
-import type { SparseRecord } from '../../../wire/records/sparse.js';
+import { assert } from '@millrace/common/assert';
+import type { Offset } from '@millrace/protocol/offset';
+import { type ByteString, filterLimits, hasKey, type KeySet } from '@millrace/protocol/record-filter';
+import type { SparseRecord } from '@millrace/protocol/records/sparse';
 
 /** The latest record of a key. Once it is replaced or evicted it has neither key nor body, so that holding it costs little. */
 export interface Entry extends Omit<SparseRecord, 'body'> {

@@ -1,10 +1,10 @@
-import type { Offset } from '../../../model/offset.js';
+import type { Offset } from '@millrace/protocol/offset';
 import type { Batches, Decompressed, Failure, Isolation, ReadResult, RecordProcessor } from '../../../model/ports.js';
-import type { ByteString } from '../../../model/record-filter.js';
-import { failed, ok, type Result } from '../../../model/result.js';
-import { wholeBatchesOf } from '../../../wire/records/batches.js';
-import { BatchHeader, hasValidCrc, recordsOf } from '../../../wire/records/header.js';
-import { absent, RecordScan } from '../../../wire/records/scan.js';
+import type { ByteString } from '@millrace/protocol/record-filter';
+import { failed, ok, type Result } from '@millrace/common/result';
+import { wholeBatchesOf } from '@millrace/protocol/records/batches';
+import { BatchHeader, hasValidCrc, recordsOf } from '@millrace/protocol/records/header';
+import { absent, RecordScan } from '@millrace/protocol/records/scan';
 import { withoutAborted } from '../../operations/aborted-batches.js';
 import type { RoutedPartition } from '../../routing.js';
 import { Semaphore, type Steps, waitFor } from './steps.js';

@@ -1,10 +1,10 @@
 import { createHash } from 'node:crypto';
-import type { Offset } from '../../../model/offset.js';
+import type { Offset } from '@millrace/protocol/offset';
 import type { Batches, Failure } from '../../../model/ports.js';
-import { type ByteString, filterLimits, type RecordFilter } from '../../../model/record-filter.js';
-import { failed, ok, type Result } from '../../../model/result.js';
-import type { Crc32c } from '../../../wire/records/crc32c.js';
-import { offsetSpanMax, recordOverheadMax, type SparseRecord, sparseBatch } from '../../../wire/records/sparse.js';
+import { type ByteString, filterLimits, type RecordFilter } from '@millrace/protocol/record-filter';
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { Crc32c } from '@millrace/protocol/records/crc32c';
+import { offsetSpanMax, recordOverheadMax, type SparseRecord, sparseBatch } from '@millrace/protocol/records/sparse';
 import type { ScannedRecord } from './scanner.js';
 
 /** Which records a subscription wants, and how often. */

@@ -1,8 +1,8 @@
 // The access rule of every WebSocket request. The table's type has a required field for each, and table.ts applies the rule before
 // it starts a handler. test/e2e/security/web-matrix.test.ts checks every row against a running node.
 
-import { topicIdOf } from '../../../model/ids.js';
-import { type Action, actions } from '../../../model/security/actions.js';
+import { topicIdOf } from '@millrace/protocol/ids';
+import { type Action, actions } from '@millrace/protocol/security/actions';
 import { toAbort } from '../../authorization/web-rules.js';
 import type { BodyOf, MessageContext } from './handler.js';
 import type { RequestName } from './names.js';

@@ -1,4 +1,4 @@
-import { offset } from '../../../model/offset.js';
+import { offset } from '@millrace/protocol/offset';
 import { deleteRecordsAtLeader } from '../../operations/delete-records.js';
 import type { MessageHandler } from './handler.js';
 

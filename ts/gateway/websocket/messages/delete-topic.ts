@@ -1,4 +1,4 @@
-import { topicIdBytes } from '../../../model/ids.js';
+import { topicIdBytes } from '@millrace/protocol/ids';
 import { auditedCommands } from '../../authorization/audited-commands.js';
 import type { MessageHandler } from './handler.js';
 

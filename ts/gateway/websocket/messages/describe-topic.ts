@@ -1,4 +1,4 @@
-import { configSources } from '../../../wire/proto/enums.js';
+import { configSources } from '@millrace/protocol/proto/enums';
 import { visibleConfigs } from '../../authorization/web-rules.js';
 import { describeTopic as describeTopicOperation } from '../../operations/describe-topic.js';
 import type { MessageHandler } from './handler.js';

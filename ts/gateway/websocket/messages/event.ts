@@ -1,6 +1,6 @@
-import { topicIdBytes } from '../../../model/ids.js';
-import type { SubscriptionEvent } from '../../../wire/proto/generated/messages.js';
-import type { Draft } from '../../../wire/proto/messages.js';
+import { topicIdBytes } from '@millrace/protocol/ids';
+import type { SubscriptionEvent } from '@millrace/protocol/proto/generated/messages';
+import type { Draft } from '@millrace/protocol/proto/messages';
 import type { SubscriberEvent } from '../../subscriptions/ports.js';
 import { wireError } from './failure.js';
 

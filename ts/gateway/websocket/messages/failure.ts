@@ -1,8 +1,8 @@
-import { errorRow } from '../../../model/errors.js';
+import { errorRow } from '@millrace/protocol/errors';
 import type { Failure } from '../../../model/ports.js';
-import { retries } from '../../../wire/proto/enums.js';
-import type { Error as WireError } from '../../../wire/proto/generated/messages.js';
-import type { Draft } from '../../../wire/proto/messages.js';
+import { retries } from '@millrace/protocol/proto/enums';
+import type { Error as WireError } from '@millrace/protocol/proto/generated/messages';
+import type { Draft } from '@millrace/protocol/proto/messages';
 import { abbreviate } from '../../abbreviate.js';
 
 const retryAfterMs = 200;

@@ -1,5 +1,5 @@
-import type { ResetTarget } from '../../../model/group-status.js';
-import type { ResetGroupOffsetsRequest } from '../../../wire/proto/generated/messages.js';
+import type { ResetTarget } from '@millrace/protocol/admin/group-status';
+import type { ResetGroupOffsetsRequest } from '@millrace/protocol/proto/generated/messages';
 import { visibleGroup, visibleGroups, withoutTopicNames } from '../../authorization/web-rules.js';
 import * as admin from '../../operations/group-admin.js';
 import { resetOffsets } from '../../operations/group-reset.js';

@@ -1,6 +1,6 @@
-import { topicIdBytes } from '../../../model/ids.js';
-import type { ServerMessage } from '../../../wire/proto/generated/messages.js';
-import type { Draft } from '../../../wire/proto/messages.js';
+import { topicIdBytes } from '@millrace/protocol/ids';
+import type { ServerMessage } from '@millrace/protocol/proto/generated/messages';
+import type { Draft } from '@millrace/protocol/proto/messages';
 import { ofVisibleTopics } from '../../authorization/web-rules.js';
 import { clientName } from '../../client-name.js';
 import type { MemberEvent, OnConfirmed } from '../../members/member.js';

@@ -1,10 +1,10 @@
-import type { Failure } from '../../../model/errors.js';
-import type { CommitGroupOffsets, GroupOffset } from '../../../model/group-offsets.js';
-import type { PartitionSelection } from '../../../model/group-status.js';
-import { topicIdBytes, topicIdOf } from '../../../model/ids.js';
-import type { Offset } from '../../../model/offset.js';
-import { failed, ok, type Result } from '../../../model/result.js';
-import type { CommitOffsetsRequest, TopicPartitions } from '../../../wire/proto/generated/messages.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { CommitGroupOffsets, GroupOffset } from '../../../model/groups/group-offsets.js';
+import type { PartitionSelection } from '@millrace/protocol/admin/group-status';
+import { topicIdBytes, topicIdOf } from '@millrace/protocol/ids';
+import type { Offset } from '@millrace/protocol/offset';
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { CommitOffsetsRequest, TopicPartitions } from '@millrace/protocol/proto/generated/messages';
 import { ofVisibleTopics, withoutTopicNames } from '../../authorization/web-rules.js';
 import { onPartitions } from '../../requests/queue.js';
 import type { Routing } from '../../routing.js';

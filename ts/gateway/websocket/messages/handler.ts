@@ -1,7 +1,7 @@
-import type { ClientTransport } from '../../../model/listeners.js';
+import type { ClientTransport } from '../../../model/config/listeners.js';
 import type { Batches, Failure } from '../../../model/ports.js';
-import type { ClientMessage, FetchResponse, ServerMessage } from '../../../wire/proto/generated/messages.js';
-import type { Draft } from '../../../wire/proto/messages.js';
+import type { ClientMessage, FetchResponse, ServerMessage } from '@millrace/protocol/proto/generated/messages';
+import type { Draft } from '@millrace/protocol/proto/messages';
 import type { Access } from '../../authorization/access.js';
 import type { ConnectionMembers } from '../../members/members.js';
 import type { Operations } from '../../operations/operations.js';

@@ -1,5 +1,5 @@
-import { topicIdOf } from '../../../model/ids.js';
-import { offset } from '../../../model/offset.js';
+import { topicIdOf } from '@millrace/protocol/ids';
+import { offset } from '@millrace/protocol/offset';
 import type { KnownProducer } from '../../../model/ports.js';
 import type { MessageHandler } from './handler.js';
 

@@ -1,5 +1,5 @@
-import { topicIdBytes } from '../../../model/ids.js';
-import { effectiveConfig } from '../../../model/topic-config.js';
+import { topicIdBytes } from '@millrace/protocol/ids';
+import { effectiveConfig } from '@millrace/protocol/topic-config';
 import { listOffsets as listOffsetsOperation } from '../../operations/list-offsets.js';
 import { wireError } from './failure.js';
 import type { MessageHandler } from './handler.js';

@@ -1,4 +1,4 @@
-import type { ScopeEntry } from '../../../model/security/principal.js';
+import type { ScopeEntry } from '@millrace/protocol/security/principal';
 import { issueToken as issueTokenOperation } from '../../authorization/issue-token.js';
 import type { MessageHandler } from './handler.js';
 

@@ -1,7 +1,7 @@
-import { withGatewaysFor } from '../../../model/listeners.js';
+import { withGatewaysFor } from '../../../model/config/listeners.js';
 import type { ClusterView, Failure } from '../../../model/ports.js';
-import { failed, ok, type Result } from '../../../model/result.js';
-import { actions } from '../../../model/security/actions.js';
+import { failed, ok, type Result } from '@millrace/common/result';
+import { actions } from '@millrace/protocol/security/actions';
 import type { Access } from '../../authorization/access.js';
 import { checkAutoCreation, visibleTopics } from '../../authorization/web-rules.js';
 import { findTopics } from '../../operations/metadata.js';

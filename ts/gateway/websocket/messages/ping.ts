@@ -1,4 +1,4 @@
-import { isIsolated } from '../../../model/cluster-status.js';
+import { isIsolated } from '@millrace/protocol/admin/cluster-status';
 import type { MessageHandler } from './handler.js';
 
 export const ping: MessageHandler<'ping'> = (context, requestId) => {

@@ -1,10 +1,10 @@
 import type { Failure } from '../../../model/ports.js';
-import { failed, type Result } from '../../../model/result.js';
-import { actions } from '../../../model/security/actions.js';
+import { failed, type Result } from '@millrace/common/result';
+import { actions } from '@millrace/protocol/security/actions';
 import { transactionalIdProblem } from '../../../model/transactions.js';
-import { acksNameOf, durabilities, durabilityNameOf } from '../../../wire/proto/enums.js';
-import type { ProduceRequest, ProduceResult as WireResult } from '../../../wire/proto/generated/messages.js';
-import type { Draft } from '../../../wire/proto/messages.js';
+import { acksNameOf, durabilities, durabilityNameOf } from '@millrace/protocol/proto/enums';
+import type { ProduceRequest, ProduceResult as WireResult } from '@millrace/protocol/proto/generated/messages';
+import type { Draft } from '@millrace/protocol/proto/messages';
 import type { Access } from '../../authorization/access.js';
 import { keyCheckOf } from '../../authorization/key-limited-writes.js';
 import { checkProduce } from '../../authorization/web-rules.js';

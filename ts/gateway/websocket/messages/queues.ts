@@ -1,7 +1,7 @@
-import { topicIdBytes, topicIdOf } from '../../../model/ids.js';
+import { topicIdBytes, topicIdOf } from '@millrace/protocol/ids';
 import { hasFeature } from '../../../model/metadata-features.js';
-import type { Offset } from '../../../model/offset.js';
-import { acknowledgeTypes, type PartitionAcknowledgements, type ShareMember, shareLimits } from '../../../model/share-records.js';
+import type { Offset } from '@millrace/protocol/offset';
+import { acknowledgeTypes, type PartitionAcknowledgements, type ShareMember, shareLimits } from '../../../model/groups/share-records.js';
 import { ensureDeadLetterTopic } from '../../queues/dead-letter-topic.js';
 import { memberProblem } from '../../share/checks.js';
 import { wireError } from './failure.js';

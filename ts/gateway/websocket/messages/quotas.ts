@@ -1,4 +1,4 @@
-import { quotasOfWire, wireQuotas } from '../../../wire/proto/quotas.js';
+import { quotasOfWire, wireQuotas } from '@millrace/protocol/proto/quotas';
 import type { MessageHandler } from './handler.js';
 
 export const listQuotas: MessageHandler<'listQuotas'> = (context, requestId, _body, access) => {

@@ -1,8 +1,8 @@
-import type { Failure } from '../../../model/errors.js';
-import type { Result } from '../../../model/result.js';
-import { type AccessQuestion, type AclFilter, aclFields, type NewAcl } from '../../../model/security/acl.js';
-import type { AclFields, ServerMessage } from '../../../wire/proto/generated/messages.js';
-import type { Draft } from '../../../wire/proto/messages.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Result } from '@millrace/common/result';
+import { type AccessQuestion, type AclFilter, aclFields, type NewAcl } from '@millrace/protocol/security/acl';
+import type { AclFields, ServerMessage } from '@millrace/protocol/proto/generated/messages';
+import type { Draft } from '@millrace/protocol/proto/messages';
 import { revokeSubject as revokeSubjectOperation } from '../../authorization/issue-token.js';
 import * as requests from '../../operations/acl-requests.js';
 import type { MessageContext, MessageHandler } from './handler.js';

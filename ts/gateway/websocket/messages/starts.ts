@@ -1,9 +1,9 @@
-import { topicIdOf } from '../../../model/ids.js';
-import type { Offset } from '../../../model/offset.js';
+import { topicIdOf } from '@millrace/protocol/ids';
+import type { Offset } from '@millrace/protocol/offset';
 import type { Failure, Isolation } from '../../../model/ports.js';
-import { failed, ok, type Result } from '../../../model/result.js';
-import { isolationNameOf } from '../../../wire/proto/enums.js';
-import type { StartAt } from '../../../wire/proto/generated/messages.js';
+import { failed, ok, type Result } from '@millrace/common/result';
+import { isolationNameOf } from '@millrace/protocol/proto/enums';
+import type { StartAt } from '@millrace/protocol/proto/generated/messages';
 import type { Start } from '../../operations/start.js';
 
 /** Converts a `StartAt` from the wire. The value is `undefined` if the field is absent. */

@@ -1,9 +1,9 @@
-import { topicIdBytes } from '../../../model/ids.js';
+import { topicIdBytes } from '@millrace/protocol/ids';
 import type { Failure } from '../../../model/ports.js';
-import { parseFilter } from '../../../model/record-filter.js';
-import { failed, ok, type Result } from '../../../model/result.js';
-import type { SubscribeResponse, SubscribeRequest as WireRequest } from '../../../wire/proto/generated/messages.js';
-import type { Draft } from '../../../wire/proto/messages.js';
+import { parseFilter } from '@millrace/protocol/record-filter';
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { SubscribeResponse, SubscribeRequest as WireRequest } from '@millrace/protocol/proto/generated/messages';
+import type { Draft } from '@millrace/protocol/proto/messages';
 import type { Access } from '../../authorization/access.js';
 import { senderOf } from '../../requests/scheduler.js';
 import { type Selection, selectionOf } from '../../subscriptions/filtered/selection.js';

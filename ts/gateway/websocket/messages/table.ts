@@ -1,4 +1,4 @@
-import type { ClientMessage } from '../../../wire/proto/generated/messages.js';
+import type { ClientMessage } from '@millrace/protocol/proto/generated/messages';
 import type { Access } from '../../authorization/access.js';
 import { type AccessRule, accessRules, applicationRequests } from './access-rules.js';
 import { addPartitions } from './add-partitions.js';

@@ -1,9 +1,9 @@
-import { type PartitionStatus, partitionStatus } from '../../../model/cluster-status.js';
-import { topicIdBytes } from '../../../model/ids.js';
+import { type PartitionStatus, partitionStatus } from '@millrace/protocol/admin/cluster-status';
+import { topicIdBytes } from '@millrace/protocol/ids';
 import type { TopicRoute } from '../../../model/ports.js';
-import { durabilities, partitionHealths } from '../../../wire/proto/enums.js';
-import type { PartitionDescription, TopicDescription } from '../../../wire/proto/generated/messages.js';
-import type { Draft } from '../../../wire/proto/messages.js';
+import { durabilities, partitionHealths } from '@millrace/protocol/proto/enums';
+import type { PartitionDescription, TopicDescription } from '@millrace/protocol/proto/generated/messages';
+import type { Draft } from '@millrace/protocol/proto/messages';
 
 export function wireTopic(topic: TopicRoute): Draft<TopicDescription> {
   return {

@@ -1,4 +1,4 @@
-import type { Failure } from '../../../model/errors.js';
+import type { Failure } from '@millrace/protocol/errors';
 import type { ProducerIdentity } from '../../../model/ports.js';
 import { visibleTransaction, visibleTransactions } from '../../authorization/web-rules.js';
 import * as admin from '../../operations/transaction-admin.js';

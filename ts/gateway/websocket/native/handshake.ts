@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import type { ClientTransport } from '../../../model/listeners.js';
+import type { ClientTransport } from '../../../model/config/listeners.js';
 import type { RequestHead } from '../../../native/generated/addon.js';
 import type { CloseCode } from '../../../native/net-abi.js';
 import { tooManyFromAddress } from '../../sockets/client-addresses.js';

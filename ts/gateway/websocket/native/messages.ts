@@ -1,4 +1,4 @@
-import { frameHeader, opcodes } from '../../../wire/websocket/frames.js';
+import { frameHeader, opcodes } from '../frames.js';
 import type { Frame } from '../../frame.js';
 
 /** Prepends the WebSocket frame header for an unfragmented binary message. */

@@ -1,7 +1,7 @@
 import { closeSync, openSync, rmSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import type { ClientTransport } from '../../../model/listeners.js';
+import type { ClientTransport } from '../../../model/config/listeners.js';
 import type { Clock } from '../../../model/ports.js';
 import type { RelayedClients } from '../../http/relayed-clients.js';
 import { AddressBudget } from '../../sockets/client-addresses.js';

@@ -1,13 +1,13 @@
 import { lookup } from 'node:dns/promises';
 import { isIP, Socket } from 'node:net';
-import type { ErrorName } from '../../../model/errors.js';
-import { type ClientTransport, usesTls } from '../../../model/listeners.js';
-import { type Offset, offset } from '../../../model/offset.js';
+import type { ErrorName } from '@millrace/protocol/errors';
+import { type ClientTransport, usesTls } from '../../../model/config/listeners.js';
+import { type Offset, offset } from '@millrace/protocol/offset';
 import type { Clock, ConnectionUsage, DebugLog } from '../../../model/ports.js';
-import { failed, ok, type Result } from '../../../model/result.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import { type Net, type NetCounters, type NetEvents, parseRequestHead } from '../../../native/net.js';
 import { type CloseCode, handshakeHead, type PartialFrame, type RejectCode } from '../../../native/net-abi.js';
-import { closeCodes } from '../../../wire/websocket/frames.js';
+import { closeCodes } from '../frames.js';
 import type { Frame } from '../../frame.js';
 import type { HttpServer } from '../../http/message.js';
 import type { RelayedClients } from '../../http/relayed-clients.js';

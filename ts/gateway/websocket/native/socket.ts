@@ -1,8 +1,8 @@
-import { assert } from '../../../model/assert.js';
-import type { ClientTransport } from '../../../model/listeners.js';
-import { smallInteger } from '../../../model/small-integer.js';
+import { assert } from '@millrace/common/assert';
+import type { ClientTransport } from '../../../model/config/listeners.js';
+import { smallInteger } from '@millrace/common/small-integer';
 import type { SlowPathState } from '../../../native/net-abi.js';
-import { closePayload, frameHeader, opcodes } from '../../../wire/websocket/frames.js';
+import { closePayload, frameHeader, opcodes } from '../frames.js';
 import { type FilePart, type Frame, frameOf } from '../../frame.js';
 import type { ConnectionFastPath, Socket } from '../connection.js';
 import type { SocketEvents } from '../listener.js';

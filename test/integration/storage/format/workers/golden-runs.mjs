@@ -10,7 +10,7 @@ const dist = new URL('../../../../../dist/', import.meta.url).href;
 const { DataDirectory, LogStore } = await import(new URL('native/log.js', dist).href);
 /** @type {typeof import('../../../../../ts/native/codec.js')} */
 const { crc32c } = await import(new URL('native/codec.js', dist).href);
-/** @type {typeof import('../../../../../ts/wire/records/build.js')} */
+/** @type {typeof import('@millrace/protocol/records/build')} */
 const { BatchPlan } = await import(new URL('wire/records/build.js', dist).href);
 
 const clock = { monotonicMs: () => performance.now(), wallMs: () => Date.now() };
@@ -31,7 +31,7 @@ const topics = {
   large: ensureTopic('large', 1, { segmentSizeMax: 1 << 20 }),
 };
 
-/** @param {string} name @param {number} partitions @param {import('../../../../../ts/model/topic-settings.js').TopicSettings} settings */
+/** @param {string} name @param {number} partitions @param {import('../../../../../ts/model/config/topic-settings.js').TopicSettings} settings */
 function ensureTopic(name, partitions, settings) {
   const config = { ...common, ...settings };
   return { ...must(directory.ensureTopic(name, partitions, config)), config };
@@ -100,7 +100,7 @@ function operate({ store, shard, handle }, operation, to = 0) {
   waitForAll();
 }
 
-/** @param {readonly string[]} values @param {import('../../../../../ts/wire/records/build.js').BatchOptions} [options] */
+/** @param {readonly string[]} values @param {import('@millrace/protocol/records/build').BatchOptions} [options] */
 function batch(values, options) {
   const records = values.map((value, index) => ({
     timestamp: 1_700_000_000_000 + index,
@@ -189,7 +189,7 @@ function changeEverything() {
   operate(switched, 'truncate', 2);
 }
 
-/** @template T @param {import('../../../../../ts/model/result.js').Result<T, { message: string }>} result @returns {T} */
+/** @template T @param {import('@millrace/common/result').Result<T, { message: string }>} result @returns {T} */
 function must(result) {
   return result.ok ? result.value : fail(result.error.message);
 }

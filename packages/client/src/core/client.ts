@@ -1,0 +1,421 @@
+import type { Clock } from '../../../../ts/model/ports.js';
+import { crc32c } from '@millrace/protocol/records/crc32c';
+import { Admin } from './admin.js';
+import {
+  aBoolean,
+  aFunction,
+  aNumber,
+  anObject,
+  arrayOf,
+  aString,
+  checkArgument,
+  checkOptions,
+  checkRange,
+  isPlainObject,
+  requestTimeoutMsMax,
+  rule,
+  type Shape,
+  timerMsMax,
+} from './arguments.js';
+import { invokeCallback } from './callbacks.js';
+import type { Random } from '@millrace/common/clock';
+import { type CodecLoaders, Codecs, defaultDecompressedSizeMax } from './compression/codec.js';
+import { Connection } from './connection/connection.js';
+import { type AuthOptions, anAuthOption, CredentialSource, checkAuthOptions } from './connection/credentials.js';
+import { gatewayUrls } from './connection/gateway-url.js';
+import { anSslOption, checkSslOptions, type SslOptions } from './connection/ssl.js';
+import type { Dial } from './connection/transport.js';
+import type { ConsumerRecord } from './consumer/batch.js';
+import { Consumer } from './consumer/consumer.js';
+import { type FetchOptions, type FetchResult, fetchOnce } from './consumer/fetch.js';
+import { type GetOptions, getRecord } from './consumer/get.js';
+import type { ConsumerOptions } from './consumer/options.js';
+import { checkRangeOptions, type RangeOptions, readRange } from './consumer/range.js';
+import { Subscriptions } from './consumer/subscriptions.js';
+import type { Context } from './context.js';
+import {
+  ConnectionError,
+  closedError,
+  invalidArgument,
+  MillraceError,
+  moreSevere,
+  ProtocolError,
+  toMillraceError,
+} from './errors.js';
+import { GroupConsumer } from './group/group-consumer.js';
+import { type GroupConsumerOptions, hasGroupOptions } from './group/options.js';
+import type { Observer } from './observer.js';
+import type { ProducerOptions } from './producer/options.js';
+import { Producer } from './producer/producer.js';
+import type { QueueOptions } from './queue/options.js';
+import { Queue } from './queue/queue.js';
+import { RecentTopics } from './recent-topics.js';
+import { Caller, type RequestOptions, type RequestRecord } from './request/caller.js';
+import { type RequestHandler, RequestServer, type ServeOptions } from './request/server.js';
+import type { Bytes } from './serde.js';
+import { EndLookups } from './table/ends.js';
+import type { TableKey, TableOptions } from './table/options.js';
+import { Table } from './table/table.js';
+import type { TransactionalProducerOptions } from './transaction/options.js';
+import { TransactionalProducer } from './transaction/transactional-producer.js';
+
+/** The gateways of one or more nodes of a cluster: an array, or one string with commas between them. */
+export type GatewayAddresses = string | readonly string[];
+
+export interface ConnectionChange {
+  readonly status: 'connected' | 'reconnecting' | 'closed';
+  readonly error?: Error;
+}
+
+export interface ConnectOptions {
+  /** Client id, shown in the server's log. */
+  readonly clientId?: string;
+  /** How long `connect` keeps trying before it rejects. Default: 10 s. */
+  readonly connectTimeoutMs?: number;
+  /** Timeout for requests that do not set their own. Default: 30 s. */
+  readonly requestTimeoutMs?: number;
+  /**
+   * How long `close` waits for a lost connection to come back so that producers can send their buffered records. Default: 5
+   * s.
+   */
+  readonly closeTimeoutMs?: number;
+  /** A batch that decompresses to more bytes than this is reported as a `CorruptDataError` and skipped. Default: 256 MiB. */
+  readonly maxDecompressedBytes?: number;
+  /** Backoff after every address has been tried. It starts at `initialMs` and doubles up to `maxMs`. Default: 100 ms to 5 s. */
+  readonly reconnect?: { readonly initialMs?: number; readonly maxMs?: number };
+  /**
+   * Whether producers and consumers connect to partition leaders, at their advertised addresses. A leader that cannot be reached is
+   * used through the client's own node. Default: true. Browsers ignore this and keep one connection.
+   */
+  readonly directConnections?: boolean;
+  /**
+   * Connects with TLS, as a `wss://` or `https://` address also does. In Node, an object sets the authorities to trust and a client
+   * certificate. Browsers use their own.
+   */
+  readonly ssl?: boolean | SslOptions;
+  /**
+   * Logs in with a username and password, or with a JWT. Given a function for the token, the client replaces each token before it
+   * expires, without reconnecting. Use TLS, because the network can otherwise read these.
+   */
+  readonly auth?: AuthOptions | undefined;
+}
+
+const connectShape: Shape<ConnectOptions> = {
+  clientId: aString,
+  connectTimeoutMs: aNumber,
+  requestTimeoutMs: aNumber,
+  closeTimeoutMs: aNumber,
+  maxDecompressedBytes: aNumber,
+  reconnect: anObject,
+  directConnections: aBoolean,
+  ssl: anSslOption,
+  auth: anAuthOption,
+};
+
+/** Platform services that the SDK depends on. The Node and browser entry points each supply an implementation. */
+export interface Runtime {
+  readonly name: string;
+  readonly dial: Dial;
+  /** Creates a `dial` with its own TLS settings, if the platform allows that. */
+  readonly dialWithSsl?: (ssl: SslOptions) => Dial;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly codecs: CodecLoaders;
+  readonly observe: Observer;
+  /** The kind of connection that also connects to partition leaders, if the platform has one. */
+  readonly directConnection?: typeof Connection;
+  /**
+   * Registers a callback for when the platform reports that the network may be back. Returns a function that unregisters
+   * it.
+   */
+  onWake(wake: () => void): () => void;
+}
+
+const attemptTimeoutMs = 5_000;
+const pingTimeoutMs = 30_000;
+const retryBackoff = { initialMs: 20, maxMs: 2_000 };
+
+/**
+ * A client for one cluster. The producers, consumers and tables created from it share one connection. In Node, further connections
+ * go to partition leaders.
+ */
+export class Client {
+  readonly admin: Admin;
+  readonly #context: Context;
+  readonly #requestTimeoutMs: number;
+  readonly #endLookups: EndLookups;
+  readonly #removeWakeListener: () => void;
+  readonly #producers = new Set<{ close(): Promise<void>; destroy(): void }>();
+  readonly #consumers = new Set<{ close(): Promise<void> }>();
+  readonly #groupConsumers = new Set<{ close(): Promise<void> }>();
+  #caller: Caller | undefined;
+  #isClosed = false;
+
+  /** Internal. Use `connect` to create a client. */
+  constructor(addresses: GatewayAddresses, options: ConnectOptions, runtime: Runtime) {
+    const requestTimeoutMs = checkRange('requestTimeoutMs', options.requestTimeoutMs ?? 30_000, 1, requestTimeoutMsMax);
+    const closeTimeoutMs = checkRange('closeTimeoutMs', options.closeTimeoutMs ?? 5_000, 0, timerMsMax);
+    const decompressedSizeMax = options.maxDecompressedBytes ?? defaultDecompressedSizeMax;
+    const codecs = new Codecs(runtime.codecs, checkRange('maxDecompressedBytes', decompressedSizeMax, 1, 2 ** 31 - 1));
+    this.#requestTimeoutMs = requestTimeoutMs;
+    const settings = {
+      urls: gatewayUrls(addresses, Boolean(options.ssl)),
+      client: options.clientId ?? runtime.name,
+      requestTimeoutMs,
+      credentials: options.auth && new CredentialSource(options.auth, runtime.clock, requestTimeoutMs),
+      backoff: {
+        initialMs: checkRange('reconnect.initialMs', options.reconnect?.initialMs ?? 100, 0, timerMsMax),
+        maxMs: checkRange('reconnect.maxMs', options.reconnect?.maxMs ?? 5_000, 0, timerMsMax),
+      },
+      connectTimeoutMs: attemptTimeoutMs,
+      pingTimeoutMs,
+    };
+    const ConnectionType = (options.directConnections !== false && runtime.directConnection) || Connection;
+    const connection = new ConnectionType(settings, runtime);
+    const subscriptions = new Subscriptions(connection);
+    const { clock, random, observe } = runtime;
+    const recentTopics = new RecentTopics(clock);
+    this.#context = {
+      connection,
+      subscriptions,
+      clock,
+      random,
+      codecs,
+      recentTopics,
+      crc32c,
+      observe,
+      retryBackoff,
+      closeTimeoutMs,
+    };
+    this.admin = new Admin(this.#context, requestTimeoutMs);
+    this.#endLookups = new EndLookups(this.admin);
+    this.#removeWakeListener = runtime.onWake(() => connection.wake());
+  }
+
+  /** The cluster id, or undefined while disconnected. */
+  get clusterId(): string | undefined {
+    return this.#context.connection.welcome?.clusterId;
+  }
+
+  /** The id of the node that the client is connected to, or undefined while disconnected. */
+  get nodeId(): number | undefined {
+    return this.#context.connection.welcome?.nodeId;
+  }
+
+  /** The name that ACLs know this client by, such as `User:alice`. Undefined while disconnected, and if security is off. */
+  get principal(): string | undefined {
+    return this.#context.connection.welcome?.identity?.principal;
+  }
+
+  get isConnected(): boolean {
+    return this.#context.connection.welcome !== undefined;
+  }
+
+  /**
+   * Calls `listener` whenever the connection opens, is lost, or is closed permanently. `error` is the reason for `closed`. Returns a
+   * function that removes the listener.
+   */
+  onConnectionChange(listener: (change: ConnectionChange) => void): () => void {
+    checkArgument('onConnectionChange', 'the listener', listener, aFunction);
+    const { connection } = this.#context;
+    return connection.listen({
+      onOpen: () => invokeCallback(listener, { status: 'connected' }),
+      onLost: () => connection.isClosed || invokeCallback(listener, { status: 'reconnecting' }),
+      onEnd: (error) => invokeCallback(listener, { status: 'closed', error }),
+    });
+  }
+
+  /** Resolves once the client is connected. Rejects with a `ConnectionError` after `timeoutMs`. */
+  async waitUntilConnected(timeoutMs: number): Promise<void> {
+    try {
+      await this.#context.connection.opened(checkRange('timeoutMs', timeoutMs, 0, timerMsMax));
+    } catch (error) {
+      if (!(error instanceof MillraceError) || error.code !== 'connection-lost') throw error;
+      const reason = this.#context.connection.lastFailure;
+      throw new ConnectionError(
+        'connection-failed',
+        `could not connect within ${timeoutMs} ms: ${reason}`,
+        true,
+        'check that the gateway is running at that address',
+      );
+    }
+  }
+
+  producer<Key = Bytes, Value = Bytes>(options: TransactionalProducerOptions<Key, Value>): TransactionalProducer<Key, Value>;
+  producer<Key = Bytes, Value = Bytes>(options?: ProducerOptions<Key, Value>): Producer<Key, Value>;
+  producer<Key, Value>(options: ProducerOptions<Key, Value> | TransactionalProducerOptions<Key, Value> = {}) {
+    const onClosed = (): void => void this.#producers.delete(producer);
+    const producer = isTransactional(options)
+      ? new TransactionalProducer(this.#context, options, onClosed)
+      : new Producer(this.#context, options, onClosed);
+    this.#producers.add(producer);
+    return producer;
+  }
+
+  /** Joins a consumer group, whose members share the partitions of their topics and store their offsets in the cluster. */
+  consumer<Key = Uint8Array | null, Value = Uint8Array | null>(
+    options: GroupConsumerOptions<Key, Value>,
+  ): GroupConsumer<Key, Value>;
+  /** Reads topics without a group. The cluster does not store this consumer's position. */
+  consumer<Key = Uint8Array | null, Value = Uint8Array | null>(options: ConsumerOptions<Key, Value>): Consumer<Key, Value>;
+  consumer<Key, Value>(options: ConsumerOptions<Key, Value> | GroupConsumerOptions<Key, Value>) {
+    this.#checkOpen();
+    if (hasGroupOptions(options)) {
+      const ports = { context: this.#context, admin: this.admin };
+      const member: GroupConsumer<Key, Value> = new GroupConsumer(options, ports, () => this.#groupConsumers.delete(member));
+      this.#groupConsumers.add(member);
+      return member;
+    }
+    const consumer: Consumer<Key, Value> = new Consumer(this.#context, options, {
+      onClosed: () => this.#consumers.delete(consumer),
+    });
+    this.#consumers.add(consumer);
+    return consumer;
+  }
+
+  /** Joins a share group, in which each record goes to one member at a time until it is acknowledged. */
+  queue<Key = Uint8Array | null, Value = Uint8Array | null>(options: QueueOptions<Key, Value>): Queue<Key, Value> {
+    const queue: Queue<Key, Value> = new Queue(this.#context, options, () => this.#groupConsumers.delete(queue));
+    this.#groupConsumers.add(queue);
+    return queue;
+  }
+
+  /**
+   * Sends a request to the servers of its topic, and resolves with the reply. Rejects with a `RequestFailedError` if the handler
+   * threw, and with a `TimeoutError` if no reply arrived in time.
+   */
+  async request<Key = Bytes, Value = Bytes, ReplyKey = Uint8Array | null, Reply = Uint8Array | null>(
+    record: RequestRecord<NoInfer<Key>, NoInfer<Value>>,
+    options: RequestOptions<Key, Value, ReplyKey, Reply> = {},
+  ): Promise<ConsumerRecord<ReplyKey, Reply>> {
+    this.#checkOpen();
+    this.#caller ??= new Caller(this.#context);
+    this.#consumers.add(this.#caller);
+    return await this.#caller.request(record, options);
+  }
+
+  /** Answers the requests of a topic with what `handler` returns, until the server or the client is closed. */
+  serve<Key = Uint8Array | null, Value = Uint8Array | null, Reply = Bytes>(
+    options: ServeOptions<Key, Value, Reply>,
+    handler: RequestHandler<NoInfer<Key>, NoInfer<Value>, NoInfer<Reply>>,
+  ): RequestServer {
+    this.#checkOpen();
+    const ports = { context: this.#context, admin: this.admin };
+    const server: RequestServer = new RequestServer(
+      options as ServeOptions<unknown, unknown, unknown>,
+      handler as RequestHandler<unknown, unknown, unknown>,
+      ports,
+      () => this.#groupConsumers.delete(server),
+    );
+    this.#groupConsumers.add(server);
+    return server;
+  }
+
+  /** Opens a live view of the latest value of each key of a topic. Await its `ready()` before reading it. */
+  table<Key extends TableKey = string, Value = Uint8Array>(
+    topic: string,
+    options: TableOptions<Key, Value> = {},
+  ): Table<Key, Value> {
+    this.#checkOpen();
+    const ports = { context: this.#context, endLookups: this.#endLookups };
+    const table: Table<Key, Value> = new Table(topic, options, ports, () => this.#consumers.delete(table));
+    this.#consumers.add(table);
+    return table;
+  }
+
+  /** Resolves with the latest committed record of a key, or with undefined if there is none or it is a tombstone. */
+  get<Key = Uint8Array, Value = Uint8Array>(
+    topic: string,
+    key: string | Uint8Array,
+    options: GetOptions<Key, Value> = {},
+  ): Promise<ConsumerRecord<Key, Value> | undefined> {
+    return getRecord(this.#context, this.#requestTimeoutMs, { topic, key }, options);
+  }
+
+  /** Fetches records from one partition with a single request, without subscribing. Use it for pull-style reads. */
+  fetch<Key = Uint8Array | null, Value = Uint8Array | null>(options: FetchOptions<Key, Value>): Promise<FetchResult<Key, Value>> {
+    return fetchOnce(this.#context, this.#requestTimeoutMs, options);
+  }
+
+  /**
+   * Iterates over a range of one partition. The iteration ends at the given end position, or by default at the current end
+   * of the log.
+   */
+  read<Key = Uint8Array | null, Value = Uint8Array | null>(
+    options: RangeOptions<Key, Value>,
+  ): AsyncIterableIterator<ConsumerRecord<Key, Value>> {
+    checkRangeOptions(options);
+    const { topic, partition, isolation } = options;
+    return readRange(options, {
+      fetch: (one) => this.fetch(one),
+      offsetOf: async (from) => {
+        const [found] = await this.admin.listOffsets(topic, from, [partition], { isolation });
+        if (found === undefined)
+          throw new ProtocolError('unexpected-reply', `the response contains no offset for ${topic}-${partition}`);
+        if (found.error !== undefined) throw found.error;
+        return found.offset;
+      },
+    });
+  }
+
+  /** Flushes producers, closes consumers, then closes the connection. Rejects if any records could not be sent. */
+  async close(): Promise<void> {
+    // Group members go first, because the handlers that they wait for may still produce.
+    if (this.#groupConsumers.size > 0) await Promise.all([...this.#groupConsumers].map((member) => member.close()));
+    // They share the connection, so wait for all of them even if one fails.
+    const results = await Promise.allSettled([...this.#consumers, ...this.#producers].map((one) => one.close()));
+    this.#disconnect();
+    let failure: MillraceError | undefined;
+    for (const result of results) if (result.status === 'rejected') failure = moreSevere(failure, toMillraceError(result.reason));
+    if (failure !== undefined) throw failure;
+  }
+
+  /** Closes immediately without flushing. Sends that are still pending fail. */
+  async destroy(): Promise<void> {
+    for (const producer of [...this.#producers]) producer.destroy();
+    // Close consumers before the connection, so that loops iterating over them finish without an error.
+    const consumers = [...this.#groupConsumers, ...this.#consumers].map((consumer) => consumer.close());
+    this.#disconnect();
+    await Promise.all(consumers);
+  }
+
+  #checkOpen(): void {
+    if (this.#isClosed) throw closedError('the client');
+  }
+
+  #disconnect(): void {
+    this.#isClosed = true;
+    this.#removeWakeListener();
+    this.#context.connection.close();
+  }
+}
+
+function isTransactional<Key, Value>(options: ProducerOptions<Key, Value>): options is TransactionalProducerOptions<Key, Value> {
+  return isPlainObject(options) && Object.keys(options).some((name) => name.startsWith('transaction'));
+}
+
+const anAddressList = rule('a string or an array of strings', (value) => aString.test(value) || arrayOf('', aString).test(value));
+
+export async function connectWith(addresses: GatewayAddresses, options: ConnectOptions, runtime: Runtime): Promise<Client> {
+  // kafkajs takes the addresses among the options. Checking them first gives the more helpful message.
+  if (isPlainObject(addresses)) checkOptions('connect', addresses, connectShape);
+  checkArgument('connect', 'the address', addresses, anAddressList);
+  checkOptions('connect', options, connectShape);
+  checkOptions('connect', options.reconnect ?? {}, { initialMs: aNumber, maxMs: aNumber });
+  if (options.auth !== undefined) checkAuthOptions(options.auth);
+  const client = new Client(addresses, options, withSsl(runtime, options));
+  try {
+    await client.waitUntilConnected(checkRange('connectTimeoutMs', options.connectTimeoutMs ?? 10_000, 1, timerMsMax));
+    return client;
+  } catch (error) {
+    await client.close();
+    throw error;
+  }
+}
+
+function withSsl(runtime: Runtime, { ssl }: ConnectOptions): Runtime {
+  if (typeof ssl !== 'object') return runtime;
+  if (runtime.dialWithSsl === undefined) throw invalidArgument('connect: a browser uses its own certificates; set ssl to true');
+  checkSslOptions(ssl);
+  return { ...runtime, dial: runtime.dialWithSsl(ssl) };
+}

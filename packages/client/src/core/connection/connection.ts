@@ -1,0 +1,667 @@
+import type { Clock } from '../../../../../ts/model/ports.js';
+import type {
+  ClientMessage,
+  Credentials,
+  Hello,
+  Limits,
+  Pong,
+  Push,
+  ServerMessage,
+  SubscriptionEvent,
+  Welcome,
+} from '@millrace/protocol/proto/generated/messages';
+import { type Draft, decodeServerMessage, encodeClientMessage } from '@millrace/protocol/proto/messages';
+import type { Random } from '@millrace/common/clock';
+import {
+  ClusterChangedError,
+  ConnectionError,
+  closedError,
+  connectionLost,
+  fromTopicError,
+  fromWireError,
+  LimitExceededError,
+  ProtocolError,
+  timedOut,
+} from '../errors.js';
+import type { Observer } from '../observer.js';
+import { Addresses } from './addresses.js';
+import type { CredentialSource } from './credentials.js';
+import {
+  type Decision,
+  decide,
+  initialDecision,
+  type LifecycleAction,
+  type LifecycleEvent,
+  type LifecycleSettings,
+  type Phase,
+  tickAt,
+} from './lifecycle.js';
+import { NodeCheck } from './node-check.js';
+import { NodeClock } from './node-clock.js';
+import { PendingRequests } from './pending.js';
+import { StallWatch } from './stall-watch.js';
+import { TokenRefresh } from './token-refresh.js';
+import { type CloseInfo, closeCodeBase, closedNormally, type Dial, type Transport } from './transport.js';
+
+export interface ConnectionSettings extends LifecycleSettings {
+  /** Client name and version, shown in the server's log. */
+  readonly client: string;
+  readonly requestTimeoutMs: number;
+  readonly credentials?: CredentialSource | undefined;
+}
+
+export interface ConnectionRuntime {
+  readonly dial: Dial;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly observe: Observer;
+}
+
+/** What a connection knows about its cluster. */
+export interface KnownCluster {
+  /** The id of the first cluster that the client connected to. The client's state is invalid in any other cluster. */
+  id: string | undefined;
+  /** The address to try first. */
+  readonly url?: string;
+}
+
+/** Receives connection state changes and server-initiated messages. */
+export interface Listener {
+  onOpen?(welcome: Welcome): void;
+  onLost?(): void;
+  /** The connection is still open, but a ping has gone unanswered or the node is isolated. Pushes may be missing since this monotonic time. */
+  onStall?(sinceMs: number): void;
+  onPush?(push: Push): void;
+  onEvent?(event: SubscriptionEvent): void;
+  /** Receives the other messages that respond to no request, such as a group's assignments. */
+  onNotification?(message: ServerMessage): void;
+  /** The node is shutting down. The connection is kept for a few seconds, or until the returned promise resolves. */
+  onGoodbye?(): Promise<unknown>;
+  /** The subscription should be replaced, because some of its partitions are now read through another node. */
+  onReroute?(subscriptionId: number): void;
+  /** The connection is closed permanently and will not reconnect. */
+  onEnd?(error: Error): void;
+}
+
+export type Body = NonNullable<ServerMessage['body']>;
+export type Reply<Name extends Body> =
+  Extract<ServerMessage, { readonly body: Name }> extends infer Message
+    ? Name extends keyof Message
+      ? Message[Name]
+      : never
+    : never;
+
+const protocolVersion = 1;
+const filtersFeature = 'filters';
+const waitersMax = 10_000;
+
+/** Error codes that reconnecting cannot fix. */
+const fatalCodes: ReadonlySet<string> = new Set(['unsupported-version', 'unexpected-message', 'malformed']);
+
+/**
+ * A connection to one node at a time. It reconnects automatically, to the next address if there are several. Each request ends with a response, a typed error or
+ * `connection-lost`. This class never resends a request, because only the caller knows whether a retry is safe.
+ */
+export class Connection {
+  readonly #settings: ConnectionSettings;
+  readonly #runtime: ConnectionRuntime;
+  readonly #pending = new PendingRequests();
+  readonly #listeners = new Set<Listener>();
+  readonly #waiters = new Set<{ resolve(): void; reject(error: Error): void }>();
+  #phase: Phase;
+  #transport: Transport | undefined;
+  #welcome: Welcome | undefined;
+  #limits: Limits | undefined;
+  readonly #cluster: KnownCluster;
+  #session = 0;
+  #nodeClock = new NodeClock();
+  /** The reason that the node gave for closing the current transport. */
+  #goodbye: string | undefined;
+  /** Set while listeners finish their work after a goodbye. */
+  #farewell: Promise<unknown> | undefined;
+  #closeError: Error | undefined;
+  readonly #addresses: Addresses;
+  /** Set while the connection is open, if there are other addresses. */
+  #nodeCheck: NodeCheck | undefined;
+  /** See `NodeCheckPorts.silentCountMax`. */
+  #silentCountMax = 1;
+  readonly #stalls: StallWatch;
+  /** The credentials in the latest Hello. `isNew` is set if they were fetched for it. */
+  #login: { readonly credentials: Draft<Credentials>; readonly isNew: boolean } | undefined;
+  /** Set while the connection is open, if its token can be replaced. */
+  #tokenRefresh: TokenRefresh | undefined;
+  #cancelTick: () => void = () => undefined;
+
+  constructor(settings: ConnectionSettings, runtime: ConnectionRuntime, cluster: KnownCluster = { id: undefined }) {
+    this.#settings = settings;
+    this.#runtime = runtime;
+    this.#stalls = new StallWatch({
+      clock: runtime.clock,
+      ping: () => this.#sendPing(),
+      onStall: (sinceMs) => {
+        for (const listener of [...this.#listeners]) listener.onStall?.(sinceMs);
+      },
+    });
+    this.#cluster = cluster;
+    this.#addresses = new Addresses(settings.urls, cluster.url ?? settings.urls[0] ?? '');
+    const first = initialDecision(this.#now(), settings);
+    this.#phase = first.phase;
+    this.#apply(first);
+  }
+
+  /** The server's handshake response. Undefined unless the connection is open. */
+  get welcome(): Welcome | undefined {
+    return this.#phase.name === 'open' ? this.#welcome : undefined;
+  }
+
+  /** The limits announced in the most recent handshake. */
+  get limits(): Limits | undefined {
+    return this.#limits;
+  }
+
+  /** Whether the node supports filters, latest values, tagged pushes and the lookup of a key. */
+  get hasFilters(): boolean {
+    return this.welcome?.features.includes(filtersFeature) ?? false;
+  }
+
+  /** Whether the node has been cut off from its cluster for a while, so that it may not know of the latest writes. */
+  get isNodeIsolated(): boolean {
+    return this.#stalls.isIsolated;
+  }
+
+  /** Converts the node's time in a message that has just arrived to the local monotonic clock. 0, for no time, becomes now. */
+  localTimeOf(nodeMs: number): number {
+    return nodeMs === 0 ? this.#now() : this.#nodeClock.localTimeOf(nodeMs, this.#now());
+  }
+
+  /** The cluster's time in milliseconds since the Unix epoch, which does not depend on the local wall clock being right. */
+  get clusterTimeMs(): number {
+    return this.#nodeClock.nodeTimeAt(this.#now()) ?? this.#runtime.clock.wallMs();
+  }
+
+  /** Incremented each time the connection opens. State from an earlier session is no longer valid. */
+  get session(): number {
+    return this.#session;
+  }
+
+  /** Whether the connection is closed permanently. */
+  get isClosed(): boolean {
+    return this.#closeError !== undefined;
+  }
+
+  get pendingRequestCount(): number {
+    return this.#pending.count;
+  }
+
+  /** Human-readable reason for the most recent failure of each address. */
+  get lastFailure(): string {
+    return this.#addresses.failures;
+  }
+
+  /**
+   * Adds a listener and returns a function that removes it. If the connection is already closed permanently, `onEnd` is
+   * called in a microtask.
+   */
+  listen(listener: Listener): () => void {
+    this.#listeners.add(listener);
+    const closeError = this.#closeError;
+    if (closeError !== undefined) queueMicrotask(() => this.#listeners.has(listener) && listener.onEnd?.(closeError));
+    return () => this.#listeners.delete(listener);
+  }
+
+  /** Resolves when the connection is open. Rejects on timeout or when the connection is closed permanently. */
+  opened(timeoutMs: number): Promise<void> {
+    if (this.#closeError !== undefined) return Promise.reject(this.#closeError);
+    if (this.welcome !== undefined) return Promise.resolve();
+    if (this.#waiters.size >= waitersMax) {
+      return Promise.reject(
+        new LimitExceededError('buffer-full', `too many calls are waiting for the connection (limit: ${waitersMax})`, true),
+      );
+    }
+    return new Promise((resolve, reject) => {
+      const settled = (action: () => void) => () => {
+        cancel();
+        this.#waiters.delete(waiter);
+        action();
+      };
+      const rejectWithTimeout = () => reject(connectionLost(`could not reconnect within ${timeoutMs} ms: ${this.lastFailure}`));
+      const cancel = this.#runtime.clock.after(timeoutMs, () => settled(rejectWithTimeout)());
+      const waiter = { resolve: settled(resolve), reject: (error: Error) => settled(() => reject(error))() };
+      this.#waiters.add(waiter);
+    });
+  }
+
+  /** Waits until the connection is open, then sends a request. */
+  async call<Name extends Body>(
+    body: Draft<ClientMessage>,
+    responseType: Name,
+    timeoutMs = this.#settings.requestTimeoutMs,
+  ): Promise<Reply<Name>> {
+    const deadline = this.#now() + timeoutMs;
+    await this.opened(timeoutMs);
+    return this.request(body, responseType, Math.max(1, deadline - this.#now()));
+  }
+
+  /**
+   * Sends a request immediately, or fails with `connection-lost` if the connection is not open. `onReply` runs
+   * synchronously, before any later message is processed. The promise resolves afterwards.
+   */
+  request<Name extends Body>(
+    body: Draft<ClientMessage>,
+    responseType: Name,
+    timeoutMs = this.#settings.requestTimeoutMs,
+    onReply?: (reply: Reply<Name>) => void,
+  ): Promise<Reply<Name>> {
+    if (this.#closeError !== undefined) return Promise.reject(this.#closeError);
+    if (this.welcome === undefined) return Promise.reject(connectionLost(this.lastFailure));
+    const feature = featureUsedBy(body);
+    // An older node would ignore the fields that it does not know, and send every record.
+    if (feature !== undefined && !this.hasFilters) {
+      const message = `node ${this.welcome.nodeId} (${this.welcome.server}) does not support ${feature}`;
+      return Promise.reject(new ProtocolError('unsupported-version', message, false, 'upgrade the node'));
+    }
+    return this.#sendRequest(body, responseType, timeoutMs, onReply as ((reply: unknown) => void) | undefined) as Promise<
+      Reply<Name>
+    >;
+  }
+
+  /** Like `request`, but also works while the connection is kept for `Listener.onGoodbye`. */
+  requestUntilLost<Name extends Body>(body: Draft<ClientMessage>, responseType: Name): Promise<Reply<Name>> {
+    if (this.#phase.name !== 'draining') return this.request(body, responseType);
+    return this.#sendRequest(body, responseType, this.#settings.requestTimeoutMs) as Promise<Reply<Name>>;
+  }
+
+  /** Sends a message that has no response. Returns false if the connection is not open. */
+  post(body: Draft<ClientMessage>): boolean {
+    if (this.welcome === undefined) return false;
+    this.#send(encodeClientMessage(body));
+    return true;
+  }
+
+  /** The connection on which to write to a partition. Any node serves every partition, so this one will always do. */
+  connectionFor(_topic: string, _partition: number): Connection {
+    return this;
+  }
+
+  /** Reports a leader epoch that a response carried. A newer one shows that the partition's leader may have changed. */
+  noteLeaderEpoch(_topic: string, _partition: number, _leaderEpoch: number): void {
+    // Only a `DirectConnection` keeps track of leaders.
+  }
+
+  /** Signals that the network may be available again. */
+  wake(): void {
+    this.#handleEvent({ type: 'wake' });
+  }
+
+  /** Drops the connection and reconnects. Used when the session state can no longer be trusted. */
+  reset(cause: string): void {
+    const transport = this.#transport;
+    if (transport === undefined) return;
+    // A WebSocket close reason may have at most 123 bytes.
+    this.#drop(closedNormally, 'reset by the client');
+    this.#handleTransportClosed({ code: closedNormally, reason: cause });
+  }
+
+  close(error: Error = closedError('the client')): void {
+    if (this.#closeError !== undefined) return;
+    this.#closeError = error;
+    this.#handleEvent({ type: 'close' });
+    this.#cancelTick();
+    this.#pending.failAll(error);
+    for (const waiter of [...this.#waiters]) waiter.reject(error);
+    for (const listener of [...this.#listeners]) listener.onEnd?.(error);
+  }
+
+  protected get listeners(): Iterable<Listener> {
+    return this.#listeners;
+  }
+
+  protected handlePush(push: Push): void {
+    for (const listener of this.#listeners) listener.onPush?.(push);
+  }
+
+  protected handleSubscriptionEvent(event: SubscriptionEvent): void {
+    for (const listener of this.#listeners) listener.onEvent?.(event);
+  }
+
+  #sendRequest(
+    body: Draft<ClientMessage>,
+    responseType: Body,
+    timeoutMs: number,
+    onReply?: (reply: unknown) => void,
+  ): Promise<unknown> {
+    const { observe, clock } = this.#runtime;
+    const startedAt = this.#now();
+    return new Promise((resolve, reject) => {
+      const end = (error?: Error & { readonly code?: string }) => {
+        cancel();
+        const failure = error === undefined ? {} : { error: error.code ?? error.name };
+        observe('request.end', { body: responseType, durationMs: this.#now() - startedAt, ...failure });
+        if (error !== undefined) reject(error);
+      };
+      const id = this.#pending.add({
+        settle: (outcome) => {
+          if ('error' in outcome) return end(outcome.error);
+          const response = extractResponse(outcome.message, responseType, body);
+          if (response instanceof Error) return end(response);
+          end();
+          onReply?.(response);
+          resolve(response);
+        },
+      });
+      const cancel = clock.after(timeoutMs, () => {
+        this.#pending.abandon(id);
+        end(timedOut(responseType, timeoutMs));
+      });
+      this.#send(encodeClientMessage({ ...body, requestId: id }));
+    });
+  }
+
+  #send(bytes: Uint8Array): void {
+    this.#transport?.send(bytes);
+  }
+
+  #now(): number {
+    return this.#runtime.clock.monotonicMs();
+  }
+
+  #handleEvent(event: LifecycleEvent): void {
+    this.#apply(this.#decide(event));
+  }
+
+  #decide(event: LifecycleEvent): Decision {
+    return decide(this.#phase, event, this.#now(), this.#settings, this.#runtime.random);
+  }
+
+  #apply({ phase, actions }: Decision): void {
+    this.#phase = phase;
+    for (const action of actions) this.#runAction(action);
+    this.#cancelTick();
+    const due = tickAt(this.#phase);
+    if (due === undefined) return;
+    this.#cancelTick = this.#runtime.clock.after(Math.max(0, due - this.#now()), () => this.#handleEvent({ type: 'tick' }));
+  }
+
+  #runAction(action: LifecycleAction): void {
+    switch (action) {
+      case 'dial':
+        this.#dial();
+        return;
+      case 'handshake':
+        this.#logIn();
+        return;
+      case 'ping':
+        this.#sendPing();
+        return;
+      case 'suspect':
+        this.#nodeCheck?.onSilence();
+        return;
+      case 'drop':
+        if (this.#transport === undefined) return;
+        this.#drop(closedNormally, 'closed by the client');
+        this.#notifyLost({ code: closedNormally, reason: this.#goodbye ?? 'timed out, or closed by the client' });
+        return;
+    }
+  }
+
+  #dial(): void {
+    const url = this.#addresses.advance();
+    this.#goodbye = undefined;
+    this.#runtime.observe('connection.connecting', { url });
+    // Ignore events from transports that have been replaced.
+    const isCurrent = () => this.#transport === transport;
+    const transport = this.#runtime.dial(url, {
+      onOpen: () => isCurrent() && this.#handleEvent({ type: 'opened' }),
+      onMessage: (bytes) => isCurrent() && this.#handleMessage(bytes),
+      onClose: (closed) => {
+        if (!isCurrent()) return;
+        this.#transport = undefined;
+        this.#handleTransportClosed(closed);
+      },
+    });
+    this.#transport = transport;
+  }
+
+  #sendPing(): void {
+    const requestedMs = this.#now();
+    this.#stalls.onPing();
+    const onPong = (pong: unknown) => {
+      this.#nodeClock.noteResponse((pong as Pong).nowMs, requestedMs, this.#now());
+      this.#stalls.onPong((pong as Pong).isIsolated);
+      this.#nodeCheck?.onStatus((pong as Pong).isIsolated);
+    };
+    this.#sendRequest({ ping: {} }, 'pong', this.#settings.pingTimeoutMs, onPong).catch(() => undefined);
+  }
+
+  get #hello(): Draft<Hello> {
+    const { client, credentials } = this.#settings;
+    return { version: protocolVersion, client, features: [filtersFeature], credentials: credentials?.current };
+  }
+
+  #logIn(): void {
+    const source = this.#settings.credentials;
+    if (source === undefined || source.current !== undefined) {
+      this.#sendHello(source?.current, false);
+      return;
+    }
+    const transport = this.#transport;
+    source.get().then(
+      (credentials) => this.#transport === transport && this.#sendHello(credentials, true),
+      (error: Error) => this.#transport === transport && this.reset(error.message),
+    );
+  }
+
+  /** Rejected credentials are final once every address has rejected them, because one node may not know a new user yet. */
+  #onLoginRejected(error: Error): void {
+    const source = this.#settings.credentials;
+    source?.discard(this.#login?.credentials);
+    // A token from an earlier connection may simply have expired.
+    const mayBeStale = source?.isRenewable === true && this.#login?.isNew === false;
+    if (!mayBeStale && this.#addresses.refuse()) this.close(error);
+  }
+
+  #startTokenRefresh({ identity }: Welcome): void {
+    const { credentials: source } = this.#settings;
+    if (source?.isRenewable !== true) return;
+    const { clock, observe } = this.#runtime;
+    const send = async (token: string) => (await this.requestUntilLost({ refreshLogin: { token } }, 'refreshLogin')).identity;
+    const onFailed = ({ message }: Error) => observe('token.refresh-failed', { url: this.#addresses.current, reason: message });
+    this.#tokenRefresh = new TokenRefresh({ clock, source, send, onFailed }, this.#login?.credentials, identity);
+  }
+
+  #sendHello(credentials: Draft<Credentials> | undefined, isNew: boolean): void {
+    this.#login = credentials && { credentials, isNew };
+    this.#sendRequest({ hello: { ...this.#hello, credentials } }, 'welcome', this.#settings.connectTimeoutMs).then(
+      (welcome) => this.#open(welcome as Welcome),
+      (error: Error & { readonly code?: string }) => {
+        // The reason for a lost connection has been recorded already.
+        if (error.code !== 'connection-lost') this.#addresses.recordFailure(error.message);
+        if (fatalCodes.has(error.code ?? '')) this.close(error);
+      },
+    );
+  }
+
+  #open(welcome: Welcome): void {
+    if (this.#phase.name !== 'handshaking') return;
+    if (welcome.version !== protocolVersion) {
+      this.close(new ProtocolError('unsupported-version', `the server uses unsupported protocol version ${welcome.version}`));
+      return;
+    }
+    const { id } = this.#cluster;
+    if (id !== undefined && id !== welcome.clusterId) {
+      this.#refuseOtherCluster(id, welcome.clusterId);
+      return;
+    }
+    const { all, current: url } = this.#addresses;
+    // A new client tries every address once before it settles for an isolated node. A client that is failing over does not: all
+    // nodes are isolated for a moment when the controller dies.
+    if (welcome.isIsolated && id === undefined && all.length > 1 && this.#phase.attempt < all.length) {
+      this.reset('the node knows no controller');
+      return;
+    }
+    this.#cluster.id = welcome.clusterId;
+    this.#addresses.recordSuccess();
+    this.#welcome = welcome;
+    this.#limits = welcome.limits ?? undefined;
+    this.#session++;
+    this.#nodeClock = new NodeClock();
+    this.localTimeOf(welcome.nowMs);
+    this.#handleEvent({ type: 'handshake-complete', idleMsMax: welcome.limits?.idleMsMax ?? 0 });
+    if (all.length > 1) this.#startNodeCheck(welcome);
+    this.#startTokenRefresh(welcome);
+    this.#runtime.observe('connection.open', { url, nodeId: welcome.nodeId, clusterId: welcome.clusterId });
+    for (const waiter of [...this.#waiters]) waiter.resolve();
+    for (const listener of [...this.#listeners]) listener.onOpen?.(welcome);
+  }
+
+  /** Moves on to the next address. If all of them lead to another cluster, closes the connection permanently. */
+  #refuseOtherCluster(expectedId: string, foundId: string): void {
+    const message = `the cluster at this address changed from ${expectedId} to ${foundId}`;
+    if (this.#addresses.refuse())
+      this.close(new ClusterChangedError('cluster-changed', message, false, 'create a new client and discard saved positions'));
+    else this.reset(`the node belongs to cluster ${foundId}, not to ${expectedId}`);
+  }
+
+  #startNodeCheck({ clusterId, isIsolated }: Welcome): void {
+    const { dial, clock } = this.#runtime;
+    const { all: urls, current: currentUrl } = this.#addresses;
+    const leave = (toUrl: string, reason: string, nextSilentCountMax: number) => {
+      this.#silentCountMax = nextSilentCountMax;
+      this.#addresses.prefer(toUrl);
+      this.reset(reason);
+    };
+    const silentCountMax = this.#silentCountMax;
+    this.#nodeCheck = new NodeCheck({
+      dial,
+      clock,
+      hello: () => this.#hello,
+      urls,
+      currentUrl,
+      clusterId,
+      silentCountMax,
+      leave,
+    });
+    this.#nodeCheck.onStatus(isIsolated);
+  }
+
+  #handleMessage(bytes: Uint8Array): void {
+    // Update the state without rescheduling the timer for every message. The next tick re-evaluates the deadline.
+    this.#phase = this.#decide({ type: 'received' }).phase;
+    this.#nodeCheck?.onMessage();
+    const decoded = decodeServerMessage(bytes);
+    this.#stalls.onMessage(decoded.ok && decoded.value.body === 'push' && decoded.value.push.sentAtMs > 0);
+    if (!decoded.ok) this.reset(`invalid message from the server: ${decoded.error}`);
+    else if (decoded.value.requestId === 0) this.#handleNotification(decoded.value);
+    else this.#handleResponse(decoded.value);
+  }
+
+  #handleResponse(message: ServerMessage): void {
+    if (!this.#pending.complete(message)) this.reset(`received a response to unknown request ${message.requestId}`);
+    if (this.#pending.count === 0) this.#finishDraining();
+  }
+
+  // Deferred to a microtask so that the caller receives the last response before the drop reports a lost connection.
+  #finishDraining(): void {
+    if (this.#phase.name !== 'draining') return;
+    queueMicrotask(() => {
+      if (this.#pending.count === 0 && this.#farewell === undefined) this.#handleEvent({ type: 'drained' });
+    });
+  }
+
+  #awaitListeners(): void {
+    const waits = [...this.#listeners].flatMap((listener) => listener.onGoodbye?.() ?? []);
+    if (waits.length === 0) return;
+    const farewell = Promise.all(waits).then(() => {
+      if (this.#farewell === farewell) this.#farewell = undefined;
+      this.#finishDraining();
+    });
+    this.#farewell = farewell;
+  }
+
+  #handleNotification(message: ServerMessage): void {
+    switch (message.body) {
+      case 'push':
+        this.handlePush(message.push);
+        return;
+      case 'event':
+        this.handleSubscriptionEvent(message.event);
+        return;
+      case 'goodbye':
+        this.#goodbye = message.goodbye.reason;
+        this.#addresses.recordFailure(this.#goodbye);
+        this.#handleEvent({ type: 'goodbye', reconnectAfterMs: message.goodbye.reconnectAfterMs });
+        this.#awaitListeners();
+        if (this.#pending.count === 0) this.#finishDraining();
+        return;
+      case 'error': {
+        const error = fromWireError(message.error);
+        this.#addresses.recordFailure(error.message);
+        // The server closes the connection next. The client reconnects after a backoff unless the error is fatal.
+        if (fatalCodes.has(error.code)) this.close(error);
+        else if (error.code === 'authentication-failed') this.#onLoginRejected(error);
+        else if (error.code === 'session-ended') this.#settings.credentials?.discard(this.#login?.credentials);
+        return;
+      }
+      default:
+        // This includes message types from a newer server, which version 1 clients may ignore.
+        for (const listener of [...this.#listeners]) listener.onNotification?.(message);
+        return;
+    }
+  }
+
+  #drop(code: number, reason: string): void {
+    const transport = this.#transport;
+    this.#transport = undefined;
+    transport?.close(code, reason);
+  }
+
+  #handleTransportClosed(closed: CloseInfo): void {
+    this.#handleEvent({ type: 'lost' });
+    this.#notifyLost(closed);
+    // A client that has been connected keeps trying: the node may be restarted once more, with its earlier settings.
+    if (closed.isRejected && this.#cluster.id === undefined && this.#addresses.refuse())
+      this.close(new ConnectionError('connection-rejected', closed.reason));
+  }
+
+  #notifyLost({ code, reason }: CloseInfo): void {
+    const cause = reason || (code >= closeCodeBase ? `closed with code ${code}` : this.#describeCloseCode(code));
+    if (reason !== '' || code !== closedNormally) this.#addresses.recordFailure(cause);
+    this.#welcome = undefined;
+    this.#nodeCheck?.close();
+    this.#nodeCheck = undefined;
+    this.#stalls.stop();
+    this.#tokenRefresh?.close();
+    this.#runtime.observe('connection.lost', { url: this.#addresses.current, code, reason: cause });
+    this.#pending.failAll(this.#closeError ?? connectionLost(cause));
+    for (const listener of [...this.#listeners]) listener.onLost?.();
+  }
+
+  #describeCloseCode(code: number): string {
+    return code === 1006 ? `cannot reach ${this.#addresses.current}` : `closed with code ${code}`;
+  }
+}
+
+/** Describes the part of the feature "filters" that a request depends on, if any. */
+function featureUsedBy(body: Draft<ClientMessage>): string | undefined {
+  if ('getRecord' in body) return 'the lookup of a key';
+  if (!('subscribe' in body)) return undefined;
+  if (body.subscribe?.filter) return 'filters';
+  if (body.subscribe?.latestValues) return 'latest values';
+  return body.subscribe?.tagPushes ? 'several consumers of one topic on a client' : undefined;
+}
+
+/** The topic that a request is about, if it names exactly one. */
+function topicNamedBy(body: Draft<ClientMessage>): string | undefined {
+  const { topic, name, topics } = Object(Object.values(body)[0]);
+  const named: unknown = topic ?? name ?? (topics?.length === 1 ? topics[0] : undefined);
+  return typeof named === 'string' ? named : undefined;
+}
+
+function extractResponse(message: ServerMessage, responseType: Body, request: Draft<ClientMessage>): unknown {
+  if (message.body === 'error') return fromTopicError(message.error, topicNamedBy(request));
+  if (message.body === responseType) return (message as unknown as Record<string, unknown>)[responseType];
+  return new ProtocolError(
+    'unexpected-reply',
+    `expected a ${responseType} response, but got ${message.body ?? 'an unknown message'}`,
+  );
+}

@@ -1,0 +1,47 @@
+import type { ServerMessage } from '@millrace/protocol/proto/generated/messages';
+
+/** A request that is waiting for its response. */
+export interface PendingRequest {
+  settle(outcome: { readonly message: ServerMessage } | { readonly error: Error }): void;
+}
+
+const idMax = 2 ** 32 - 1;
+
+/** In-flight requests by id. An id stays reserved until the server responds, even if the caller has stopped waiting. */
+export class PendingRequests {
+  readonly #pending = new Map<number, PendingRequest | undefined>();
+  #lastId = 0;
+
+  /** Number of requests that the server has not responded to. */
+  get count(): number {
+    return this.#pending.size;
+  }
+
+  add(pending: PendingRequest): number {
+    do {
+      this.#lastId = this.#lastId === idMax ? 1 : this.#lastId + 1;
+    } while (this.#pending.has(this.#lastId));
+    this.#pending.set(this.#lastId, pending);
+    return this.#lastId;
+  }
+
+  /** Stops waiting for a request. Its id stays reserved because the response may still arrive. */
+  abandon(id: number): void {
+    if (this.#pending.has(id)) this.#pending.set(id, undefined);
+  }
+
+  /** Completes the request that `message` responds to. Returns false if the id is unknown. */
+  complete(message: ServerMessage): boolean {
+    if (!this.#pending.has(message.requestId)) return false;
+    const pending = this.#pending.get(message.requestId);
+    this.#pending.delete(message.requestId);
+    pending?.settle({ message });
+    return true;
+  }
+
+  failAll(error: Error): void {
+    const all = [...this.#pending.values()];
+    this.#pending.clear();
+    for (const pending of all) pending?.settle({ error });
+  }
+}

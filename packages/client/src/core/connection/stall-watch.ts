@@ -1,0 +1,74 @@
+import type { Clock } from '../../../../../ts/model/ports.js';
+
+const checkEveryMs = 500;
+/** When pushes of latest values have stopped for this long, a ping tells a quiet topic from a stalled link. */
+const pingAfterMs = 1_500;
+const responseMsMax = 2_000;
+/** Every node is isolated for a moment when the controller dies, so a shorter isolation is ignored. */
+const isolatedMsMin = 5_000;
+
+export interface StallPorts {
+  readonly clock: Clock;
+  ping(): void;
+  /** Pushes may be missing since `sinceMs`, on the monotonic clock. */
+  onStall(sinceMs: number): void;
+}
+
+/** Detects a link that delivers nothing, or an isolated node, while the connection is still open, so that tables can become stale. */
+export class StallWatch {
+  readonly #ports: StallPorts;
+  #lastMessageMs = 0;
+  /** When the first ping after the last message was sent. */
+  #pingMs: number | undefined;
+  #needsPing = false;
+  /** When the first of the consecutive pongs arrived that report the node as isolated. */
+  #isolatedSinceMs: number | undefined;
+  isIsolated = false;
+  #cancelTimer: (() => void) | undefined;
+
+  constructor(ports: StallPorts) {
+    this.#ports = ports;
+  }
+
+  onMessage(isLatestValues: boolean): void {
+    this.#lastMessageMs = this.#ports.clock.monotonicMs();
+    this.#pingMs = undefined;
+    this.#needsPing ||= isLatestValues;
+    this.#schedule();
+  }
+
+  onPing(): void {
+    this.#pingMs ??= this.#ports.clock.monotonicMs();
+    this.#needsPing = false;
+    this.#schedule();
+  }
+
+  onPong(isIsolated: boolean): void {
+    const nowMs = this.#ports.clock.monotonicMs();
+    const sinceMs = this.#isolatedSinceMs ?? nowMs;
+    this.#isolatedSinceMs = isIsolated ? sinceMs : undefined;
+    this.isIsolated = isIsolated && nowMs - sinceMs >= isolatedMsMin;
+    if (this.isIsolated) this.#ports.onStall(sinceMs);
+  }
+
+  stop(): void {
+    [this.#isolatedSinceMs, this.isIsolated] = [undefined, false];
+    this.#cancelTimer?.();
+    [this.#cancelTimer, this.#pingMs, this.#needsPing] = [undefined, undefined, false];
+  }
+
+  #schedule(): void {
+    if (this.#needsPing || this.#pingMs !== undefined)
+      this.#cancelTimer ??= this.#ports.clock.after(checkEveryMs, () => this.#check());
+  }
+
+  #check(): void {
+    const nowMs = this.#ports.clock.monotonicMs();
+    this.#cancelTimer = undefined;
+    if (this.#pingMs !== undefined && nowMs - this.#pingMs >= responseMsMax) {
+      this.#pingMs = undefined;
+      this.#ports.onStall(this.#lastMessageMs);
+    } else if (this.#needsPing && nowMs - this.#lastMessageMs >= pingAfterMs) this.#ports.ping();
+    this.#schedule();
+  }
+}

@@ -1,0 +1,64 @@
+import type { Clock } from '../../../../../ts/model/ports.js';
+import type { Credentials, Identity } from '@millrace/protocol/proto/generated/messages';
+import type { Draft } from '@millrace/protocol/proto/messages';
+import { timerMsMax } from '../arguments.js';
+import type { CredentialSource } from './credentials.js';
+
+export interface TokenRefreshPorts {
+  readonly clock: Clock;
+  readonly source: CredentialSource;
+  /** Sends the token on the open connection, and resolves with the new identity. */
+  send(token: string): Promise<Identity | null>;
+  onFailed(error: Error): void;
+}
+
+/** The part of a token's remaining time that passes before it is replaced. A failed attempt is repeated by the same rule. */
+const refreshFraction = 0.6;
+const delayMsMin = 250;
+
+/** Replaces the token of one open connection before it expires. */
+export class TokenRefresh {
+  readonly #ports: TokenRefreshPorts;
+  /** The token that was sent last. */
+  #sent: Draft<Credentials> | undefined;
+  #expiresAtMs = Number.POSITIVE_INFINITY;
+  #cancel: (() => void) | undefined;
+  #isClosed = false;
+
+  constructor(ports: TokenRefreshPorts, sent: Draft<Credentials> | undefined, identity: Identity | null) {
+    this.#ports = ports;
+    this.#sent = sent;
+    this.#onAccepted(identity);
+    this.#schedule();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#cancel?.();
+  }
+
+  #onAccepted(identity: Identity | null): void {
+    this.#expiresAtMs = this.#ports.clock.monotonicMs() + (identity?.expiresInMs ?? Number.POSITIVE_INFINITY);
+  }
+
+  #schedule(): void {
+    const { clock } = this.#ports;
+    if (this.#isClosed || this.#expiresAtMs === Number.POSITIVE_INFINITY) return;
+    const delayMs = Math.max(delayMsMin, (this.#expiresAtMs - clock.monotonicMs()) * refreshFraction);
+    this.#cancel = clock.after(Math.min(delayMs, timerMsMax), () => void this.#refresh());
+  }
+
+  async #refresh(): Promise<void> {
+    const { source, send, onFailed } = this.#ports;
+    try {
+      source.discard(this.#sent);
+      const next = await source.get();
+      if (this.#isClosed) return;
+      this.#sent = next;
+      this.#onAccepted(await send((next as { readonly token: string }).token));
+    } catch (error) {
+      if (!this.#isClosed) onFailed(error as Error);
+    }
+    this.#schedule();
+  }
+}

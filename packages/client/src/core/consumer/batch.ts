@@ -1,0 +1,210 @@
+import { BatchHeader, hasValidCrc, recordsOf } from '@millrace/protocol/records/header';
+import { type BatchRecord, type RecordHeader, recordAt } from '@millrace/protocol/records/iterate';
+import { RecordScan } from '@millrace/protocol/records/scan';
+import type { Context } from '../context.js';
+import { unlessAborted } from '@millrace/common/deferred';
+import { CorruptDataError, type RawRecord } from '../errors.js';
+import { type ConsumerHeader, type Deserializers, deserializePart, deserializersOf } from '../serde.js';
+
+export interface ConsumerRecord<Key = Uint8Array | null, Value = Uint8Array | null> {
+  readonly topic: string;
+  readonly partition: number;
+  readonly offset: number;
+  /** Milliseconds since the Unix epoch, or -1 if the record has no timestamp. */
+  readonly timestamp: number;
+  readonly key: Key;
+  readonly value: Value;
+  readonly headers: readonly ConsumerHeader[];
+}
+
+/** A record batch as it is stored in the log. */
+export interface ConsumerBatch<Key = Uint8Array | null, Value = Uint8Array | null> {
+  readonly topic: string;
+  readonly partition: number;
+  /** The next offset to read in this partition. */
+  readonly nextOffset: number;
+  readonly leaderEpoch: number;
+  /** The partition's high watermark when this batch was pushed. */
+  readonly highWatermark: number;
+  /**
+   * The batch's records within the requested range. They are decoded lazily and not cached, and can be iterated more than
+   * once.
+   */
+  readonly records: Iterable<ConsumerRecord<Key, Value>>;
+}
+
+/** A stored batch whose records are read in place, without allocating an object per record. */
+export class RawBatch {
+  readonly topic: string;
+  readonly partition: number;
+  /** The next offset to read in this partition. */
+  readonly nextOffset: number;
+  /** The partition's high watermark when this batch was pushed. */
+  readonly highWatermark: number;
+  readonly #scan: () => RecordScan | undefined;
+
+  /** Internal. Use `Consumer.rawBatches`. */
+  constructor({ topic, partition }: TopicPartition, records: StoredRecords, nextOffset: number, highWatermark: number) {
+    this.topic = topic;
+    this.partition = partition;
+    this.nextOffset = nextOffset;
+    this.highWatermark = highWatermark;
+    this.#scan = records.scan();
+  }
+
+  /** Advances to the next record, or returns undefined after the last one. Every call returns the same cursor object. */
+  next(): RecordScan | undefined {
+    return this.#scan();
+  }
+}
+
+export interface TopicPartition {
+  readonly topic: string;
+  readonly partition: number;
+}
+
+/** How long groups and queues wait after a deserializer's `prepare` has failed with a retriable error. */
+export const prepareRetryMs = 500;
+
+/** Each header becomes several objects, and a batch of 2 KB can hold 30 million. `rawBatches` has no such limit. */
+const batchHeadersMax = 1_000_000;
+const nameDecoder = new TextDecoder();
+const noHeaders: readonly ConsumerHeader[] = [];
+
+/** Parses the header of the first batch in `bytes` and checks that the batch is complete. */
+export function parseBatchHeader(bytes: Uint8Array, topicPartition: TopicPartition): BatchHeader {
+  const parsed = BatchHeader.parse(bytes);
+  if (!parsed.ok) throw corruptBatchError(topicPartition, undefined, parsed.error);
+  if (parsed.value.size > bytes.length)
+    throw corruptBatchError(topicPartition, parsed.value.baseOffset, 'the batch is truncated');
+  return parsed.value;
+}
+
+export function checkCrc(batch: Uint8Array, header: BatchHeader, topicPartition: TopicPartition, context: Context): void {
+  if (!hasValidCrc(batch, header, context.crc32c)) throw corruptBatchError(topicPartition, header.baseOffset, 'CRC mismatch');
+}
+
+/** Whether a batch is a transaction marker, was aborted, or was emptied by compaction. An empty batch may still name a codec. */
+export function hasNoRecords({ isControl, recordsCount }: BatchHeader): boolean {
+  return isControl || recordsCount === 0;
+}
+
+/** Returns the batch's uncompressed record bytes: directly if it is not compressed, otherwise as a promise. */
+export function decompressRecords(
+  batch: Uint8Array,
+  header: BatchHeader,
+  topicPartition: TopicPartition,
+  context: Context,
+): Uint8Array | Promise<Uint8Array> {
+  const { compression } = header;
+  if (compression === 'none') return recordsOf(batch, header);
+  if (compression === undefined) throw corruptBatchError(topicPartition, header.baseOffset, 'unknown compression codec');
+  return context.codecs.decompress(compression, recordsOf(batch, header)).catch((error: unknown) => {
+    throw error instanceof CorruptDataError ? corruptBatchError(topicPartition, header.baseOffset, error.reason) : error;
+  });
+}
+
+/** The decompressed records of a stored batch, restricted to offsets from `from` (inclusive) to `limit` (exclusive). */
+export class StoredRecords {
+  readonly #header: BatchHeader;
+  readonly #recordBytes: Uint8Array;
+  readonly #from: number;
+  readonly #limit: number;
+  readonly #topicPartition: TopicPartition;
+
+  constructor(header: BatchHeader, recordBytes: Uint8Array, from: number, limit: number, topicPartition: TopicPartition) {
+    this.#header = header;
+    this.#recordBytes = recordBytes;
+    this.#from = from;
+    this.#limit = limit;
+    this.#topicPartition = topicPartition;
+  }
+
+  get isEmpty(): boolean {
+    return this.scan()() === undefined;
+  }
+
+  startingAt(offset: number): StoredRecords {
+    return new StoredRecords(this.#header, this.#recordBytes, offset, this.#limit, this.#topicPartition);
+  }
+
+  /** Returns a function that yields one record per call, and undefined after the last one. */
+  reader(): () => BatchRecord | undefined {
+    const next = this.scan();
+    let headersCount = 0;
+    return () => {
+      const scan = next();
+      if (scan === undefined) return undefined;
+      headersCount += scan.headersCount;
+      if (headersCount <= batchHeadersMax) return recordAt(scan);
+      const reason = `its records have more than ${batchHeadersMax} headers`;
+      throw corruptBatchError(this.#topicPartition, this.#header.baseOffset, reason);
+    };
+  }
+
+  /** Like `reader`, but advances a single cursor instead of allocating an object per record. */
+  scan(): () => RecordScan | undefined {
+    const scan = new RecordScan(this.#header, this.#recordBytes);
+    return () => {
+      while (scan.next()) {
+        if (scan.offset >= this.#limit) return undefined;
+        if (scan.offset >= this.#from) return scan;
+      }
+      if (scan.problem !== undefined) throw corruptBatchError(this.#topicPartition, this.#header.baseOffset, scan.problem);
+      return undefined;
+    };
+  }
+
+  /** Lets the deserializers load what these records need. */
+  async prepare(deserializers: Deserializers, signal: AbortSignal | undefined): Promise<void> {
+    const records = this.deserialized(deserializersOf({})) as Iterable<ConsumerRecord>;
+    for (const part of ['key', 'value'] as const) {
+      const preparing = deserializers[part].prepare?.(records, part, signal);
+      if (preparing !== undefined) await unlessAborted(preparing, signal);
+    }
+  }
+
+  /** Returns the records deserialized for the application. */
+  deserialized(settings: Deserializers): Iterable<ConsumerRecord<unknown, unknown>> {
+    return { [Symbol.iterator]: () => this.#iterator(settings) };
+  }
+
+  #iterator(settings: Deserializers): Iterator<ConsumerRecord<unknown, unknown>, undefined> {
+    const read = this.reader();
+    return {
+      next: () => {
+        const record = read();
+        if (record === undefined) return { done: true, value: undefined };
+        return { done: false, value: deserializeRecord(record, this.#topicPartition, settings) };
+      },
+    };
+  }
+}
+
+/** Deserializes a record for the application. Throws a `RecordError` if a deserializer throws. */
+export function deserializeRecord(
+  stored: BatchRecord,
+  topicPartition: TopicPartition,
+  deserializers: Deserializers,
+): ConsumerRecord<unknown, unknown> {
+  const record = rawRecord(stored, topicPartition);
+  const { topic, partition, offset, timestamp, headers } = record;
+  const key = deserializePart(record, 'key', deserializers.key);
+  const value = deserializePart(record, 'value', deserializers.value);
+  return { topic, partition, offset, timestamp, key, value, headers };
+}
+
+export function rawRecord(stored: BatchRecord, { topic, partition }: TopicPartition): RawRecord {
+  const { offset, timestamp, key, value } = stored;
+  return { topic, partition, offset, timestamp, key, value, headers: decodeHeaders(stored) };
+}
+
+export function decodeHeaders({ headers }: BatchRecord): readonly ConsumerHeader[] {
+  if (headers.length === 0) return noHeaders;
+  return headers.map(({ name, value }: RecordHeader) => ({ name: nameDecoder.decode(name), value }));
+}
+
+function corruptBatchError({ topic, partition }: TopicPartition, offset: number | undefined, reason: string): CorruptDataError {
+  const at = offset === undefined ? '' : ` at offset ${offset}`;
+  return new CorruptDataError('corrupt-data', `corrupt batch in ${topic}-${partition}${at}: ${reason}`, false, 'seek past it');
+}

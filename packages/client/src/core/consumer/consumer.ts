@@ -1,0 +1,475 @@
+import type { Push } from '@millrace/protocol/proto/generated/messages';
+import type { BatchRecord } from '@millrace/protocol/records/iterate';
+import { aCount, checkArgument, checkOptions, checkTopicName, partitionNumbers } from '../arguments.js';
+import { type Context, sleep } from '../context.js';
+import { closedError, invalidArgument, type MillraceError } from '../errors.js';
+import {
+  type ConsumerBatch,
+  type ConsumerRecord,
+  deserializeRecord,
+  prepareRetryMs,
+  RawBatch,
+  type StoredRecords,
+} from './batch.js';
+import { type EncodedFilter, encodeFilter, type RecordFilter } from './filter.js';
+import { Inbox } from './inbox.js';
+import {
+  type AssignOptions,
+  assignShape,
+  type ConsumerOptions,
+  type ConsumerSettings,
+  consumerSettings,
+  type Selection,
+  selectionsOf,
+  type TopicSelection,
+} from './options.js';
+import type { PartitionReader } from './partition-reader.js';
+import { checkPosition, encodeToken, type Position, type Positions } from './positions.js';
+import { type DecodedBatch, PushReader } from './push-reader.js';
+import type { StartPosition } from './start.js';
+import { TopicReader } from './topic-reader.js';
+
+const windowMin = 64 * 1024;
+
+/** The client, table or group member that created a consumer. */
+interface ConsumerOwner {
+  readonly group?: GroupHooks;
+  readonly table?: TableHooks;
+  /** Replaces the option `filter`, for conditions that the option cannot express. */
+  readonly filter?: EncodedFilter;
+  onClosed?(): void;
+}
+
+/** Makes a consumer read for a table. On a node that does not support latest values, it then reads every record. */
+interface TableHooks {
+  /** Called before the push moves any position. `delayMs` is how long ago the node sent it. */
+  onPushStart(push: Push, delayMs: number): void;
+  /** Called when the loop has finished with the last batch of the push. */
+  onPushEnd(push: Push): void;
+}
+
+/** Makes a consumer read for a group member. It starts without partitions, and the member adds and removes them. */
+export interface GroupHooks {
+  /** The topics that may be added. Undefined if any may. */
+  readonly topics: readonly string[] | undefined;
+  /** Awaited before a batch is returned, whole or record by record. If it removes the partition, the batch is dropped. */
+  admit(batch: DecodedBatch): Promise<void>;
+  /** Called just before the partition's position moves past a returned record, or past a batch. */
+  onDelivery(partition: PartitionReader, content: BatchRecord | StoredRecords): void;
+  /** Called when the consumer has had to wait for the node, which has let the event loop run. */
+  onWaited(): void;
+  /** Receives the retriable errors that would otherwise be thrown from the loop. */
+  onError(error: MillraceError): void;
+}
+
+/**
+ * Consumes topics. Use `for await` on the consumer to read records, or on `batches()` to read batches.
+ *
+ * A partition's position advances when a record is returned. A `resumeToken()` taken after processing a record therefore resumes
+ * after that record, on any node and in any process.
+ */
+export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
+  readonly #context: Context;
+  readonly #settings: ConsumerSettings;
+  readonly #owner: ConsumerOwner;
+  readonly #inbox = new Inbox();
+  readonly #stopListening: () => void;
+  /** The filter of the topics that do not have their own. */
+  #filter: EncodedFilter | undefined;
+  #readers: TopicReader[] = [];
+  /** Resolves once the subscriptions of the previous assignment have ended. */
+  #previousUnsubscribed: Promise<void> = Promise.resolve();
+  #pushReader: PushReader | undefined;
+  #removeAbortListener: () => void = () => undefined;
+  #isClosed = false;
+  readonly #closing = new AbortController();
+  #isStarted = false;
+  #connectionError: Error | undefined;
+  /** The batch currently being returned record by record, and the function that reads its next record. */
+  #current: DecodedBatch | undefined;
+  #read: () => BatchRecord | undefined = () => undefined;
+
+  constructor(context: Context, options: ConsumerOptions<Key, Value>, owner: ConsumerOwner) {
+    this.#context = context;
+    this.#owner = owner;
+    this.#settings = consumerSettings(options);
+    this.#filter = owner.filter ?? encodeFilter('consumer', options.filter);
+    const selections = owner.group ? [] : selectionsOf(options.topics, options, this.#filter);
+    this.#createReaders(selections);
+    this.#stopListening = this.#listen();
+    const { signal } = options;
+    if (signal !== undefined) {
+      signal.addEventListener('abort', this.#stop, { once: true });
+      this.#removeAbortListener = () => signal.removeEventListener('abort', this.#stop);
+      // Defer the close so that the caller has the consumer before the close callback runs.
+      if (signal.aborted) queueMicrotask(this.#stop);
+    }
+    for (const reader of this.#readers) reader.start();
+  }
+
+  /**
+   * Resolves once every topic has been subscribed for the first time. From then on, a start position of `end` refers to a
+   * fixed offset. Rejects if a topic may not be read, or has not appeared after 15 s. Another call then tries again.
+   */
+  async ready(): Promise<void> {
+    await Promise.all(this.#readers.map((reader) => reader.ready()));
+    if (this.#connectionError !== undefined) throw this.#connectionError;
+  }
+
+  /**
+   * Replaces the assigned topics. All partitions, including those already being read, start at the position given by the
+   * arguments. Buffered records are discarded.
+   */
+  assign(topics: readonly (string | TopicSelection)[], options: AssignOptions = {}): void {
+    checkOptions('assign', options, assignShape);
+    const selections = selectionsOf(topics, options, this.#filter);
+    if (this.#isClosed) throw closedError('the consumer');
+    this.#awaitUnsubscribe(this.#closeReaders());
+    this.#discardBuffered();
+    this.#createReaders(selections);
+    const readers = this.#readers;
+    this.#previousUnsubscribed.then(() => {
+      for (const reader of readers) reader.start();
+    });
+  }
+
+  /**
+   * Replaces the filter of one topic, or of all. Each partition continues after the last record that was returned, so the old
+   * filter applies before that position and the new one after it.
+   */
+  setFilter(filter: RecordFilter | undefined, topic?: string): void {
+    const encoded = encodeFilter('setFilter', filter);
+    if (this.#isClosed) throw closedError('the consumer');
+    if (topic === undefined) this.#filter = encoded;
+    else checkTopicName('setFilter', topic);
+    for (const reader of topic === undefined ? this.#readers : [this.#getReader(topic)]) reader.setFilter(encoded);
+  }
+
+  /**
+   * Asks the node to report how far it has read without finding a match, and to push without waiting for `intervalMs`. Otherwise
+   * positions may lag by 30 s. The node may not have seen the newest records yet, so repeat the call while you wait for an offset.
+   */
+  requestProgress(): void {
+    for (const reader of this.#readers) reader.requestProgress();
+  }
+
+  /** @internal Only a member of a group has `run`. This explains that to callers without a compiler. */
+  async run(): Promise<never> {
+    throw invalidArgument('run: the consumer needs the option group; without one, iterate over it with for await');
+  }
+
+  /** @internal Starts reading a partition for a group member. */
+  addPartition(topic: string, partition: number, from: StartPosition | Position, isPaused: boolean): PartitionReader {
+    const reader = this.#findReader(topic) ?? this.#addReader(topic);
+    reader.setPaused([partition], isPaused);
+    return reader.seek(partition, from);
+  }
+
+  /** @internal Stops reading a partition. None of its records is returned after this call. */
+  removePartition(partition: PartitionReader): void {
+    const reader = this.#getReader(partition.topic);
+    reader.remove(partition);
+    if ([...reader.partitions.values()].some(({ isRemoved }) => !isRemoved)) return;
+    this.#readers = this.#readers.filter((other) => other !== reader);
+    this.#awaitUnsubscribe(reader.close());
+  }
+
+  #addReader(topic: string): TopicReader {
+    const selection: Selection = { topic, partitions: new Map(), from: 'beginning', positions: new Map() };
+    const reader = this.#createReader(selection, this.#owner.group?.topics?.length ?? this.#readers.length + 1);
+    this.#readers.push(reader);
+    this.#previousUnsubscribed.then(() => reader.start());
+    return reader;
+  }
+
+  #awaitUnsubscribe(unsubscribed: Promise<void>): void {
+    this.#previousUnsubscribed = this.#previousUnsubscribed.then(() => unsubscribed);
+  }
+
+  /** Moves a partition to a new position and discards its buffered records. */
+  seek(topic: string, partition: number, from: StartPosition | Position): void {
+    checkTopicName('seek', topic);
+    checkArgument('seek', 'the partition', partition, aCount);
+    checkPosition('seek', from);
+    this.#getReader(topic).seek(partition, from);
+  }
+
+  /**
+   * Stops the server from pushing the given partitions. Without `partitions`, pauses the whole topic, including partitions
+   * added later. Records already buffered are still returned.
+   */
+  pause(topic: string, partitions?: readonly number[]): void {
+    this.#setPaused('pause', topic, partitions);
+  }
+
+  resume(topic: string, partitions?: readonly number[]): void {
+    this.#setPaused('resume', topic, partitions);
+  }
+
+  #setPaused(method: 'pause' | 'resume', topic: string, partitions: readonly number[] | undefined): void {
+    checkTopicName(method, topic);
+    checkArgument(method, 'partitions', partitions ?? [], partitionNumbers);
+    this.#getReader(topic).setPaused(partitions, method === 'pause');
+  }
+
+  /**
+   * The position after the last returned record. Undefined until the partition is subscribed, and while a seek is being
+   * resolved.
+   */
+  position(topic: string, partition: number): Position | undefined {
+    checkTopicName('position', topic);
+    checkArgument('position', 'the partition', partition, aCount);
+    return this.#findReader(topic)?.partitions.get(partition)?.delivered;
+  }
+
+  positions(): Positions {
+    return this.#mapPartitions(({ delivered }) => delivered);
+  }
+
+  /**
+   * Encodes all positions as a resume token, including seeks that are not yet resolved. Pass it as the `resumeToken` option of a
+   * later consumer.
+   */
+  resumeToken(): string {
+    return encodeToken(this.#mapPartitions(({ delivered, from }) => delivered ?? from));
+  }
+
+  #mapPartitions<T>(read: (partition: PartitionReader) => T | undefined): ReadonlyMap<string, ReadonlyMap<number, T>> {
+    const rows = this.#readers.map(({ selection, partitions }) => {
+      const values = [...partitions.values()].flatMap((partition) => {
+        const value = read(partition);
+        return value === undefined ? [] : [[partition.partition, value] as const];
+      });
+      return [selection.topic, new Map(values)] as const;
+    });
+    return new Map(rows);
+  }
+
+  /** Closes the consumer. Loops iterating over it finish. */
+  async close(): Promise<void> {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#closing.abort();
+    this.#owner.onClosed?.();
+    this.#removeAbortListener();
+    this.#stopListening();
+    this.#discardBuffered();
+    this.#inbox.notify();
+    await this.#closeReaders();
+  }
+
+  /**
+   * Iterates over batches as they are stored, skipping empty ones. This is faster than per-record iteration when records
+   * are small.
+   */
+  batches(): AsyncIterableIterator<ConsumerBatch<Key, Value>> {
+    return this.#batchesAs(({ partition: { topic, partition }, end, highWatermark, records: stored }) => {
+      const { offset: nextOffset, leaderEpoch = -1 } = end;
+      const records = stored.deserialized(this.#settings);
+      const batch = { topic, partition, nextOffset, leaderEpoch, highWatermark, records };
+      return batch as ConsumerBatch<Key, Value>;
+    });
+  }
+
+  /**
+   * Iterates over batches whose records are read in place. Use it at very high record rates to avoid allocating an object
+   * per record.
+   */
+  rawBatches(): AsyncIterableIterator<RawBatch> {
+    return this.#batchesAs(
+      ({ partition, records, end, highWatermark }) => new RawBatch(partition, records, end.offset, highWatermark),
+    );
+  }
+
+  [Symbol.asyncIterator](): AsyncIterableIterator<ConsumerRecord<Key, Value>> {
+    return this.#iterator(() => this.#next());
+  }
+
+  #batchesAs<T>(read: (current: DecodedBatch) => T): AsyncIterableIterator<T> {
+    return this.#iterator(async () => {
+      let current = this.#takeRemainder();
+      while (current === undefined || current.partition.generation !== current.generation) {
+        current = await this.#nextBatch();
+        if (current === undefined) return { done: true, value: undefined };
+      }
+      this.#owner.group?.onDelivery(current.partition, current.records);
+      current.partition.delivered = current.end;
+      return { done: false, value: read(current) };
+    });
+  }
+
+  #iterator<T>(next: () => Promise<IteratorResult<T, undefined>>): AsyncIterableIterator<T> {
+    const iterator: AsyncIterableIterator<T> = {
+      next,
+      // Breaking out of a loop keeps the position, so the next loop continues with the following record.
+      return: () => Promise.resolve({ done: true, value: undefined }),
+      [Symbol.asyncIterator]: () => iterator,
+    };
+    return iterator;
+  }
+
+  #next(): Promise<IteratorResult<ConsumerRecord<Key, Value>, undefined>> {
+    try {
+      const record = this.#nextFromCurrentBatch();
+      return record === undefined ? this.#nextFromNewBatch() : Promise.resolve({ done: false, value: record });
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  async #nextFromNewBatch(): Promise<IteratorResult<ConsumerRecord<Key, Value>, undefined>> {
+    for (;;) {
+      const current = await this.#nextBatch();
+      if (current === undefined) return { done: true, value: undefined };
+      this.#current = current;
+      this.#read = current.records.reader();
+      const record = this.#nextFromCurrentBatch();
+      if (record !== undefined) return { done: false, value: record };
+    }
+  }
+
+  /**
+   * Returns the next record of the current batch. The position advances before deserialization, so if a deserializer
+   * throws, the next call skips that record.
+   */
+  #nextFromCurrentBatch(): ConsumerRecord<Key, Value> | undefined {
+    const current = this.#current;
+    if (current === undefined) return undefined;
+    const { partition, end, generation } = current;
+    const record = partition.generation === generation ? this.#read() : undefined;
+    if (record === undefined) {
+      this.#current = undefined;
+      if (partition.generation === generation) partition.delivered = end;
+      return undefined;
+    }
+    this.#owner.group?.onDelivery(partition, record);
+    partition.delivered = { topicId: end.topicId, offset: record.offset + 1, leaderEpoch: end.leaderEpoch };
+    return deserializeRecord(record, partition, this.#settings) as ConsumerRecord<Key, Value>;
+  }
+
+  /**
+   * Takes the unread remainder of a batch that was being iterated record by record. The batch is cleared first, so a
+   * decoding error is thrown only once.
+   */
+  #takeRemainder(): DecodedBatch | undefined {
+    const current = this.#current;
+    this.#current = undefined;
+    if (current === undefined || current.partition.generation !== current.generation) return undefined;
+    const records = current.records.startingAt(current.partition.delivered?.offset ?? 0);
+    return records.isEmpty ? undefined : { ...current, records };
+  }
+
+  /** Returns the next non-empty batch, or undefined when consumption has ended. */
+  async #nextBatch(): Promise<DecodedBatch | undefined> {
+    for (;;) {
+      if (this.#isClosed) return undefined;
+      const pushReader = this.#pushReader;
+      // Wait for all subscriptions before the first record, so that positions taken after it cover all partitions.
+      if (!this.#isStarted) {
+        await Promise.all(this.#readers.map(({ started }) => started));
+        this.#isStarted = true;
+      } else if (pushReader === undefined) {
+        if (!(await this.#advance())) return undefined;
+      } else if (pushReader.isExhausted) {
+        this.#pushReader = undefined;
+        pushReader.release();
+        this.#owner.table?.onPushEnd(pushReader.push);
+      } else {
+        const current = await pushReader.next(this.#settings.onSkip, this.#prepare).catch(this.#handleReadError);
+        if (current === undefined) continue;
+        if (this.#owner.group) await this.#owner.group.admit(current);
+        // The consumer may have been closed or reassigned meanwhile.
+        if (this.#pushReader === pushReader) return current;
+      }
+    }
+  }
+
+  readonly #prepare = (records: StoredRecords) => records.prepare(this.#settings, this.#closing.signal);
+
+  /** The push reader keeps a batch that could not be prepared. A group member tries it again by itself. */
+  readonly #handleReadError = async (error: MillraceError): Promise<undefined> => {
+    const { group } = this.#owner;
+    if (this.#isClosed) return;
+    if (!group || !error.retriable) throw error;
+    group.onError(error);
+    await sleep(this.#context.clock, prepareRetryMs);
+  };
+
+  /** Processes the next inbox item, or waits for one. Returns false if nothing more will arrive. */
+  async #advance(): Promise<boolean> {
+    for (const reader of this.#readers) reader.resumeAfterError();
+    const { group } = this.#owner;
+    const item = this.#inbox.take();
+    if (item === undefined) {
+      if (this.#connectionError !== undefined) throw this.#connectionError;
+      if (!group && this.#readers.every(({ isFinished }) => isFinished)) return false;
+      await this.#inbox.waitForItem();
+      group?.onWaited();
+    } else if (item.kind === 'push') {
+      this.#pushReader = new PushReader(item, this.#context);
+      this.#owner.table?.onPushStart(item.push, this.#context.clock.monotonicMs() - item.sentMs);
+    } else if (item.onReached()) {
+      if (item.kind === 'event') this.#settings.onEvent(item.event);
+      else if (group && item.error.retriable) group.onError(item.error);
+      else throw item.error;
+    }
+    return true;
+  }
+
+  #createReaders(selections: readonly Selection[]): void {
+    this.#readers = selections.map((selection) => this.#createReader(selection, selections.length));
+    this.#isStarted = selections.length === 0;
+  }
+
+  #createReader(selection: Selection, topicsCount: number): TopicReader {
+    const { isolation, maxBufferedBytes, latestValues: latest } = this.#settings;
+    const window = Math.max(windowMin, Math.floor(maxBufferedBytes / topicsCount));
+    const latestValues = latest && { ...latest, isOptional: this.#owner.table !== undefined };
+    return new TopicReader({ ...selection, isolation, latestValues }, window, this.#context, this.#inbox);
+  }
+
+  #listen(): () => void {
+    return this.#context.connection.listen({
+      onOpen: () => this.#sync(),
+      onLost: () => {
+        for (const reader of this.#readers) reader.handleConnectionLost();
+      },
+      onEnd: (error) => {
+        this.#connectionError = error;
+        for (const reader of this.#readers) reader.close();
+        this.#inbox.notify();
+      },
+    });
+  }
+
+  /** Resolves once the server has ended all subscriptions. */
+  async #closeReaders(): Promise<void> {
+    await Promise.all([this.#previousUnsubscribed, ...this.#readers.map((reader) => reader.close())]);
+  }
+
+  #findReader(topic: string): TopicReader | undefined {
+    return this.#readers.find(({ selection }) => selection.topic === topic);
+  }
+
+  #getReader(topic: string): TopicReader {
+    const reader = this.#findReader(topic);
+    if (reader === undefined) throw invalidArgument(`topic '${topic}' is not assigned to this consumer`);
+    if (this.#isClosed) throw closedError('the consumer');
+    return reader;
+  }
+
+  #sync(): void {
+    for (const reader of this.#readers) reader.sync();
+  }
+
+  #discardBuffered(): void {
+    this.#current = undefined;
+    this.#pushReader = undefined;
+  }
+
+  readonly #stop = (): void => {
+    this.close().catch((error: MillraceError) => {
+      this.#connectionError = error;
+    });
+  };
+}

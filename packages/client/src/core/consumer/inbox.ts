@@ -1,0 +1,86 @@
+import type { Push } from '@millrace/protocol/proto/generated/messages';
+import type { MillraceError } from '../errors.js';
+import type { ConsumerEvent } from './events.js';
+import type { PartitionReader } from './partition-reader.js';
+
+/** The reader that queued an item. It is notified when pushed bytes have been consumed. */
+export interface ItemOwner {
+  consumed(push: Push, sentMs: number): void;
+}
+
+export type InboxItem =
+  | {
+      readonly kind: 'push';
+      readonly owner: ItemOwner;
+      readonly partition: PartitionReader;
+      /** The partition's generation when the push arrived. A later seek makes the item stale. */
+      readonly generation: number;
+      readonly push: Push;
+      /** When the node sent the push, on the local monotonic clock. For a push that does not say, when it arrived. */
+      readonly sentMs: number;
+      /** Records at or after this offset were truncated from the log after the push arrived. */
+      limit: number;
+    }
+  | { readonly kind: 'event'; readonly owner: ItemOwner; readonly event: ConsumerEvent; readonly onReached: () => boolean }
+  | { readonly kind: 'failure'; readonly owner: ItemOwner; readonly error: MillraceError; readonly onReached: () => boolean };
+
+/** A consumer's FIFO queue of unread pushes, events and failures. Its size is bounded by the credit granted to the server. */
+export class Inbox {
+  /** The slots before `#head` are cleared. A push can hold a megabyte, and with a backlog the queue is never empty. */
+  #items: (InboxItem | undefined)[] = [];
+  #head = 0;
+  #size = 0;
+  #wake: (() => void) | undefined;
+
+  /** Total size of the queued batches, in bytes. */
+  get size(): number {
+    return this.#size;
+  }
+
+  put(item: InboxItem): void {
+    this.#items.push(item);
+    if (item.kind === 'push') this.#size += item.push.batches.length;
+    this.notify();
+  }
+
+  take(): InboxItem | undefined {
+    const item = this.#items[this.#head];
+    if (item === undefined) return undefined;
+    this.#items[this.#head++] = undefined;
+    if (this.#head === this.#items.length || this.#head >= 1024) {
+      this.#items = this.#items.slice(this.#head);
+      this.#head = 0;
+    }
+    if (item.kind === 'push') this.#size -= item.push.batches.length;
+    return item;
+  }
+
+  /** Iterates over the queued items, oldest first. */
+  *queued(): Generator<InboxItem, void> {
+    for (let index = this.#head; index < this.#items.length; index++) yield this.#items[index] as InboxItem;
+  }
+
+  removeOwnedBy(owner: ItemOwner): void {
+    const kept = [...this.queued()].filter((item) => item.owner !== owner);
+    this.#items = kept;
+    this.#head = 0;
+    this.#size = kept.reduce((sum, item) => sum + (item.kind === 'push' ? item.push.batches.length : 0), 0);
+  }
+
+  /** Resolves when an item is added or `notify` is called. */
+  waitForItem(): Promise<void> {
+    return new Promise((resolve) => {
+      const previous = this.#wake;
+      this.#wake = () => {
+        previous?.();
+        resolve();
+      };
+    });
+  }
+
+  notify(): void {
+    const wake = this.#wake;
+    this.#wake = undefined;
+    wake?.();
+  }
+}

@@ -1,0 +1,109 @@
+import { isTopicId, type TopicId, topicIdBytes } from '@millrace/protocol/ids';
+import { isOffset } from '@millrace/protocol/offset';
+import type { Position as WirePosition } from '@millrace/protocol/proto/generated/messages';
+import type { Draft } from '@millrace/protocol/proto/messages';
+import { aCount, aNumber, checkOptions, required, rule, type Shape } from '../arguments.js';
+import { invalidArgument } from '../errors.js';
+import { type StartPosition, startAt } from './start.js';
+
+/** A consumer's position in a partition. `offset` is the next offset to read. */
+export interface Position {
+  readonly topicId: TopicId;
+  readonly offset: number;
+  /** Leader epoch of the last batch read, or undefined if none has been read. */
+  readonly leaderEpoch: number | undefined;
+}
+
+/** All positions of a consumer, by topic and then by partition. */
+export type Positions = ReadonlyMap<string, ReadonlyMap<number, Position>>;
+
+/**
+ * The contents of a resume token: for each partition, a position or a start position that was not yet resolved to an
+ * offset.
+ */
+type ResumePositions = ReadonlyMap<string, ReadonlyMap<number, Position | StartPosition>>;
+
+export function isPosition(at: Position | StartPosition): at is Position {
+  return typeof at === 'object' && at !== null && 'topicId' in at;
+}
+
+export const positionShape: Shape<Position> = {
+  topicId: required(rule('a topic id', (value) => typeof value === 'string' && isTopicId(value))),
+  offset: required(aCount),
+  leaderEpoch: aNumber,
+};
+
+/** Throws unless `at` is a valid position or start position. */
+export function checkPosition(method: string, at: Position | StartPosition): void {
+  if (isPosition(at)) checkOptions(method, at, positionShape);
+  else startAt(at);
+}
+
+export function wirePosition({ topicId, offset, leaderEpoch }: Position): Draft<WirePosition> {
+  return { topicId: topicIdBytes(topicId), offset, leaderEpoch };
+}
+
+// A resume token is a version prefix followed by base64url-encoded JSON, so it is safe in URLs, headers and files. It is not
+// a credential and grants no access.
+
+const version = '1.';
+type Row =
+  | readonly [topic: string, partition: number, topicId: string, offset: number, leaderEpoch?: number]
+  | readonly [topic: string, partition: number, from: StartPosition];
+
+export function encodeToken(vector: ResumePositions): string {
+  const rows: Row[] = [];
+  for (const [topic, partitions] of vector) {
+    for (const [partition, at] of partitions) rows.push(toRow(topic, partition, at));
+  }
+  return version + base64url(JSON.stringify(rows));
+}
+
+function toRow(topic: string, partition: number, at: Position | StartPosition): Row {
+  if (!isPosition(at)) return [topic, partition, typeof at === 'object' && 'time' in at ? { time: Number(at.time) } : at];
+  const { topicId, offset, leaderEpoch } = at;
+  return leaderEpoch === undefined ? [topic, partition, topicId, offset] : [topic, partition, topicId, offset, leaderEpoch];
+}
+
+function base64url(text: string): string {
+  let binary = '';
+  for (const byte of new TextEncoder().encode(text)) binary += String.fromCharCode(byte);
+  return btoa(binary).replaceAll('+', '-').replaceAll('/', '_').replace(/==?$/, '');
+}
+
+export function decodeToken(token: string): ResumePositions {
+  const vector = new Map<string, Map<number, Position | StartPosition>>();
+  for (const row of parseRows(token)) {
+    const [topic, partition, start, offset, leaderEpoch] = row;
+    const partitions = vector.get(topic) ?? new Map<number, Position | StartPosition>();
+    vector.set(topic, partitions);
+    partitions.set(
+      partition,
+      offset === undefined ? (start as StartPosition) : { topicId: start as TopicId, offset, leaderEpoch },
+    );
+  }
+  return vector;
+}
+
+function parseRows(token: string): readonly Row[] {
+  try {
+    if (!token.startsWith(version)) throw new Error('version');
+    const binary = atob(token.slice(version.length).replaceAll('-', '+').replaceAll('_', '/'));
+    const bytes = Uint8Array.from(binary, (character) => character.charCodeAt(0));
+    const rows: unknown = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes));
+    if (Array.isArray(rows) && rows.every(isRow)) return rows;
+  } catch {
+    // Fall through to the same error as for invalid rows.
+  }
+  throw invalidArgument('invalid resume token');
+}
+
+function isRow(row: unknown): row is Row {
+  if (!Array.isArray(row) || row.length < 3 || row.length > 5) return false;
+  const [topic, partition, start, offset = 0, leaderEpoch = 0] = row as readonly unknown[];
+  // `startAt` throws on an invalid start position, which the caller also treats as an invalid token.
+  const isValidStart =
+    row.length === 3 ? startAt(start as StartPosition) !== undefined : typeof start === 'string' && isTopicId(start);
+  const areNumbers = [partition, offset, leaderEpoch].every((value) => typeof value === 'number' && isOffset(value));
+  return typeof topic === 'string' && isValidStart && areNumbers;
+}

@@ -1,0 +1,542 @@
+import { type TopicId, topicIdOf } from '@millrace/protocol/ids';
+import type { Push, SubscribeResponse, SubscriptionEvent, Error as WireError } from '@millrace/protocol/proto/generated/messages';
+import { backoffMs } from '@millrace/common/backoff';
+import { type Context, retryDelayMs, sleep } from '../context.js';
+import { deferred } from '@millrace/common/deferred';
+import { fromWireError, type MillraceError, toMillraceError } from '../errors.js';
+import type { ConsumerEvent } from './events.js';
+import type { EncodedFilter } from './filter.js';
+import type { Inbox } from './inbox.js';
+import { type IsolationOption, wireIsolation } from './isolation.js';
+import { LatestCredit } from './latest-credit.js';
+import type { Selection } from './options.js';
+import { PartitionReader } from './partition-reader.js';
+import { PausedPartitions } from './pauses.js';
+import { type Position, wirePosition } from './positions.js';
+import { type StartPosition, startAt } from './start.js';
+
+/** How long retriable subscribe errors (such as an unknown topic) are retried before the application sees them. */
+const retryTimeoutMs = 15_000;
+
+interface ReaderSelection extends Selection, IsolationOption {
+  /** With `isOptional`, a node that does not support latest values sends every record instead. */
+  readonly latestValues: { readonly intervalMs: number; readonly isOptional: boolean } | undefined;
+}
+
+/**
+ * Manages a consumer's subscription to one topic. The subscription is replaced after every reconnect, seek, pause, resume or
+ * change of the filter. Each replacement starts at the last received positions, so no record is missed or duplicated.
+ */
+export class TopicReader {
+  readonly partitions = new Map<number, PartitionReader>();
+  readonly selection: ReaderSelection;
+  /** Flow-control window: the maximum bytes of this topic that may be buffered unread. */
+  readonly window: number;
+  /** The server's limit on the credit of one subscription. */
+  #creditMax = Number.POSITIVE_INFINITY;
+  readonly #context: Context;
+  readonly #inbox: Inbox;
+  /** Resolves when the first subscription has succeeded or failed, or the reader is finished. */
+  #started = deferred();
+  /** Why the first subscription failed. It is cleared when a later one succeeds. */
+  #startError: MillraceError | undefined;
+  /** The id of the active subscription in the current session. */
+  #subscriptionId: number | undefined;
+  #filter: EncodedFilter | undefined;
+  /** Whether the subscription's pushes are wanted: its response has arrived, and the filter has not changed since the request. */
+  #isReceiving = false;
+  /** Set while the active subscription is to latest values. */
+  #latestCredit: LatestCredit | undefined;
+  #isSyncing = false;
+  #running: Promise<void> = Promise.resolve();
+  readonly #closing: Promise<void>;
+  #resolveClosing: () => void = () => undefined;
+  #needsSync = false;
+  #isStarted = false;
+  /** An error was delivered to the application, and the affected partitions are not subscribed. */
+  #hasFailed = false;
+  /** Number of errors delivered since the last seek. */
+  #failureCount = 0;
+  #isClosed = false;
+  #isDeleted = false;
+  readonly #pauses = new PausedPartitions();
+  /** Whether a subscribe response has resolved the initial position of each partition. */
+  #hasPositions = false;
+  #attempts = 0;
+  #failingSince: number | undefined;
+  /** Bytes consumed from the inbox but not yet returned to the server as credit. */
+  #consumedSize = 0;
+  #bufferedSize = 0;
+
+  constructor(selection: ReaderSelection, window: number, context: Context, inbox: Inbox) {
+    this.selection = selection;
+    this.window = window;
+    this.#context = context;
+    this.#inbox = inbox;
+    this.#filter = selection.filter;
+    this.#closing = new Promise((resolve) => {
+      this.#resolveClosing = resolve;
+    });
+    const starts = selection.partitions ?? new Map<number, StartPosition>();
+    for (const partition of new Set([...starts.keys(), ...selection.positions.keys()])) {
+      if (selection.partitions !== undefined && !starts.has(partition)) continue;
+      const at = selection.positions.get(partition) ?? starts.get(partition) ?? selection.from;
+      this.partitions.set(partition, new PartitionReader(selection.topic, partition, at));
+    }
+  }
+
+  /** Like `ready`, but a failure is only queued in the inbox. */
+  get started(): Promise<void> {
+    return this.#started.promise;
+  }
+
+  /**
+   * Resolves once every partition has a position, except for partitions with a seek pending while they are paused. Rejects if the
+   * topic cannot be subscribed to, and then tries again on the next call.
+   */
+  async ready(): Promise<void> {
+    if (this.#startError !== undefined && !this.#isClosed) {
+      this.#startError = undefined;
+      this.#started = deferred();
+      this.#inbox.removeOwnedBy(this);
+      this.sync();
+    }
+    await this.#started.promise;
+    if (this.#startError !== undefined) throw this.#startError;
+  }
+
+  /** Whether no more records will arrive for this topic. */
+  get isFinished(): boolean {
+    return this.#isDeleted || this.#isClosed;
+  }
+
+  /** Called when the connection is lost, which also ends the subscription. */
+  handleConnectionLost(): void {
+    this.#forgetSubscription();
+    this.#failingSince = undefined;
+  }
+
+  /** Starts subscribing. If the consumer's earlier subscription to the topic has ended, this one can take its untagged pushes. */
+  start(): void {
+    this.#isStarted = true;
+    this.sync();
+  }
+
+  /** Resubscribes when the application keeps reading after an error. Repeated errors back off exponentially. */
+  resumeAfterError(): void {
+    if (!this.#hasFailed) return;
+    this.#hasFailed = false;
+    const { clock, random, retryBackoff } = this.#context;
+    const pauseMs = this.#failureCount === 0 ? 0 : backoffMs(retryBackoff, this.#failureCount - 1, random);
+    this.#failureCount += 1;
+    if (pauseMs === 0) this.sync();
+    else void sleep(clock, pauseMs).then(() => this.sync());
+  }
+
+  /**
+   * Reconciles the server's subscription with the desired state. Calls made while a sync is running are handled by that
+   * run.
+   */
+  sync(): void {
+    this.#needsSync = true;
+    this.#hasFailed = false;
+    if (!this.#isStarted || this.#isSyncing || this.#isClosed) return;
+    this.#isSyncing = true;
+    this.#running = this.#run().finally(() => {
+      this.#isSyncing = false;
+      if (this.#needsSync && this.#context.connection.welcome !== undefined && !this.isFinished) this.sync();
+    });
+  }
+
+  get #effectiveWindow(): number {
+    return Math.min(this.window, this.#creditMax);
+  }
+
+  /** Records a push as read. Its bytes are returned as credit once a quarter of the window has been read. */
+  consumed(push: Push, sentMs: number): void {
+    const { length: size } = push.batches;
+    this.#bufferedSize -= size;
+    if (this.#latestCredit !== undefined) {
+      const { subscriptionId } = push;
+      const delayMs = this.#context.clock.monotonicMs() - sentMs;
+      const grant = subscriptionId === this.#subscriptionId ? this.#latestCredit.use(size, delayMs) : 0;
+      if (grant === 'revoke') this.sync();
+      else if (grant > 0) this.#context.connection.post({ credit: { subscriptionId, size: grant } });
+      return;
+    }
+    this.#consumedSize += size;
+    if (this.#subscriptionId === undefined || this.#consumedSize * 4 < this.#effectiveWindow) return;
+    const credit = { subscriptionId: this.#subscriptionId, size: this.#consumedSize };
+    if (this.#context.connection.post({ credit })) this.#consumedSize = 0;
+  }
+
+  /** Asks the node to push what it is holding back, and to report how far it has read without finding a match. */
+  requestProgress(): void {
+    const subscriptionId = this.#subscriptionId;
+    if (subscriptionId !== undefined) this.#context.connection.post({ credit: { subscriptionId, flush: true } });
+  }
+
+  /** Discards the buffered records, and continues after the last delivered ones with another filter. */
+  setFilter(filter: EncodedFilter | undefined): void {
+    this.#filter = filter;
+    this.#isReceiving = false;
+    for (const { partition, delivered, from } of this.partitions.values()) this.#move(partition, delivered ?? from);
+    this.sync();
+  }
+
+  handlePush(push: Push): void {
+    if (!this.#isReceiving) return;
+    const partition = this.partitions.get(push.partition);
+    const topicId = topicIdOf(push.topicId);
+    if (partition === undefined || topicId === undefined || partition.isStale || this.isFinished) return;
+    const { length: size } = push.batches;
+    const sentMs = this.#context.connection.localTimeOf(push.sentAtMs);
+    this.#bufferedSize += size;
+    if (partition.received !== undefined && push.nextOffset <= partition.received.offset) {
+      this.consumed(push, sentMs);
+      return;
+    }
+    partition.received = { topicId, offset: push.nextOffset, leaderEpoch: push.leaderEpoch };
+    this.#context.observe('consumer.push', { topic: partition.topic, partition: partition.partition, size });
+    const limit = Number.POSITIVE_INFINITY;
+    this.#inbox.put({ kind: 'push', owner: this, partition, generation: partition.generation, push, sentMs, limit });
+  }
+
+  handleEvent(event: SubscriptionEvent): void {
+    const { topic } = this.selection;
+    const { partition: number } = event;
+    if (event.subscriptionId !== this.#subscriptionId) return;
+    if (event.what === 'added') {
+      this.#handlePartitionAdded(number, event.added.offset, topicIdOf(event.topicId));
+      return;
+    }
+    if (event.what === 'deleted') {
+      this.#isDeleted = true;
+      this.#forgetSubscription();
+      this.#started.resolve();
+      this.#queueEvent({ type: 'topic-deleted', topic, partition: number }, () => true);
+      return;
+    }
+    const partition = this.partitions.get(number);
+    if (partition === undefined || partition.isStale) return;
+    if (event.what === 'failed') this.#handlePartitionError(partition, event.failed.error);
+    else this.#handlePositionChange(partition, event);
+  }
+
+  /** Moves a partition, and adds it if it is not being read. */
+  seek(number: number, from: StartPosition | Position): PartitionReader {
+    const partition = this.#move(number, from);
+    this.sync();
+    return partition;
+  }
+
+  #move(number: number, from: StartPosition | Position): PartitionReader {
+    const partition = this.partitions.get(number) ?? new PartitionReader(this.selection.topic, number, from);
+    this.partitions.set(number, partition);
+    partition.generation++;
+    partition.isRemoved = false;
+    this.#failureCount = 0;
+    partition.moveTo(from);
+    return partition;
+  }
+
+  /** Stops reading a partition. Its buffered records become stale, and those of the other partitions are kept. */
+  remove(partition: PartitionReader): void {
+    partition.generation++;
+    partition.isRemoved = true;
+    this.sync();
+  }
+
+  setPaused(numbers: readonly number[] | undefined, isPaused: boolean): void {
+    this.#pauses.set(numbers, isPaused);
+    this.sync();
+  }
+
+  /** Unsubscribes. Resolves once the server has ended the subscription. */
+  async close(): Promise<void> {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#started.resolve();
+    this.#resolveClosing();
+    this.#inbox.removeOwnedBy(this);
+    // Wait for a subscribe in flight so that it can be ended too.
+    await this.#running;
+    await this.#context.subscriptions.inTurn(() => this.#unsubscribe());
+  }
+
+  async #run(): Promise<void> {
+    while (this.#needsSync && !this.#isClosed) {
+      this.#needsSync = false;
+      const { welcome } = this.#context.connection;
+      if (welcome === undefined || this.#isDeleted) return;
+      try {
+        await this.#context.subscriptions.inTurn(async () => {
+          await this.#unsubscribe();
+          if (this.#isClosed) return;
+          // The new subscription includes the changes made meanwhile.
+          this.#needsSync = false;
+          this.#creditMax = welcome.limits?.creditMax || Number.POSITIVE_INFINITY;
+          await this.#subscribe();
+        });
+        this.#attempts = 0;
+        this.#failingSince = undefined;
+        if (this.#hasPositions && !this.#needsSync) this.#started.resolve();
+      } catch (error) {
+        await this.#handleSubscribeError(error);
+      }
+    }
+  }
+
+  async #unsubscribe(): Promise<void> {
+    const subscriptionId = this.#subscriptionId;
+    if (subscriptionId === undefined) return;
+    try {
+      await this.#context.connection.request({ unsubscribe: { subscriptionId } }, 'unsubscribe');
+    } catch {
+      // The subscription already ended, either with the connection or on the server.
+    }
+    if (this.#subscriptionId === subscriptionId) this.#forgetSubscription();
+  }
+
+  #forgetSubscription(): void {
+    if (this.#subscriptionId !== undefined) this.#context.subscriptions.remove(this.#subscriptionId);
+    this.#subscriptionId = undefined;
+  }
+
+  #addTopicId(topicId: TopicId): void {
+    if (this.#subscriptionId !== undefined) this.#context.subscriptions.addTopicId(this.#subscriptionId, topicId);
+  }
+
+  async #subscribe(): Promise<void> {
+    // The first subscription includes paused partitions in order to resolve their positions. If any are paused, it grants no
+    // credit and is then replaced by one that omits them.
+    const isPositionLookup = !this.#hasPositions && !this.#pauses.isEmpty;
+    const wanted = [...this.partitions.values()].filter(
+      ({ partition, isRemoved }) => !isRemoved && (isPositionLookup || !this.#pauses.has(partition)),
+    );
+    const isAll = this.selection.partitions === undefined && (isPositionLookup || this.#pauses.isEmpty);
+    if (wanted.length === 0 && !isAll) return;
+    const { connection, subscriptions } = this.#context;
+    const { topic, latestValues: latest } = this.selection;
+    const filter = this.#filter;
+    const latestValues = latest && (connection.hasFilters || !latest.isOptional) ? { intervalMs: latest.intervalMs } : undefined;
+    const { id: subscriptionId, isTagged } = subscriptions.add(topic, this, (filter ?? latestValues) !== undefined);
+    const freeSize = Math.max(1, this.#effectiveWindow - this.#bufferedSize);
+    this.#latestCredit = latestValues && new LatestCredit(this.#effectiveWindow, freeSize, subscriptions.count);
+    this.#isReceiving = false;
+    this.#consumedSize = 0;
+    const subscribe = {
+      subscriptionId,
+      topic,
+      partitions: wanted.map(({ partition, from, received }) => ({
+        partition,
+        start: received === undefined ? startAt(from) : { position: wirePosition(received) },
+      })),
+      start: startAt(this.#defaultStart),
+      credit: isPositionLookup ? 0 : (this.#latestCredit?.initial ?? freeSize),
+      includeNewPartitions: isAll,
+      isolation: wireIsolation(this.selection),
+      filter,
+      latestValues,
+      tagPushes: isTagged,
+    };
+    const generations = new Map(wanted.map(({ partition, generation }) => [partition, generation]));
+    await connection
+      .request({ subscribe }, 'subscribe', undefined, (reply) => {
+        this.#isReceiving = filter === this.#filter;
+        this.#handleSubscribed(subscriptionId, reply, generations);
+      })
+      .catch((error: unknown) => {
+        // The server may have created the subscription despite the timeout, and would reject a second one. The next run
+        // unsubscribes it.
+        if (toMillraceError(error).code === 'timed-out') this.#subscriptionId = subscriptionId;
+        else subscriptions.remove(subscriptionId);
+        throw error;
+      });
+    this.#needsSync ||= isPositionLookup;
+  }
+
+  /**
+   * The start position for partitions that are not listed explicitly. Once positions are known, any other partition must be
+   * new, so it is read from the beginning.
+   */
+  get #defaultStart(): StartPosition {
+    return this.#hasPositions || this.selection.positions.size > 0 ? 'beginning' : this.selection.from;
+  }
+
+  /** Applies a subscribe response. `generations` holds each partition's generation at the time the request was sent. */
+  #handleSubscribed(
+    subscriptionId: number,
+    { topicId: bytes, partitions }: SubscribeResponse,
+    generations: ReadonlyMap<number, number>,
+  ): void {
+    const topicId = topicIdOf(bytes);
+    if (topicId === undefined) {
+      this.#context.subscriptions.remove(subscriptionId);
+      this.#context.connection.reset('the subscribe response has no topic id');
+      return;
+    }
+    this.#subscriptionId = subscriptionId;
+    const hadPositions = this.#hasPositions;
+    this.#hasPositions = true;
+    this.#startError = undefined;
+    this.#addTopicId(topicId);
+    for (const { partition: number, offset } of partitions) {
+      // The partition may have been added while there was no subscription.
+      if (hadPositions) this.#handlePartitionAdded(number, offset, topicId);
+      const partition = this.partitions.get(number) ?? new PartitionReader(this.selection.topic, number, 'beginning');
+      this.partitions.set(number, partition);
+      partition.subscribedGeneration = generations.get(number) ?? 0;
+      // A seek happened after the request was sent. The next response will resolve the position.
+      if (partition.isStale) continue;
+      partition.received ??= { topicId, offset, leaderEpoch: undefined };
+      partition.delivered ??= partition.received;
+    }
+    this.#context.observe('consumer.subscribe', { topic: this.selection.topic, partitions: partitions.length });
+  }
+
+  async #handleSubscribeError(error: unknown): Promise<void> {
+    const { clock, connection } = this.#context;
+    const failure = toMillraceError(error);
+    // Reconnecting triggers another sync.
+    if (failure.code === 'connection-lost' || connection.welcome === undefined || this.#isClosed) return;
+    if (failure.code === 'unknown-partition' && (await this.#dropRemovedPartitions())) {
+      this.#needsSync = true;
+      return;
+    }
+    const now = clock.monotonicMs();
+    this.#failingSince ??= now;
+    if (!failure.retriable || now - this.#failingSince > retryTimeoutMs) {
+      const isFirst = !this.#hasPositions;
+      if (isFirst) this.#startError = failure;
+      this.#queueError(failure, () => !isFirst || this.#startError === failure);
+      this.#failingSince = undefined;
+      this.#started.resolve();
+      return;
+    }
+    this.#needsSync = true;
+    const pause = sleep(clock, retryDelayMs(this.#context, failure, this.#attempts++));
+    await Promise.race([pause, this.#closing]);
+  }
+
+  /**
+   * Removes partitions that no longer exist because the topic was recreated with fewer, and returns whether there were any.
+   * If the application listed its partitions explicitly, it gets the error instead.
+   */
+  async #dropRemovedPartitions(): Promise<boolean> {
+    const { topic, partitions: named } = this.selection;
+    if (named !== undefined) return false;
+    const found = await this.#context.connection.request({ metadata: { topics: [topic] } }, 'metadata').catch(() => undefined);
+    const [description] = found?.topics ?? [];
+    if (description === undefined || this.#isClosed) return false;
+    const topicId = topicIdOf(description.topicId);
+    const existing = new Set(description.partitions.map(({ partition }) => partition));
+    // If the topic id is unchanged, a missing partition only means that this node has not learned about it yet.
+    const removed = [...this.partitions.values()].filter(
+      ({ partition, received }) => !existing.has(partition) && received !== undefined && received.topicId !== topicId,
+    );
+    for (const { partition } of removed) {
+      this.partitions.delete(partition);
+      this.#queueEvent({ type: 'partition-removed', topic, partition }, () => true);
+    }
+    return removed.length > 0;
+  }
+
+  #handlePartitionAdded(number: number, offset: number, topicId: TopicId | undefined): void {
+    if (topicId === undefined || this.partitions.has(number)) return;
+    // A new partition of a recreated topic can be announced before the recreation is, and its pushes must not be dropped.
+    this.#addTopicId(topicId);
+    const partition = new PartitionReader(this.selection.topic, number, { topicId, offset, leaderEpoch: undefined });
+    this.partitions.set(number, partition);
+    this.#queueEvent({ type: 'partition-added', topic: this.selection.topic, partition: number, offset }, () => true);
+  }
+
+  /** Handles an event by which the server resumes from a different position than the reader's. */
+  #handlePositionChange(reader: PartitionReader, event: SubscriptionEvent): void {
+    const { topic, partition } = reader;
+    switch (event.what) {
+      case 'offsetOutOfRange': {
+        const { requestedOffset, offset } = event.offsetOutOfRange;
+        this.#resumeAt(reader, topicIdOf(event.topicId), offset, {
+          type: 'offset-out-of-range',
+          topic,
+          partition,
+          requestedOffset: requestedOffset,
+          offset,
+        });
+        return;
+      }
+      case 'truncated': {
+        const { requestedOffset, offset } = event.truncated;
+        this.#truncateBuffered(reader, offset);
+        this.#resumeAt(reader, topicIdOf(event.topicId), offset, {
+          type: 'truncated',
+          topic,
+          partition,
+          requestedOffset: requestedOffset,
+          offset,
+        });
+        return;
+      }
+      case 'recreated': {
+        const { newTopicId, offset } = event.recreated;
+        const topicId = topicIdOf(newTopicId);
+        if (topicId === undefined) return;
+        this.#addTopicId(topicId);
+        this.#resumeAt(reader, topicId, offset, { type: 'topic-recreated', topic, partition, topicId, offset });
+        return;
+      }
+      default:
+        return;
+    }
+  }
+
+  #resumeAt(reader: PartitionReader, topicId: TopicId | undefined, offset: number, event: ConsumerEvent): void {
+    if (topicId === undefined) return;
+    const position: Position = { topicId, offset, leaderEpoch: undefined };
+    reader.received = position;
+    const { generation } = reader;
+    this.#queueEvent(event, () => {
+      if (reader.generation !== generation) return false;
+      // Suppress the event if the application never saw any of the truncated records.
+      const isUnseen = event.type === 'truncated' && (reader.delivered?.offset ?? 0) <= offset;
+      reader.delivered = position;
+      return !isUnseen;
+    });
+  }
+
+  #truncateBuffered(reader: PartitionReader, offset: number): void {
+    for (const item of this.#inbox.queued()) {
+      if (item.kind === 'push' && item.partition === reader) item.limit = Math.min(item.limit, offset);
+    }
+  }
+
+  #handlePartitionError(reader: PartitionReader, wire: WireError | null): void {
+    if (wire === null) return;
+    const { topic, partition, generation } = reader;
+    const error = fromWireError(wire);
+    if (!error.retriable) {
+      this.#queueError(fromWireError(wire, `${topic}-${partition}`), () => reader.generation === generation);
+      return;
+    }
+    this.#queueEvent({ type: 'partition-failed', topic, partition, error }, () => true);
+    sleep(this.#context.clock, retryDelayMs(this.#context, error, this.#attempts++)).then(() => this.sync());
+  }
+
+  /**
+   * Queues an error for the application. `isStillRelevant` is checked on delivery, because a seek may have made the error
+   * obsolete.
+   */
+  #queueError(error: MillraceError, isStillRelevant: () => boolean): void {
+    const onReached = () => {
+      const isRelevant = isStillRelevant();
+      this.#hasFailed ||= isRelevant;
+      return isRelevant;
+    };
+    this.#inbox.put({ kind: 'failure', owner: this, error, onReached });
+  }
+
+  #queueEvent(event: ConsumerEvent, onReached: () => boolean): void {
+    this.#inbox.put({ kind: 'event', owner: this, event, onReached });
+  }
+}

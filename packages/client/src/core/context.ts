@@ -1,0 +1,60 @@
+import type { Clock } from '../../../../ts/model/ports.js';
+import type { Crc32c } from '@millrace/protocol/records/crc32c';
+import { type Backoff, backoffMs } from '@millrace/common/backoff';
+import type { Random } from '@millrace/common/clock';
+import type { Codecs } from './compression/codec.js';
+import type { Connection } from './connection/connection.js';
+import type { Subscriptions } from './consumer/subscriptions.js';
+import { MillraceError, UnavailableError } from './errors.js';
+import type { Observer } from './observer.js';
+import type { RecentTopics } from './recent-topics.js';
+
+/** Dependencies shared by a client's producers, consumers and admin client. */
+export interface Context {
+  readonly connection: Connection;
+  readonly subscriptions: Subscriptions;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly codecs: Codecs;
+  readonly recentTopics: RecentTopics;
+  readonly crc32c: Crc32c;
+  readonly observe: Observer;
+  readonly retryBackoff: Backoff;
+  /** How long `close` waits for a lost connection to come back. */
+  readonly closeTimeoutMs: number;
+}
+
+type RetryContext = Pick<Context, 'clock' | 'random' | 'retryBackoff'>;
+
+export function sleep(clock: Clock, delayMs: number): Promise<void> {
+  return new Promise((resolve) => clock.after(delayMs, resolve));
+}
+
+/** The delay before retrying after `error`. `attempt` counts the earlier consecutive failures. */
+export function retryDelayMs({ retryBackoff, random }: RetryContext, error: MillraceError, attempt: number): number {
+  const { initialMs, maxMs } = retryBackoff;
+  // A failover takes from 0.1 to 5 s. With exponential growth, the last delay could be as long as the failover itself.
+  const limitMs = error instanceof UnavailableError ? Math.min(maxMs, 50 + 4 * attempt) : maxMs;
+  return Math.max(error.retryAfterMs, backoffMs({ initialMs, maxMs: limitMs }, attempt, random));
+}
+
+/** Runs `attempt`, retrying with backoff until it succeeds, throws a non-retriable error or `timeoutMs` expires. */
+export async function withRetries<T>(
+  context: RetryContext,
+  timeoutMs: number,
+  attempt: (remainingMs: number) => Promise<T>,
+  isRetriable = (error: MillraceError) => error.retriable,
+): Promise<T> {
+  const { clock } = context;
+  const deadline = clock.monotonicMs() + timeoutMs;
+  for (let attempts = 0; ; attempts++) {
+    try {
+      return await attempt(Math.max(1, deadline - clock.monotonicMs()));
+    } catch (error) {
+      if (!(error instanceof MillraceError) || !isRetriable(error)) throw error;
+      const delay = retryDelayMs(context, error, attempts);
+      if (clock.monotonicMs() + delay >= deadline) throw error;
+      await sleep(clock, delay);
+    }
+  }
+}

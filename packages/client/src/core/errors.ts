@@ -1,0 +1,460 @@
+import { type ErrorName, errors, type Retry } from '@millrace/protocol/errors';
+import { errorNameOf, retryNameOf } from '@millrace/protocol/proto/enums';
+import type { Error as WireError } from '@millrace/protocol/proto/generated/messages';
+
+/** Codes of errors that are raised by the client rather than returned by a node. */
+type LocalCode =
+  | 'buffer-full'
+  | 'closed'
+  | 'cluster-changed'
+  | 'codec-unavailable'
+  | 'commit-failed'
+  | 'connection-failed'
+  | 'connection-lost'
+  | 'connection-rejected'
+  | 'corrupt-data'
+  | 'delivery-uncertain'
+  | 'handler-failed'
+  | 'invalid-argument'
+  | 'max-poll-interval-exceeded'
+  | 'registry-error'
+  | 'request-failed'
+  | 'topic-deleted'
+  | 'transaction-aborted'
+  | 'transaction-outcome-unknown'
+  | 'unexpected-reply';
+
+export type ErrorCode = ErrorName | LocalCode | 'unknown-error';
+
+/** Base class of all errors thrown by this package. */
+export class MillraceError extends Error {
+  override readonly name: string = 'MillraceError';
+  readonly code: ErrorCode;
+  /** Whether the same call may succeed if retried. */
+  readonly retriable: boolean;
+  /** A one-sentence suggestion of what to do. Empty if the message needs none. */
+  readonly hint: string;
+  /** The message without the hint. */
+  readonly reason: string;
+  /** How long the server asks the client to wait before retrying. 0 if it gave no hint. */
+  retryAfterMs = 0;
+
+  constructor(code: ErrorCode, message: string, retriable = false, hint = '') {
+    super(hint === '' ? message : `${message} (${hint})`);
+    this.code = code;
+    this.retriable = retriable;
+    this.hint = hint;
+    this.reason = message;
+  }
+}
+
+/**
+ * The connection could not be established or was lost. The client reconnects automatically, and the failed call can be
+ * retried.
+ */
+export class ConnectionError extends MillraceError {
+  override readonly name = 'ConnectionError';
+}
+
+/** No response arrived in time. The operation may or may not have been applied. */
+export class TimeoutError extends MillraceError {
+  override readonly name = 'TimeoutError';
+}
+
+/** The client or the server received a message that it could not understand. */
+export class ProtocolError extends MillraceError {
+  override readonly name = 'ProtocolError';
+}
+
+/** A limit of the server, or the capacity of the client's buffer, was exceeded. */
+export class LimitExceededError extends MillraceError {
+  override readonly name = 'LimitExceededError';
+}
+
+/** An argument is invalid. Retrying with the same argument will fail again. */
+export class InvalidArgumentError extends MillraceError {
+  override readonly name = 'InvalidArgumentError';
+}
+
+/** The topic or partition does not exist, or was deleted. */
+export class UnknownTopicError extends MillraceError {
+  override readonly name = 'UnknownTopicError';
+}
+
+/**
+ * The cluster cannot serve the request for now, because a partition has no leader or too few in-sync replicas, or because there is
+ * no controller. This normally ends with a failover or when a node returns.
+ */
+export class UnavailableError extends MillraceError {
+  override readonly name = 'UnavailableError';
+}
+
+/** The server rejected a batch. None of its records were stored. */
+export class BatchRejectedError extends MillraceError {
+  override readonly name = 'BatchRejectedError';
+  /** The position in the batch of the first invalid record. Undefined if the server named no record. */
+  recordIndex: number | undefined;
+}
+
+/** The server has lost this producer's state, or another producer has fenced it. */
+export class ProducerStateError extends MillraceError {
+  override readonly name: string = 'ProducerStateError';
+}
+
+/**
+ * A newer producer uses the same transactional id, or an operator aborted the transaction. Nothing of it was committed, and this
+ * producer must stop.
+ */
+export class ProducerFencedError extends ProducerStateError {
+  override readonly name = 'ProducerFencedError';
+}
+
+/** A transaction was aborted because of `cause`, such as a failed send or a timeout. The producer can begin another. */
+export class TransactionAbortedError extends MillraceError {
+  override readonly name = 'TransactionAbortedError';
+}
+
+/** The commit was requested but not confirmed. Either all or none of the transaction is committed. */
+export class TransactionOutcomeUnknownError extends MillraceError {
+  override readonly name = 'TransactionOutcomeUnknownError';
+}
+
+/** The state of a group does not allow the request: for example, the group has members, or this member is no longer in it. */
+export class GroupError extends MillraceError {
+  override readonly name = 'GroupError';
+}
+
+/** A member of a group could not commit, because it no longer owns the partition. The next owner may repeat the work. */
+export class CommitFailedError extends MillraceError {
+  override readonly name = 'CommitFailedError';
+}
+
+/** The records were sent, but the client can no longer determine whether they were stored. */
+export class DeliveryUncertainError extends MillraceError {
+  override readonly name = 'DeliveryUncertainError';
+}
+
+/** A storage operation failed on the node, for example because its disk failed or is full. */
+export class StorageError extends MillraceError {
+  override readonly name = 'StorageError';
+}
+
+/** The requested offset is outside the range of the log. */
+export class OffsetOutOfRangeError extends MillraceError {
+  override readonly name = 'OffsetOutOfRangeError';
+}
+
+/** Data is corrupt: a checksum does not match, or a batch cannot be decoded. */
+export class CorruptDataError extends MillraceError {
+  override readonly name = 'CorruptDataError';
+}
+
+export interface ConsumerHeader {
+  readonly name: string;
+  readonly value: Uint8Array | null;
+}
+
+/** A record as it is stored in the log, before any deserializer has run. */
+export type RawRecord = Pick<RecordError, 'topic' | 'partition' | 'offset' | 'timestamp' | 'key' | 'value' | 'headers'>;
+
+/**
+ * An error about one record, with the record's position and bytes. The code is `corrupt-data` if a deserializer threw and
+ * `handler-failed` if a handler threw. `cause` is what they threw.
+ */
+export class RecordError extends MillraceError {
+  override readonly name = 'RecordError';
+  readonly topic: string;
+  readonly partition: number;
+  readonly offset: number;
+  readonly timestamp: number;
+  readonly key: Uint8Array | null;
+  readonly value: Uint8Array | null;
+  readonly headers: readonly ConsumerHeader[];
+
+  /** The message reads "orders-0 at offset 7: `problem`", followed by the message of `cause`. */
+  constructor(code: ErrorCode, record: RawRecord, problem: string, { cause, retriable, hint }: RecordErrorOptions = {}) {
+    const details = cause === undefined ? '' : `: ${reasonOf(cause)}`;
+    super(code, `${record.topic}-${record.partition} at offset ${record.offset}: ${problem}${details}`, retriable, hint);
+    this.topic = record.topic;
+    this.partition = record.partition;
+    this.offset = record.offset;
+    this.timestamp = record.timestamp;
+    this.key = record.key;
+    this.value = record.value;
+    this.headers = record.headers;
+    this.cause = cause;
+  }
+}
+
+interface RecordErrorOptions {
+  readonly cause?: unknown;
+  readonly retriable?: boolean;
+  readonly hint?: string;
+}
+
+/** A server replied to a request with an error, for example because its handler threw. */
+export class RequestFailedError extends MillraceError {
+  override readonly name = 'RequestFailedError';
+  /** The `name` of the error on the server. */
+  readonly remoteName: string;
+  /** The first 1,000 characters of its message. */
+  readonly remoteMessage: string;
+
+  constructor(topic: string, remoteName: string, remoteMessage: string) {
+    super('request-failed', `the server of '${topic}' replied with ${remoteName}: ${remoteMessage}`);
+    this.remoteName = remoteName;
+    this.remoteMessage = remoteMessage;
+  }
+}
+
+/** Every address now leads to a different cluster, where this client's offsets, positions and producer ids are not valid. */
+export class ClusterChangedError extends MillraceError {
+  override readonly name = 'ClusterChangedError';
+}
+
+/** The client, producer or consumer was closed. */
+export class ClosedError extends MillraceError {
+  override readonly name = 'ClosedError';
+}
+
+/** The client's credentials were not accepted, or its login has ended. */
+export class AuthenticationError extends MillraceError {
+  override readonly name = 'AuthenticationError';
+}
+
+/** The ACLs, or the limits of the client's token, do not allow the request. */
+export class AuthorizationError extends MillraceError {
+  override readonly name = 'AuthorizationError';
+}
+
+/** An internal error on the node. */
+export class ServerError extends MillraceError {
+  override readonly name = 'ServerError';
+}
+
+type ErrorClass = new (code: ErrorCode, message: string, retriable?: boolean, hint?: string) => MillraceError;
+
+const errorClasses: Readonly<Record<ErrorName, ErrorClass>> = {
+  malformed: ProtocolError,
+  'unsupported-version': ProtocolError,
+  'unexpected-message': ProtocolError,
+  'limit-exceeded': LimitExceededError,
+  idle: ConnectionError,
+  'shutting-down': ConnectionError,
+  'invalid-request': InvalidArgumentError,
+  'timed-out': TimeoutError,
+  internal: ServerError,
+  overloaded: LimitExceededError,
+  'quota-exceeded': LimitExceededError,
+  'unknown-topic': UnknownTopicError,
+  'unknown-partition': UnknownTopicError,
+  'topic-exists': InvalidArgumentError,
+  'invalid-topic': InvalidArgumentError,
+  'invalid-config': InvalidArgumentError,
+  'invalid-partitions': InvalidArgumentError,
+  'invalid-replication-factor': InvalidArgumentError,
+  'invalid-assignment': InvalidArgumentError,
+  'policy-violation': InvalidArgumentError,
+  'stale-topic-id': UnknownTopicError,
+  'not-leader': UnavailableError,
+  'deletion-incomplete': StorageError,
+  'corrupt-batch': BatchRejectedError,
+  'batch-too-large': BatchRejectedError,
+  'invalid-timestamp': BatchRejectedError,
+  'out-of-order-sequence': ProducerStateError,
+  'unknown-producer': ProducerStateError,
+  'producer-fenced': ProducerFencedError,
+  'duplicate-sequence': ProducerStateError,
+  'invalid-batch': BatchRejectedError,
+  'unsupported-compression': BatchRejectedError,
+  'no-transaction': BatchRejectedError,
+  'not-enough-replicas': UnavailableError,
+  'no-controller': UnavailableError,
+  'leader-not-available': UnavailableError,
+  'leader-changed': UnavailableError,
+  'offset-not-available': UnavailableError,
+  'remote-read-pending': UnavailableError,
+  'remote-storage-failed': UnavailableError,
+  'election-not-needed': InvalidArgumentError,
+  'preferred-leader-not-available': UnavailableError,
+  'eligible-leaders-not-available': UnavailableError,
+  'no-reassignment-in-progress': InvalidArgumentError,
+  'not-enough-replicas-after-append': UnavailableError,
+  'transaction-coordinator-fenced': UnavailableError,
+  'offset-conflict': BatchRejectedError,
+  'read-only-topic': BatchRejectedError,
+  'storage-failed': StorageError,
+  'disk-full': StorageError,
+  'offset-out-of-range': OffsetOutOfRangeError,
+  'corrupt-log': CorruptDataError,
+  'durability-unavailable': BatchRejectedError,
+  unconfirmed: StorageError,
+  'coordinator-not-available': UnavailableError,
+  'not-coordinator': UnavailableError,
+  'coordinator-load-in-progress': UnavailableError,
+  'concurrent-transactions': UnavailableError,
+  'unstable-offset-commit': UnavailableError,
+  'invalid-producer-id-mapping': ProducerStateError,
+  'invalid-transaction-timeout': InvalidArgumentError,
+  'transactional-id-not-found': InvalidArgumentError,
+  'transaction-abortable': ProducerStateError,
+  'group-id-not-found': GroupError,
+  'non-empty-group': GroupError,
+  'unknown-member-id': GroupError,
+  'stale-member-epoch': GroupError,
+  'unreleased-instance-id': GroupError,
+  'fenced-instance-id': GroupError,
+  'unsupported-assignor': InvalidArgumentError,
+  'invalid-regular-expression': InvalidArgumentError,
+  'group-max-size-reached': LimitExceededError,
+  'inconsistent-group-protocol': GroupError,
+  'invalid-record-state': GroupError,
+  'topic-authorization-failed': AuthorizationError,
+  'group-authorization-failed': AuthorizationError,
+  'cluster-authorization-failed': AuthorizationError,
+  'transactional-id-authorization-failed': AuthorizationError,
+  'security-disabled': InvalidArgumentError,
+  'authentication-failed': AuthenticationError,
+  'session-ended': AuthenticationError,
+  'too-many-logins': AuthenticationError,
+  'unknown-key': InvalidArgumentError,
+  'unknown-mirror': InvalidArgumentError,
+  'unknown-user': InvalidArgumentError,
+  'user-exists': InvalidArgumentError,
+  'unacceptable-credential': InvalidArgumentError,
+};
+
+const hintByRetry: Readonly<Record<Retry, string>> = {
+  never: '',
+  later: 'retry after a short delay',
+  reconnect: 'reconnect and retry',
+  refresh: 'refresh the topic metadata and retry',
+};
+
+const checkNodes = 'check that enough nodes are running: millrace cluster status';
+
+/** Specific hint for errors where the generic hint of the retry class is not enough. */
+const hintByError: Readonly<Partial<Record<ErrorName, string>>> = {
+  'unknown-topic': '',
+  'no-controller': checkNodes,
+  'leader-not-available': checkNodes,
+  'not-enough-replicas': checkNodes,
+  'not-enough-replicas-after-append': checkNodes,
+  'eligible-leaders-not-available': 'start a node that has a replica of the partition',
+  'preferred-leader-not-available': 'retry when its node is running and has caught up',
+  'storage-failed':
+    'nothing was written; do not retry on this node until it has been restarted with a working disk; its existing data can still be read',
+  unconfirmed: 'after the node restarts, check whether the records were stored before resending them',
+};
+
+/** sdk.js is built without the table's messages. */
+const defaultMessage = (name: ErrorName): string => errors[name].text ?? name;
+
+function hintFor(name: ErrorName, retry: Retry): string {
+  return hintByError[name] ?? hintByRetry[retry];
+}
+
+/**
+ * Converts an error returned by the server to a `MillraceError`. `resource` is a prefix naming the affected resource, for
+ * server messages that omit it.
+ */
+export function fromWireError(wire: WireError, resource?: string): MillraceError {
+  const name = errorNameOf(wire.code);
+  const retry = retryNameOf(wire.retry) ?? 'never';
+  const serverMessage = wire.text || (name === undefined ? `error ${wire.code}` : defaultMessage(name));
+  const text = resource === undefined ? serverMessage : `${resource}: ${serverMessage}`;
+  if (name === undefined)
+    return new ServerError('unknown-error', text, retry !== 'never', 'unrecognized error code; upgrade the client');
+  const error = new errorClasses[name](name, text, retry !== 'never', hintFor(name, retry));
+  error.retryAfterMs = wire.retryAfterMs;
+  if (error instanceof BatchRejectedError) error.recordIndex = wire.recordIndex ?? undefined;
+  return error;
+}
+
+/** The server's messages for these errors may leave the topic out, because a request can also identify a topic by its id. */
+const topicErrors: readonly (ErrorName | undefined)[] = ['unknown-topic', 'unknown-partition', 'topic-authorization-failed'];
+
+/** Like `fromWireError`, for a request about one topic or partition. An error that is caused by the topic always names it. */
+export function fromTopicError(wire: WireError, topic: string | undefined, partition?: number): MillraceError {
+  if (topic === undefined || !topicErrors.includes(errorNameOf(wire.code)) || wire.text.includes(`'${topic}'`))
+    return fromWireError(wire);
+  return fromWireError(wire, partition === undefined ? `topic '${topic}'` : `${topic}-${partition}`);
+}
+
+export function errorForName(name: ErrorName, message = defaultMessage(name)): MillraceError {
+  const { retry } = errors[name];
+  return new errorClasses[name](name, message, retry !== 'never', hintFor(name, retry));
+}
+
+export const connectionLost = (why: string) =>
+  new ConnectionError('connection-lost', `connection lost: ${why}`, true, 'the client reconnects automatically; retry the call');
+
+export const timedOut = (what: string, timeoutMs: number) =>
+  new TimeoutError(
+    'timed-out',
+    `${what}: timed out after ${timeoutMs} ms`,
+    true,
+    'the operation may or may not have been applied',
+  );
+
+/**
+ * Wraps a failure whose outcome is unknown. The result is never retriable, even if its cause is, because a retry could
+ * store duplicates.
+ */
+export function deliveryUncertain({ reason }: MillraceError): DeliveryUncertainError {
+  const message = `the records were sent but may or may not have been stored: ${reason}`;
+  return new DeliveryUncertainError('delivery-uncertain', message, false, 'check whether they were stored before resending them');
+}
+
+/** It is retriable unless the same transaction would fail again, as it would with a record that is too large. */
+export function transactionAborted(cause: unknown): TransactionAbortedError {
+  const { reason, retriable, code } = toMillraceError(cause);
+  const isTransient = retriable || transientInTransaction.includes(code);
+  return Object.assign(
+    new TransactionAbortedError('transaction-aborted', `the transaction was aborted: ${reason}`, isTransient),
+    { cause },
+  );
+}
+
+/** Errors that are final for a batch, but do not affect the next transaction. A producer that really is fenced learns it when it aborts. */
+const transientInTransaction: readonly ErrorCode[] = [
+  'delivery-uncertain',
+  'out-of-order-sequence',
+  'unknown-producer',
+  'producer-fenced',
+  'no-transaction',
+  'invalid-producer-id-mapping',
+  'transaction-abortable',
+];
+
+export function outcomeUnknown(cause: MillraceError): TransactionOutcomeUnknownError {
+  const message = `the transaction may or may not have been committed: ${cause.reason}`;
+  const hint = 'do not simply repeat it; resume from the committed offsets';
+  return Object.assign(new TransactionOutcomeUnknownError('transaction-outcome-unknown', message, false, hint), { cause });
+}
+
+/** Picks which of two failures to report: the first, unless only the second is a `DeliveryUncertainError`. */
+export function moreSevere(first: MillraceError | undefined, second: MillraceError | undefined): MillraceError | undefined {
+  const isMoreSevere = second instanceof DeliveryUncertainError && !(first instanceof DeliveryUncertainError);
+  return first === undefined || isMoreSevere ? second : first;
+}
+
+export const commitFailed = (why: string) => new CommitFailedError('commit-failed', `the commit failed: ${why}`);
+
+export const handlerFailed = (record: RawRecord, cause: unknown) =>
+  new RecordError('handler-failed', record, 'the handler failed', { cause });
+
+export const closedError = (what: string) => new ClosedError('closed', `${what} is closed`);
+
+export const invalidArgument = (message: string) => new InvalidArgumentError('invalid-argument', message);
+
+/** The message of any thrown value, without a hint. */
+export function reasonOf(thrown: unknown): string {
+  if (thrown instanceof MillraceError) return thrown.reason;
+  return thrown instanceof Error ? thrown.message : String(thrown);
+}
+
+/** Converts any thrown value to a `MillraceError`. */
+export function toMillraceError(thrown: unknown): MillraceError {
+  return thrown instanceof MillraceError ? thrown : new MillraceError('unknown-error', String(thrown));
+}

@@ -1,0 +1,156 @@
+import type { BatchRecord } from '@millrace/protocol/records/iterate';
+import { murmur2 } from '@millrace/protocol/records/murmur2';
+import { rawRecord, type StoredRecords } from '../consumer/batch.js';
+import { type Context, sleep } from '../context.js';
+import { CorruptDataError, handlerFailed } from '../errors.js';
+import { Lanes } from './lanes.js';
+import { keyOf, type OwnedPartition, type Work } from './owned-partition.js';
+import type { StuckHandlers } from './stuck-handlers.js';
+
+export interface DeliveriesHost {
+  readonly context: Context;
+  readonly stuckHandlers: StuckHandlers;
+  /** Ends the membership if its lease is over, which drops its partitions. */
+  checkLease(): void;
+  onFailed(error: unknown): void;
+}
+
+export interface RunMode {
+  /** Records with the same key may be processed at the same time. */
+  readonly isUnordered?: boolean;
+  /** If set, a batch that cannot be decoded is reported and skipped. */
+  readonly onCorruptBatch?: (error: CorruptDataError) => void;
+}
+
+const yieldIntervalMs = 100;
+
+/** Hands a member's records to the application's loop or handlers, and tracks when they are finished. */
+export class Deliveries {
+  /** The record or batch that the application is processing. Cleared when it has finished. */
+  current: Work | undefined;
+  /** Set by `run`. */
+  concurrency: number | undefined;
+  readonly #host: DeliveriesHost;
+  #yieldedAt = 0;
+  #yielding: Promise<void> | undefined;
+
+  constructor(host: DeliveriesHost) {
+    this.#host = host;
+  }
+
+  /** Registers the record or batch that the underlying iterator is about to return. */
+  add(partition: OwnedPartition, content: BatchRecord | StoredRecords): void {
+    const isLoop = this.concurrency === undefined;
+    if (isLoop) this.#finish();
+    this.current = partition.deliver(content);
+    if (!isLoop) return;
+    partition.start(this.current);
+    this.#host.stuckHandlers.start(this.current);
+  }
+
+  /** The next item for a loop. Asking for it shows that the previous one is finished. */
+  next<T>(items: AsyncIterator<T>): Promise<IteratorResult<T>> {
+    this.#finish();
+    return this.#read(items);
+  }
+
+  /**
+   * The loop has ended, and may have thrown. A handover does not wait for its last item, and does not commit it. The item still
+   * counts towards `maxPollIntervalMs` until another loop starts, because nothing reads the partitions meanwhile.
+   */
+  interrupt(): void {
+    this.current?.partition.settle(this.current, false);
+  }
+
+  /** The event loop has just run, so the next records need not wait for it. */
+  noteYield(): void {
+    this.#yieldedAt = this.#host.context.clock.monotonicMs();
+  }
+
+  /** Runs `handle` for every record until `records` ends. */
+  async run<T>(
+    records: AsyncIterator<T>,
+    concurrency: number,
+    sizeMax: number,
+    handle: (record: T, context: { readonly signal: AbortSignal }) => unknown,
+    { isUnordered, onCorruptBatch }: RunMode,
+  ): Promise<void> {
+    this.concurrency = concurrency;
+    const lanes = new Lanes(concurrency, sizeMax);
+    for (;;) {
+      this.current = undefined;
+      const next = await this.#read(records).catch((error: unknown) => {
+        if (onCorruptBatch === undefined || !(error instanceof CorruptDataError)) throw error;
+        onCorruptBatch(error);
+      });
+      if (next === undefined) continue;
+      const { done, value } = next;
+      if (done) return;
+      const work = this.current as unknown as Work;
+      const { key, value: bytes } = work.content as BatchRecord;
+      // Keys whose hashes collide merely share a lane.
+      await lanes.add(key === null || isUnordered ? work : `${keyOf(work.partition)} ${murmur2(key)}`, {
+        size: (key?.length ?? 0) + (bytes?.length ?? 0),
+        run: () => this.#process(work, (signal) => handle(value, { signal })),
+        cancel: () => work.partition.settle(work, false),
+      });
+    }
+  }
+
+  async #process(work: Work, handle: (signal: AbortSignal) => unknown): Promise<boolean> {
+    const { partition } = work;
+    await this.#yieldIfDue();
+    this.#host.checkLease();
+    if (!partition.start(work)) return true;
+    this.#host.stuckHandlers.start(work);
+    try {
+      await handle(partition.signal);
+      partition.settle(work, true);
+      return true;
+    } catch (error) {
+      // A handler may well fail because of its signal. The next owner processes the record.
+      const isExpected = partition.signal.aborted;
+      if (!isExpected) this.#host.onFailed(handlerFailed(rawRecord(work.content as BatchRecord, partition), error));
+      partition.settle(work, false);
+      return isExpected;
+    } finally {
+      this.#host.stuckHandlers.end(work);
+    }
+  }
+
+  async #read<T>(items: AsyncIterator<T>): Promise<IteratorResult<T>> {
+    const yielded = this.#yieldIfDue();
+    if (yielded !== undefined) await yielded;
+    this.#host.checkLease();
+    try {
+      return await items.next();
+    } catch (error) {
+      // A deserializer may have failed on a record that was already registered.
+      this.interrupt();
+      throw error;
+    }
+  }
+
+  #finish(): void {
+    if (this.current === undefined) return;
+    this.current.partition.settle(this.current, true);
+    this.#host.stuckHandlers.end(this.current);
+    this.current = undefined;
+  }
+
+  /**
+   * Buffered records are delivered in microtasks, so an application that never waits for I/O would keep heartbeats and
+   * revocations from being received. A hidden tab delays timers, but not the response to a ping.
+   */
+  #yieldIfDue(): Promise<void> | undefined {
+    const { clock, connection } = this.#host.context;
+    if (clock.monotonicMs() - this.#yieldedAt < yieldIntervalMs) return undefined;
+    this.#yielding ??= Promise.race([connection.request({ ping: {} }, 'pong').catch(() => undefined), sleep(clock, 0)]).then(
+      () => {
+        this.noteYield();
+        this.#yielding = undefined;
+      },
+    );
+    return this.#yielding;
+  }
+}

@@ -1,0 +1,434 @@
+import type { Admin } from '../admin.js';
+import { aCount, checkArgument, checkOptions, checkRange, checkTopicName, partitionNumbers } from '../arguments.js';
+import { invokeCallback } from '../callbacks.js';
+import type { ConsumerBatch, ConsumerRecord, RawBatch, TopicPartition } from '../consumer/batch.js';
+import { Consumer } from '../consumer/consumer.js';
+import { consumerSettings } from '../consumer/options.js';
+import type { PartitionReader } from '../consumer/partition-reader.js';
+import { PausedPartitions } from '../consumer/pauses.js';
+import { checkPosition, isPosition, type Position, type Positions } from '../consumer/positions.js';
+import type { DecodedBatch } from '../consumer/push-reader.js';
+import type { StartPosition } from '../consumer/start.js';
+import type { Context } from '../context.js';
+import { deferred } from '@millrace/common/deferred';
+import { closedError, commitFailed, errorForName, invalidArgument, type MillraceError, toMillraceError } from '../errors.js';
+import { expectTopics, type TopicCheck } from '../missing-topics.js';
+import { type GroupOffset, offsetList, type PendingOffsets } from '../transaction/offsets.js';
+import { wireOffset } from './committer.js';
+import { Deliveries, type RunMode } from './deliveries.js';
+import { Membership } from './membership.js';
+import { byTopic, OffsetLookup } from './offset-lookup.js';
+import {
+  concurrencyMax,
+  type GroupConsumerOptions,
+  type GroupSettings,
+  type RunOptions,
+  runShape,
+  splitGroupOptions,
+} from './options.js';
+import { type Commit, keyOf, type OwnedPartition } from './owned-partition.js';
+import { nameOf } from './ownership.js';
+import { StuckHandlers, stuckError, warn } from './stuck-handlers.js';
+
+export interface PartitionLag extends TopicPartition {
+  /** The next offset to read. */
+  readonly position: number;
+  /** The last stable offset, or the high watermark with `read_uncommitted`. */
+  readonly endOffset: number;
+  /** The offsets between the two. Some may hold no record. */
+  readonly lag: number;
+}
+
+export interface GroupPorts {
+  readonly context: Context;
+  readonly admin: Admin;
+}
+
+/**
+ * A member of a consumer group. Iterate over it with `for await`, or call `run`.
+ *
+ * In a loop, a record or batch counts as processed when the loop asks for the next one. Automatic commits never pass a record
+ * that has not been processed, so a record is repeated if the loop throws, breaks or crashes on it.
+ */
+export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
+  readonly #context: Context;
+  readonly #settings: GroupSettings;
+  readonly #consumer: Consumer<Key, Value>;
+  readonly #offsets: OffsetLookup;
+  readonly #deliveries: Deliveries;
+  readonly #membership: Membership;
+  readonly #stuckHandlers: StuckHandlers;
+  readonly #maxBufferedBytes: number;
+  readonly #reading = new Map<PartitionReader, OwnedPartition>();
+  /** By topic. Pauses outlast rebalances. */
+  readonly #pauses = new Map<string, PausedPartitions>();
+  /** Partitions that were given up with records delivered but not committed. A transaction must not commit their output. */
+  readonly #abandoned = new Map<string, OwnedPartition>();
+  readonly #topicCheck: TopicCheck;
+  readonly #started = deferred();
+  readonly #closed = deferred();
+  #isClosing = false;
+  #isIterated = false;
+  #failure: { readonly error: unknown } | undefined;
+
+  /** Internal. Use `Client.consumer`. */
+  constructor(options: GroupConsumerOptions<Key, Value>, { context, admin }: GroupPorts, onClosed: () => void) {
+    const [settings, reading] = splitGroupOptions(options);
+    const onFailed = (error: unknown) => this.#fail(error);
+    const onError = (error: unknown) => invokeCallback(settings.onError, toMillraceError(error));
+    this.#context = context;
+    this.#settings = settings;
+    this.#maxBufferedBytes = consumerSettings(reading).maxBufferedBytes;
+    this.#offsets = new OffsetLookup(context, admin, settings.group, { isolation: options.isolation });
+    this.#stuckHandlers = new StuckHandlers({
+      clock: context.clock,
+      maxPollIntervalMs: settings.maxPollIntervalMs,
+      errorOf: (work) => stuckError(work, settings),
+      isPaused: () => this.#owned.length > 0 && this.#owned.every((owned) => this.#isPaused(owned)),
+      onStuck: (error) => {
+        this.#membership.suspend(error);
+        // The application would otherwise notice only that its records have stopped.
+        invokeCallback(settings.onError ?? warn, error);
+      },
+      onUnstuck: () => this.#membership.resume(),
+    });
+    this.#deliveries = new Deliveries({
+      context,
+      stuckHandlers: this.#stuckHandlers,
+      checkLease: () => this.#membership.current?.member.checkLease(),
+      onFailed,
+    });
+    this.#consumer = new Consumer(context, reading, {
+      group: {
+        topics: settings.pattern === '' ? settings.topics : undefined,
+        admit: (batch) => this.#admit(batch),
+        onDelivery: (reader, content) => this.#deliveries.add(this.#reading.get(reader) as OwnedPartition, content),
+        onWaited: () => this.#deliveries.noteYield(),
+        onError,
+      },
+    });
+    this.#membership = new Membership({
+      context,
+      settings,
+      offsets: this.#offsets,
+      startReading: (owned) => this.#startReading(owned),
+      stopReading: (owned) => this.#stopReading(owned),
+      onStarted: this.#started.resolve,
+      onReleased: (owned) => owned.hasUncommittedRecords && this.#abandoned.set(keyOf(owned), owned),
+      onError,
+      onFailed,
+    });
+    this.#topicCheck = expectTopics(context, settings.topics, onFailed);
+    const { signal } = options;
+    const close = () => void this.close();
+    signal?.addEventListener('abort', close);
+    if (signal?.aborted) close();
+    void this.#closed.promise.then(() => {
+      signal?.removeEventListener('abort', close);
+      onClosed();
+    });
+  }
+
+  /** This consumer's id in the group, which changes each time it joins. Undefined while it is not a member. */
+  get memberId(): string | undefined {
+    const member = this.#membership.current?.member;
+    return member?.hasJoined && !member.hasEnded ? member.id : undefined;
+  }
+
+  /**
+   * Resolves once the consumer has joined and started on its first assignment, which is empty while other members still hold the
+   * partitions. Rejects if it cannot join, if a named topic has not appeared after 15 s, or if it may not read its partitions.
+   */
+  async ready(): Promise<void> {
+    await Promise.race([Promise.all([this.#started.promise, this.#topicCheck.done]), this.#closed.promise]);
+    // The consumer recovers from retriable errors by itself.
+    await this.#consumer.ready().catch((error: MillraceError) => error.retriable || this.#isClosing || this.#fail(error));
+    this.#throwIfFailed();
+  }
+
+  [Symbol.asyncIterator](): AsyncIterableIterator<ConsumerRecord<Key, Value>> {
+    return this.#iterator(this.#consumer[Symbol.asyncIterator]());
+  }
+
+  /** Iterates over batches. This is faster than iterating over records. */
+  batches(): AsyncIterableIterator<ConsumerBatch<Key, Value>> {
+    return this.#iterator(this.#consumer.batches());
+  }
+
+  /** Iterates over batches whose records are read in place. */
+  rawBatches(): AsyncIterableIterator<RawBatch> {
+    return this.#iterator(this.#consumer.rawBatches());
+  }
+
+  /**
+   * Calls `eachMessage` for every record, and resolves when the consumer has closed. If a handler throws, the consumer commits what
+   * has finished before that record, leaves the group, and rejects with a `RecordError`.
+   */
+  run(options: RunOptions<Key, Value>): Promise<void> {
+    return this.runWith({}, options);
+  }
+
+  /** @internal Like `run`, with the rules of a request server. */
+  async runWith(mode: RunMode, options: RunOptions<Key, Value>): Promise<void> {
+    checkOptions('run', options, runShape);
+    const concurrency = checkRange('concurrency', options.concurrency ?? 1, 1, concurrencyMax);
+    if (this.#isIterated || this.#deliveries.concurrency) throw invalidArgument('run: the consumer is already being read');
+    this.#deliveries
+      .run(this.#consumer[Symbol.asyncIterator](), Math.floor(concurrency), this.#maxBufferedBytes, options.eachMessage, mode)
+      .catch((error: unknown) => this.#isClosing || this.#fail(error));
+    await this.#closed.promise;
+    this.#throwIfFailed();
+  }
+
+  /**
+   * Commits the position after the latest record of each partition, including the record that is being processed. With a
+   * `concurrency` above 1, it commits only what has finished. Given `offsets` are the next ones to read. Rejects with a
+   * `CommitFailedError` if the partition of the current record, or of a given offset, is no longer this consumer's, and with a
+   * `ClosedError` once `close` has given up the partitions.
+   */
+  async commit(offsets?: Positions | readonly GroupOffset[]): Promise<void> {
+    if (this.#settings.isAtMostOnce)
+      throw invalidArgument("commit: with delivery 'at-most-once', the consumer commits by itself");
+    if (this.#isClosing && this.#owned.length === 0) throw closedError('nothing was committed: the consumer');
+    const { error: stuck } = this.#stuckHandlers;
+    if (stuck !== undefined && this.#owned.length === 0) throw commitFailed(stuck.reason);
+    const { current, concurrency = 1 } = this.#deliveries;
+    const commits = offsets === undefined ? this.#prepareCommits(this.#owned) : this.#commitsAt('commit', offsets);
+    const isCurrentLost = concurrency === 1 && current?.partition.phase === 'released' && current.partition.isPending(current);
+    await this.#membership.current?.committer.commit(commits);
+    if (offsets === undefined && isCurrentLost) throw notOwned(current.partition);
+  }
+
+  /** @internal The offsets for `Transaction.sendOffsets`. */
+  pendingOffsets(offsets?: Positions | readonly GroupOffset[]): PendingOffsets {
+    if (this.#settings.autoCommit || (this.#deliveries.concurrency ?? 1) > 1)
+      throw invalidArgument('sendOffsets: the consumer needs autoCommit: false, and must process one record or batch at a time');
+    if (!offsets) for (const owned of this.#abandoned.values()) if (owned.hasUncommittedRecords) throw notOwned(owned);
+    const commits = offsets
+      ? this.#commitsAt('sendOffsets', offsets)
+      : this.#prepareCommits(this.#owned.filter((owned) => owned.hasUncommittedRecords));
+    const member = this.#membership.current?.member;
+    return {
+      groupId: this.#settings.group,
+      memberId: member?.id,
+      memberEpoch: member?.epoch,
+      offsets: commits.map(wireOffset),
+      onCommitted: () => {
+        for (const commit of commits) commit.confirm();
+      },
+    };
+  }
+
+  /** The partitions that this consumer owns. */
+  assignment(): readonly TopicPartition[] {
+    return this.#owned.map(nameOf);
+  }
+
+  /** A signal that aborts when the consumer no longer owns the partition. Pass it to slow work, and get it before that starts. */
+  signal(topic: string, partition: number): AbortSignal {
+    checkPartition('signal', topic, partition);
+    return this.#find(topic, partition)?.signal ?? AbortSignal.abort();
+  }
+
+  /** The position after the last delivered record. Undefined for another member's partition, and while a seek is being resolved. */
+  position(topic: string, partition: number): Position | undefined {
+    checkPartition('position', topic, partition);
+    return this.#find(topic, partition)?.position;
+  }
+
+  positions(): Positions {
+    return positionsOf(this.#owned, ({ position }) => position);
+  }
+
+  /** The group's committed offsets in this consumer's partitions. */
+  async committed(): Promise<Positions> {
+    const committed = await this.#offsets.committed(this.#owned);
+    return positionsOf([...committed.keys()], (owned) => committed.get(owned));
+  }
+
+  /** Returns this consumer's lag in each of its partitions. `admin.describeGroup` gives the whole group's lag. */
+  async lag(): Promise<readonly PartitionLag[]> {
+    const ends = new Map<OwnedPartition, number>();
+    await this.#offsets.resolve(this.#owned, 'end', (owned, offset) => ends.set(owned, offset));
+    return this.#owned.flatMap((owned) => {
+      const [position, endOffset] = [owned.position?.offset, ends.get(owned)];
+      if (position === undefined || endOffset === undefined) return [];
+      return { ...nameOf(owned), position, endOffset, lag: Math.max(0, endOffset - position) };
+    });
+  }
+
+  /** Moves one of this consumer's partitions, and discards its buffered records. The next automatic commit follows. */
+  seek(topic: string, partition: number, from: StartPosition | Position): void {
+    checkPartition('seek', topic, partition);
+    checkPosition('seek', from);
+    const owned = this.#find(topic, partition);
+    if (owned === undefined) throw invalidArgument(`seek: ${keyOf({ topic, partition })} is not assigned to this consumer`);
+    owned.moveTo(typeof from === 'object' && 'offset' in from && !isPosition(from) ? owned.positionAt(from.offset) : from);
+    this.#followSeek(owned);
+  }
+
+  /** Moves every partition back to the group's committed offset. Call it after a transaction has failed. */
+  async seekToCommitted(): Promise<void> {
+    const partitions = this.#owned;
+    const committed = await this.#offsets.committed(partitions);
+    for (const owned of partitions) {
+      owned.resetTo(committed.get(owned) ?? (owned.checkpoint as Position), committed.has(owned));
+      this.#followSeek(owned);
+    }
+    this.#abandoned.clear();
+  }
+
+  /**
+   * Stops the server from pushing the given partitions, or the whole topic, also after a rebalance. Records already buffered are
+   * still returned.
+   */
+  pause(topic: string, partitions?: readonly number[]): void {
+    this.#setPaused('pause', topic, partitions);
+  }
+
+  resume(topic: string, partitions?: readonly number[]): void {
+    this.#setPaused('resume', topic, partitions);
+  }
+
+  /**
+   * Lets the records that are being processed finish, for at most the client's `closeTimeoutMs`, then commits and leaves the
+   * group. To stop from inside a loop or a handler, `break` or do not await this: it would wait for its own caller.
+   */
+  close(): Promise<void> {
+    if (!this.#isClosing) {
+      this.#isClosing = true;
+      this.#topicCheck.cancel();
+      this.#stuckHandlers.close();
+      const left = this.#membership.close(this.#context.closeTimeoutMs);
+      this.#closed.resolve(left.then(() => this.#consumer.close()));
+    }
+    return this.#closed.promise;
+  }
+
+  get #owned(): readonly OwnedPartition[] {
+    return [...(this.#membership.current?.partitions.values() ?? [])].filter(isKnown);
+  }
+
+  #find(topic: string, partition: number): OwnedPartition | undefined {
+    const owned = this.#membership.current?.partitions.get(keyOf({ topic, partition }));
+    return owned && isKnown(owned) ? owned : undefined;
+  }
+
+  #commitsAt(method: string, offsets: Positions | readonly GroupOffset[]): readonly Commit[] {
+    return offsetList(method, offsets).map(({ offset, leaderEpoch, ...name }) => {
+      const owned = this.#find(name.topic, name.partition);
+      if (owned === undefined) throw notOwned(name);
+      return owned.prepareCommit(owned.positionAt(offset, leaderEpoch));
+    });
+  }
+
+  #prepareCommits(partitions: readonly OwnedPartition[]): readonly Commit[] {
+    return partitions.flatMap((owned) => {
+      const position = (this.#deliveries.concurrency ?? 1) > 1 ? owned.finished : owned.position;
+      return position === undefined ? [] : owned.prepareCommit(position);
+    });
+  }
+
+  #iterator<T>(items: AsyncIterator<T>): AsyncIterableIterator<T> {
+    if (this.#deliveries.concurrency) throw invalidArgument('the consumer is already being read by run()');
+    this.#isIterated = true;
+    const done = { done: true, value: undefined } as const;
+    const iterator: AsyncIterableIterator<T> = {
+      next: async () => {
+        try {
+          const result = await this.#deliveries.next(items);
+          if (!result.done) return result;
+        } catch (error) {
+          if (!this.#isClosing) throw error;
+        }
+        await this.#closed.promise;
+        this.#throwIfFailed();
+        return done;
+      },
+      return: async () => {
+        this.#deliveries.interrupt();
+        return done;
+      },
+      [Symbol.asyncIterator]: () => iterator,
+    };
+    return iterator;
+  }
+
+  async #admit({ partition, end }: DecodedBatch): Promise<void> {
+    const [ownership, owned] = [this.#membership.current, this.#reading.get(partition)];
+    if (owned !== undefined && end.topicId !== owned.topicId) {
+      // The partition of the same name in the new topic may be another member's.
+      ownership?.member.end(errorForName('stale-topic-id', `topic '${owned.topic}' was recreated`));
+    } else if (owned !== undefined && this.#settings.isAtMostOnce) {
+      // Without the commit the batch cannot be delivered. A new member reads it again.
+      await ownership?.committer
+        .commit([owned.prepareCommit(end)])
+        .catch((error: unknown) => ownership.member.end(toMillraceError(error)));
+    }
+    ownership?.member.checkLease();
+  }
+
+  #startReading(owned: OwnedPartition): void {
+    const { topic, partition, at } = owned;
+    owned.phase = 'reading';
+    owned.reader = this.#consumer.addPartition(topic, partition, at, this.#isPaused(owned));
+    this.#reading.set(owned.reader, owned);
+  }
+
+  #stopReading(owned: OwnedPartition): void {
+    const { reader } = owned;
+    owned.stop();
+    if (reader === undefined) return;
+    this.#reading.delete(reader);
+    this.#consumer.removePartition(reader);
+  }
+
+  #followSeek({ reader, topic, partition, at }: OwnedPartition): void {
+    if (reader !== undefined) this.#consumer.seek(topic, partition, at);
+  }
+
+  #isPaused({ topic, partition }: TopicPartition): boolean {
+    return this.#pauses.get(topic)?.has(partition) ?? false;
+  }
+
+  #setPaused(method: 'pause' | 'resume', topic: string, partitions: readonly number[] | undefined): void {
+    checkTopicName(method, topic);
+    checkArgument(method, 'partitions', partitions ?? [], partitionNumbers);
+    const { topics, pattern } = this.#settings;
+    if (pattern === '' && !topics.includes(topic))
+      throw invalidArgument(`${method}: the consumer does not subscribe to '${topic}'`);
+    if (this.#isClosing) return;
+    const pauses = this.#pauses.get(topic) ?? new PausedPartitions();
+    this.#pauses.set(topic, pauses);
+    pauses.set(partitions, method === 'pause');
+    if ([...this.#reading.keys()].some((reader) => reader.topic === topic)) this.#consumer[method](topic, partitions);
+  }
+
+  #fail(error: unknown): void {
+    this.#failure ??= { error };
+    void this.close();
+  }
+
+  #throwIfFailed(): void {
+    if (this.#failure !== undefined) throw this.#failure.error;
+  }
+}
+
+/** The application learns of a partition once its position has been looked up. */
+const isKnown = ({ phase, checkpoint }: OwnedPartition) => phase !== 'loading' && checkpoint !== undefined;
+
+const notOwned = (partition: TopicPartition) => commitFailed(`${keyOf(partition)} is no longer assigned to this consumer`);
+
+function checkPartition(method: string, topic: string, partition: number): void {
+  checkTopicName(method, topic);
+  checkArgument(method, 'the partition', partition, aCount);
+}
+
+function positionsOf(partitions: readonly OwnedPartition[], read: (owned: OwnedPartition) => Position | undefined): Positions {
+  const rowsOf = (list: readonly OwnedPartition[]) =>
+    list.flatMap((owned) => {
+      const position = read(owned);
+      return position === undefined ? [] : [[owned.partition, position] as const];
+    });
+  return new Map(byTopic(partitions).map(([topic, list]) => [topic, new Map(rowsOf(list))]));
+}

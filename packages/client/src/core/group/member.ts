@@ -1,0 +1,183 @@
+import type { ClientMessage, GroupAssignment, ServerMessage } from '@millrace/protocol/proto/generated/messages';
+import type { Draft } from '@millrace/protocol/proto/messages';
+import type { Body, Reply } from '../connection/connection.js';
+import { type Context, withRetries } from '../context.js';
+import { deferred } from '@millrace/common/deferred';
+import { connectionLost, fromWireError, type MillraceError, TimeoutError, toMillraceError } from '../errors.js';
+import type { GroupSettings } from './options.js';
+
+export interface MemberListener {
+  onAssignment(assignment: GroupAssignment): void;
+  /** The node is shutting down. It keeps the connection until the returned promise resolves, or for about three seconds. */
+  onGoodbye(): Promise<unknown>;
+  /** Called synchronously, once. All partitions may have another owner from now on. */
+  onEnd(reason: MillraceError): void;
+}
+
+/** The time for callbacks and the last commit, after a member has stopped waiting for its handlers. */
+const handoverMs = 5_000;
+const retryTimeoutMs = 30_000;
+
+/**
+ * One membership in a group, from its join to its end, on one connection. A consumer that joins again is a new member.
+ *
+ * The lease is the time during which the coordinator cannot have expired the member. It counts from when the last confirmed
+ * heartbeat was sent, because the coordinator's session timer started later than that.
+ */
+export class Member {
+  readonly id: string;
+  /** The member epoch of the latest assignment. */
+  epoch = 0;
+  readonly #ended = deferred<MillraceError>();
+  #endReason: MillraceError | undefined;
+  readonly #context: Context;
+  readonly #settings: GroupSettings;
+  readonly #listener: MemberListener;
+  readonly #stopListening: () => void;
+  readonly #createdAt: { readonly monotonicMs: number; readonly wallMs: number };
+  #acknowledgedSequence = 0;
+  /** In the time of `#now`. Undefined until the join is confirmed. */
+  #leaseEnd: number | undefined;
+  /** The times by which the handovers in progress must be complete. */
+  readonly #deadlines = new Set<{ readonly at: number }>();
+  /** The earliest of the lease's end and the deadlines. */
+  #expiresAt = Number.POSITIVE_INFINITY;
+  #cancelTimer: () => void = () => undefined;
+
+  constructor(context: Context, settings: GroupSettings, listener: MemberListener) {
+    const { connection, clock, random } = context;
+    this.id = [0, 1, 2].map(() => Math.floor(random() * 36 ** 8).toString(36)).join('-');
+    this.#context = context;
+    this.#settings = settings;
+    this.#listener = listener;
+    this.#createdAt = { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
+    this.#stopListening = connection.listen({
+      onNotification: (message) => this.#handleNotification(message),
+      onGoodbye: () => listener.onGoodbye(),
+      onLost: () => this.end(connectionLost(connection.lastFailure)),
+    });
+    this.#join().catch((error: unknown) => this.end(toMillraceError(error)));
+  }
+
+  /** Resolves with the reason when the membership ends. */
+  get ended(): Promise<MillraceError> {
+    return this.#ended.promise;
+  }
+
+  get hasJoined(): boolean {
+    return this.#leaseEnd !== undefined;
+  }
+
+  get hasEnded(): boolean {
+    return this.#endReason !== undefined;
+  }
+
+  /** Ends the membership if its time is up. Call it before starting any work: after a pause of the process, timers fire late. */
+  checkLease(): void {
+    if (this.#now() < this.#expiresAt) return;
+    const cause = this.#expiresAt === this.#leaseEnd ? 'no heartbeat was confirmed' : 'its partitions were not handed over';
+    this.end(new TimeoutError('timed-out', `the member of group '${this.#settings.group}' expired: ${cause} in time`, true));
+  }
+
+  /** Runs a handover that waits up to `timeoutMs` for handlers. Ends the membership if it takes much longer. */
+  async handOver(timeoutMs: number, work: () => Promise<unknown>): Promise<void> {
+    const deadline = { at: this.#now() + timeoutMs + handoverMs };
+    this.#deadlines.add(deadline);
+    this.#scheduleExpiry();
+    await work().catch((error: unknown) => this.end(toMillraceError(error)));
+    this.#deadlines.delete(deadline);
+    this.#scheduleExpiry();
+  }
+
+  /** Tells the group that the partitions revoked by the assignments up to `sequence` are free. */
+  acknowledge(sequence: number): Promise<void> {
+    this.#acknowledgedSequence = sequence;
+    return this.withRetries(() => this.#heartbeat());
+  }
+
+  /** Repeats `attempt` after retriable errors, for as long as the membership lasts and at most 30 s. */
+  withRetries<T>(attempt: () => Promise<T>): Promise<T> {
+    const isRetriable = ({ retriable, code }: MillraceError) => !this.hasEnded && (retriable || code === 'stale-member-epoch');
+    return withRetries(this.#context, retryTimeoutMs, attempt, isRetriable);
+  }
+
+  /** Sends a request on the member's connection. */
+  async request<Name extends Body>(body: Draft<ClientMessage>, name: Name): Promise<Reply<Name>> {
+    if (this.#endReason !== undefined) throw this.#endReason;
+    try {
+      return await this.#context.connection.requestUntilLost(body, name);
+    } catch (thrown) {
+      const error = toMillraceError(thrown);
+      if (error.code === 'unknown-member-id' || error.code === 'fenced-instance-id') this.end(error);
+      throw error;
+    }
+  }
+
+  /** Ends the membership on this side. The group learns of it from `leave`. */
+  end(reason: MillraceError): void {
+    if (this.hasEnded) return;
+    this.#endReason = reason;
+    this.#cancelTimer();
+    this.#stopListening();
+    this.#listener.onEnd(reason);
+    this.#context.observe('group.end', { group: this.#settings.group, memberId: this.id, reason: reason.reason });
+    this.#ended.resolve(reason);
+  }
+
+  /** Frees the partitions of a member that has ended. It also works on a later connection, and can be repeated. */
+  leave(): Promise<unknown> {
+    const { group: groupId, groupInstanceId: instanceId } = this.#settings;
+    return this.#context.connection.requestUntilLost({ leaveGroup: { groupId, memberId: this.id, instanceId } }, 'leaveGroup');
+  }
+
+  async #join(): Promise<void> {
+    const { group, groupInstanceId: instanceId, topics, pattern, assignor } = this.#settings;
+    // The member stops waiting for its handlers after the rebalance timeout, and then still has to commit.
+    const rebalanceTimeoutMs = Math.ceil(this.#settings.rebalanceTimeoutMs + handoverMs);
+    const joinGroup = { groupId: group, memberId: this.id, instanceId, topics, pattern, assignor, rebalanceTimeoutMs };
+    const sentAt = this.#now();
+    // The lease must be known before the first assignment, which can be the very next message.
+    await this.#context.connection.request({ joinGroup }, 'joinGroup', undefined, ({ leaseMs }) => this.#renew(sentAt, leaseMs));
+    this.#context.observe('group.join', { group, memberId: this.id });
+  }
+
+  async #heartbeat(): Promise<void> {
+    const sentAt = this.#now();
+    const groupHeartbeat = { memberId: this.id, acknowledgedSequence: this.#acknowledgedSequence };
+    this.#renew(sentAt, (await this.request({ groupHeartbeat }, 'groupHeartbeat')).leaseMs);
+  }
+
+  #renew(sentAt: number, leaseMs: number): void {
+    this.#leaseEnd = Math.max(this.#leaseEnd ?? 0, sentAt + leaseMs);
+    this.#scheduleExpiry();
+  }
+
+  #scheduleExpiry(): void {
+    this.#cancelTimer();
+    this.#expiresAt = Math.min(this.#leaseEnd ?? Number.POSITIVE_INFINITY, ...[...this.#deadlines].map(({ at }) => at));
+    if (this.hasEnded || this.#expiresAt === Number.POSITIVE_INFINITY) return;
+    this.#cancelTimer = this.#context.clock.after(Math.max(0, this.#expiresAt - this.#now()), () => {
+      this.checkLease();
+      this.#scheduleExpiry();
+    });
+  }
+
+  #handleNotification(message: ServerMessage): void {
+    if (message.body === 'groupAssignment' && message.groupAssignment.memberId === this.id) {
+      this.epoch = message.groupAssignment.memberEpoch;
+      this.#listener.onAssignment(message.groupAssignment);
+    } else if (message.body === 'groupHeartbeatDue' && message.groupHeartbeatDue.memberId === this.id) {
+      // The node asks again after a failure, and the lease ends if none succeeds.
+      this.#heartbeat().catch(() => undefined);
+    } else if (message.body === 'groupMemberEnded' && message.groupMemberEnded.memberId === this.id) {
+      const { error } = message.groupMemberEnded;
+      this.end(error === null ? connectionLost('the node ended the membership') : fromWireError(error));
+    }
+  }
+
+  /** The member's age by the clock that has advanced more. The monotonic one can stop while the machine sleeps. */
+  #now(): number {
+    const { clock } = this.#context;
+    return Math.max(clock.monotonicMs() - this.#createdAt.monotonicMs, clock.wallMs() - this.#createdAt.wallMs);
+  }
+}

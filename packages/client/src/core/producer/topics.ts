@@ -1,0 +1,105 @@
+import type { TopicDescription } from '@millrace/protocol/proto/generated/messages';
+import { type Context, withRetries } from '../context.js';
+import { errorForName, UnknownTopicError } from '../errors.js';
+import { topicNotFound } from '../recent-topics.js';
+import type { ProducerSettings } from './options.js';
+import { PartitionQueue } from './partition-queue.js';
+import type { RecordMetadata } from './record.js';
+
+/** A record waiting for topic metadata or buffer space, or a prebuilt batch queued after such records. */
+export interface DeferredWrite {
+  /** The partition requested by the caller, if any. */
+  readonly partition: number | undefined;
+  /** Number of records. */
+  readonly count: number;
+  /** Estimated memory use in bytes. */
+  readonly size: number;
+  readonly isDeliveryWanted: boolean;
+  append(): Promise<RecordMetadata> | undefined;
+}
+
+export interface PendingWrite extends DeferredWrite {
+  resolve(delivery: RecordMetadata | Promise<RecordMetadata> | undefined): void;
+  reject(error: unknown): void;
+}
+
+/** The producer's state for one topic: its metadata, partition queues and waiting records. */
+export class TopicQueues {
+  readonly name: string;
+  /**
+   * Indexed by partition. The array never shrinks: a recreated topic may have fewer partitions, but batches in the
+   * remaining queues must still be settled.
+   */
+  readonly queues: PartitionQueue[] = [];
+  /** 0 until the topic's metadata is loaded. */
+  partitionsCount = 0;
+  /** Waiting records in order. This is a Set because removing the first element of a large array moves all the others. */
+  readonly waiting = new Set<PendingWrite>();
+  /** Settles when the last waiting record is settled, or is added to a batch if it has no delivery promise. */
+  lastWaiting: Promise<unknown> | undefined;
+  /** Number of in-flight metadata requests that records are waiting for. */
+  metadataRequestCount = 0;
+  #refreshing: Promise<void> | undefined;
+  #refreshedAt = Number.NEGATIVE_INFINITY;
+  readonly #context: Context;
+  readonly #settings: ProducerSettings;
+
+  constructor(name: string, context: Context, settings: ProducerSettings) {
+    this.name = name;
+    this.#context = context;
+    this.#settings = settings;
+  }
+
+  get isKnown(): boolean {
+    return this.partitionsCount > 0;
+  }
+
+  /** Refreshes stale metadata in the background, because partitions may be added. */
+  refreshIfStale(now: number): void {
+    if (now - this.#refreshedAt >= refreshAfterMs) this.refresh().catch(() => undefined);
+  }
+
+  /** Loads the topic's metadata, creating the topic if the server allows it. Concurrent calls share one request. */
+  refresh(): Promise<void> {
+    this.#refreshing ??= this.#fetchMetadata().finally(() => {
+      this.#refreshing = undefined;
+    });
+    return this.#refreshing;
+  }
+
+  async #fetchMetadata(): Promise<void> {
+    this.#refreshedAt = this.#context.clock.monotonicMs();
+    let missingSince: number | undefined;
+    const { partitions } = await withRetries(this.#context, this.#settings.deliveryTimeoutMs, async (remainingMs) => {
+      try {
+        return await describeTopic(this.#context, this.name, true, remainingMs);
+      } catch (error) {
+        // Connection errors are retried until the delivery timeout. A missing topic gets less time to appear.
+        if (!(error instanceof UnknownTopicError)) throw error;
+        const now = this.#context.clock.monotonicMs();
+        missingSince ??= now;
+        if (now - missingSince < unknownTopicTimeoutMs) throw error;
+        throw topicNotFound(this.name);
+      }
+    });
+    for (let partition = this.queues.length; partition < partitions.length; partition++) {
+      this.queues.push(new PartitionQueue(this.name, partition, this.#context, this.#settings));
+    }
+    this.partitionsCount = partitions.length;
+  }
+}
+
+const refreshAfterMs = 60_000;
+const unknownTopicTimeoutMs = 15_000;
+
+async function describeTopic(
+  context: Context,
+  name: string,
+  createMissing: boolean,
+  timeoutMs: number,
+): Promise<TopicDescription> {
+  const { topics } = await context.connection.call({ metadata: { topics: [name], createMissing } }, 'metadata', timeoutMs);
+  const topic = topics.find((one) => one.name === name);
+  if (topic === undefined || topic.partitions.length === 0) throw errorForName('unknown-topic', `topic '${name}' does not exist`);
+  return topic;
+}

@@ -1,0 +1,395 @@
+import { type AcknowledgeType, shareLimits } from '../../../../../ts/model/groups/share-records.js';
+import type { AcquiredPartition, AcquireResponse } from '@millrace/protocol/proto/generated/messages';
+import { checkOptions, checkRange } from '../arguments.js';
+import { invokeCallback } from '../callbacks.js';
+import { whenDisconnectedFor } from '../connection/disconnect-timeout.js';
+import { type ConsumerRecord, deserializeRecord, prepareRetryMs, rawRecord, type StoredRecords } from '../consumer/batch.js';
+import { startAt } from '../consumer/start.js';
+import { type Context, sleep } from '../context.js';
+import { deferred } from '@millrace/common/deferred';
+import {
+  CorruptDataError,
+  closedError,
+  fromWireError,
+  handlerFailed,
+  invalidArgument,
+  MillraceError,
+  type RawRecord,
+  RecordError,
+  toMillraceError,
+} from '../errors.js';
+import { checkMaxPollInterval, runShape } from '../group/options.js';
+import { overdueError, StuckHandlers, warn } from '../group/stuck-handlers.js';
+import { expectTopics, type TopicCheck } from '../missing-topics.js';
+import { deserializersOf } from '../serde.js';
+import { Acknowledgements, type Lock } from './acknowledgements.js';
+import { type AcquiredRecords, readAcquired } from './acquired.js';
+import { QueueMembership } from './membership.js';
+import {
+  type QueueOptions,
+  type QueueRecord,
+  type QueueRunOptions,
+  queueShape,
+  type ReleaseOptions,
+  releaseShape,
+} from './options.js';
+
+/** An acquired record that the application has not asked for yet. */
+interface Buffered extends Readonly<AcquiredRecords['records'][number]> {
+  readonly topic: string;
+  readonly lock: Lock;
+  readonly lockedUntil: number;
+  readonly terms: Terms;
+}
+
+/** What the node has said about the group and the cluster when it sent the record. */
+type Terms = Pick<AcquireResponse, 'hasDeadLetterTopic' | 'canPostpone'>;
+
+/** A record as the application gets it, with the acquired record that errors are built from. */
+interface Delivery<Key, Value> {
+  readonly job: QueueRecord<Key, Value>;
+  readonly source: Buffered;
+}
+
+const rawOf = ({ record, topic, lock }: Buffered): RawRecord => rawRecord(record, { topic, partition: lock.partition });
+
+/** With the group's default of five deliveries, the delays of 5, 25, 125 and 625 s outlast an outage of ten minutes. */
+const retryDelays = { firstMs: 5_000, factor: 5 };
+
+/** The broker returns at most this many records per share fetch. */
+const recordsMax = 5_000;
+
+const isolationHelp =
+  "queue: isolation is set for the whole group; call admin.alterGroupConfigs(group, { 'share.isolation.level': 'read_committed' }) or run millrace group alter";
+
+/**
+ * A member of a share group. Each record goes to one member at a time, which acknowledges, releases or rejects it. Use `run`, or
+ * iterate with `for await` and settle each record yourself.
+ */
+export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
+  readonly #context: Context;
+  readonly #options: QueueOptions<Key, Value>;
+  readonly #prefetch: number;
+  readonly #membership: QueueMembership;
+  readonly #acknowledgements: Acknowledgements;
+  readonly #retryDelayMs: number;
+  readonly #maxPollIntervalMs: number;
+  readonly #stuckHandlers: StuckHandlers<Buffered>;
+  /** The record that was handed out last, while the application asks for no further one. */
+  #awaited: Buffered | undefined;
+  readonly #onClosed: () => void;
+  readonly #stopListening: () => void;
+  readonly #topicCheck: TopicCheck;
+  #buffered: Buffered[] = [];
+  /** The calls that wait for a record, oldest first. They get undefined when the queue closes. */
+  readonly #takers: ((delivery: Delivery<Key, Value> | undefined | Promise<never>) => void)[] = [];
+  readonly #handlers = new Set<Promise<unknown>>();
+  #isAcquiring = false;
+  #lockMs = 0;
+  #closing: Promise<void> | undefined;
+  readonly #stopped = new AbortController();
+  #hasLeft = false;
+  /** The error that closed the queue, if one did. */
+  #failure: MillraceError | undefined;
+
+  /** Internal. Use `Client.queue`. */
+  constructor(context: Context, options: QueueOptions<Key, Value>, onClosed: () => void) {
+    if ('isolation' in Object(options)) throw invalidArgument(isolationHelp);
+    checkOptions('queue', options, queueShape);
+    const { group: groupId, topics, from, signal, deadLetterTopic } = options;
+    if (topics.length === 0) throw invalidArgument('a queue needs at least one topic');
+    this.#context = context;
+    this.#options = options;
+    this.#prefetch = checkRange('prefetch', options.prefetch ?? 1, 1, recordsMax);
+    this.#retryDelayMs = checkRange('retryDelayMs', options.retryDelayMs ?? retryDelays.firstMs, 0, shareLimits.delayMsMax);
+    this.#maxPollIntervalMs = checkMaxPollInterval(options.maxPollIntervalMs);
+    this.#acknowledgements = new Acknowledgements(context, groupId);
+    const onLost = () => this.#releaseBuffered();
+    this.#membership = new QueueMembership(context, { groupId, topics, start: from && startAt(from), deadLetterTopic }, onLost);
+    this.#stuckHandlers = this.#watchForStuckHandlers();
+    this.#onClosed = onClosed;
+    const close = () => void this.close();
+    const stopListening = context.connection.listen({ onLost });
+    this.#topicCheck = expectTopics(context, topics, (error) => {
+      this.#failure = error;
+      close();
+    });
+    signal?.addEventListener('abort', close);
+    this.#stopListening = () => {
+      stopListening();
+      this.#topicCheck.cancel();
+      this.#stuckHandlers.close();
+      signal?.removeEventListener('abort', close);
+    };
+    if (signal?.aborted) queueMicrotask(close);
+    else this.#membership.join().catch(() => undefined);
+  }
+
+  /**
+   * Resolves once this member is in the group. Records that are produced from then on are not skipped by a start at the end. Rejects
+   * if a topic has not appeared after 15 s.
+   */
+  async ready(): Promise<void> {
+    await this.#topicCheck.done;
+    if (this.#failure !== undefined) throw this.#failure;
+    await this.#membership.join();
+  }
+
+  [Symbol.asyncIterator](): AsyncIterableIterator<QueueRecord<Key, Value>> {
+    const iterator: AsyncIterableIterator<QueueRecord<Key, Value>> = {
+      next: () =>
+        this.#take().then((taken) =>
+          taken === undefined ? { done: true, value: undefined } : { done: false, value: taken.job },
+        ),
+      [Symbol.asyncIterator]: () => iterator,
+    };
+    return iterator;
+  }
+
+  /**
+   * Calls `eachMessage` for every record, and resolves when the queue has closed. If a record fails and there is no `onError`, or if
+   * the queue cannot be read at all, it closes the queue and rejects with the error.
+   */
+  async run(options: QueueRunOptions<Key, Value>): Promise<void> {
+    checkOptions('run', options, runShape);
+    const length = checkRange('concurrency', options.concurrency ?? 1, 1, recordsMax);
+    const handle = async ({ job, source }: Delivery<Key, Value>) => {
+      try {
+        await options.eachMessage(job);
+        void job.acknowledge();
+      } catch (error) {
+        this.#retryLater(job, source);
+        this.#reportOrThrow(handlerFailed(rawOf(source), error));
+      }
+    };
+    const work = async () => {
+      for (let taken = await this.#take(); taken !== undefined; taken = await this.#take()) {
+        const handler = handle(taken);
+        this.#handlers.add(handler);
+        await handler.finally(() => this.#handlers.delete(handler));
+      }
+    };
+    await Promise.all(Array.from({ length }, work)).finally(() => this.close());
+  }
+
+  /**
+   * Ends the loops, waits for the calls of `eachMessage` and for the acknowledgements, and releases all other records. It waits at
+   * most for the lock duration, and `closeTimeoutMs` without a connection. Do not await it inside `eachMessage`.
+   */
+  close(): Promise<void> {
+    this.#closing ??= this.#close();
+    return this.#closing;
+  }
+
+  async #close(): Promise<void> {
+    const { connection, clock, closeTimeoutMs } = this.#context;
+    this.#stopListening();
+    this.#stopped.abort();
+    for (const taker of this.#takers.splice(0)) taker(this.#endOfRecords());
+    this.#releaseBuffered();
+    const { promise: gaveUp, resolve } = deferred();
+    const giveUp = () => resolve();
+    const cancels = [
+      clock.after(this.#lockMs, giveUp),
+      whenDisconnectedFor(connection, clock, closeTimeoutMs, giveUp),
+      connection.listen({ onEnd: giveUp }),
+    ];
+    // A handler may be closing the queue before it has been registered.
+    await Promise.resolve();
+    await Promise.race([Promise.allSettled(this.#handlers).then(() => this.#acknowledgements.flush()), gaveUp]);
+    for (const cancel of cancels) cancel();
+    this.#hasLeft = true;
+    await this.#membership.close();
+    this.#onClosed();
+  }
+
+  #endOfRecords(): Promise<never> | undefined {
+    return this.#failure && Promise.reject(this.#failure);
+  }
+
+  /** A member whose handlers are all stuck leaves the group, so that its partitions move. Its next `acquire` joins again. */
+  #watchForStuckHandlers(): StuckHandlers<Buffered> {
+    const { group, onError = warn } = this.#options;
+    const problem = `no further record was asked for within maxPollIntervalMs (${this.#maxPollIntervalMs} ms), so the queue leaves group '${group}' until one is`;
+    return new StuckHandlers<Buffered>({
+      clock: this.#context.clock,
+      maxPollIntervalMs: this.#maxPollIntervalMs,
+      errorOf: (source) => overdueError(rawOf(source), problem),
+      isPaused: () => false,
+      onStuck: (error) => {
+        this.#releaseBuffered();
+        void this.#membership.suspend();
+        invokeCallback(onError, error);
+      },
+      onUnstuck: () => undefined,
+    });
+  }
+
+  #take(): Promise<Delivery<Key, Value> | undefined> {
+    if (this.#closing !== undefined) return Promise.resolve(this.#endOfRecords());
+    if (this.#awaited !== undefined) this.#stuckHandlers.end(this.#awaited);
+    this.#awaited = undefined;
+    const taken = new Promise<Delivery<Key, Value> | undefined>((resolve) => this.#takers.push(resolve));
+    this.#handOut();
+    if (this.#takers.length > 0 && !this.#isAcquiring) void this.#acquire();
+    return taken;
+  }
+
+  #handOut(): void {
+    const now = this.#context.clock.monotonicMs();
+    while (this.#takers.length > 0) {
+      const next = this.#buffered.shift();
+      if (next === undefined) return;
+      try {
+        // A record whose lock has expired may already be with another member.
+        const job = now < next.lockedUntil ? this.#deliver(next, now) : undefined;
+        if (job !== undefined) this.#takers.shift()?.({ job, source: next });
+      } catch (error) {
+        this.#takers.shift()?.(Promise.reject(error));
+      }
+      if (this.#takers.length > 0) continue;
+      this.#awaited = next;
+      this.#stuckHandlers.start(next);
+    }
+  }
+
+  /** Records are acquired only while the application waits for one, so a busy member leaves them to the others. */
+  async #acquire(): Promise<void> {
+    this.#isAcquiring = true;
+    try {
+      while (this.#takers.length > 0) {
+        const [memberId, { partitions, lockMs, hasDeadLetterTopic, canPostpone }] = await this.#membership.acquire(() =>
+          Math.max(this.#prefetch, this.#takers.length),
+        );
+        const lockedUntil = this.#context.clock.monotonicMs() + lockMs;
+        this.#lockMs = lockMs;
+        for (const acquired of partitions) {
+          const { topicId, partition } = acquired;
+          await this.#buffer(acquired, { memberId, topicId, partition, durationMs: lockMs }, lockedUntil, {
+            hasDeadLetterTopic,
+            canPostpone,
+          });
+        }
+        if (this.#closing === undefined) this.#handOut();
+        else this.#releaseBuffered();
+      }
+    } catch (error) {
+      for (const taker of this.#takers.splice(0)) taker(Promise.reject(error));
+    }
+    this.#isAcquiring = false;
+  }
+
+  /**
+   * Records that cannot be read stay locked, so that their deliveries are not used up in an instant. A lasting error is thrown
+   * unless there is an `onError`. A codec that cannot be loaded is always thrown, because every record would reach its delivery limit.
+   */
+  async #buffer(acquired: AcquiredPartition, lock: Lock, lockedUntil: number, terms: Terms): Promise<void> {
+    const { topic, partition, error } = acquired;
+    try {
+      if (error !== null) throw fromWireError(error, `${topic}-${partition}`);
+      const { records, gaps } = await readAcquired(acquired, this.#context, (stored) => this.#prepare(stored));
+      for (const [first, last] of gaps) void this.#acknowledgements.add(lock, first, last, 'gap');
+      for (const each of records) this.#buffered.push({ ...each, topic, lock, lockedUntil, terms });
+    } catch (failure) {
+      if (!(failure instanceof MillraceError && (failure.retriable || this.#options.onError))) throw failure;
+      this.#report(failure);
+    }
+  }
+
+  /** Nothing more is acquired until this succeeds, so an outage of any length costs a record at most one delivery per member. */
+  async #prepare(records: StoredRecords): Promise<void> {
+    while (this.#closing === undefined) {
+      try {
+        return await records.prepare(deserializersOf(this.#options), this.#stopped.signal);
+      } catch (error) {
+        if (this.#closing !== undefined) return;
+        const isLasting = !(error as MillraceError).retriable && this.#options.onError === undefined;
+        if (isLasting || error instanceof CorruptDataError) throw error;
+        this.#report(error);
+        await sleep(this.#context.clock, prepareRetryMs);
+      }
+    }
+  }
+
+  /**
+   * If a deserializer throws, this returns undefined or throws. The record then goes to the dead-letter topic. Without one it is
+   * retried, because rejecting it would lose it and another member may be able to read it.
+   */
+  #deliver(source: Buffered, nowMs: number): QueueRecord<Key, Value> | undefined {
+    const { record, deliveryCount, topic, lock, terms } = source;
+    const methods = this.#methodsOf(source, nowMs);
+    try {
+      const fields = deserializeRecord(record, { topic, partition: lock.partition }, deserializersOf(this.#options));
+      return { ...(fields as ConsumerRecord<Key, Value>), deliveryCount, ...methods };
+    } catch (error) {
+      if (terms.hasDeadLetterTopic) void methods.reject();
+      else this.#retryLater(methods, source);
+      this.#reportOrThrow(error);
+      return undefined;
+    }
+  }
+
+  #methodsOf(source: Buffered, deliveredMs: number): Pick<QueueRecord, 'acknowledge' | 'release' | 'reject' | 'renew'> {
+    let { lock } = source;
+    let settled: Promise<void> | undefined;
+    const reported = (outcome: Promise<void>) => {
+      outcome.catch((error) => this.#report(error));
+      return outcome;
+    };
+    const send = (type: AcknowledgeType, delayMs = 0): Promise<void> => {
+      if (this.#hasLeft) return Promise.reject(closedError('the record was released: the queue'));
+      if (delayMs > 0 && !source.terms.canPostpone) return Promise.reject(cannotPostpone(rawOf(source)));
+      const { offset } = source.record;
+      return this.#acknowledgements.add(lock, offset, offset, type, delayMs).catch((thrown) => {
+        const cause = toMillraceError(thrown);
+        throw new RecordError(cause.code, rawOf(source), `the acknowledgement '${type}' failed`, {
+          cause,
+          retriable: cause.retriable,
+        });
+      });
+    };
+    const settle = (type: AcknowledgeType, delayMs?: number) => {
+      settled ??= reported(send(type, delayMs));
+      return settled;
+    };
+    const release = (options: ReleaseOptions = {}) => {
+      checkOptions('release', options, releaseShape);
+      return settle('release', Math.ceil(checkRange('delayMs', options.delayMs ?? 0, 0, shareLimits.delayMsMax)));
+    };
+    const renew = () => {
+      if (settled !== undefined) return settled;
+      if (this.#context.clock.monotonicMs() - deliveredMs > this.#maxPollIntervalMs) {
+        const problem = `the record was not processed within maxPollIntervalMs (${this.#maxPollIntervalMs} ms), so its lock is not renewed`;
+        return reported(Promise.reject(overdueError(rawOf(source), problem)));
+      }
+      // The record's lock no longer ends with those of its neighbors.
+      lock = { ...lock };
+      return reported(send('renew'));
+    };
+    return { acknowledge: () => settle('accept'), release, reject: () => settle('reject'), renew };
+  }
+
+  #retryLater(job: Pick<QueueRecord, 'release'>, { deliveryCount }: Buffered): void {
+    const delayMs = this.#retryDelayMs * retryDelays.factor ** Math.min(deliveryCount - 1, 20);
+    void job.release({ delayMs: Math.min(delayMs, shareLimits.delayMsMax) });
+  }
+
+  #reportOrThrow(error: unknown): void {
+    if (this.#options.onError === undefined) throw error;
+    this.#report(error);
+  }
+
+  #releaseBuffered(): void {
+    for (const { lock, record } of this.#buffered.splice(0))
+      void this.#acknowledgements.add(lock, record.offset, record.offset, 'release');
+  }
+
+  #report(error: unknown): void {
+    invokeCallback(this.#options.onError, error);
+  }
+}
+
+function cannotPostpone(record: RawRecord): RecordError {
+  const problem = 'the cluster cannot postpone a record, so it is delivered again when its lock expires';
+  return new RecordError('unsupported-version', record, problem, { hint: 'upgrade every node' });
+}

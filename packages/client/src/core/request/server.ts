@@ -1,0 +1,351 @@
+import {
+  aFunction,
+  aNumber,
+  arrayOf,
+  aSignal,
+  checkArgument,
+  checkedLater,
+  checkOptions,
+  checkRange,
+  describe,
+  required,
+  type Shape,
+  timerMsMax,
+} from '../arguments.js';
+import { invokeCallback } from '../callbacks.js';
+import type { ConsumerRecord } from '../consumer/batch.js';
+import { type StartPosition, startAt } from '../consumer/start.js';
+import type { Context } from '../context.js';
+import { deferred, unlessAborted } from '@millrace/common/deferred';
+import { handlerFailed, type MillraceError, RecordError, reasonOf, TimeoutError, toMillraceError } from '../errors.js';
+import { GroupConsumer, type GroupPorts } from '../group/group-consumer.js';
+import { concurrencyMax } from '../group/options.js';
+import { warn } from '../group/stuck-handlers.js';
+import { Producer } from '../producer/producer.js';
+import { type ProducerRecord, serialize } from '../producer/record.js';
+import { type Deserializer, type Deserializers, defaultSerializer, deserializersOf, type Serializer } from '../serde.js';
+import { aName } from '../transaction/options.js';
+import {
+  decode,
+  defaultReplyTopic,
+  defaultTimeoutMs,
+  headerBytes,
+  headerNames,
+  headerText,
+  sendWithRetries,
+  withPermissionHint,
+} from './protocol.js';
+
+/** The deserializers apply to requests, and the serializer to replies. */
+export interface ServeOptions<Key, Value, Reply> {
+  readonly topic: string;
+  /** The id of a consumer group. Its servers share the topic's partitions. */
+  readonly group: string;
+  /** How many requests are handled at once, in no particular order. Default: 100. */
+  readonly concurrency?: number;
+  /** The only topics that a request may name for its reply. Default: `topic` followed by `.replies`. */
+  readonly replyTopics?: readonly string[];
+  /** The deadline of a request that has none, such as one from Spring, counted from its timestamp. Default: 30 s. */
+  readonly defaultTimeoutMs?: number;
+  /** A request fails if its handler has not returned after this long, and no longer counts towards `concurrency`. Default: 5 minutes. */
+  readonly handlerTimeoutMs?: number;
+  /** The start position of a new group. Default: `beginning`, so that a request can be sent before its server starts. */
+  readonly from?: StartPosition;
+  readonly keyDeserializer?: Deserializer<Key>;
+  readonly valueDeserializer?: Deserializer<Value>;
+  readonly valueSerializer?: Serializer<Reply>;
+  /**
+   * Receives a `RecordError` for each request that failed or was skipped, and the group's errors. Default: `console.warn`, at
+   * most once a second.
+   */
+  readonly onError?: (error: MillraceError) => void;
+  /** Aborting closes the server without an error. */
+  readonly signal?: AbortSignal;
+}
+
+/**
+ * Returns the reply's value. What it throws reaches the caller as a `RequestFailedError`. `signal` aborts at the request's deadline,
+ * after `handlerTimeoutMs`, and when the partition has moved to another server.
+ */
+export type RequestHandler<Key, Value, Reply> = (
+  request: ConsumerRecord<Key, Value>,
+  context: { readonly signal: AbortSignal },
+  // biome-ignore lint/suspicious/noConfusingVoidType: a handler without a return statement replies with null.
+) => Reply | null | void | Promise<Reply | null | void>;
+
+const serveShape: Shape<ServeOptions<unknown, unknown, unknown>> = {
+  topic: required(aName),
+  group: required(aName),
+  concurrency: aNumber,
+  replyTopics: arrayOf('topic names', aName),
+  defaultTimeoutMs: aNumber,
+  handlerTimeoutMs: aNumber,
+  from: checkedLater,
+  keyDeserializer: aFunction,
+  valueDeserializer: aFunction,
+  valueSerializer: aFunction,
+  onError: aFunction,
+  signal: aSignal,
+};
+
+/** Where the reply to a request goes, and until when. */
+interface ReturnAddress {
+  readonly topic: string;
+  readonly partition: number | undefined;
+  readonly correlationId: Uint8Array;
+  /** On the cluster's clock. */
+  readonly deadline: number;
+}
+
+/** Aborts a handler's signal, and stops waiting for the handler. */
+type Abandon = (reason: unknown) => void;
+
+/** After a crash, the next server handles the requests of this long again. */
+const autoCommitIntervalMs = 1_000;
+const errorTextLengthMax = 1_000;
+const logIntervalMs = 1_000;
+
+/**
+ * Answers the requests of a topic, as a member of a consumer group. A request is committed only after its reply has been
+ * acknowledged, or after `onError` has been told why it gets none. A handler therefore runs at least once.
+ */
+export class RequestServer {
+  /** Resolves when the server has closed. Rejects if it had to stop, for example because it may not read the topic. */
+  readonly closed: Promise<void>;
+  readonly #context: Context;
+  readonly #handler: RequestHandler<unknown, unknown, unknown>;
+  readonly #deserializers: Deserializers;
+  readonly #serializer: Serializer<unknown>;
+  readonly #replyTopics: readonly string[];
+  readonly #defaultTimeoutMs: number;
+  readonly #handlerTimeoutMs: number;
+  readonly #onError: ((error: MillraceError) => void) | undefined;
+  readonly #producer: Producer;
+  readonly #started = deferred();
+  readonly #closing = new AbortController();
+  /** The running handlers, by the signal of their partition. Node warns of more than 10 listeners on a signal. */
+  readonly #running = new WeakMap<AbortSignal, Set<Abandon>>();
+  #unloggedCount = 0;
+  #isLogPaused = false;
+
+  /** Internal. Use `Client.serve`. */
+  constructor(
+    options: ServeOptions<unknown, unknown, unknown>,
+    handler: RequestHandler<unknown, unknown, unknown>,
+    ports: GroupPorts,
+    onClosed: () => void,
+  ) {
+    checkOptions('serve', options, serveShape);
+    checkArgument('serve', 'the handler', handler, aFunction);
+    const { topic, group, from = 'beginning', signal, onError } = options;
+    const concurrency = checkRange('concurrency', options.concurrency ?? 100, 1, concurrencyMax);
+    startAt(from);
+    this.#context = ports.context;
+    this.#handler = handler;
+    this.#deserializers = deserializersOf(options);
+    this.#serializer = options.valueSerializer ?? defaultSerializer('value');
+    this.#replyTopics = options.replyTopics ?? [defaultReplyTopic(topic)];
+    this.#defaultTimeoutMs = checkRange('defaultTimeoutMs', options.defaultTimeoutMs ?? defaultTimeoutMs, 1, timerMsMax);
+    this.#handlerTimeoutMs = checkRange('handlerTimeoutMs', options.handlerTimeoutMs ?? 300_000, 1, timerMsMax);
+    this.#onError = onError;
+    this.#producer = new Producer(ports.context, { lingerMs: 0 }, () => undefined);
+    const close = () => this.#closing.abort();
+    signal?.addEventListener('abort', close);
+    if (signal?.aborted) close();
+    this.closed = this.#run({ topic, group, from, concurrency }, ports)
+      .catch((error: unknown) => {
+        const replies = this.#replyTopics.map((name) => `'${name}'`).join(', ');
+        throw withPermissionHint(
+          error,
+          `a server needs read on the topic '${topic}' and the group '${group}', and write on ${replies}`,
+        );
+      })
+      .finally(() => {
+        signal?.removeEventListener('abort', close);
+        this.#producer.destroy();
+        onClosed();
+      });
+    this.closed.catch((error: unknown) => {
+      if (onError === undefined) warn(new Error(`the server of '${topic}' has stopped: ${toMillraceError(error).message}`));
+      else this.#report(error);
+    });
+  }
+
+  /** Resolves once the topics exist and the server has joined its group. Rejects if it cannot start. */
+  ready(): Promise<void> {
+    return Promise.race([this.#started.promise, this.closed]);
+  }
+
+  /** Lets the running handlers reply, for at most the client's `closeTimeoutMs`, and leaves the group. Do not await it in a handler. */
+  close(): Promise<void> {
+    this.#closing.abort();
+    return this.closed.catch(() => undefined);
+  }
+
+  async #run(settings: { topic: string; group: string; from: StartPosition; concurrency: number }, ports: GroupPorts) {
+    const { topic, group, from, concurrency } = settings;
+    const { signal } = this.#closing;
+    const onError = (error: unknown) => void (signal.aborted || this.#report(error));
+    // This creates the topics if the node allows it. A caller with a limited token cannot.
+    const creations = this.#replyTopics.map((name) => this.#producer.partitionCount(name).catch(onError));
+    try {
+      await unlessAborted(this.#producer.partitionCount(topic), signal);
+    } catch (error) {
+      if (!signal.aborted) throw error;
+      return;
+    }
+    // `handlerTimeoutMs` takes the place of this limit, with which one stuck request would stop all others.
+    const maxPollIntervalMs = Number.POSITIVE_INFINITY;
+    const options = { topics: [topic], group, from, autoCommitIntervalMs, maxPollIntervalMs, onError: this.#report, signal };
+    const consumer = new GroupConsumer(options, ports, () => undefined);
+    Promise.all([consumer.ready(), ...creations]).then(
+      () => this.#started.resolve(),
+      () => undefined,
+    );
+    await consumer.runWith({ isUnordered: true, onCorruptBatch: this.#report }, { concurrency, eachMessage: this.#serve });
+  }
+
+  /** Rejects only if the partition has moved, which leaves the request to the next server. */
+  readonly #serve = async (request: ConsumerRecord, { signal: partitionSignal }: { readonly signal: AbortSignal }) => {
+    const address = this.#returnAddress(request);
+    if (address instanceof RecordError) return this.#report(address);
+    const { clock, connection } = this.#context;
+    const remainingMs = Math.min(address.deadline - connection.clusterTimeMs, timerMsMax);
+    if (remainingMs <= 0) {
+      const problem = `the request was skipped, because its deadline passed ${Math.round(-remainingMs)} ms ago`;
+      return this.#report(new RecordError('timed-out', request, problem));
+    }
+    const controller = new AbortController();
+    let isPastDeadline = false;
+    const cancelTimer = clock.after(remainingMs, () => {
+      isPastDeadline = true;
+      controller.abort(new TimeoutError('timed-out', "the request's deadline has passed"));
+    });
+    const isWanted = () => !isPastDeadline && !partitionSignal.aborted;
+    let isHandled = false;
+    try {
+      const value = await this.#handle(request, controller, partitionSignal);
+      isHandled = true;
+      await this.#reply(request, address, serialize(this.#serializer, value, address.topic), [], isWanted);
+    } catch (cause) {
+      partitionSignal.throwIfAborted();
+      this.#report(isHandled ? replyFailed(request, cause) : handlingFailed(request, cause));
+      // After the deadline, an error reply could arrive just before the caller's own timeout.
+      if (isPastDeadline) return;
+      await this.#reply(request, address, null, errorHeaders(cause, isHandled), isWanted).catch((failure: unknown) => {
+        partitionSignal.throwIfAborted();
+        if (!isHandled) this.#report(replyFailed(request, failure));
+      });
+    } finally {
+      cancelTimer();
+    }
+  };
+
+  /**
+   * Runs the handler, and stops waiting for it after `handlerTimeoutMs` or when the partition moves. The deadline does not end the
+   * wait, because a caller could then exceed `concurrency` with short deadlines.
+   */
+  #handle(request: ConsumerRecord, controller: AbortController, partitionSignal: AbortSignal): Promise<unknown> {
+    // Node creates the signal on first use, which is slow, and many handlers never use it.
+    const context = {
+      get signal() {
+        return controller.signal;
+      },
+    };
+    const abandoned = deferred<unknown>();
+    const abandon = (reason: unknown) => {
+      abandoned.resolve(reason);
+      controller.abort(reason);
+    };
+    const running = this.#runningIn(partitionSignal).add(abandon);
+    const cancelTimer = this.#context.clock.after(this.#handlerTimeoutMs, () =>
+      abandon(
+        new TimeoutError('timed-out', `the handler has not returned within handlerTimeoutMs (${this.#handlerTimeoutMs} ms)`),
+      ),
+    );
+    const handled = decode(request, this.#deserializers, context).then((decoded) => this.#handler(decoded, context));
+    return Promise.race([handled, abandoned.promise.then((reason) => Promise.reject(reason))]).finally(() => {
+      cancelTimer();
+      running.delete(abandon);
+    });
+  }
+
+  /**
+   * A caller chooses everything in its request, and the server may write to more places than the caller may. So the reply goes only
+   * to a configured topic, and only under the request's key, which the node has checked against the caller's token.
+   */
+  #returnAddress(request: ConsumerRecord): ReturnAddress | RecordError {
+    const skipped = (why: string, hint = '') =>
+      new RecordError('invalid-request', request, `the request was skipped, because ${why}`, { hint });
+    const correlationId = headerBytes(request, headerNames.correlationId);
+    const topic = headerText(request, headerNames.replyTopic);
+    if (correlationId === undefined || topic === undefined)
+      return skipped(
+        `it lacks the header ${headerNames.correlationId} or ${headerNames.replyTopic}`,
+        'send it with client.request',
+      );
+    if (!this.#replyTopics.includes(topic))
+      return skipped(`its reply topic ${describe(topic)} is not allowed`, 'to allow it, add it to the option replyTopics');
+    const partitionBytes = headerBytes(request, headerNames.replyPartition);
+    const deadline = Number(headerText(request, headerNames.deadline) ?? request.timestamp + this.#defaultTimeoutMs);
+    if (Number.isNaN(deadline) || (partitionBytes?.length ?? 4) !== 4)
+      return skipped(`its header ${headerNames.deadline} or ${headerNames.replyPartition} is malformed`);
+    return { topic, partition: partitionBytes?.reduce((sum, byte) => sum * 256 + byte), correlationId, deadline };
+  }
+
+  #reply(
+    { key }: ConsumerRecord,
+    { topic, partition, correlationId, deadline }: ReturnAddress,
+    value: Uint8Array | null,
+    moreHeaders: readonly (readonly [string, string])[],
+    isWanted: () => boolean,
+  ): Promise<unknown> {
+    const headers = [[headerNames.correlationId, correlationId] as const, ...moreHeaders];
+    const reply: ProducerRecord = { topic, key, value, headers, ...(partition !== undefined && { partition }) };
+    const remainingMs = deadline - this.#context.connection.clusterTimeMs;
+    return sendWithRetries(this.#context, this.#producer, reply, remainingMs, isWanted);
+  }
+
+  #runningIn(partitionSignal: AbortSignal): Set<Abandon> {
+    const known = this.#running.get(partitionSignal);
+    if (known !== undefined) return known;
+    const running = new Set<Abandon>();
+    this.#running.set(partitionSignal, running);
+    partitionSignal.addEventListener('abort', () => {
+      for (const abandon of running) abandon(partitionSignal.reason);
+    });
+    return running;
+  }
+
+  /** Without `onError`, logs one error a second and counts the others, because callers decide how many there are. */
+  readonly #report = (error: unknown): void => {
+    if (this.#onError !== undefined) invokeCallback(this.#onError, toMillraceError(error));
+    else if (this.#isLogPaused) this.#unloggedCount++;
+    else {
+      warn(toMillraceError(error));
+      this.#isLogPaused = true;
+      this.#context.clock.after(logIntervalMs, () => {
+        if (this.#unloggedCount > 0)
+          warn(new Error(`${this.#unloggedCount} more errors in the last second; set onError to receive each one`));
+        [this.#isLogPaused, this.#unloggedCount] = [false, 0];
+      });
+    }
+  };
+}
+
+/** A deserializer's error already names the request. */
+function handlingFailed(request: ConsumerRecord, cause: unknown): RecordError {
+  return cause instanceof RecordError && cause.headers === request.headers ? cause : handlerFailed(request, cause);
+}
+
+function errorHeaders(cause: unknown, isAboutReply: boolean) {
+  const message = `${isAboutReply ? 'the reply could not be sent: ' : ''}${reasonOf(cause)}`;
+  return [
+    [headerNames.errorName, `${cause instanceof Error ? cause.name : 'Error'}`.slice(0, errorTextLengthMax)],
+    [headerNames.errorMessage, message.slice(0, errorTextLengthMax)],
+  ] as const;
+}
+
+function replyFailed(request: ConsumerRecord, cause: unknown): RecordError {
+  return new RecordError(toMillraceError(cause).code, request, 'the reply could not be sent', { cause });
+}

@@ -1,0 +1,47 @@
+import { isKeyLimited, type ScopeEntry } from '@millrace/protocol/security/principal';
+import { parseTokenLimits, type TopicLimit } from '@millrace/protocol/security/token-limits';
+import type { IssueTokenRequest } from '@millrace/protocol/proto/generated/messages';
+import type { Draft } from '@millrace/protocol/proto/messages';
+import { aBoolean, aCount, anArray, aString, checkOptions, checkRange, type Shape } from './arguments.js';
+import { invalidArgument } from './errors.js';
+
+/** Without `readTopics`, `writeTopics` and `scope`, the token can do everything that its issuer can. */
+export interface TokenOptions {
+  /** Default: 15 minutes. The node cuts it to `token.max.lifetime.ms`, and to the time that this client's own login has left. */
+  readonly lifetimeMs?: number;
+  /** Names the visitor that gets this limited token. Each subject has its own quotas, and its tokens can be revoked. */
+  readonly subject?: string;
+  /** Limits the token to reading these topics, or some of their keys, and to whatever the other options add. */
+  readonly readTopics?: readonly TopicLimit[];
+  /** Like `readTopics`, for writing. */
+  readonly writeTopics?: readonly TopicLimit[];
+  /** Limits the token to these operations. */
+  readonly scope?: readonly ScopeEntry[];
+  /** A limited token works only on the gateway, unless this also lets Kafka clients log in with it. Default: false. */
+  readonly allowKafka?: boolean;
+}
+
+const tokenShape: Shape<TokenOptions> = {
+  lifetimeMs: aCount,
+  subject: aString,
+  readTopics: anArray,
+  writeTopics: anArray,
+  scope: anArray,
+  allowKafka: aBoolean,
+};
+
+export function tokenRequest(options: TokenOptions): Draft<IssueTokenRequest> {
+  checkOptions('issueToken', options, tokenShape);
+  const { lifetimeMs, allowKafka } = options;
+  if (lifetimeMs !== undefined) checkRange('lifetimeMs', lifetimeMs, 1, Number.MAX_SAFE_INTEGER);
+  const limits = parseTokenLimits(options as Readonly<Record<string, unknown>>);
+  if (!limits.ok) throw invalidArgument(`issueToken: ${limits.error}`);
+  const { subject, scope } = limits.value;
+  const entries = scope?.map((entry) => ({ ...entry, keyLimit: isKeyLimited(entry) ? entry : undefined }));
+  return { lifetimeMs, allowKafka, subject, scope: entries && { entries } };
+}
+
+/** Whether an older node would ignore a part of the request, and so issue a wider token. */
+export function needsKeyLimits({ subject, scope }: Draft<IssueTokenRequest>): boolean {
+  return subject !== undefined || scope?.entries?.some(({ keyLimit }) => keyLimit !== undefined) === true;
+}

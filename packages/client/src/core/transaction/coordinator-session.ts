@@ -1,0 +1,155 @@
+import { assert } from '@millrace/common/assert';
+import type { ClientMessage } from '@millrace/protocol/proto/generated/messages';
+import type { Draft } from '@millrace/protocol/proto/messages';
+import type { Body, Reply } from '../connection/connection.js';
+import { type Context, withRetries } from '../context.js';
+import {
+  closedError,
+  type MillraceError,
+  outcomeUnknown,
+  ProtocolError,
+  toMillraceError,
+  transactionAborted,
+} from '../errors.js';
+import type { TransactionScope } from '../producer/dispatch.js';
+import type { ProducerIdentity } from '../producer/partition-sender.js';
+import type { PendingOffsets } from './offsets.js';
+import type { TransactionSettings } from './options.js';
+
+/** Errors that mean that the coordinator will not commit the transaction: it timed out, or the producer was fenced or expired. */
+const goneCodes: readonly string[] = [
+  'producer-fenced',
+  'no-transaction',
+  'invalid-producer-id-mapping',
+  'transaction-abortable',
+];
+const isGone = ({ code }: MillraceError) => goneCodes.includes(code);
+
+/**
+ * A producer's dealings with its transaction coordinator. It holds the identity for the current transaction, and never begins
+ * another before the coordinator has confirmed the end of that one. Otherwise the next commit would include its records.
+ */
+export class CoordinatorSession implements TransactionScope {
+  readonly transactionalId: string;
+  readonly #context: Context;
+  readonly #settings: TransactionSettings;
+  #identity: ProducerIdentity | undefined;
+  /** The decision that the coordinator has not confirmed yet. It is repeated, never reversed. */
+  #unconfirmed: 'commit' | 'abort' | undefined;
+  #preparing: Promise<void> | undefined;
+  #fenced: MillraceError | undefined;
+
+  constructor(context: Context, settings: TransactionSettings) {
+    this.transactionalId = settings.transactionalId;
+    this.#context = context;
+    this.#settings = settings;
+  }
+
+  /** Set once another producer has taken over the transactional id. */
+  get fenced(): MillraceError | undefined {
+    return this.#fenced;
+  }
+
+  identity(): ProducerIdentity {
+    assert(this.#identity !== undefined, 'the transactional producer is not initialized');
+    return this.#identity;
+  }
+
+  /** Resolves once a transaction can begin. Concurrent calls share the requests. */
+  prepare(timeoutMs = this.#settings.deliveryTimeoutMs): Promise<void> {
+    this.#preparing ??= this.#prepare(timeoutMs).finally(() => {
+      this.#preparing = undefined;
+    });
+    return this.#preparing;
+  }
+
+  async #prepare(timeoutMs: number): Promise<void> {
+    if (this.#fenced !== undefined) throw this.#fenced;
+    if (this.#identity === undefined) return this.#init(timeoutMs);
+    if (this.#unconfirmed === undefined) return;
+    try {
+      await this.#end(this.#unconfirmed === 'commit', timeoutMs);
+    } catch (error) {
+      if (!isGone(toMillraceError(error))) throw error;
+      await this.#init(timeoutMs);
+    }
+  }
+
+  /** Retries until `signal` reports that the transaction has failed or timed out. */
+  async sendOffsets({ groupId, memberId, memberEpoch, offsets }: PendingOffsets, signal: AbortSignal): Promise<void> {
+    const sendOffsets = {
+      transactionalId: this.transactionalId,
+      producer: this.#identity,
+      groupId,
+      memberId,
+      memberEpoch,
+      offsets,
+    };
+    await this.#call({ sendOffsets }, 'sendOffsets', this.#settings.timeoutMs, () => {
+      if (signal.aborted) throw closedError('the transaction');
+    });
+  }
+
+  /** Throws a `TransactionAbortedError`, a `ProducerFencedError` or a `TransactionOutcomeUnknownError` unless it has committed. */
+  async commit(): Promise<void> {
+    let attemptsCount = 0;
+    try {
+      await this.#end(true, this.#settings.deliveryTimeoutMs, () => attemptsCount++);
+    } catch (thrown) {
+      const error = toMillraceError(thrown);
+      this.#unconfirmed = 'commit';
+      if (!isGone(error)) throw outcomeUnknown(error);
+      // While the producer still holds the id, the coordinator accepts a repeated commit. So if it can recover, it did not commit.
+      await this.#init(this.#settings.deliveryTimeoutMs).catch((failure: unknown) => {
+        // An earlier attempt may have committed before another producer took over.
+        if (attemptsCount > 1) throw outcomeUnknown(toMillraceError(failure));
+      });
+      throw this.#fenced ?? transactionAborted(error);
+    }
+  }
+
+  /** Never throws. If the coordinator cannot be reached, the next transaction or the timeout completes the abort. */
+  async abort(): Promise<void> {
+    this.#unconfirmed = 'abort';
+    await this.prepare(this.#settings.requestTimeoutMs).catch(() => undefined);
+  }
+
+  async #end(isCommit: boolean, timeoutMs: number, onAttempt?: () => void): Promise<void> {
+    const endTransaction = { transactionalId: this.transactionalId, producer: this.#identity, isCommit };
+    this.#adopt(await this.#call({ endTransaction }, 'endTransaction', timeoutMs, onAttempt));
+  }
+
+  /** With the current identity, this fails instead of fencing a producer that has taken over. */
+  async #init(timeoutMs: number): Promise<void> {
+    const initTransactions = {
+      transactionalId: this.transactionalId,
+      timeoutMs: this.#settings.timeoutMs,
+      current: this.#identity,
+    };
+    try {
+      this.#adopt(await this.#call({ initTransactions }, 'initTransactions', timeoutMs));
+    } catch (thrown) {
+      const error = toMillraceError(thrown);
+      if (error.code === 'producer-fenced') this.#fenced = error;
+      throw error;
+    }
+  }
+
+  #adopt({ producer }: Reply<'initTransactions'> | Reply<'endTransaction'>): void {
+    if (producer === null) throw new ProtocolError('unexpected-reply', 'the response contains no producer id');
+    this.#identity = { producerId: producer.producerId, producerEpoch: producer.producerEpoch };
+    this.#unconfirmed = undefined;
+  }
+
+  #call<Name extends Body>(
+    body: Draft<ClientMessage>,
+    name: Name,
+    timeoutMs: number,
+    onAttempt?: () => void,
+  ): Promise<Reply<Name>> {
+    return withRetries(this.#context, timeoutMs, (remainingMs) => {
+      onAttempt?.();
+      return this.#context.connection.call(body, name, Math.min(remainingMs, this.#settings.requestTimeoutMs));
+    });
+  }
+}

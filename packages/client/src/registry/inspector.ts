@@ -1,0 +1,94 @@
+import type { Clock } from '../../../../ts/model/ports.js';
+import { systemClock } from '@millrace/common/clock';
+import type { MillraceError } from '../core/errors.js';
+import type { RegistryApi } from './api.js';
+import { Decoders } from './decoders.js';
+import { messageOf } from './errors.js';
+import type { Frame } from './framing.js';
+import type { SchemaId, SchemaType } from './schema.js';
+
+export interface Inspected {
+  readonly id: SchemaId;
+  readonly type: SchemaType;
+  /** The value as one line of JSON. */
+  readonly json: string;
+}
+
+const periodMs = 30_000;
+/** Binary data can name a different ID in every record. */
+const missesPerPeriodMax = 100;
+const jsonLengthMax = 32 * 1024 * 1024;
+const textDecoder = new TextDecoder();
+
+/**
+ * Decodes records for display, in the CLI and the console. Any bytes may look as if they had a schema ID, so this never throws:
+ * bytes count as encoded only if the registry has their schema and it decodes all of them.
+ */
+export class Inspector {
+  readonly #decoders: Decoders;
+  readonly #onProblem: (message: string) => void;
+  readonly #clock: Clock;
+  readonly #loading = new Map<SchemaId, Promise<void>>();
+  /** The IDs that could not be loaded in this period. */
+  readonly #misses = new Set<SchemaId>();
+  #isUnreachable = false;
+  #periodEndMs = 0;
+
+  constructor(api: RegistryApi, onProblem: (message: string) => void, clock = systemClock) {
+    this.#decoders = new Decoders(api, { json: true });
+    this.#onProblem = onProblem;
+    this.#clock = clock;
+  }
+
+  /** Returns a promise if the frame's schema must be fetched before `inspect` can decode it. */
+  load({ id }: Frame): Promise<void> | undefined {
+    if (this.#decoders.get(id) === undefined && !this.#loading.has(id) && this.#mayFetch(id))
+      this.#loading.set(id, this.#fetch(id));
+    return this.#loading.get(id);
+  }
+
+  inspect({ id, payload }: Frame): Inspected | undefined {
+    const decoder = this.#decoders.get(id);
+    if (decoder === undefined) return undefined;
+    try {
+      const { type, decode } = decoder;
+      const value = decode(payload);
+      // JSON is shown as it was written, which keeps integers beyond 2^53 exact. Its line breaks are never inside a string.
+      return { id, type, json: type === 'JSON' ? textDecoder.decode(payload).replace(/[\r\n]/g, ' ') : boundedJson(value) };
+    } catch {
+      return undefined;
+    }
+  }
+
+  #mayFetch(id: SchemaId): boolean {
+    if (this.#clock.monotonicMs() >= this.#periodEndMs) this.#startPeriod(false);
+    return !this.#isUnreachable && !this.#misses.has(id) && this.#misses.size + this.#loading.size < missesPerPeriodMax;
+  }
+
+  #startPeriod(isUnreachable: boolean): void {
+    this.#periodEndMs = this.#clock.monotonicMs() + periodMs;
+    this.#isUnreachable = isUnreachable;
+    this.#misses.clear();
+  }
+
+  async #fetch(id: SchemaId): Promise<void> {
+    try {
+      await this.#decoders.load(id);
+    } catch (error) {
+      if ((error as MillraceError).retriable) this.#startPeriod(true);
+      this.#onProblem(`records with schema ID ${id} are shown as bytes: ${messageOf(error)}`);
+    }
+    if (this.#decoders.get(id) === undefined) this.#misses.add(id);
+    this.#loading.delete(id);
+  }
+}
+
+/** Field names and enum symbols come from the schema, so a few bytes could otherwise become gigabytes of text. */
+function boundedJson(value: unknown): string {
+  let length = 0;
+  return JSON.stringify(value, (name, item) => {
+    length += name.length + (typeof item === 'string' ? item.length : 1);
+    if (length > jsonLengthMax) throw new Error('the value is too large to show');
+    return item;
+  });
+}

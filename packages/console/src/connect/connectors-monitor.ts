@@ -1,0 +1,46 @@
+import { signal } from '@preact/signals';
+import { ControlClient, type GroupOverview } from '@millrace/connect/internal/control/control-client';
+import { defaultGroup, topicsOf } from '@millrace/connect/internal/control/status';
+import type { Client } from '@millrace/client';
+import { jsonOf, request } from '../live/http.js';
+import { type Loaded, loadFailure, loading, ready } from '../live/loaded.js';
+import { startPolling } from '../live/polling.js';
+
+const pollIntervalMs = 1_000;
+
+/** Polls the connectors of one group of workers. */
+export class ConnectorsMonitor {
+  readonly group: string;
+  readonly control: ControlClient;
+  readonly overview = signal<Loaded<GroupOverview>>(loading);
+  /** The groups of workers in the cluster, and this one. */
+  readonly groups = signal<readonly string[]>([]);
+  readonly #client: Client;
+
+  constructor(client: Client, group = defaultGroup) {
+    this.group = group;
+    this.control = new ControlClient(client, group, async (path, json) => jsonOf(await request(path, { method: 'POST', json })));
+    this.#client = client;
+  }
+
+  start(): () => void {
+    const stopPolling = startPolling(pollIntervalMs, () => this.refresh());
+    // Without the list, the page only lacks its selector.
+    this.#findGroups().catch(() => undefined);
+    return () => {
+      stopPolling();
+      this.control.close();
+    };
+  }
+
+  async refresh(): Promise<void> {
+    this.overview.value = await this.control.overview().then(ready, loadFailure);
+  }
+
+  async #findGroups(): Promise<void> {
+    const topics = new Set((await this.#client.admin.listTopics()).map(({ name }) => name));
+    const prefixes = new Set([...topics].map((topic) => topic.slice(0, topic.lastIndexOf('-'))));
+    const groups = [...prefixes].filter((prefix) => topics.has(topicsOf(prefix).status) && topics.has(topicsOf(prefix).control));
+    this.groups.value = [...new Set([this.group, ...groups])].sort();
+  }
+}

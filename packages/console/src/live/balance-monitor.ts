@@ -1,0 +1,51 @@
+import { type ReadonlySignal, signal } from '@preact/signals';
+import type { NodeUsage } from '@millrace/protocol/admin/node-usage';
+import type { ReassignmentList } from '@millrace/protocol/admin/reassignment';
+import type { RebalanceStatus } from '@millrace/protocol/admin/rebalance';
+import type { NodeScrubStatus } from '@millrace/protocol/admin/scrub';
+import { reassignmentsPath, rebalancePath } from './cluster-api.js';
+import { follow } from './follow.js';
+import { type Loaded, loading } from './loaded.js';
+
+const progressIntervalMs = 1_000;
+/** Each poll makes every shard of every node list its replicas. */
+const usageIntervalMs = 3_000;
+
+/** Polls what only the cluster view shows. A failure replaces the last value, because old progress and lag would mislead. */
+export class BalanceMonitor {
+  readonly #usage = signal<Loaded<{ readonly nodes: readonly NodeUsage[] }>>(loading);
+  readonly #rebalance = signal<Loaded<RebalanceStatus>>(loading);
+  readonly #reassignments = signal<Loaded<ReassignmentList>>(loading);
+  readonly #scrub = signal<Loaded<{ readonly nodes: readonly NodeScrubStatus[] }>>(loading);
+
+  get scrubs(): readonly NodeScrubStatus[] {
+    const scrub = this.#scrub.value;
+    return scrub.is === 'ready' ? scrub.value.nodes : [];
+  }
+
+  get reassignments(): ReadonlySignal<Loaded<ReassignmentList>> {
+    return this.#reassignments;
+  }
+
+  get rebalance(): ReadonlySignal<Loaded<RebalanceStatus>> {
+    return this.#rebalance;
+  }
+
+  /** Undefined if the node has not responded. */
+  usageOf(nodeId: number): NodeUsage | undefined {
+    const usage = this.#usage.value;
+    return usage.is === 'ready' ? usage.value.nodes.find((node) => node.nodeId === nodeId) : undefined;
+  }
+
+  start(): () => void {
+    const stops = [
+      follow('/api/v1/cluster/usage', usageIntervalMs, this.#usage),
+      follow('/api/v1/cluster/scrub', usageIntervalMs, this.#scrub),
+      follow(rebalancePath, progressIntervalMs, this.#rebalance),
+      follow(reassignmentsPath, progressIntervalMs, this.#reassignments),
+    ];
+    return () => {
+      for (const stop of stops) stop();
+    };
+  }
+}

@@ -1,0 +1,46 @@
+import { type ReadonlySignal, signal } from '@preact/signals';
+import type { Admin, GroupStatus, GroupSummary } from '@millrace/client';
+import { type Loaded, loadFailure, loading, ready } from './loaded.js';
+import { startPolling } from './polling.js';
+
+type Select = (groups: readonly GroupSummary[]) => readonly GroupSummary[];
+
+const pollIntervalMs = 2_000;
+const concurrency = 8;
+
+/** Polls the group list, and the members and lag of the groups on screen. */
+export class GroupsMonitor {
+  readonly #admin: Admin;
+  readonly #groups = signal<Loaded<readonly GroupSummary[]>>(loading);
+  readonly #statuses = signal<ReadonlyMap<string, GroupStatus>>(new Map());
+
+  constructor(admin: Admin) {
+    this.#admin = admin;
+  }
+
+  get groups(): ReadonlySignal<Loaded<readonly GroupSummary[]>> {
+    return this.#groups;
+  }
+
+  get statuses(): ReadonlySignal<ReadonlyMap<string, GroupStatus>> {
+    return this.#statuses;
+  }
+
+  /** `select` picks the groups on screen. Only they are described, because a cluster may have thousands. */
+  start(select: Select): () => void {
+    return startPolling(pollIntervalMs, () => this.#refresh(select));
+  }
+
+  async #refresh(select: Select): Promise<void> {
+    const groups = await this.#admin.listGroups().then(ready, loadFailure);
+    this.#groups.value = groups;
+    const shown = groups.is === 'ready' ? select(groups.value) : [];
+    const statuses = new Map<string, GroupStatus>();
+    const describe = ({ groupId }: GroupSummary) =>
+      this.#admin.describeGroup(groupId).then((status) => statuses.set(groupId, status));
+    // A group that cannot be described, for example because it was just deleted, is shown without its details.
+    for (let at = 0; at < shown.length; at += concurrency)
+      await Promise.allSettled(shown.slice(at, at + concurrency).map(describe));
+    this.#statuses.value = statuses;
+  }
+}

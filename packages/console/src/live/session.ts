@@ -1,0 +1,80 @@
+import { type ReadonlySignal, signal } from '@preact/signals';
+import { anonymousName } from '@millrace/protocol/security/principal';
+import { jsonOf, request, storedToken, storeToken } from './http.js';
+
+interface Identity {
+  readonly isSecurityEnabled: boolean;
+  readonly principal: string;
+  readonly mustLogIn: boolean;
+}
+
+/** `principal` is undefined if security is off. `reason` says why the login page is shown, if that is not obvious. */
+export type SessionState =
+  | { readonly is: 'checking' }
+  | { readonly is: 'active'; readonly principal: string | undefined }
+  | { readonly is: 'logged-out'; readonly reason: string };
+
+const identityPath = '/api/v1/identity';
+const lifetimeMs = 8 * 3_600_000;
+const ended = 'Your session has ended. Log in again.';
+
+/** This tab's login. Logging in or out reloads the page, so that no view keeps what another principal has seen. */
+export class Session {
+  readonly #state = signal<SessionState>({ is: 'checking' });
+
+  get state(): ReadonlySignal<SessionState> {
+    return this.#state;
+  }
+
+  /** Undefined if security is off. */
+  get principal(): string | undefined {
+    return this.#state.value.is === 'active' ? this.#state.value.principal : undefined;
+  }
+
+  get isAnonymous(): boolean {
+    return this.principal === anonymousName;
+  }
+
+  /** Resolves with false if the user must log in first. If the node does not respond, the WebSocket finds out later. */
+  async check(): Promise<boolean> {
+    const identity = await request(identityPath)
+      .then(jsonOf<Identity>)
+      .catch(() => undefined);
+    if (identity?.mustLogIn) this.onRejected();
+    else this.#state.value = { is: 'active', principal: identity?.isSecurityEnabled ? identity.principal : undefined };
+    return identity?.mustLogIn !== true;
+  }
+
+  /** Exchanges the password for a token. The password itself is not kept. */
+  async logIn(username: string, password: string): Promise<void> {
+    const pair = String.fromCharCode(...new TextEncoder().encode(`${username}:${password}`));
+    const options = { method: 'POST', json: { lifetimeMs }, authorization: `Basic ${btoa(pair)}` };
+    const { token } = await jsonOf<{ readonly token: string }>(await request('/api/v1/tokens', options));
+    this.#reloadWith(token);
+  }
+
+  async logInWithToken(token: string): Promise<void> {
+    const { mustLogIn } = await jsonOf<Identity>(await request(identityPath, { authorization: `Bearer ${token}` }));
+    if (mustLogIn) throw new Error('the token is invalid or has expired');
+    this.#reloadWith(token);
+  }
+
+  logOut(): void {
+    this.#reloadWith(undefined);
+  }
+
+  showLogin(): void {
+    this.#state.value = { is: 'logged-out', reason: '' };
+  }
+
+  /** Called when the node does not accept this tab's token, or requires one. */
+  onRejected(): void {
+    this.#state.value = { is: 'logged-out', reason: storedToken() === undefined ? '' : ended };
+    storeToken(undefined);
+  }
+
+  #reloadWith(token: string | undefined): void {
+    storeToken(token);
+    location.reload();
+  }
+}

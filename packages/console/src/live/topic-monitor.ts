@@ -1,0 +1,62 @@
+import { type ReadonlySignal, signal } from '@preact/signals';
+import type { Admin, TopicDetails } from '@millrace/client';
+import { History } from '../metrics/history.js';
+import { type Usage, usageOf } from '../metrics/usage.js';
+import { type Loaded, loadFailure, loading, ready } from './loaded.js';
+import { startPolling } from './polling.js';
+
+const pollIntervalMs = 1_000;
+const pointsMax = 300;
+
+/** Polls one topic's partitions, offsets and configs, and tracks its growth rate. */
+export class TopicMonitor {
+  readonly name: string;
+  readonly #admin: Admin;
+  readonly #details = signal<Loaded<TopicDetails>>(loading);
+  readonly #usage = signal<Usage | undefined>(undefined);
+  readonly #growth = signal(History.of(1, pointsMax));
+
+  constructor(admin: Admin, name: string) {
+    this.#admin = admin;
+    this.name = name;
+  }
+
+  get details(): ReadonlySignal<Loaded<TopicDetails>> {
+    return this.#details;
+  }
+
+  get usage(): ReadonlySignal<Usage | undefined> {
+    return this.#usage;
+  }
+
+  /** Records per second. */
+  get growth(): ReadonlySignal<History> {
+    return this.#growth;
+  }
+
+  start(): () => void {
+    return startPolling(pollIntervalMs, () => this.refresh());
+  }
+
+  /** Refreshes the topic. Also called between polls after a change. */
+  async refresh(): Promise<void> {
+    try {
+      // Check for existence first, because `describeTopic` keeps retrying for a topic that this page created recently.
+      const [existing] = await this.#admin.listTopics([this.name]);
+      if (existing === undefined) {
+        this.#details.value = { is: 'failed', code: 'unknown-topic', why: 'the topic does not exist' };
+        return;
+      }
+      const details = await this.#admin.describeTopic(this.name);
+      const usage = usageOf(this.#usage.value, details.topicId, details.usage, performance.now());
+      this.#details.value = ready(details);
+      this.#usage.value = usage;
+      this.#growth.value = this.#growth.value.with(Date.now(), [usage.recordRate]);
+    } catch (error) {
+      const failed = loadFailure(error);
+      this.#growth.value = this.#growth.value.with(Date.now(), []);
+      // Keep the last known details while the node is unreachable.
+      if (failed.code === 'unknown-topic' || this.#details.value.is !== 'ready') this.#details.value = failed;
+    }
+  }
+}

@@ -1,0 +1,125 @@
+import { useSignal } from '@preact/signals';
+import { useEffect } from 'preact/hooks';
+import { type BackupRun, type BackupStatus, backupsPath } from '@millrace/protocol/admin/backup';
+import { counted, size } from '../format/numbers.js';
+import { dateTime, duration } from '../format/times.js';
+import { startBackup } from '../live/cluster-api.js';
+import { follow } from '../live/follow.js';
+import { type Loaded, loading, messageOf } from '../live/loaded.js';
+import { Bar } from '../parts/bar.js';
+import { Empty, Loading } from '../parts/empty.js';
+import { Fact } from '../parts/fact.js';
+import { Headings } from '../parts/headings.js';
+import { useConsole } from './context.js';
+
+const intervalMs = 1000;
+
+export function BackupsView() {
+  const app = useConsole();
+  const status = useSignal<Loaded<BackupStatus>>(loading);
+  useEffect(() => follow(backupsPath, intervalMs, status), [status]);
+  const loaded = status.value;
+  const onStart = async () => app.notify(await startBackup().then(() => 'Started a backup.', messageOf));
+  return (
+    <section aria-labelledby="backups-title">
+      <div class="bar">
+        <h1 id="backups-title">Backups</h1>
+        <span class="grow" />
+        {loaded.is === 'ready' && loaded.value.schedule !== undefined && (
+          <button type="button" disabled={loaded.value.running !== undefined} onClick={onStart}>
+            Back up now
+          </button>
+        )}
+      </div>
+      {loaded.is === 'loading' && <Loading what="backups" />}
+      {loaded.is === 'failed' && (
+        <Empty title="Failed to load the backups" isAlert>
+          <p>{loaded.why}</p>
+          <p>Retrying automatically.</p>
+        </Empty>
+      )}
+      {loaded.is === 'ready' && <Schedule {...loaded.value} />}
+      {loaded.is === 'ready' && loaded.value.runs.length > 0 && <Runs runs={loaded.value.runs} />}
+    </section>
+  );
+}
+
+function Schedule({ schedule, running, nextRunMs = 0, runs }: BackupStatus) {
+  if (schedule === undefined) {
+    return (
+      <Empty title="No backups are scheduled">
+        <p>
+          Start with <code>millrace backup schedule --to s3://BUCKET/PREFIX --every 1h</code>
+        </p>
+      </Empty>
+    );
+  }
+  const error = runs.find(({ nodeId }) => nodeId !== undefined)?.error;
+  const progress = running && (
+    <Bar label="Backup progress" part={running.part}>
+      {size(running.size)}
+    </Bar>
+  );
+  return (
+    <>
+      {error !== undefined && (
+        <div class="banner" role="alert">
+          <strong>The last scheduled backup failed.</strong> {error}
+        </div>
+      )}
+      <dl class="facts">
+        <Fact name="Destination" value={schedule.url} />
+        <Fact name="Every" value={duration(schedule.intervalMs)} />
+        <Fact name="Keeps" value={counted(schedule.keep, 'backup')} />
+        <Fact name="Verifies backups" value={schedule.verify ? 'Yes' : 'No'} />
+        {running === undefined && <Fact name="Next backup in" value={duration(Math.max(0, nextRunMs - Date.now()))} />}
+        {running !== undefined && <Fact name={`Running on node ${running.nodeId}`} value={progress} />}
+      </dl>
+    </>
+  );
+}
+
+function Runs({ runs }: Pick<BackupStatus, 'runs'>) {
+  return (
+    <>
+      <h2>Latest runs</h2>
+      <div class="scroll">
+        <table aria-label="Latest runs" class="multiline">
+          <thead>
+            <tr>
+              <Headings names={['Started', 'Result', 'Run by', 'Destination']} />
+              <Headings names={['Took', 'Size', 'Uploaded']} isNumber />
+              <Headings names={['Backup or error']} />
+            </tr>
+          </thead>
+          <tbody>
+            {runs.map((run) => (
+              <RunRow key={`${run.startedMs} ${run.nodeId}`} run={run} />
+            ))}
+          </tbody>
+        </table>
+      </div>
+      <p class="muted">
+        <code>millrace backup list</code> shows which backups the bucket still holds.
+      </p>
+    </>
+  );
+}
+
+function RunRow({ run }: { readonly run: BackupRun }) {
+  const hasFailed = run.error !== undefined;
+  return (
+    <tr>
+      <th scope="row">{dateTime(run.startedMs)}</th>
+      <td>
+        <span class={hasFailed ? 'state bad' : 'state connected'}>{hasFailed ? 'Failed' : 'Complete'}</span>
+      </td>
+      <td>{run.nodeId === undefined ? 'CLI' : `Node ${run.nodeId}`}</td>
+      <td>{run.url}</td>
+      <td class="number">{duration(run.durationMs)}</td>
+      <td class="number">{run.size === undefined ? '–' : size(run.size)}</td>
+      <td class="number">{run.uploadedSize === undefined ? '–' : size(run.uploadedSize)}</td>
+      <td class="prose">{run.error ?? run.backupId}</td>
+    </tr>
+  );
+}

@@ -1,0 +1,141 @@
+import type { NodeState } from '../../../../ts/model/cluster.js';
+import type { ClusterStatus, NodeStatus } from '@millrace/protocol/admin/cluster-status';
+import type { NodeUsage } from '@millrace/protocol/admin/node-usage';
+import { count, size } from '../format/numbers.js';
+import { duration } from '../format/times.js';
+import type { BalanceMonitor } from '../live/balance-monitor.js';
+import { Bar } from '../parts/bar.js';
+import { Headings } from '../parts/headings.js';
+import { hashOf } from '../route.js';
+import { useConsole } from './context.js';
+import { DrainButton, departureText } from './drain.js';
+
+interface NodesProps {
+  readonly status: ClusterStatus;
+  readonly monitor: BalanceMonitor;
+  onDrain(node: NodeStatus): void;
+}
+
+const nodeStates: Readonly<Record<NodeState, readonly [text: string, kind: string]>> = {
+  active: ['Active', 'connected'],
+  stopping: ['Stopping', 'warning'],
+  fenced: ['Fenced', 'bad'],
+};
+
+export function Nodes({ status, monitor, onDrain }: NodesProps) {
+  const { nodes, counts } = status;
+  const hasRacks = nodes.some(({ rack }) => rack !== undefined);
+  return (
+    <>
+      <h2>Nodes</h2>
+      <div class="scroll">
+        <table aria-label="Nodes">
+          <thead>
+            <tr>
+              <Headings names={['Node', 'State', 'Quorum', ...(hasRacks ? ['Rack'] : [])]} />
+              <Headings names={['Metadata lag', 'Leaders', 'Replicas', 'Replication lag', 'Data']} isNumber />
+              <Headings names={['Disk']} />
+              <th scope="col">
+                <span class="hidden">Actions</span>
+              </th>
+            </tr>
+          </thead>
+          <tbody>
+            {nodes.map((node) => (
+              <NodeRow key={node.nodeId} status={status} monitor={monitor} onDrain={onDrain} node={node} hasRacks={hasRacks} />
+            ))}
+          </tbody>
+        </table>
+      </div>
+      {nodes.length === 1 && <p class="muted">This cluster has a single node, so each partition has one copy.</p>}
+      {counts.notOnPreferredLeader > 0 && (
+        <p class="muted">
+          Partitions that can return to their preferred leader: {count(counts.notOnPreferredLeader)}. To move them, run{' '}
+          <code>millrace cluster elect-leaders</code>.
+        </p>
+      )}
+    </>
+  );
+}
+
+function NodeRow({
+  status,
+  monitor,
+  onDrain,
+  node,
+  hasRacks,
+}: NodesProps & { readonly node: NodeStatus; readonly hasRacks: boolean }) {
+  const isOwn = useConsole().link.nodeId.value === node.nodeId;
+  const member = status.quorum?.members.find(({ nodeId }) => nodeId === node.nodeId);
+  const role = member === undefined ? '–' : member.isVoter ? 'Voter' : 'Learner';
+  // Only a controller can tell that a node is down.
+  const isUnknown = status.controllerId === 0 && !isOwn && node.state !== 'fenced';
+  const [text, kind] = isUnknown ? ['Unknown', 'connecting'] : nodeStates[node.state];
+  const usage = monitor.usageOf(node.nodeId);
+  return (
+    <tr>
+      <th scope="row">
+        {node.nodeId}
+        {isOwn && <span class="tag">this node</span>}
+      </th>
+      <td>
+        <span class={`state ${kind}`}>{text}</span>
+        {node.state === 'fenced' && member?.silentMs !== undefined && <small> (silent for {duration(member.silentMs)})</small>}
+        {node.departure !== undefined && <span class="tag">{departureText(node)}</span>}
+      </td>
+      <td>{node.nodeId === status.controllerId ? 'Controller' : role}</td>
+      {hasRacks && <td>{node.rack ?? '–'}</td>}
+      <td class="number">{count(member?.lag ?? Number.NaN)}</td>
+      <td class="number">{count(node.leaders)}</td>
+      <td class="number">{count(node.replicas)}</td>
+      <td class="number" title="Records that the node's followers lack">
+        {count(usage?.replicationLag ?? Number.NaN)}
+      </td>
+      <td class="number">{size(usage?.dataSize ?? Number.NaN)}</td>
+      <td>{usage === undefined ? '–' : <Disk usage={usage} />}</td>
+      <td class="row-actions">{status.nodes.length > 1 && <DrainButton node={node} onDrain={onDrain} />}</td>
+    </tr>
+  );
+}
+
+function Disk({ usage: { nodeId, diskSize, diskFree, diskHeadroom } }: { readonly usage: NodeUsage }) {
+  return (
+    <Bar label={`Disk usage of node ${nodeId}`} part={1 - diskFree / diskSize} isAlarming={diskHeadroom < diskSize / 20}>
+      {diskHeadroom <= 0 ? 'Full' : `${size(diskFree)} free`}
+    </Bar>
+  );
+}
+
+export function Addresses({ nodes }: { readonly nodes: readonly NodeStatus[] }) {
+  const ownId = useConsole().link.nodeId.value;
+  return (
+    <>
+      <h2>Versions and addresses</h2>
+      <div class="scroll fit">
+        <table aria-label="Versions and addresses">
+          <thead>
+            <tr>
+              <Headings names={['Node', 'Version', 'Gateway', 'Kafka', 'Peer']} />
+            </tr>
+          </thead>
+          <tbody>
+            {nodes.map(({ nodeId, state, version, gateway, kafka, peer }) => (
+              <tr key={nodeId}>
+                <th scope="row">{nodeId}</th>
+                <td>{version}</td>
+                <td>{nodeId === ownId || state === 'fenced' ? gateway : <ConsoleLink gateway={gateway} />}</td>
+                <td>{kafka.join(', ') || '–'}</td>
+                <td>{peer ?? '–'}</td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      </div>
+    </>
+  );
+}
+
+/** A link to the current view in another node's console. */
+export function ConsoleLink({ gateway }: { readonly gateway: string }) {
+  return <a href={`//${gateway}/${hashOf(useConsole().route.value)}`}>{gateway}</a>;
+}

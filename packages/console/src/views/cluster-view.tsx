@@ -1,0 +1,162 @@
+import { useSignal } from '@preact/signals';
+import { useEffect, useMemo } from 'preact/hooks';
+import { clockProblems } from '../../../../ts/model/clocks.js';
+import type { ClusterStatus, NodeStatus } from '@millrace/protocol/admin/cluster-status';
+import type { NodeScrubStatus } from '@millrace/protocol/admin/scrub';
+import { clusterProblem } from '../format/cluster-problem.js';
+import { count } from '../format/numbers.js';
+import { BalanceMonitor } from '../live/balance-monitor.js';
+import { Empty, Loading } from '../parts/empty.js';
+import { Fact } from '../parts/fact.js';
+import { Headings } from '../parts/headings.js';
+import { ReplicationCells, replicationHeadings } from '../parts/replication.js';
+import { hashOf } from '../route.js';
+import { Addresses, Nodes } from './cluster-nodes.js';
+import { useConsole } from './context.js';
+import { DamagedReplicas, damagedCountOf } from './damaged-replicas.js';
+import { DrainDialog } from './drain.js';
+import { DroppedRecords, droppedCountOf } from './dropped-records.js';
+import { Reassignments } from './reassignments.js';
+import { RebalanceDialog, RunningRebalance } from './rebalance.js';
+
+interface StatusProps {
+  readonly status: ClusterStatus;
+}
+
+export function ClusterView() {
+  const app = useConsole();
+  const status = app.cluster.status.value;
+  const monitor = useMemo(() => new BalanceMonitor(), []);
+  // These requests need the same permission as the status, and the node audits each denial.
+  const isAllowed = status.is === 'ready';
+  useEffect(() => (isAllowed ? monitor.start() : undefined), [monitor, isAllowed]);
+  const chosen = useSignal<NodeStatus | undefined>(undefined);
+  const onDrain = (node: NodeStatus) => {
+    chosen.value = node;
+    app.open('drain');
+  };
+  const rebalance = monitor.rebalance.value;
+  const mayRebalance = app.cluster.nodesCount.value > 1 && rebalance.is === 'ready' && !rebalance.value.isRunning;
+  return (
+    <section aria-labelledby="cluster-title">
+      <div class="bar">
+        <h1 id="cluster-title">Cluster</h1>
+        {status.is === 'ready' && <Health status={status.value} scrubs={monitor.scrubs} />}
+        <span class="grow" />
+        {mayRebalance && (
+          <button type="button" onClick={() => app.open('rebalance')}>
+            Rebalance…
+          </button>
+        )}
+      </div>
+      {status.is === 'loading' && <Loading what="cluster status" />}
+      {status.is === 'failed' && (
+        <Empty title="Failed to load the cluster status" isAlert>
+          <p>{status.why}</p>
+          <p>Retrying every second.</p>
+        </Empty>
+      )}
+      {status.is === 'ready' && (
+        <>
+          {status.value.controllerId === 0 && <NoController />}
+          <Clocks status={status.value} />
+          <Facts status={status.value} />
+          <Nodes status={status.value} monitor={monitor} onDrain={onDrain} />
+          {rebalance.is === 'ready' && rebalance.value.isRunning && <RunningRebalance status={rebalance.value} />}
+          <Reassignments loaded={monitor.reassignments.value} />
+          <Unhealthy status={status.value} />
+          <DamagedReplicas nodes={monitor.scrubs} />
+          <DroppedRecords nodes={monitor.scrubs} />
+          <Addresses nodes={status.value.nodes} />
+        </>
+      )}
+      {app.dialog.value === 'rebalance' && <RebalanceDialog />}
+      {app.dialog.value === 'drain' && chosen.value && <DrainDialog node={chosen.value} />}
+    </section>
+  );
+}
+
+function Health({ status, scrubs }: StatusProps & { readonly scrubs: readonly NodeScrubStatus[] }) {
+  const isCurrent = useConsole().link.state.value !== 'reconnecting';
+  const { text = 'Healthy', severity = 'connected' } =
+    clusterProblem(status, damagedCountOf(scrubs), droppedCountOf(scrubs)) ?? {};
+  return (
+    <span class={`state ${isCurrent ? severity : 'reconnecting'}`} role="status" aria-label="Cluster health">
+      {isCurrent ? text : 'Last known state'}
+    </span>
+  );
+}
+
+function NoController() {
+  return (
+    <div class="banner" role="alert">
+      <strong>This node cannot reach a majority of the voters, or an election is in progress.</strong> Topics, leaders and in-sync
+      replicas cannot change without a controller. This page shows the last state that the node learned.
+    </div>
+  );
+}
+
+function Clocks({ status: { clocks } }: StatusProps) {
+  const problems = clocks === undefined ? [] : clockProblems(clocks);
+  if (problems.length === 0) return null;
+  return (
+    <div class="banner" role="alert">
+      <strong>Clocks not in agreement:</strong> {problems.join('; ')}.
+    </div>
+  );
+}
+
+function Facts({ status: { clusterId, controllerId, quorum, counts } }: StatusProps) {
+  return (
+    <dl class="facts">
+      <Fact name="Controller" value={controllerId === 0 ? 'none' : `Node ${controllerId}`} />
+      <Fact name="Quorum epoch" value={count(quorum?.epoch ?? Number.NaN)} />
+      <Fact name="Topics" value={count(counts.topics)} />
+      <Fact name="Partitions" value={count(counts.partitions)} />
+      <Fact name="Under-replicated" value={count(counts.underReplicated)} />
+      <Fact name="Below minimum ISR" value={count(counts.underMinIsr)} />
+      <Fact name="Offline" value={count(counts.offline)} />
+      <Fact name="Cluster ID" value={clusterId} />
+    </dl>
+  );
+}
+
+function Unhealthy({ status: { unhealthy, counts } }: StatusProps) {
+  if (unhealthy.length === 0) return null;
+  const total = counts.underReplicated + counts.offline;
+  const hasReasons = unhealthy.some(({ reason }) => reason !== undefined);
+  return (
+    <>
+      <h2>Unhealthy partitions</h2>
+      <div class="scroll fit">
+        <table aria-label="Unhealthy partitions">
+          <thead>
+            <tr>
+              <Headings names={['Topic']} />
+              <Headings names={['Partition']} isNumber />
+              <Headings names={replicationHeadings} />
+              {hasReasons && <Headings names={['Why offline']} />}
+            </tr>
+          </thead>
+          <tbody>
+            {unhealthy.map((row) => (
+              <tr key={`${row.topic}/${row.partition}`}>
+                <th scope="row">
+                  <a href={hashOf({ view: 'topic', topic: row.topic, tab: 'partitions' })}>{row.topic}</a>
+                </th>
+                <td class="number">{row.partition}</td>
+                <ReplicationCells status={row} />
+                {hasReasons && <td>{row.reason}</td>}
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      </div>
+      {total > unhealthy.length && (
+        <p class="muted">
+          Showing the worst {count(unhealthy.length)} of {count(total)}.
+        </p>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,168 @@
+import { useEffect, useMemo } from 'preact/hooks';
+import { assignmentText, ownersIn } from '@millrace/protocol/admin/group-lag';
+import type { GroupStatus } from '@millrace/client';
+import { count, short } from '../format/numbers.js';
+import { GroupMonitor } from '../live/group-monitor.js';
+import { loading } from '../live/loaded.js';
+import { Chart } from '../parts/chart.js';
+import { Empty, Loading } from '../parts/empty.js';
+import { Fact } from '../parts/fact.js';
+import { GroupState } from '../parts/group-state.js';
+import { Headings } from '../parts/headings.js';
+import { hashOf } from '../route.js';
+import { useConsole } from './context.js';
+import { DeleteGroup } from './delete-group.js';
+import { ResetOffsets } from './reset-offsets.js';
+
+const rowsMax = 500;
+const lagLines = [
+  { label: 'Total', colour: '--accent' },
+  { label: 'Worst partition', colour: '--text', isDashed: true },
+] as const;
+
+const lagText = (lag: number | undefined) => (lag === undefined ? '–' : short(lag));
+
+export function GroupView({ groupId }: { readonly groupId: string }) {
+  const app = useConsole();
+  const client = app.link.client.value;
+  const watch = useMemo(() => client && new GroupMonitor(client.admin, groupId), [client, groupId]);
+  useEffect(() => watch?.start(), [watch]);
+  const loaded = watch?.status.value ?? loading;
+  const status = loaded.is === 'ready' ? loaded.value : undefined;
+  const isActive = status !== undefined && status.members.length > 0;
+  return (
+    <section aria-labelledby="group-title">
+      <div class="bar">
+        <h1 id="group-title">{groupId}</h1>
+        {status && <GroupState state={status.state} />}
+        <span class="grow" />
+        {isActive && <span class="muted">Stop all members to reset or delete the group.</span>}
+        {status && (
+          <>
+            <button type="button" disabled={isActive} onClick={() => app.open('delete')}>
+              Delete group
+            </button>
+            <button type="button" class="main" disabled={isActive} onClick={() => app.open('reset')}>
+              Reset offsets
+            </button>
+          </>
+        )}
+      </div>
+      {loaded.is === 'loading' && <Loading what="group" />}
+      {loaded.is === 'failed' && <Failure groupId={groupId} code={loaded.code} why={loaded.why} />}
+      {client && watch && status && (
+        <>
+          <dl class="facts">
+            <Fact name="Type" value={status.type} />
+            <Fact name="Members" value={count(status.members.length)} />
+            <Fact name="Assignor" value={status.assignor || '–'} />
+            <Fact name="Coordinator" value={`node ${status.coordinatorId}`} />
+            {status.type === 'share' && <Fact name="Dead-letter topic" value={deadLetterLink(status)} />}
+          </dl>
+          <Chart title="Lag" lines={lagLines} history={watch.lag.value} format={lagText} theme={app.theme.renderVersion.value} />
+          {isActive && <Members status={status} />}
+          {status.partitions.length > 0 && <Partitions status={status} />}
+          {app.dialog.value === 'reset' && <ResetOffsets client={client} status={status} onReset={() => void watch.refresh()} />}
+          {app.dialog.value === 'delete' && <DeleteGroup client={client} groupId={groupId} />}
+        </>
+      )}
+    </section>
+  );
+}
+
+function deadLetterLink({ deadLetterTopic: topic }: GroupStatus) {
+  return topic ? <a href={hashOf({ view: 'topic', topic, tab: 'records' })}>{topic}</a> : '–';
+}
+
+function Failure({ groupId, code, why }: { readonly groupId: string; readonly code: string; readonly why: string }) {
+  return code === 'group-id-not-found' ? (
+    <Empty title={`Group ${groupId} does not exist`} isAlert>
+      <p>
+        It may have been deleted, or its offsets may have expired. Go to <a href="#/groups">all groups</a>.
+      </p>
+    </Empty>
+  ) : (
+    <Empty title="Failed to load the group" isAlert>
+      <p>{why}</p>
+      <p>Retrying automatically.</p>
+    </Empty>
+  );
+}
+
+function Members({ status: { members } }: { readonly status: GroupStatus }) {
+  return (
+    <>
+      <h2>Members</h2>
+      <div class="scroll">
+        <table aria-label="Members">
+          <thead>
+            <tr>
+              <Headings names={['Member', 'Client', 'Host', 'Partitions']} />
+            </tr>
+          </thead>
+          <tbody>
+            {members.slice(0, rowsMax).map((member) => (
+              <tr key={member.memberId}>
+                <th scope="row">
+                  <code>{member.memberId}</code>
+                  {member.instanceId !== undefined && <span class="tag">static: {member.instanceId}</span>}
+                </th>
+                <td>{member.clientId || '–'}</td>
+                <td>{member.clientHost.replace(/^\//, '')}</td>
+                <td>{assignmentText(member) || '–'}</td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      </div>
+      {members.length > rowsMax && <p class="muted">{`Showing ${rowsMax} of ${count(members.length)} members.`}</p>}
+    </>
+  );
+}
+
+function Partitions({ status }: { readonly status: GroupStatus }) {
+  const { partitions, type } = status;
+  const ownersOf = ownersIn(status);
+  const isCut = partitions.length > rowsMax;
+  const shown = isCut ? [...partitions].sort((a, b) => (b.lag ?? 0) - (a.lag ?? 0)).slice(0, rowsMax) : partitions;
+  return (
+    <>
+      <h2>Partitions</h2>
+      <div class="scroll">
+        <table aria-label="Partitions">
+          <thead>
+            <tr>
+              <Headings names={['Topic']} />
+              <Headings
+                names={['Partition', type === 'share' ? 'Start offset' : 'Committed', 'High watermark', 'Lag']}
+                isNumber
+              />
+              {type === 'share' && <Headings names={['Postponed', 'Archiving']} isNumber />}
+              <Headings names={['Member']} />
+            </tr>
+          </thead>
+          <tbody>
+            {shown.map(({ topic, partition, offset, highWatermark, lag, postponed, archiving }) => {
+              const owners = ownersOf(topic, partition);
+              return (
+                <tr key={`${topic} ${partition}`}>
+                  <th scope="row">
+                    <a href={hashOf({ view: 'topic', topic, tab: 'partitions' })}>{topic}</a>
+                  </th>
+                  <td class="number">{partition}</td>
+                  <td class="number">{count(offset ?? Number.NaN)}</td>
+                  <td class="number">{count(highWatermark ?? Number.NaN)}</td>
+                  <td class="number">{count(lag ?? Number.NaN)}</td>
+                  {type === 'share' && <td class="number">{count(postponed ?? Number.NaN)}</td>}
+                  {type === 'share' && <td class="number">{count(archiving ?? Number.NaN)}</td>}
+                  <td>{owners.length > 1 ? `${count(owners.length)} members` : <code>{owners[0]?.memberId ?? '–'}</code>}</td>
+                </tr>
+              );
+            })}
+          </tbody>
+        </table>
+      </div>
+      {isCut && <p class="muted">{`Showing the ${rowsMax} of ${count(partitions.length)} partitions that lag most.`}</p>}
+    </>
+  );
+}

@@ -1,0 +1,112 @@
+import { useSignal } from '@preact/signals';
+import { useEffect, useMemo, useRef } from 'preact/hooks';
+import { totalLagOf } from '@millrace/protocol/admin/group-lag';
+import type { GroupStatus, GroupSummary } from '@millrace/client';
+import { count } from '../format/numbers.js';
+import { GroupsMonitor } from '../live/groups-monitor.js';
+import { loading } from '../live/loaded.js';
+import { Empty, Loading } from '../parts/empty.js';
+import { GroupState } from '../parts/group-state.js';
+import { Headings } from '../parts/headings.js';
+import { hashOf } from '../route.js';
+import { useActions, useConsole } from './context.js';
+
+const shownMax = 100;
+
+export function GroupsView() {
+  const client = useConsole().link.client.value;
+  const watch = useMemo(() => client && new GroupsMonitor(client.admin), [client]);
+  const filter = useSignal('');
+  const field = useRef<HTMLInputElement>(null);
+  const matching = (groups: readonly GroupSummary[]) =>
+    groups.filter(({ groupId }) => groupId.toLowerCase().includes(filter.value.trim().toLowerCase()));
+  useEffect(() => watch?.start((groups) => matching(groups).slice(0, shownMax)), [watch]);
+  useActions({ find: () => field.current?.focus() });
+  const loaded = watch?.groups.value ?? loading;
+  return (
+    <section aria-labelledby="groups-title">
+      <div class="bar">
+        <h1 id="groups-title">Groups</h1>
+        <input
+          ref={field}
+          type="search"
+          aria-label="Filter groups"
+          placeholder="Filter by ID"
+          value={filter.value}
+          onInput={(event) => (filter.value = event.currentTarget.value)}
+        />
+      </div>
+      {loaded.is === 'loading' && <Loading what="groups" />}
+      {loaded.is === 'failed' && (
+        <Empty title="Failed to load the groups" isAlert>
+          <p>{loaded.why}</p>
+          <p>Retrying automatically.</p>
+        </Empty>
+      )}
+      {loaded.is === 'ready' && loaded.value.length === 0 && (
+        <Empty title="No groups yet">
+          <p>A group is created when its first member joins.</p>
+          <pre>millrace consume my-topic --group my-group</pre>
+        </Empty>
+      )}
+      {loaded.is === 'ready' && loaded.value.length > 0 && watch && (
+        <GroupList groups={matching(loaded.value)} statuses={watch.statuses.value} filter={filter.value} />
+      )}
+    </section>
+  );
+}
+
+interface ListProps {
+  readonly groups: readonly GroupSummary[];
+  readonly statuses: ReadonlyMap<string, GroupStatus>;
+  readonly filter: string;
+}
+
+function GroupList({ groups, statuses, filter }: ListProps) {
+  if (groups.length === 0) return <Empty title={`No group ID contains “${filter}”`} />;
+  return (
+    <>
+      <div class="scroll">
+        <table aria-label="Groups">
+          <thead>
+            <tr>
+              <Headings names={['Group', 'Type', 'State']} />
+              <Headings names={['Members', 'Lag']} isNumber />
+              <Headings names={['Topics']} />
+            </tr>
+          </thead>
+          <tbody>
+            {groups.slice(0, shownMax).map((group) => (
+              <GroupRow key={group.groupId} group={group} status={statuses.get(group.groupId)} />
+            ))}
+          </tbody>
+        </table>
+      </div>
+      {groups.length > shownMax && (
+        <p class="muted">{`Showing the first ${shownMax} of ${count(groups.length)}. Use the filter to find the others.`}</p>
+      )}
+    </>
+  );
+}
+
+function GroupRow({ group, status }: { readonly group: GroupSummary; readonly status: GroupStatus | undefined }) {
+  const { groupId, type, state } = group;
+  const topics = [...new Set(status?.partitions.map(({ topic }) => topic))];
+  return (
+    <tr>
+      <th scope="row">
+        <a href={hashOf({ view: 'group', groupId })}>{groupId}</a>
+      </th>
+      <td>{type}</td>
+      <td>
+        <GroupState state={state} />
+      </td>
+      <td class="number">{count(status?.members.length ?? Number.NaN)}</td>
+      <td class="number">{count(totalLagOf(status?.partitions ?? []) ?? Number.NaN)}</td>
+      <td>
+        {topics.slice(0, 3).join(', ')}
+        {topics.length > 3 && <span class="muted">{` and ${count(topics.length - 3)} more`}</span>}
+      </td>
+    </tr>
+  );
+}

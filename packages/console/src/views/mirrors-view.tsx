@@ -1,0 +1,110 @@
+import { useSignal } from '@preact/signals';
+import { useEffect } from 'preact/hooks';
+import { type MirrorState, type MirrorStatus, type MirrorSummary, problemText } from '@millrace/protocol/admin/mirror';
+import { count } from '../format/numbers.js';
+import { jsonOf, poll } from '../live/http.js';
+import { type Loaded, loadFailure, loading, ready } from '../live/loaded.js';
+import { startPolling } from '../live/polling.js';
+import { Empty, Loading } from '../parts/empty.js';
+import { Fact } from '../parts/fact.js';
+import { Headings } from '../parts/headings.js';
+import { hashOf } from '../route.js';
+
+const path = '/api/v1/mirrors';
+const pollIntervalMs = 2_000;
+const problemsShownMax = 10;
+const stateStyles: Partial<Readonly<Record<MirrorState, string>>> = { running: 'connected', promoted: '' };
+const problemTitles = { stopped: 'Stopped.', retrying: 'Retrying.', warning: 'Warning.' };
+
+const countOrDash = (value: number | undefined) => (value === undefined ? '–' : count(value));
+
+async function loadMirrors(): Promise<readonly MirrorStatus[]> {
+  const { mirrors } = await jsonOf<{ mirrors: MirrorSummary[] }>(await poll(path));
+  return Promise.all(mirrors.map(async ({ name }) => jsonOf<MirrorStatus>(await poll(`${path}/${name}`))));
+}
+
+export function MirrorsView() {
+  const mirrors = useSignal<Loaded<readonly MirrorStatus[]>>(loading);
+  const refresh = async () => {
+    mirrors.value = await loadMirrors().then(ready, loadFailure);
+  };
+  useEffect(() => startPolling(pollIntervalMs, refresh), []);
+  const loaded = mirrors.value;
+  return (
+    <section aria-labelledby="mirrors-title">
+      <div class="bar">
+        <h1 id="mirrors-title">Mirrors</h1>
+      </div>
+      {loaded.is === 'loading' && <Loading what="mirrors" />}
+      {loaded.is === 'failed' && (
+        <Empty title="Failed to load the mirrors" isAlert>
+          <p>{loaded.why}</p>
+        </Empty>
+      )}
+      {loaded.is === 'ready' && loaded.value.length === 0 && (
+        <Empty title="No mirrors">
+          <p>A mirror copies topics into this cluster from Apache Kafka or another Millrace cluster.</p>
+          <code>millrace mirror create NAME --from HOST:PORT --topics REGEX</code>
+        </Empty>
+      )}
+      {loaded.is === 'ready' && loaded.value.map((mirror) => <Mirror key={mirror.name} mirror={mirror} />)}
+    </section>
+  );
+}
+
+function State({ state }: { readonly state: MirrorState }) {
+  return <span class={`state ${stateStyles[state] ?? 'warning'}`}>{state}</span>;
+}
+
+function Mirror({ mirror }: { readonly mirror: MirrorStatus }) {
+  const { name, state, mode, bootstrap, topics, lag, partitions, partitionsCount, problems } = mirror;
+  return (
+    <>
+      <h2>{name}</h2>
+      <dl class="facts">
+        <Fact name="State" value={<State state={state} />} />
+        <Fact name="Mode" value={mode} />
+        <Fact name="Source" value={bootstrap.join(', ')} />
+        <Fact name="Topics" value={topics} />
+        <Fact name="Partitions" value={count(partitionsCount)} />
+        <Fact name="Lag" value={countOrDash(lag)} />
+      </dl>
+      {problems.slice(0, problemsShownMax).map((problem) => (
+        <div key={problemText(problem)} class="banner" role="alert">
+          <strong>{problemTitles[problem.kind]}</strong> {problemText(problem)}
+        </div>
+      ))}
+      {problems.length > problemsShownMax && <p class="muted">millrace mirror status {name} lists more problems.</p>}
+      {partitions.length > 0 && <Partitions mirror={mirror} />}
+    </>
+  );
+}
+
+function Partitions({ mirror }: { readonly mirror: MirrorStatus }) {
+  return (
+    <div class="scroll">
+      <table aria-label={`Partitions of ${mirror.name}`}>
+        <thead>
+          <tr>
+            <Headings names={['Topic', 'State']} />
+            <Headings names={['Partition', 'Position', 'Source end', 'Lag']} isNumber />
+          </tr>
+        </thead>
+        <tbody>
+          {mirror.partitions.map(({ topic, partition, position, sourceEnd, lag, isStopped }) => (
+            <tr key={`${topic}-${partition}`}>
+              <th scope="row">
+                <a href={hashOf({ view: 'topic', topic, tab: 'partitions' })}>{topic}</a>
+              </th>
+              <td>{isStopped ? <span class="state bad">stopped</span> : <State state={mirror.state} />}</td>
+              <td class="number">{partition}</td>
+              <td class="number">{countOrDash(position)}</td>
+              <td class="number">{countOrDash(sourceEnd)}</td>
+              <td class="number">{countOrDash(lag)}</td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </div>
+  );
+}

@@ -1,0 +1,156 @@
+import type { PartitionDescription, PartitionUsage } from '@millrace/client';
+import { count, recordRate, size } from '../format/numbers.js';
+import type { TopicMonitor } from '../live/topic-monitor.js';
+import type { UsageRow } from '../metrics/usage.js';
+import { Chart } from '../parts/chart.js';
+import { Empty, Loading } from '../parts/empty.js';
+import { Fact } from '../parts/fact.js';
+import { Headings } from '../parts/headings.js';
+import { ReplicationCells, replicationHeadings } from '../parts/replication.js';
+import { useConsole } from './context.js';
+
+const lines = [{ label: 'Records', colour: '--accent' }] as const;
+const shownMax = 1_000;
+
+export function PartitionsTab({ watch }: { readonly watch: TopicMonitor }) {
+  const { theme, cluster } = useConsole();
+  const details = watch.details.value;
+  const usage = watch.usage.value;
+  if (details.is === 'failed') {
+    return (
+      <Empty title="Failed to load the topic" isAlert>
+        <p>{details.why}</p>
+        <p>Retrying automatically.</p>
+      </Empty>
+    );
+  }
+  if (details.is === 'loading' || usage === undefined) return <Loading what="partitions" />;
+  const { partitions, replicationFactor, minInSyncReplicas, durability, topicId, health } = details.value;
+  const showsReplication = cluster.nodesCount.value > 1 || health !== 'healthy';
+  const rows = new Map(usage.partitions.map((row) => [row.partition, row]));
+  const followers = new Map(details.value.usage.map((row) => [row.partition, row.followers]));
+  const compactions = new Map(details.value.usage.map((row) => [row.partition, row.compaction]));
+  const isCompacted = details.value.usage.some((row) => row.compaction !== undefined);
+  const tierings = new Map(details.value.usage.flatMap((row) => (row.tiering ? [[row.partition, row.tiering] as const] : [])));
+  const sizeName = tierings.size > 0 ? 'Local size' : 'Size';
+  return (
+    <>
+      <dl class="facts">
+        <Fact name={isCompacted ? 'Offsets' : 'Records'} value={count(usage.records)} />
+        <Fact name={sizeName} value={size(usage.size)} />
+        {tierings.size > 0 && <TieringFacts states={[...tierings.values()]} />}
+        <Fact name="Durability" value={durability} />
+        <Fact name="Replication factor" value={replicationFactor} />
+        {replicationFactor > 1 && <Fact name="Minimum ISR" value={Math.min(minInSyncReplicas, replicationFactor)} />}
+        <Fact name="Topic ID" value={topicId} />
+      </dl>
+      <Chart title="Appended" lines={lines} history={watch.growth.value} format={recordRate} theme={theme.renderVersion.value} />
+      <div class="scroll">
+        <table aria-label="Partitions">
+          <thead>
+            <tr>
+              <Headings names={['Partition']} isNumber />
+              {showsReplication && <Headings names={[...replicationHeadings, 'Follower lag']} />}
+              <Headings
+                names={[
+                  'Log start',
+                  'High watermark',
+                  'Last stable',
+                  isCompacted ? 'Offsets' : 'Records',
+                  'Records/s',
+                  sizeName,
+                  'Segments',
+                  'Leader epoch',
+                ]}
+                isNumber
+              />
+              {isCompacted && <Headings names={['Compacted to', 'Uncompacted']} isNumber />}
+              {tierings.size > 0 && <Headings names={['Local start', 'Remote size', 'Upload lag']} isNumber />}
+            </tr>
+          </thead>
+          <tbody>
+            {partitions.slice(0, shownMax).map((status) => (
+              <tr key={status.partition}>
+                <th scope="row" class="number">
+                  {status.partition}
+                </th>
+                {showsReplication && (
+                  <>
+                    <ReplicationCells status={status} />
+                    <td>{lagText(status, followers.get(status.partition))}</td>
+                  </>
+                )}
+                <UsageCells row={rows.get(status.partition)} />
+                <td class="number">{count(status.leaderEpoch)}</td>
+                {isCompacted && <CompactionCells state={compactions.get(status.partition)} />}
+                {tierings.size > 0 && <TieringCells state={tierings.get(status.partition)} />}
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      </div>
+      {partitions.length > shownMax && (
+        <p>
+          Showing the first {count(shownMax)} of {count(partitions.length)} partitions.
+        </p>
+      )}
+    </>
+  );
+}
+
+/** Names the followers that are behind the leader, or that have not reported to it. */
+function lagText({ leaderId, replicas }: PartitionDescription, followers: PartitionUsage['followers'] | undefined): string {
+  if (followers === undefined || replicas.length === 1) return '–';
+  const behind = replicas.flatMap((nodeId) => {
+    const lag = followers.find((follower) => follower.nodeId === nodeId)?.lag;
+    return nodeId === leaderId || lag === 0 ? [] : `node ${nodeId}: ${lag === undefined ? 'unknown' : count(lag)}`;
+  });
+  return behind.join('; ') || '0';
+}
+
+/** `row` is undefined while the partition has no leader that responds. */
+function UsageCells({ row }: { readonly row: UsageRow | undefined }) {
+  const unknown = Number.NaN;
+  return (
+    <>
+      <td class="number">{count(row?.logStartOffset ?? unknown)}</td>
+      <td class="number">{count(row?.highWatermark ?? unknown)}</td>
+      <td class="number">{count(row?.lastStableOffset ?? unknown)}</td>
+      <td class="number">{count(row?.records ?? unknown)}</td>
+      <td class="number">{recordRate(row?.recordRate)}</td>
+      <td class="number">{size(row?.size ?? unknown)}</td>
+      <td class="number">{count(row?.segments ?? unknown)}</td>
+    </>
+  );
+}
+
+function TieringFacts({ states }: { readonly states: readonly NonNullable<PartitionUsage['tiering']>[] }) {
+  return (
+    <>
+      <Fact name="Remote size" value={size(states.reduce((sum, state) => sum + state.remoteSize, 0))} />
+      <Fact name="Upload lag" value={size(states.reduce((sum, state) => sum + state.uploadLagSize, 0))} />
+    </>
+  );
+}
+
+function TieringCells({ state }: { readonly state: PartitionUsage['tiering'] }) {
+  return (
+    <>
+      <td class="number">{count(state?.localStartOffset ?? Number.NaN)}</td>
+      <td class="number">{size(state?.remoteSize ?? Number.NaN)}</td>
+      <td class="number">{size(state?.uploadLagSize ?? Number.NaN)}</td>
+    </>
+  );
+}
+
+function CompactionCells({ state }: { readonly state: PartitionUsage['compaction'] }) {
+  return (
+    <>
+      <td class="number">{count(state?.cleanedOffset ?? Number.NaN)}</td>
+      <td class="number">
+        {size(state?.dirtySize ?? Number.NaN)}
+        {state?.isUncleanable && ' (compaction failed)'}
+      </td>
+    </>
+  );
+}

@@ -1,0 +1,154 @@
+import { useSignal } from '@preact/signals';
+import { useEffect } from 'preact/hooks';
+import { indentJson } from '@millrace/common/indent-json';
+import { formatNames } from '@millrace/client/internal/registry/display';
+import type { Inspected } from '@millrace/client/internal/registry/inspector';
+import { hex, json, text, utf8 } from '../format/bytes.js';
+import { size } from '../format/numbers.js';
+import { dateTime, utc } from '../format/times.js';
+import type { RecordDecoder } from '../live/schemas.js';
+import { Json } from '../parts/json.js';
+import type { RecordRow, TruncatedBytes } from '../tail/row.js';
+import { useConsole } from './context.js';
+
+interface RecordDetailProps {
+  readonly row: RecordRow;
+  readonly decoder: RecordDecoder;
+  readonly onClose: () => void;
+}
+
+export function RecordDetail({ row, decoder, onClose }: RecordDetailProps) {
+  useEffect(() => {
+    const onKey = (event: KeyboardEvent) => {
+      if (event.key === 'Escape' && document.querySelector('dialog[open]') === null) onClose();
+    };
+    document.addEventListener('keydown', onKey);
+    return () => document.removeEventListener('keydown', onKey);
+  }, [onClose]);
+  return (
+    <aside class="detail" aria-label="Record">
+      <header>
+        <h2>Record</h2>
+        <button type="button" class="quiet" aria-label="Close the record" title="Esc" onClick={onClose}>
+          ✕
+        </button>
+      </header>
+      <dl class="facts">
+        <Fact name="Partition" value={String(row.partition)} />
+        <Fact name="Offset" value={String(row.offset)} />
+        <Fact name="Timestamp" value={dateTime(row.timestamp)} />
+        <Fact name="UTC" value={utc(row.timestamp)} />
+      </dl>
+      <Bytes name="Key" kept={row.key} decoded={decoder.shown(row, 'key')} />
+      <Bytes name="Value" kept={row.value} decoded={decoder.shown(row, 'value')} />
+      <h3>Headers</h3>
+      {row.headersCount > row.headers.length && (
+        <p class="muted">
+          Showing the first {row.headers.length} of {row.headersCount.toLocaleString('en-US')} headers.
+        </p>
+      )}
+      {row.headers.length === 0 ? (
+        <p class="none">none</p>
+      ) : (
+        <table aria-label="Headers">
+          <tbody>
+            {row.headers.map(({ name, value }, index) => (
+              // Header names may repeat, and the order never changes, so the index is the key.
+              <tr key={index}>
+                <th scope="row">{name}</th>
+                <td>
+                  <code>{value.bytes === null ? '' : (utf8(value.bytes) ?? hex(value.bytes, 4))}</code>
+                </td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      )}
+    </aside>
+  );
+}
+
+function Fact({ name, value }: { readonly name: string; readonly value: string }) {
+  return (
+    <div>
+      <dt>{name}</dt>
+      <dd>{value}</dd>
+    </div>
+  );
+}
+
+type DisplayFormat = 'text' | 'json' | 'hex';
+const formats: readonly (readonly [DisplayFormat, string])[] = [
+  ['text', 'Text'],
+  ['json', 'JSON'],
+  ['hex', 'Hex'],
+];
+
+/** Picks the default display format for the bytes. */
+function detectFormat(bytes: Uint8Array): DisplayFormat {
+  if (utf8(bytes) === undefined) return 'hex';
+  return json(bytes) === undefined ? 'text' : 'json';
+}
+
+/** A larger decoded value is cut, as large bytes are. */
+const decodedLengthMax = 512 * 1024;
+
+function jsonOf(bytes: Uint8Array, decoded: Inspected | undefined): string | undefined {
+  if (decoded === undefined) return json(bytes);
+  return decoded.json.length > decodedLengthMax ? `${decoded.json.slice(0, decodedLengthMax)}…` : indentJson(decoded.json);
+}
+
+interface BytesProps {
+  readonly name: string;
+  readonly kept: TruncatedBytes;
+  readonly decoded: Inspected | undefined;
+}
+
+function Bytes({ name, kept, decoded }: BytesProps) {
+  const app = useConsole();
+  const selectedFormat = useSignal<DisplayFormat | undefined>(undefined);
+  const { bytes } = kept;
+  if (bytes === null) {
+    return (
+      <section aria-label={name}>
+        <h3>{name}</h3>
+        <p class="none">none</p>
+      </section>
+    );
+  }
+  const format = selectedFormat.value ?? (decoded ? 'json' : detectFormat(bytes));
+  const indented = format === 'json' ? jsonOf(bytes, decoded) : undefined;
+  const shown = format === 'hex' ? hex(bytes) : format === 'json' ? (indented ?? 'Not valid JSON.') : text(bytes);
+  const copy = () =>
+    navigator.clipboard.writeText(shown).then(
+      () => app.notify(`${name} copied.`),
+      () => app.notify('The browser did not allow copying.'),
+    );
+  return (
+    <section aria-label={name}>
+      <div class="bytes-head">
+        <h3>{name}</h3>
+        <small>{size(kept.size)}</small>
+        <span class="grow" />
+        <fieldset class="choice">
+          <legend class="hidden">{name} as</legend>
+          {formats.map(([each, label]) => (
+            <button key={each} type="button" aria-pressed={each === format} onClick={() => (selectedFormat.value = each)}>
+              {label}
+            </button>
+          ))}
+        </fieldset>
+        <button type="button" class="quiet" aria-label={`Copy ${name.toLowerCase()}`} onClick={() => void copy()}>
+          Copy
+        </button>
+      </div>
+      {decoded && <p class="muted">{`${formatNames[decoded.type]}, schema ID ${decoded.id}`}</p>}
+      {kept.size > bytes.length && (
+        <p class="muted">
+          Showing the first {size(bytes.length)} of {size(kept.size)}.
+        </p>
+      )}
+      <pre class="bytes">{indented === undefined ? shown || ' ' : <Json source={indented} />}</pre>
+    </section>
+  );
+}

@@ -1,0 +1,88 @@
+import { useSignal } from '@preact/signals';
+import { useEffect, useMemo, useRef } from 'preact/hooks';
+import type { Client } from '@millrace/client';
+import { Tail } from '../live/tail.js';
+import type { TopicMonitor } from '../live/topic-monitor.js';
+import type { SelectedRecord } from '../tail/selected-record.js';
+import { useActions } from './context.js';
+import { JumpForm } from './jump-form.js';
+import { RecordDetail } from './record-detail.js';
+import { RecordList } from './record-list.js';
+import { TailState } from './tail-state.js';
+
+export function RecordsTab({ client, watch }: { readonly client: Client; readonly watch: TopicMonitor }) {
+  const tail = useMemo(() => new Tail(client, watch.name), [client, watch]);
+  const filter = useSignal('');
+  const selected = useSignal<SelectedRecord | undefined>(undefined);
+  const isFollowing = useSignal(true);
+  const field = useRef<HTMLInputElement>(null);
+  const jump = (from: Parameters<Tail['jump']>[0], partition: number | undefined) => {
+    isFollowing.value = from === 'end';
+    selected.value = undefined;
+    tail.jump(from, partition);
+  };
+  useEffect(() => {
+    // Keep the filter text when the client is replaced because the cluster changed.
+    tail.setFilter(filter.peek());
+    tail.jump('end', undefined);
+    return () => tail.close();
+  }, [tail, filter]);
+  const toggle = () => (tail.reading.value.isPaused || tail.reading.value.phase.name === 'held' ? tail.resume() : tail.pause());
+  useActions({
+    find: () => field.current?.focus(),
+    pause: toggle,
+    end: () => jump('end', tail.partition.value),
+    beginning: () => jump('beginning', tail.partition.value),
+  });
+  const details = watch.details.value;
+  const partitions = details.is === 'ready' ? details.value.partitions.length : undefined;
+  return (
+    <div class={selected.value === undefined ? 'records' : 'records with-detail'}>
+      <div class="bar" role="toolbar" aria-label="Records">
+        <PauseButton tail={tail} toggle={toggle} />
+        <input
+          ref={field}
+          type="search"
+          aria-label="Filter records"
+          title={
+            'All terms must match. Examples: "two words", -exclude, key:word, value:word, header:name=value. The node evaluates key=exact and key=prefix*.'
+          }
+          placeholder="Filter: words, -exclude, key=prefix*"
+          value={filter.value}
+          onInput={(event) => {
+            filter.value = event.currentTarget.value;
+            tail.setFilter(filter.value);
+          }}
+          onChange={() => {
+            // The rows on screen were selected by the previous filter, so reread from the same position.
+            if (tail.from.value !== 'end') jump(tail.from.value, tail.partition.value);
+          }}
+        />
+        <JumpForm tail={tail} partitions={partitions} jump={jump} />
+      </div>
+      <TailState tail={tail} watch={watch} filter={filter.value} isFollowing={isFollowing} />
+      {tail.decoder.problem.value && (
+        <div class="banner" role="alert">
+          Some {tail.decoder.problem.value}
+        </div>
+      )}
+      <div class="panes">
+        <RecordList tail={tail} filter={filter.value} selected={selected} isFollowing={isFollowing} />
+        {selected.value !== undefined && (
+          <RecordDetail decoder={tail.decoder} row={selected.value.row} onClose={() => (selected.value = undefined)} />
+        )}
+      </div>
+    </div>
+  );
+}
+
+function PauseButton({ tail, toggle }: { readonly tail: Tail; readonly toggle: () => void }) {
+  const { phase, isPaused } = tail.reading.value;
+  const isFinished = phase.name === 'ended' || phase.name === 'failed';
+  const isHeld = phase.name === 'held';
+  return (
+    <button type="button" class={isHeld ? 'main' : ''} disabled={isFinished} title="Space" onClick={toggle}>
+      {isHeld ? 'Next page' : isPaused ? 'Resume' : 'Pause'}
+    </button>
+  );
+}

@@ -1,0 +1,124 @@
+import { useSignal } from '@preact/signals';
+import type { Client, GroupReset, GroupStatus, OffsetChange } from '@millrace/client';
+import { count } from '../format/numbers.js';
+import { parseResetTarget, type ResetKind } from '../forms/reset-target.js';
+import { Field } from '../parts/field.js';
+import { Headings } from '../parts/headings.js';
+import { ActionDialog } from './action-dialog.js';
+import { useConsole } from './context.js';
+
+const kinds: Readonly<Record<ResetKind, { readonly name: string; readonly field?: string; readonly hint?: string }>> = {
+  earliest: { name: 'Earliest' },
+  latest: { name: 'Latest' },
+  offset: { name: 'An offset', field: 'Offset', hint: 'An offset outside a log becomes the nearer end of that log.' },
+  time: { name: 'A time', field: 'Time', hint: 'Such as 14:30, 2026-01-31 14:30:05 or 15m (ago), in local time.' },
+  shift: { name: 'A shift', field: 'Records', hint: 'Negative to go back, positive to skip records.' },
+};
+const rowsMax = 200;
+
+interface ResetProps {
+  readonly client: Client;
+  readonly status: GroupStatus;
+  onReset(): void;
+}
+
+/** Resets a group's offsets in two steps: a dry run shows the changes, and any edit of the form discards it. */
+export function ResetOffsets({ client, status: { groupId, partitions }, onReset }: ResetProps) {
+  const app = useConsole();
+  const form = useSignal({ kind: 'earliest' as ResetKind, text: '', topic: '' });
+  const preview = useSignal<{ readonly reset: GroupReset; readonly changes: readonly OffsetChange[] } | undefined>(undefined);
+  const problem = useSignal<string | undefined>(undefined);
+  const { kind, text, topic } = form.value;
+  const { field, hint = '' } = kinds[kind];
+
+  const edit = (change: Partial<typeof form.value>) => {
+    form.value = { ...form.value, ...change };
+    preview.value = undefined;
+    problem.value = undefined;
+  };
+
+  const showPreview = async () => {
+    const submitted = form.value;
+    const target = parseResetTarget(kind, text, Date.now());
+    if (!target.isValid) {
+      problem.value = target.why;
+      return;
+    }
+    const reset = { to: target.to, topics: topic === '' ? undefined : [{ topic }] };
+    const changes = await client.admin.resetGroupOffsets(groupId, { ...reset, dryRun: true });
+    if (form.value === submitted) preview.value = { reset, changes };
+  };
+
+  const execute = async (reset: GroupReset) => {
+    const { length } = await client.admin.resetGroupOffsets(groupId, reset);
+    app.close();
+    app.notify(`${count(length)} ${length === 1 ? 'offset' : 'offsets'} of ${groupId} ${length === 1 ? 'was' : 'were'} reset.`);
+    onReset();
+  };
+
+  return (
+    <ActionDialog
+      title={`Reset the offsets of ${groupId}`}
+      action={preview.value ? 'Reset' : 'Preview'}
+      isDangerous={preview.value !== undefined}
+      onSubmit={() => (preview.value === undefined ? showPreview() : execute(preview.value.reset))}
+    >
+      <div class="pair">
+        <Field label="Topic">
+          <select value={topic} onChange={(event) => edit({ topic: event.currentTarget.value })}>
+            <option value="">All topics</option>
+            {[...new Set(partitions.map((each) => each.topic))].map((name) => (
+              <option key={name}>{name}</option>
+            ))}
+          </select>
+        </Field>
+        <Field label="Reset to">
+          <select value={kind} onChange={(event) => edit({ kind: event.currentTarget.value as ResetKind, text: '' })}>
+            {Object.entries(kinds).map(([value, { name }]) => (
+              <option key={value} value={value}>
+                {name}
+              </option>
+            ))}
+          </select>
+        </Field>
+      </div>
+      {field !== undefined && (
+        <Field label={field} hint={hint} problem={problem.value}>
+          <input type="text" autocomplete="off" value={text} onInput={(event) => edit({ text: event.currentTarget.value })} />
+        </Field>
+      )}
+      {preview.value && <Changes changes={preview.value.changes} />}
+    </ActionDialog>
+  );
+}
+
+function Changes({ changes }: { readonly changes: readonly OffsetChange[] }) {
+  return (
+    <>
+      <div class="scroll short">
+        <table aria-label="Changes">
+          <thead>
+            <tr>
+              <Headings names={['Partition']} />
+              <Headings names={['Before', 'After', 'Change']} isNumber />
+            </tr>
+          </thead>
+          <tbody>
+            {changes.slice(0, rowsMax).map(({ topic, partition, before = Number.NaN, after }) => (
+              <tr key={`${topic} ${partition}`}>
+                <th scope="row">{`${topic}-${partition}`}</th>
+                <td class="number">{count(before)}</td>
+                <td class="number">{count(after)}</td>
+                <td class="number">{`${after > before ? '+' : ''}${count(after - before)}`}</td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      </div>
+      <p class="muted">
+        {changes.length > rowsMax && `Showing ${rowsMax} of ${count(changes.length)} partitions. `}
+        Nothing has been changed yet. Going back repeats records, and going forward skips them.
+      </p>
+    </>
+  );
+}

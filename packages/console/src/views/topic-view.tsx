@@ -1,0 +1,73 @@
+import { useEffect, useMemo } from 'preact/hooks';
+import { isInternalTopic } from '@millrace/protocol/internal-topics';
+import { TopicMonitor } from '../live/topic-monitor.js';
+import { Empty, Loading } from '../parts/empty.js';
+import { hashOf, type Tab, tabs } from '../route.js';
+import { useConsole } from './context.js';
+import { DeleteTopic } from './delete-topic.js';
+import { PartitionsTab } from './partitions-tab.js';
+import { ProduceRecord } from './produce-record.js';
+import { RecordsTab } from './records-tab.js';
+import { SettingsTab } from './settings-tab.js';
+
+const tabTexts: Readonly<Record<Tab, string>> = { records: 'Records', partitions: 'Partitions', settings: 'Settings' };
+
+export function TopicView({ topic, tab }: { readonly topic: string; readonly tab: Tab }) {
+  const app = useConsole();
+  const client = app.link.client.value;
+  const watch = useMemo(() => (client === undefined ? undefined : new TopicMonitor(client.admin, topic)), [client, topic]);
+  useEffect(() => watch?.start(), [watch]);
+  const details = watch?.details.value;
+  const isMissing = details?.is === 'failed' && details.code === 'unknown-topic';
+  return (
+    <section class={`topic ${tab}`} aria-labelledby="topic-title">
+      <div class="bar">
+        <h1 id="topic-title">{topic}</h1>
+        {!isMissing && (
+          <nav class="tabs" aria-label="Topic">
+            {tabs.map((each) => (
+              <a key={each} href={hashOf({ view: 'topic', topic, tab: each })} aria-current={each === tab ? 'page' : undefined}>
+                {tabTexts[each]}
+              </a>
+            ))}
+          </nav>
+        )}
+        <span class="grow" />
+        {!isMissing && !isInternalTopic(topic) && (
+          <>
+            <button type="button" onClick={() => app.open('delete')}>
+              Delete topic
+            </button>
+            <button type="button" class="main" onClick={() => app.open('produce')}>
+              Produce record
+            </button>
+          </>
+        )}
+      </div>
+      {client === undefined || watch === undefined || details === undefined ? (
+        <Loading what="topic" />
+      ) : isMissing ? (
+        <TopicNotFound topic={topic} />
+      ) : (
+        <>
+          {tab === 'records' && <RecordsTab key={topic} client={client} watch={watch} />}
+          {tab === 'partitions' && <PartitionsTab watch={watch} />}
+          {tab === 'settings' && <SettingsTab client={client} watch={watch} />}
+          {app.dialog.value === 'produce' && <ProduceRecord client={client} topic={topic} watch={watch} />}
+          {app.dialog.value === 'delete' && <DeleteTopic client={client} topic={topic} />}
+        </>
+      )}
+    </section>
+  );
+}
+
+function TopicNotFound({ topic }: { readonly topic: string }) {
+  return (
+    <Empty title={`Topic ${topic} does not exist`} isAlert>
+      <p>It may have been deleted.</p>
+      <p>
+        Go to <a href="#/topics">all topics</a>, where you can create it.
+      </p>
+    </Empty>
+  );
+}

@@ -1,0 +1,208 @@
+import { useSignal } from '@preact/signals';
+import { useEffect, useMemo, useRef } from 'preact/hooks';
+import { isInternalTopic } from '@millrace/protocol/internal-topics';
+import type { TopicDescription } from '@millrace/client';
+import { count, recordRate, size, sizeRate } from '../format/numbers.js';
+import { TopicsMonitor } from '../live/topics-monitor.js';
+import type { Usage } from '../metrics/usage.js';
+import { Empty, Loading } from '../parts/empty.js';
+import { Headings } from '../parts/headings.js';
+import { HealthState } from '../parts/replication.js';
+import { hashOf } from '../route.js';
+import { useActions, useConsole } from './context.js';
+
+const pageSize = 50;
+
+export function TopicsView() {
+  const app = useConsole();
+  const client = app.link.client.value;
+  const watch = useMemo(() => (client === undefined ? undefined : new TopicsMonitor(client.admin)), [client]);
+  useEffect(() => watch?.start(), [watch]);
+  const filter = useSignal('');
+  const page = useSignal(0);
+  const field = useRef<HTMLInputElement>(null);
+  useActions({ find: () => field.current?.focus() });
+  return (
+    <section aria-labelledby="topics-title">
+      <div class="bar">
+        <h1 id="topics-title">Topics</h1>
+        <input
+          ref={field}
+          type="search"
+          aria-label="Filter topics"
+          placeholder="Filter by name"
+          value={filter.value}
+          onInput={(event) => {
+            filter.value = event.currentTarget.value;
+            page.value = 0;
+          }}
+        />
+        <span class="grow" />
+        <button type="button" class="main" onClick={() => app.open('create')}>
+          Create topic
+        </button>
+      </div>
+      {watch === undefined ? (
+        <Loading what="topics" />
+      ) : (
+        <Content watch={watch} filter={filter.value} page={page.value} onPageChange={(to) => (page.value = to)} />
+      )}
+    </section>
+  );
+}
+
+interface ContentProps {
+  readonly watch: TopicsMonitor;
+  readonly filter: string;
+  readonly page: number;
+  readonly onPageChange: (page: number) => void;
+}
+
+function Content({ watch, filter, page: requestedPage, onPageChange }: ContentProps) {
+  const app = useConsole();
+  const topics = watch.topics.value;
+  const all = topics.is === 'ready' ? topics.value : [];
+  const found = all.filter(({ name }) => name.toLowerCase().includes(filter.trim().toLowerCase()));
+  const last = Math.max(0, Math.ceil(found.length / pageSize) - 1);
+  // Topics may have been deleted since the user opened this page.
+  const page = Math.min(requestedPage, last);
+  const shown = found.slice(page * pageSize, (page + 1) * pageSize);
+  const names = shown.map(({ name }) => name).join('/');
+  // Depend on the joined names, because the array is new on every render.
+  useEffect(() => watch.setVisible(shown.map(({ name }) => name)), [watch, names]);
+  if (topics.is === 'loading') return <Loading what="topics" />;
+  if (topics.is === 'failed') {
+    return (
+      <Empty title="Failed to load topics" isAlert>
+        <p>{topics.why}</p>
+        <p>Retrying automatically.</p>
+      </Empty>
+    );
+  }
+  if (all.length === 0) {
+    return (
+      <Empty title="No topics yet">
+        <p>Create one, or produce to any name: a topic is created automatically with its first record.</p>
+        <p>
+          <button type="button" class="main" onClick={() => app.open('create')}>
+            Create topic
+          </button>
+        </p>
+        <pre>echo hello | millrace produce my-topic</pre>
+      </Empty>
+    );
+  }
+  if (found.length === 0) return <Empty title={`No topic name contains “${filter}”`} />;
+  return (
+    <>
+      <Table topics={shown} usages={watch.usages.value} />
+      <Pages count={found.length} page={page} last={last} onPageChange={onPageChange} />
+    </>
+  );
+}
+
+function Table({
+  topics,
+  usages,
+}: {
+  readonly topics: readonly TopicDescription[];
+  readonly usages: ReadonlyMap<string, Usage>;
+}) {
+  const isCluster = useConsole().cluster.nodesCount.value > 1;
+  return (
+    <div class="scroll">
+      <table aria-label="Topics">
+        <thead>
+          <tr>
+            <th scope="col">Name</th>
+            <th scope="col" class="number">
+              Partitions
+            </th>
+            <th scope="col" class="number">
+              Records
+            </th>
+            <th scope="col" class="number">
+              Records/s
+            </th>
+            <th scope="col" class="number">
+              Size
+            </th>
+            <th scope="col" class="number">
+              Growth
+            </th>
+            <th scope="col">Durability</th>
+            {isCluster && (
+              <>
+                <Headings names={['Replicas']} isNumber />
+                <Headings names={['Health']} />
+              </>
+            )}
+          </tr>
+        </thead>
+        <tbody>
+          {topics.map((topic) => (
+            <TopicRow key={topic.topicId} topic={topic} usage={usages.get(topic.name)} isCluster={isCluster} />
+          ))}
+        </tbody>
+      </table>
+    </div>
+  );
+}
+
+interface TopicRowProps {
+  readonly topic: TopicDescription;
+  readonly usage: Usage | undefined;
+  readonly isCluster: boolean;
+}
+
+function TopicRow({ topic, usage, isCluster }: TopicRowProps) {
+  return (
+    <tr>
+      <th scope="row">
+        <a href={hashOf({ view: 'topic', topic: topic.name, tab: 'records' })}>{topic.name}</a>
+        {isInternalTopic(topic.name) && <span class="tag">internal</span>}
+      </th>
+      <td class="number">{count(topic.partitions.length)}</td>
+      <td class="number">{count(usage?.records ?? Number.NaN)}</td>
+      <td class="number">{recordRate(usage?.recordRate)}</td>
+      <td class="number">{size(usage?.size ?? Number.NaN)}</td>
+      <td class="number">{sizeRate(usage?.sizeRate)}</td>
+      <td>{topic.durability}</td>
+      {isCluster && (
+        <>
+          <td class="number">{topic.replicationFactor}</td>
+          <td>
+            <HealthState health={topic.health} />
+          </td>
+        </>
+      )}
+    </tr>
+  );
+}
+
+function Pages({
+  count: all,
+  page,
+  last,
+  onPageChange,
+}: {
+  readonly count: number;
+  readonly page: number;
+  readonly last: number;
+  readonly onPageChange: (page: number) => void;
+}) {
+  if (last === 0) return null;
+  return (
+    <nav class="pages" aria-label="Pages">
+      <button type="button" disabled={page === 0} onClick={() => onPageChange(page - 1)}>
+        Previous
+      </button>
+      <span>
+        {count(page * pageSize + 1)}–{count(Math.min(all, (page + 1) * pageSize))} of {count(all)}
+      </span>
+      <button type="button" disabled={page === last} onClick={() => onPageChange(page + 1)}>
+        Next
+      </button>
+    </nav>
+  );
+}

@@ -1,0 +1,140 @@
+import { useSignal } from '@preact/signals';
+import { useEffect, useMemo } from 'preact/hooks';
+import { heldBackBy, type TransactionPartition, type TransactionStatus } from '@millrace/protocol/admin/transaction-status';
+import { count } from '../format/numbers.js';
+import { duration } from '../format/times.js';
+import { loading } from '../live/loaded.js';
+import { TransactionsMonitor } from '../live/transactions-monitor.js';
+import { Empty, Loading } from '../parts/empty.js';
+import { Headings } from '../parts/headings.js';
+import { hashOf } from '../route.js';
+import { AbortTransaction, nameOf } from './abort-transaction.js';
+import { useConsole } from './context.js';
+
+const shownMax = 200;
+const partitionsShownMax = 5;
+
+const stateStyles: Partial<Readonly<Record<TransactionStatus['state'], string>>> = { Hanging: 'bad', Unknown: 'warning' };
+
+export function TransactionsView() {
+  const app = useConsole();
+  const client = app.link.client.value;
+  const watch = useMemo(() => client && new TransactionsMonitor(client.admin), [client]);
+  useEffect(() => watch?.start(), [watch]);
+  const chosen = useSignal<TransactionStatus | undefined>(undefined);
+  const loaded = watch?.transactions.value ?? loading;
+  const onAbort = (transaction: TransactionStatus) => {
+    chosen.value = transaction;
+    app.open('abort');
+  };
+  return (
+    <section aria-labelledby="transactions-title">
+      <div class="bar">
+        <h1 id="transactions-title">Transactions</h1>
+      </div>
+      {loaded.is === 'loading' && <Loading what="transactions" />}
+      {loaded.is === 'failed' && (
+        <Empty title="Failed to load the transactions" isAlert>
+          <p>{loaded.why}</p>
+          <p>Retrying automatically.</p>
+        </Empty>
+      )}
+      {loaded.is === 'ready' && <TransactionList transactions={loaded.value} onAbort={onAbort} />}
+      {app.dialog.value === 'abort' && client && chosen.value && <AbortTransaction client={client} transaction={chosen.value} />}
+    </section>
+  );
+}
+
+interface ListProps {
+  readonly transactions: readonly TransactionStatus[];
+  onAbort(transaction: TransactionStatus): void;
+}
+
+function TransactionList({ transactions, onAbort }: ListProps) {
+  if (transactions.length === 0) {
+    return (
+      <Empty title="No open transactions">
+        <p>Readers of committed records can read every partition to its end.</p>
+      </Empty>
+    );
+  }
+  return (
+    <>
+      {transactions.some(({ state }) => state === 'Hanging') && (
+        <div class="banner" role="alert">
+          <strong>A transaction is hanging.</strong> No coordinator will end it, so it blocks readers until you abort it.
+        </div>
+      )}
+      <div class="scroll">
+        <table aria-label="Open transactions" class="multiline">
+          <thead>
+            <tr>
+              <Headings names={['Transactional ID', 'State']} />
+              <Headings names={['Age', 'Timeout', 'Producer ID', 'Held back']} isNumber />
+              <Headings names={['Partitions']} />
+              <th scope="col">
+                <span class="hidden">Actions</span>
+              </th>
+            </tr>
+          </thead>
+          <tbody>
+            {transactions.slice(0, shownMax).map((each) => (
+              <TransactionRow key={`${each.producerId} ${each.state}`} transaction={each} onAbort={() => onAbort(each)} />
+            ))}
+          </tbody>
+        </table>
+      </div>
+      <p class="muted">
+        {transactions.length > shownMax && `Showing the oldest ${count(shownMax)} of ${count(transactions.length)}. `}
+        Readers of committed records stop where a partition's oldest open transaction begins. Everything from there to the high
+        watermark is held back, including the records of other producers.
+      </p>
+    </>
+  );
+}
+
+function TransactionRow({ transaction, onAbort }: { readonly transaction: TransactionStatus; onAbort(): void }) {
+  const { transactionalId = '–', state, ageMs = 0, timeoutMs, producerId, partitions } = transaction;
+  return (
+    <tr>
+      <th scope="row">{transactionalId}</th>
+      <td>
+        <span class={`state ${stateStyles[state] ?? 'connected'}`}>{state}</span>
+      </td>
+      <td class="number">{duration(ageMs)}</td>
+      <td class="number">{timeoutMs === undefined ? '–' : duration(timeoutMs)}</td>
+      <td class="number">{producerId}</td>
+      <td class="number">{count(heldBackBy(transaction))}</td>
+      <td>
+        <Partitions partitions={partitions} />
+      </td>
+      <td class="number">
+        {(state === 'Ongoing' || state === 'Hanging') && (
+          <button type="button" aria-label={`Abort ${nameOf(transaction)}`} onClick={onAbort}>
+            Abort
+          </button>
+        )}
+      </td>
+    </tr>
+  );
+}
+
+/** Lists the partitions that are held back most. */
+function Partitions({ partitions }: { readonly partitions: readonly TransactionPartition[] }) {
+  const worst = [...partitions].sort((a, b) => b.heldBack - a.heldBack).slice(0, partitionsShownMax);
+  return (
+    <>
+      {worst.map(({ topic, partition, firstOffset, heldBack }) => (
+        <div key={`${topic}-${partition}`}>
+          <a href={hashOf({ view: 'topic', topic, tab: 'partitions' })}>
+            {topic}-{partition}
+          </a>
+          {firstOffset !== undefined && (
+            <span class="muted">{` held at offset ${count(firstOffset)}, with ${count(heldBack)} waiting`}</span>
+          )}
+        </div>
+      ))}
+      {partitions.length > worst.length && <div class="muted">and {count(partitions.length - worst.length)} more</div>}
+    </>
+  );
+}

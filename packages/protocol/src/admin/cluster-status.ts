@@ -1,0 +1,206 @@
+// The cluster's health as operators see it. REST, the WebSocket protocol, the CLI, the console and /metrics all use these rules.
+
+import type { ClockStatus } from '../../../../ts/model/clocks.js';
+import { type Departure, type NodeState, noNode, type PendingElection, type QuorumDescription } from '../../../../ts/model/cluster.js';
+import type { ClusterView, PartitionRoute, TopicRoute } from '../../../../ts/model/ports.js';
+import { durationText } from '@millrace/common/quantities';
+import { replicationFactorOf, requiredIsrCount } from './reassignment.js';
+
+/**
+ * From best to worst. An `under-replicated` partition has a replica that is not in sync. An `under-min-isr` partition has so few
+ * in-sync replicas that it rejects writes with acks=all. An `offline` partition has no leader that can serve it.
+ */
+const partitionHealths = ['healthy', 'under-replicated', 'under-min-isr', 'offline'] as const;
+export type PartitionHealth = (typeof partitionHealths)[number];
+
+export interface PartitionStatus {
+  readonly partition: number;
+  /** 0 if the partition has no leader. */
+  readonly leaderId: number;
+  readonly leaderEpoch: number;
+  /** Node ids, with the preferred leader first. */
+  readonly replicas: readonly number[];
+  readonly inSyncReplicas: readonly number[];
+  /** Replicas that are not in sync, but are known to hold every committed record. */
+  readonly eligibleLeaderReplicas: readonly number[];
+  readonly health: PartitionHealth;
+}
+
+export interface NodeStatus {
+  readonly nodeId: number;
+  readonly state: NodeState;
+  /** Absent unless the node is being drained or removed. */
+  readonly departure?: Departure;
+  readonly rack: string | undefined;
+  readonly version: string;
+  readonly shards: number;
+  /** The advertised addresses, as host:port. */
+  readonly gateway: string;
+  readonly kafka: readonly string[];
+  readonly peer: string | undefined;
+  /** Partitions that the node leads. */
+  readonly leaders: number;
+  /** Partitions of which the node has a replica, including those that it leads. */
+  readonly replicas: number;
+}
+
+export interface QuorumMemberStatus {
+  readonly nodeId: number;
+  /** A member that does not vote is a learner. */
+  readonly isVoter: boolean;
+  /** Committed metadata entries that the node has not stored. */
+  readonly lag: number;
+  /** Time since the controller last heard from the node. Undefined if it never has. */
+  readonly silentMs: number | undefined;
+}
+
+export interface QuorumStatus {
+  /** Raft's term. It increases with each controller election. */
+  readonly epoch: number;
+  readonly commitIndex: number;
+  readonly members: readonly QuorumMemberStatus[];
+}
+
+export interface PartitionCounts {
+  readonly partitions: number;
+  /** As in Kafka, this includes the partitions below their minimum, but not the offline ones. */
+  readonly underReplicated: number;
+  readonly underMinIsr: number;
+  readonly offline: number;
+  /** Partitions that a preferred leader election would move. */
+  readonly notOnPreferredLeader: number;
+}
+
+/** The cluster as one node knows it. Without a controller, this is the last state that the node learned. */
+export interface ClusterStatus {
+  readonly clusterId: string;
+  /** 0 during an election, and while the node cannot reach a majority of the voters. */
+  readonly controllerId: number;
+  /** All registered nodes, including those that are down. */
+  readonly nodes: readonly NodeStatus[];
+  /** Undefined if there is no controller, or if it did not respond in time. */
+  readonly quorum: QuorumStatus | undefined;
+  readonly counts: PartitionCounts & { readonly topics: number };
+  /** At most 100 of the partitions that are not healthy, worst first. Only REST gives the `reason` why one is offline. */
+  readonly unhealthy: readonly (PartitionStatus & { readonly topic: string; readonly reason?: string | undefined })[];
+  /** Only REST reports the clocks. */
+  readonly clocks?: ClockStatus | undefined;
+}
+
+export const unhealthyMax = 100;
+
+function healthOf({ minInSyncReplicas }: TopicRoute, route: PartitionRoute): PartitionHealth {
+  const { leader, replicas, isr, offlineReason } = route;
+  if (leader === noNode || (offlineReason !== undefined && replicas.length === 1)) return 'offline';
+  if (isr.length < requiredIsrCount(route, minInSyncReplicas)) return 'under-min-isr';
+  return isr.length < replicationFactorOf(route) ? 'under-replicated' : 'healthy';
+}
+
+export function worstHealth(partitions: readonly { readonly health: PartitionHealth }[]): PartitionHealth {
+  return partitionHealths.findLast((worst) => partitions.some(({ health }) => health === worst)) ?? 'healthy';
+}
+
+export function partitionStatus(topic: TopicRoute, route: PartitionRoute): PartitionStatus {
+  const { partition, leader, leaderEpoch, replicas, isr, elr } = route;
+  const health = healthOf(topic, route);
+  return { partition, leaderId: leader, leaderEpoch, replicas, inSyncReplicas: isr, eligibleLeaderReplicas: elr, health };
+}
+
+/** Counts the partitions for which `isIncluded` is true. */
+export function countPartitions(view: ClusterView, isIncluded: (route: PartitionRoute) => boolean = () => true): PartitionCounts {
+  const counts = { partitions: 0, underReplicated: 0, underMinIsr: 0, offline: 0, notOnPreferredLeader: 0 };
+  for (const topic of view.topics()) {
+    for (const route of topic.partitions.filter(isIncluded)) {
+      const health = healthOf(topic, route);
+      const [preferred = noNode] = route.replicas;
+      counts.partitions++;
+      if (health === 'offline') counts.offline++;
+      else if (route.leader !== preferred && route.isr.includes(preferred)) counts.notOnPreferredLeader++;
+      if (health === 'under-min-isr') counts.underMinIsr++;
+      if (health === 'under-min-isr' || health === 'under-replicated') counts.underReplicated++;
+    }
+  }
+  return counts;
+}
+
+/** Whether the node is cut off from the cluster, so that its clients are better served by another node. */
+export function isIsolated({ nodeId, nodes, controllerId }: ClusterView): boolean {
+  return controllerId === noNode || nodes.some((node) => node.nodeId === nodeId && node.state === 'fenced');
+}
+
+export function clusterStatus(view: ClusterView, quorum: QuorumDescription | undefined): ClusterStatus {
+  const topics = [...view.topics()].sort((a, b) => (a.name < b.name ? -1 : 1));
+  return {
+    clusterId: view.clusterId,
+    controllerId: view.controllerId,
+    nodes: nodeStatuses(view),
+    quorum: quorum && quorumStatus(quorum),
+    counts: { topics: topics.length, ...countPartitions(view) },
+    unhealthy: worstPartitions(topics).map((status) =>
+      status.leaderId === noNode && quorum?.elections ? { ...status, reason: whyLeaderless(status, quorum.elections) } : status,
+    ),
+  };
+}
+
+function whyLeaderless({ topic, partition }: ClusterStatus['unhealthy'][number], elections: readonly PendingElection[]): string {
+  const election = elections.find((each) => each.topic === topic && each.partition === partition);
+  if (election === undefined) return 'no running node has reported a copy of it';
+  const { absent, remainingMs } = election;
+  const awaited = absent.length === 0 ? 'its other replicas' : `node ${absent.join(' and ')}`;
+  if (remainingMs !== undefined)
+    return `its running replicas have crashed; waits ${durationText(remainingMs)} more for ${awaited}`;
+  return `its running replicas lack records; waits for ${absent.length === 0 ? '' : `${awaited} or `}an unclean election`;
+}
+
+function nodeStatuses(view: ClusterView): readonly NodeStatus[] {
+  const loads = new Map(view.nodes.map(({ nodeId }) => [nodeId, { leaders: 0, replicas: 0 }]));
+  for (const { partitions } of view.topics()) {
+    for (const { leader, replicas } of partitions) {
+      for (const nodeId of replicas) {
+        const load = loads.get(nodeId);
+        if (load === undefined) continue;
+        load.replicas++;
+        if (nodeId === leader) load.leaders++;
+      }
+    }
+  }
+  return view.nodes.map(({ nodeId, state, departure, rack, version, shardsCount, gateway, kafka, peer }) => {
+    const { leaders = 0, replicas = 0 } = loads.get(nodeId) ?? {};
+    return {
+      nodeId,
+      state,
+      ...(departure && { departure }),
+      rack,
+      version,
+      shards: shardsCount,
+      gateway,
+      kafka,
+      peer,
+      leaders,
+      replicas,
+    };
+  });
+}
+
+function quorumStatus({ quorumEpoch, commitIndex, members }: QuorumDescription): QuorumStatus {
+  return {
+    epoch: quorumEpoch,
+    commitIndex,
+    members: members.map(({ nodeId, isVoter, logEnd, silentMs }) => {
+      return { nodeId, isVoter, lag: Math.max(0, commitIndex - logEnd), silentMs: silentMs && Math.round(silentMs) };
+    }),
+  };
+}
+
+function worstPartitions(topics: readonly TopicRoute[]): ClusterStatus['unhealthy'] {
+  const found: ClusterStatus['unhealthy'][number][] = [];
+  for (const health of partitionHealths.slice(1).reverse()) {
+    for (const topic of topics) {
+      for (const route of topic.partitions) {
+        if (found.length === unhealthyMax) return found;
+        if (healthOf(topic, route) === health) found.push({ topic: topic.name, ...partitionStatus(topic, route) });
+      }
+    }
+  }
+  return found;
+}

@@ -1,0 +1,96 @@
+// Partition reassignment (KIP-455), as every subsystem sees it.
+
+import type { Failure } from '../errors.js';
+
+/**
+ * A change of a partition's replicas that is in progress. Until it ends, the partition has the replicas of both lists: those
+ * of `target` first, then the rest.
+ */
+export interface Reassignment {
+  /** The replicas before the change. Cancelling restores them. */
+  readonly original: readonly number[];
+  readonly target: readonly number[];
+  /** The most bytes per second that a node sends, or receives, for new replicas that are catching up. Absent if unlimited. */
+  readonly throttle?: number;
+}
+
+interface Replicated {
+  readonly replicas: readonly number[];
+  readonly reassignment?: Reassignment | undefined;
+}
+
+export interface PartitionTarget {
+  readonly topic: string;
+  readonly partition: number;
+  /** The new replicas, with the preferred leader first. If absent, the reassignment in progress is cancelled. */
+  readonly replicas?: readonly number[] | undefined;
+}
+
+export interface ReassignmentRequest {
+  readonly partitions: readonly PartitionTarget[];
+  /** See `Reassignment.throttle`. Repeating a request with another value changes the throttle. */
+  readonly throttle?: number | undefined;
+  /** Whether a target may have another number of replicas than the partition has now. True by default. */
+  readonly allowsReplicationFactorChange?: boolean | undefined;
+}
+
+export interface ReassignmentResult {
+  readonly topic: string;
+  readonly partition: number;
+  /** Absent if the reassignment was started or cancelled. */
+  readonly failure?: Failure;
+}
+
+/** The replicas that the partition will have once its reassignment, if any, has completed. */
+export function targetReplicas({ replicas, reassignment }: Replicated): readonly number[] {
+  return reassignment?.target ?? replicas;
+}
+
+export function addingReplicas({ replicas, reassignment }: Replicated): readonly number[] {
+  return reassignment === undefined ? [] : replicas.filter((nodeId) => !reassignment.original.includes(nodeId));
+}
+
+export function removingReplicas({ replicas, reassignment }: Replicated): readonly number[] {
+  return reassignment === undefined ? [] : replicas.filter((nodeId) => !reassignment.target.includes(nodeId));
+}
+
+/** The number of replicas, without those that are being added. */
+export function replicationFactorOf({ replicas, reassignment }: Replicated): number {
+  return (reassignment?.original ?? replicas).length;
+}
+
+/**
+ * `min.insync.replicas` capped by the replication factor. Replicas that are being added do not raise it, or a partition with
+ * one replica would reject writes until its second had caught up.
+ */
+export function requiredIsrCount(partition: Replicated, minInSyncReplicas: number): number {
+  return Math.min(minInSyncReplicas, replicationFactorOf(partition));
+}
+
+export interface ReplicationFactorChange {
+  readonly topic: string;
+  readonly replicationFactor: number;
+  /** See `Reassignment.throttle`. */
+  readonly throttle?: number | undefined;
+}
+
+/** A reassignment in progress, as operators see it. */
+export interface ReassignmentProgress extends Reassignment {
+  readonly topic: string;
+  readonly partition: number;
+  readonly adding: readonly number[];
+  readonly removing: readonly number[];
+  /** The replicas of `target` that are not in sync. The reassignment is waiting for them. */
+  readonly catchingUp: readonly number[];
+  /** The leader's size, once for each new replica. It grows while producers write. */
+  readonly totalBytes: number;
+  readonly copiedBytes: number;
+}
+
+export interface ReassignmentList {
+  /** The totals also cover the reassignments that are not listed. */
+  readonly count: number;
+  readonly totalBytes: number;
+  readonly copiedBytes: number;
+  readonly reassignments: readonly ReassignmentProgress[];
+}

@@ -1,0 +1,45 @@
+import { readFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { errors } from '../errors.js';
+import { configSources, durabilities, durabilityNameOf, errorNameOf, nodeStates, partitionHealths, retries } from './enums.js';
+import { millrace } from './generated/messages.js';
+
+const { v1 } = millrace;
+
+/** Converts a protobuf enum's names to the ones used in the code. For example, `RETRY_NEVER` becomes `never`. */
+function entriesOf(values: Readonly<Record<string, number>>, prefix: string): Readonly<Record<string, number>> {
+  const entries = Object.entries(values).map(([name, value]) => [
+    name.slice(prefix.length).toLowerCase().replaceAll('_', '-'),
+    value,
+  ]);
+  return Object.fromEntries(entries);
+}
+
+test('the error table and error.proto define the same codes', () => {
+  const { none, ...entries } = entriesOf(v1.ErrorCode, 'ERROR_CODE_');
+  expect(none).toBe(0);
+  expect(Object.fromEntries(Object.entries(errors).map(([name, { code }]) => [name, code]))).toEqual(entries);
+});
+
+test('error codes are unique and map back to their names', () => {
+  const codes = Object.values(errors).map(({ code }) => code);
+  expect(new Set(codes).size).toBe(codes.length);
+  expect([errorNameOf(errors['disk-full'].code), errorNameOf(0), errorNameOf(999)]).toEqual(['disk-full', undefined, undefined]);
+});
+
+test('the name tables match the protobuf enums exactly', () => {
+  expect(retries).toEqual(entriesOf(v1.Retry, 'RETRY_'));
+  expect(configSources).toEqual(entriesOf(v1.ConfigSource, 'CONFIG_SOURCE_'));
+  expect(partitionHealths).toEqual(entriesOf(v1.PartitionHealth, 'PARTITION_HEALTH_'));
+  expect(nodeStates).toEqual(entriesOf(v1.NodeState, 'NODE_STATE_'));
+  const { unspecified, ...rest } = entriesOf(v1.Durability, 'DURABILITY_');
+  expect(durabilities).toEqual({ none: unspecified, ...rest });
+  expect([durabilityNameOf(2), durabilityNameOf(7)]).toEqual(['fsync', undefined]);
+});
+
+test('every retry hint in the error table has a protocol value', () => {
+  for (const { retry } of Object.values(errors)) expect(Object.keys(retries)).toContain(retry);
+  expect(readFileSync(new URL('../../../../proto/millrace/v1/error.proto', import.meta.url), 'utf8')).toContain(
+    'ERROR_CODE_NONE = 0',
+  );
+});

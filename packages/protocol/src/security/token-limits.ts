@@ -1,0 +1,111 @@
+// The subject and the scope of a token. The SDK's options, the REST body and an identity provider's claim all have this form.
+// An unknown field is an error everywhere, because a misspelled limit would otherwise widen the token.
+
+import { failed, ok, type Result } from '@millrace/common/result';
+import { aclOperations, patternTypes, resourceTypes, wildcard } from './acl.js';
+import { type Principal, type ScopeEntry, scopeEntriesMax } from './principal.js';
+
+/** A topic's name allows all of its records. An object allows those with one of `keys`, or a key that starts with one of `keyPrefixes`. */
+export type TopicLimit = string | ({ readonly topic: string } & Pick<ScopeEntry, 'keys' | 'keyPrefixes'>);
+
+export type TokenLimits = Pick<Principal, 'subject' | 'scope'>;
+
+export const tokenLimitFields = ['subject', 'readTopics', 'writeTopics', 'scope'] as const;
+
+type Fields = Readonly<Record<string, unknown>>;
+
+const subjectLengthMax = 255;
+
+/** Reads `tokenLimitFields`. A list that is present but undefined permits nothing, so that a bug in a backend cannot widen a token. */
+export function parseTokenLimits(fields: Fields): Result<TokenLimits, string> {
+  const { subject, readTopics = [], writeTopics = [], scope = [] } = fields;
+  const problem = 'subject' in fields ? subjectProblem(subject) : undefined;
+  if (problem !== undefined) return failed(problem);
+  if (!('readTopics' in fields || 'writeTopics' in fields || 'scope' in fields))
+    return subject === undefined ? ok({}) : failed('a token with a subject also needs readTopics, writeTopics or scope');
+  const [reads, writes] = [entriesFor('read', readTopics), entriesFor('write', writeTopics)];
+  if (!reads.ok) return reads;
+  if (!writes.ok) return writes;
+  const entries = parseScope(Array.isArray(scope) ? [...reads.value, ...writes.value, ...scope] : scope);
+  return entries.ok ? ok({ subject: subject as string | undefined, scope: entries.value }) : entries;
+}
+
+export function subjectProblem(subject: unknown): string | undefined {
+  const isValid = isText(subject) && subject !== '' && subject.length <= subjectLengthMax && !/\p{Cc}/u.test(subject);
+  return isValid ? undefined : `subject must be a string of 1 to ${subjectLengthMax} characters, without control characters`;
+}
+
+function entriesFor(operation: 'read' | 'write', limits: unknown): Result<readonly Fields[], string> {
+  // A backend may pass on a name that a page has chosen, and `*` would match every topic.
+  const isName = (name: unknown) => typeof name === 'string' && name !== wildcard;
+  // An object must limit the keys, because JSON leaves out a list that is undefined.
+  const isLimit = (each: unknown) =>
+    isObject(each) ? isName(each['topic']) && keyFields.some((name) => name in each) : isName(each);
+  for (const each of Array.isArray(limits) ? limits : []) {
+    const problem = unknownFieldProblem(each, ['topic', ...keyFields]);
+    if (problem !== undefined) return failed(`an entry of ${operation}Topics has the ${problem}`);
+  }
+  if (!Array.isArray(limits) || !limits.every(isLimit))
+    return failed(
+      `${operation}Topics must be an array of topic names other than *, or of objects with a topic and its keys or keyPrefixes`,
+    );
+  return ok(
+    limits.map((each: TopicLimit) => {
+      const { topic, ...keys } = typeof each === 'string' ? { topic: each } : each;
+      return { resourceType: 'topic', patternType: 'literal', resourceName: topic, operation, ...keys };
+    }),
+  );
+}
+
+const entryFields = ['resourceType', 'patternType', 'resourceName', 'operation'];
+const keyFields = ['keys', 'keyPrefixes'];
+
+/** Validates and copies a scope that came as JSON. In the copy, an entry has both lists of keys or neither. */
+export function parseScope(value: unknown): Result<readonly ScopeEntry[], string> {
+  if (!Array.isArray(value) || value.length > scopeEntriesMax)
+    return failed(`a scope must be an array of at most ${scopeEntriesMax} entries, including readTopics and writeTopics`);
+  const entries: ScopeEntry[] = [];
+  for (const each of value) {
+    const entry = parseEntry(each);
+    if (!entry.ok) return entry;
+    entries.push(entry.value);
+  }
+  return ok(entries);
+}
+
+function parseEntry(value: unknown): Result<ScopeEntry, string> {
+  const problem = unknownFieldProblem(value, [...entryFields, ...keyFields]);
+  if (problem !== undefined) return failed(`an entry of the scope has the ${problem}`);
+  const given = (isObject(value) ? value : {}) as object as ScopeEntry;
+  const { resourceType, patternType, resourceName, operation, keys = [], keyPrefixes = [] } = given;
+  const hasName = typeof resourceName === 'string' && resourceName !== '';
+  if (
+    !(hasName && resourceTypes.includes(resourceType) && patternTypes.includes(patternType) && aclOperations.includes(operation))
+  )
+    return failed(`each entry of a scope must have a valid ${entryFields.join(', ')}`);
+  const entry = { resourceType, patternType, resourceName, operation };
+  if (!keyFields.some((name) => name in given)) return ok(entry);
+  if (resourceType !== 'topic' || (operation !== 'read' && operation !== 'write'))
+    return failed('keys and keyPrefixes can limit only reading or writing a topic');
+  if (![keys, keyPrefixes].every((list) => Array.isArray(list) && [...list].every(isText)))
+    return failed('keys and keyPrefixes must be arrays of strings without unpaired surrogates');
+  if (keyPrefixes.includes('')) return failed("a key prefix must not be empty; to allow all keys, give only the topic's name");
+  return ok({ ...entry, keys: [...keys], keyPrefixes: [...keyPrefixes] });
+}
+
+/** UTF-8 turns every unpaired surrogate into the same character, so two different strings could name the same key. */
+function isText(value: unknown): value is string {
+  return typeof value === 'string' && !/\p{Cs}/u.test(value);
+}
+
+export function isObject(value: unknown): value is Fields {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+/** Describes the first field of an object that is not in `known`. Returns `undefined` if there is none, or the value is no object. */
+export function unknownFieldProblem(value: unknown, known: readonly string[]): string | undefined {
+  const name = isObject(value) ? Object.keys(value).find((each) => !known.includes(each)) : undefined;
+  return name === undefined
+    ? undefined
+    : `unknown field ${JSON.stringify(name.slice(0, 50))}; the fields are ${known.join(', ')}`;
+}

@@ -1,0 +1,198 @@
+import type { ConsumerHeader } from '@millrace/client';
+import type { GlobalTableSpec, InputRecord, Store, StoreEntry, StoreKey, StoreSpec, TaskHost } from '../contract.js';
+import { ProcessingError } from '../errors.js';
+import { copyOf, KeyCodec, sizeBound } from '../serde.js';
+import { deadLetterOf } from './dead-letter.js';
+import { type ErrorPolicies, entryHeaderSize, type GlobalDefinition, type StoreDefinition } from './definitions.js';
+import { payloadSizeMax, recordProblem, sizeProblem, unwritable } from './limits.js';
+import { PendingOffsets } from './pending-offsets.js';
+import { Timers } from './timers.js';
+
+/** What all tasks of a compiled sub-topology share. */
+export interface Compiled {
+  readonly applicationId: string;
+  readonly policies: ErrorPolicies;
+  readonly stores: ReadonlyMap<StoreDefinition, StoreSpec>;
+  readonly globals: ReadonlyMap<GlobalDefinition, GlobalTableSpec>;
+  /** The upstream of each operator, by operator name. */
+  readonly upstreams: ReadonlyMap<string, Upstream>;
+  /** For each `mapAsync` operator, the source topics whose records must not overtake its calls. */
+  readonly waitingTopics: ReadonlyMap<string, readonly string[]>;
+}
+
+/** The repartition topics and `mapAsync` operators that feed an operator. Each can reorder records, so each has a watermark. */
+export interface Upstream {
+  readonly repartitionTopics: readonly string[];
+  /** The names of `mapAsync` operators. The watermark of one is its `pendingTime`. */
+  readonly asyncOperators: readonly string[];
+}
+
+/** The stream time of a windowed operator that must wait for watermarks. `WindowClock` implements it. */
+export interface HeldClock {
+  /** Sets the watermark of `source`, which names a repartition topic or a `mapAsync` operator. */
+  setWatermark(source: string, time: number): void;
+  awaitedTime(topic: string): number;
+}
+
+export interface OpenStore {
+  readonly store: Store;
+  readonly keys: KeyCodec;
+  /** Returns a deep copy of a value. */
+  readonly copy: (value: unknown) => unknown;
+  /**
+   * Throws if the entry cannot be serialized or is too large for the changelog. `put` makes this check before it stores
+   * anything.
+   */
+  readonly check: (key: StoreKey, entry: StoreEntry) => void;
+}
+
+/** The asynchronous calls of one operator. */
+export interface AsyncCalls {
+  readonly name: string;
+  /** The lowest timestamp among the calls whose results have not been forwarded, or Infinity. */
+  readonly pendingTime: number;
+  readonly isFull: boolean;
+  readonly isIdle: boolean;
+  /** Whether a call with this key is waiting or running, or has a result that has not been forwarded. */
+  hasCall(key: unknown): boolean;
+  forwardFinished(): void;
+  close(): void;
+}
+
+const noHeaders: readonly ConsumerHeader[] = [];
+
+/** What the operators of one task share: the current record, the stores, and the error policy. */
+export class TaskContext {
+  readonly host: TaskHost;
+  readonly applicationId: string;
+  /** The input record that caused the current work, if any. */
+  input: InputRecord | undefined;
+  headers = noHeaders;
+  /** The stream time that processors see, or -1. */
+  streamTime = -1;
+  readonly streamTimers = new Timers();
+  readonly wallClockTimers = new Timers();
+  readonly pending = new PendingOffsets();
+  /** Operators are created downstream first and add themselves at the front, so these lists are in topological order. */
+  readonly asyncCalls: AsyncCalls[] = [];
+  readonly clocks: HeldClock[] = [];
+  readonly beforeCommit: (() => void)[] = [];
+  /** Resumes `drain`, which waits for the next asynchronous call to finish. */
+  onWake: (() => void) | undefined;
+  readonly #compiled: Compiled;
+  readonly #stores = new Map<StoreDefinition, OpenStore>();
+  /** The error that ends the task. It is remembered, so that neither the policy nor user code can swallow it. */
+  #fatal: { readonly error: unknown } | undefined;
+
+  constructor(compiled: Compiled, host: TaskHost) {
+    this.host = host;
+    this.applicationId = compiled.applicationId;
+    this.#compiled = compiled;
+  }
+
+  setRecord(input: InputRecord | undefined, headers = input?.headers ?? noHeaders): void {
+    this.input = input;
+    this.headers = headers;
+  }
+
+  upstreamOf(operator: string): Upstream {
+    return this.#compiled.upstreams.get(operator) as Upstream;
+  }
+
+  setWatermark(source: string, time: number): void {
+    for (const clock of this.clocks) clock.setWatermark(source, time);
+  }
+
+  open(definition: StoreDefinition): OpenStore {
+    const opened = this.#stores.get(definition) ?? this.#openStore(definition);
+    this.#stores.set(definition, opened);
+    return opened;
+  }
+
+  openGlobal(definition: GlobalDefinition): (key: unknown) => unknown {
+    const spec = this.#compiled.globals.get(definition) as GlobalTableSpec;
+    const store = this.host.globalStore(spec);
+    const guarded = { get: (key: Uint8Array) => this.#vital(() => store.get(key)) };
+    return (key) => spec.get(guarded, key);
+  }
+
+  /** Writes a record. If the broker would reject it, this throws instead, and the error policy handles that error. */
+  emit(topic: string, key: Uint8Array | null, value: Uint8Array | null, timestamp: number, partition?: number): void {
+    const { host, headers } = this;
+    const problem = recordProblem({ key, value, timestamp, headers }, host.limits?.(topic), host.now());
+    if (problem !== undefined) throw unwritable(topic, key, problem);
+    this.#vital(() => host.emit(topic, key, value, timestamp, headers, partition));
+  }
+
+  wake(): void {
+    this.onWake?.();
+    this.host.wake();
+  }
+
+  /** Applies the error policy to the current record. Throws if the task must stop. */
+  fail(operator: string, cause: unknown, stage: ProcessingError['stage'] = 'process'): void {
+    this.checkAlive();
+    const error = new ProcessingError(stage, operator, this.host.partition, this.input, cause);
+    const policy = this.#compiled.policies[stage];
+    this.#vital(() => {
+      if (policy === 'stop') throw error;
+      if (policy !== 'skip') this.#writeDeadLetter(policy.deadLetterTopic, error);
+      this.host.dropped(policy === 'skip' ? 'skipped' : 'dead-letter', operator, error);
+    });
+  }
+
+  checkAlive(): void {
+    if (this.#fatal !== undefined) throw this.#fatal.error;
+  }
+
+  #writeDeadLetter(topic: string, error: ProcessingError): void {
+    const { host } = this;
+    const [limits, now] = [host.limits?.(topic), host.now()];
+    const record = deadLetterOf(this.input, error, limits, now);
+    const problem = recordProblem(record, limits, now);
+    if (problem !== undefined) {
+      error.message += `; its dead letter cannot be written to ${topic} either, because ${problem}`;
+      throw error;
+    }
+    host.emit(topic, record.key, record.value, record.timestamp, record.headers);
+  }
+
+  #openStore(definition: StoreDefinition): OpenStore {
+    const spec = this.#compiled.stores.get(definition) as StoreSpec;
+    const topic = spec.changelogTopic;
+    const store = this.host.store(spec);
+    const limits = this.host.limits?.(topic);
+    const sizeMax = payloadSizeMax(limits);
+    // The cache serializes entries at the next commit, when a failure could not be traced to its input record. So check them now.
+    const check = (key: StoreKey, entry: StoreEntry) => {
+      if (key.length + entryHeaderSize + sizeBound(definition.value, entry.value) < sizeMax) return;
+      const problem = sizeProblem(key.length + spec.encode(entry).length, limits);
+      if (problem !== undefined) throw unwritable(topic, null, problem);
+    };
+    return {
+      store: {
+        get: (key) => this.#vital(() => store.get(key)),
+        range: (from, to, limit) => this.#vital(() => store.range(from, to, limit)),
+        put: (key, entry) => {
+          check(key, entry);
+          this.#vital(() => store.put(key, entry));
+        },
+        // A key above the size limit was never stored, and the changelog would reject its tombstone.
+        delete: (key) => key.length <= sizeMax && this.#vital(() => store.delete(key)),
+      },
+      keys: new KeyCodec(definition.key, topic),
+      copy: (value) => copyOf(value, definition.value, topic),
+      check,
+    };
+  }
+
+  /** Runs an action whose failure must end the task, whatever the error policy is. */
+  #vital<T>(action: () => T): T {
+    try {
+      return action();
+    } catch (error) {
+      this.#fatal ??= { error };
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,134 @@
+import { copyFileSync, existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { codecReplacements } from './client-schema.mjs';
+import { filesUnder, fingerprint, readStamp, writeStamp } from './fingerprint.mjs';
+import { dist, nodeModules, packageLock, root } from './paths.mjs';
+import { precompress } from './precompress.mjs';
+
+const output = join(dist, 'sdk', 'browser');
+const bundle = join(output, 'sdk.js');
+const stampFile = join(dist, '.bundle-stamp');
+
+function inputs() {
+  const folders = ['model', 'wire', 'sdk'].map((name) => join(root, 'ts', name));
+  const sources = folders.flatMap((folder) =>
+    filesUnder(folder, (path) => /\.(ts|js)$/.test(path) && !path.endsWith('.test.ts')),
+  );
+  return fingerprint(root, [...sources, packageLock]);
+}
+
+export function isBundleFresh() {
+  return readStamp(stampFile) === inputs() && existsSync(bundle);
+}
+
+const codecs = ['gzip', 'snappy', 'lz4', 'zstd'];
+
+/**
+ * Keeps each codec in a separate file with a fixed name, which the main bundle loads on demand.
+ * @type {import('esbuild').Plugin}
+ */
+const externalCodecs = {
+  name: 'codecs-apart',
+  setup(build) {
+    build.onResolve({ filter: /^\.\/(gzip|snappy|lz4|zstd)\.js$/ }, ({ kind, path }) =>
+      kind === 'dynamic-import' ? { path: path.replace('./', './sdk-'), external: true } : undefined,
+    );
+  },
+};
+
+/** @type {import('esbuild').Plugin} */
+const schemaCodec = {
+  name: 'schema-codec',
+  async setup(build) {
+    for (const { filter, contents } of await codecReplacements()) build.onLoad({ filter }, () => ({ contents }));
+  },
+};
+
+/**
+ * Removes Kafka's error codes and the default messages from the table of errors. The broker sends a message with each error.
+ * @type {import('esbuild').Plugin}
+ */
+const shortErrorTable = {
+  name: 'short-error-table',
+  setup(build) {
+    build.onLoad({ filter: /model\/errors\.ts$/ }, ({ path }) => ({
+      contents: readFileSync(path, 'utf8').replaceAll(/\bkafka: -?\d+,|\btext:\s+('[^'\n]*'|"[^"\n]*"),?/g, ''),
+      loader: 'ts',
+    }));
+  },
+};
+
+/** The schema formats, by the name of their bundle. Each is a path in packages/client/src/registry, as that folder imports it. */
+const formats = {
+  'sdk-avro': './formats/avro/avro.js',
+  'sdk-protobuf': './formats/protobuf/protobuf.js',
+  'sdk-jsonschema': './formats/json-schema.js',
+};
+
+/** @type {import('esbuild').Plugin} */
+const externalFormats = {
+  name: 'formats-apart',
+  setup(build) {
+    build.onResolve({ filter: /^\.\/formats\// }, ({ path }) => {
+      const [name] = Object.entries(formats).find(([, source]) => source === path) ?? [];
+      return name === undefined ? undefined : { path: `./${name}.js`, external: true };
+    });
+  },
+};
+
+/**
+ * Takes the error classes from sdk.js, so that `instanceof` also works for the errors of sdk-registry.js.
+ * @type {import('esbuild').Plugin}
+ */
+const sharedErrors = {
+  name: 'shared-errors',
+  setup(build) {
+    build.onResolve({ filter: /^\.\/sdk\.js$/ }, ({ path }) => ({ path, external: true }));
+    build.onLoad({ filter: /sdk\/core\/errors\.ts$/ }, ({ path }) => ({
+      contents: readFileSync(path, 'utf8').replaceAll(
+        /^export class (\w+).*?^}/gms,
+        "import { $1 } from './sdk.js'; export { $1 };",
+      ),
+      loader: 'ts',
+    }));
+  },
+};
+
+/** Builds the browser SDK: `sdk.js`, `sdk-registry.js`, one file per codec and schema format, and zstd's WebAssembly module. */
+export async function buildBundle() {
+  const stamp = inputs();
+  const esbuild = await import('esbuild');
+  const compression = join(root, 'ts', 'sdk', 'core', 'compression');
+  /** @type {import('esbuild').BuildOptions} */
+  const options = {
+    outdir: output,
+    bundle: true,
+    format: 'esm',
+    platform: 'browser',
+    target: 'es2022',
+    minify: true,
+    sourcemap: true,
+  };
+  await esbuild.build({
+    ...options,
+    entryPoints: { sdk: join(root, 'ts', 'sdk', 'browser', 'index.ts') },
+    plugins: [externalCodecs, schemaCodec, shortErrorTable],
+  });
+  await esbuild.build({
+    ...options,
+    entryPoints: Object.fromEntries(codecs.map((name) => [`sdk-${name}`, join(compression, `${name}.ts`)])),
+  });
+  const registry = join(root, 'ts', 'sdk', 'registry');
+  await esbuild.build({
+    ...options,
+    entryPoints: {
+      'sdk-registry': join(registry, 'browser.ts'),
+      ...Object.fromEntries(Object.entries(formats).map(([name, path]) => [name, join(registry, path.replace(/js$/, 'ts'))])),
+    },
+    plugins: [externalFormats, sharedErrors, schemaCodec, shortErrorTable],
+  });
+  // The codec fetches this from its own directory.
+  copyFileSync(join(nodeModules, '@bokuweb', 'zstd-wasm', 'dist', 'web', 'zstd.wasm'), join(output, 'zstd.wasm'));
+  await precompress(filesUnder(output, (path) => /\/(sdk(-\w+)?\.js|zstd\.wasm)$/.test(path)));
+  writeStamp(stampFile, stamp);
+}

@@ -1,0 +1,59 @@
+import { chooseMutants } from './mutants/choose.js';
+import { problemsOf } from './mutants/fit.js';
+import { MutantSandbox } from './mutants/sandbox.js';
+import { type Mutant, readTable } from './mutants/table.js';
+import { parseCampaignArguments } from './stages/campaign-arguments.js';
+
+// Mutation testing: `npm run mutants -- [--seed S] [--seconds N] [--target NAME]`. Applies one mutation at a time to a copy
+// of native/ and expects the named test to fail. `--check` only verifies that the mutant table matches the sources.
+
+async function main(args: readonly string[]): Promise<number> {
+  if (args.includes('--help')) return printHelp();
+  const table = readTable();
+  const problems = problemsOf(table);
+  if (problems.length > 0) return usageError(problems);
+  if (args.includes('--check')) {
+    console.log(`${table.length} mutants match the sources`);
+    return 0;
+  }
+  const options = parseCampaignArguments(args);
+  if (typeof options === 'string') return usageError([options]);
+  if (options.rest.length > 0) return usageError([`unknown argument "${options.rest[0]}"; see --help`]);
+  const mutants = chooseMutants(table, options);
+  if (mutants.length === 0) return usageError([`no mutant matches: ${options.targets.join(', ')}`]);
+  const isBounded = args.some((word) => /^--seconds(=|$)/.test(word));
+  return tryAll(mutants, isBounded ? options.seconds : Number.POSITIVE_INFINITY);
+}
+
+/** Runs at least one mutant and continues until the time is up. Without a time limit it runs all of them. */
+async function tryAll(mutants: readonly Mutant[], seconds: number): Promise<number> {
+  const startedMs = performance.now();
+  const sum = { killed: 0, survived: 0 };
+  const sandbox = MutantSandbox.open();
+  try {
+    for (const mutant of mutants) {
+      const verdict = await sandbox.judge(mutant);
+      sum[verdict.isKilled ? 'killed' : 'survived'] += 1;
+      console.log(`${verdict.isKilled ? 'killed  ' : 'SURVIVED'}  ${mutant.name}: ${verdict.reason}`);
+      if ((performance.now() - startedMs) / 1000 > seconds) break;
+    }
+  } finally {
+    sandbox.close();
+  }
+  console.log(`${sum.killed} killed, ${sum.survived} survived`);
+  return sum.survived === 0 ? 0 : 1;
+}
+
+/** The text belongs to the bootstrap, which is not compiled into dist/. */
+async function printHelp(): Promise<number> {
+  const { usageOf } = await import(new URL('bootstrap/usage.mjs', import.meta.url).href);
+  process.stdout.write(usageOf('mutants'));
+  return 0;
+}
+
+function usageError(messages: readonly string[]): number {
+  for (const message of messages) console.error(message);
+  return 2;
+}
+
+process.exitCode = await main(process.argv.slice(2));

@@ -1,0 +1,24 @@
+import type { CommittedOffset } from '../../model/groups/group-requests.js';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { GroupTopic } from './series-selector.js';
+
+/** A group's committed offsets for one topic. */
+export interface GroupCommits extends GroupTopic {
+  /** The topic that the offsets were committed for. Unknown for some offsets that an earlier release stored. */
+  readonly topicId: TopicId | undefined;
+  /** Flat pairs of partition and offset. */
+  readonly offsets: Float64Array;
+}
+
+/** Maximum number of group-topic pairs reported. Each becomes a metric series. */
+export const groupCommitsMax = 1000;
+
+/** A coordinator that took over just after a topic was deleted may still hold offsets of the old topic with that name. */
+export function currentOffsets(committed: ReadonlyMap<number, CommittedOffset>): Pick<GroupCommits, 'topicId' | 'offsets'> {
+  let newest: CommittedOffset | undefined;
+  for (const each of committed.values()) if (newest === undefined || each.committedAtMs > newest.committedAtMs) newest = each;
+  const topicId = newest?.topicId;
+  const pairs: number[] = [];
+  for (const [partition, each] of committed) if ((each.topicId ?? topicId) === topicId) pairs.push(partition, each.offset);
+  return { topicId, offsets: new Float64Array(pairs) };
+}

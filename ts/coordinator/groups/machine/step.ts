@@ -1,0 +1,186 @@
+import type { GroupCluster } from '../../../model/groups/group-cluster.js';
+import type { GroupRequest } from '../../../model/groups/group-requests.js';
+import { failed } from '@millrace/common/result';
+import { heartbeatAsClassic, joinAsClassic, leaveAsClassic, syncAsClassic } from '../modern/classic-members.js';
+import { checkFetcher } from '../modern/commits.js';
+import { describeModern } from '../modern/describe.js';
+import { restoreModern, tickModern } from '../modern/expiry.js';
+import { modernHeartbeat } from '../modern/heartbeat.js';
+import { downgradeIfPossible, dropModernState } from '../modern/migration.js';
+import { awaitChange, endChangedPolls } from '../modern/polls.js';
+import type { ModernState } from '../modern/state.js';
+import { updateTarget } from '../modern/target.js';
+import type { GroupRecord } from '../records/record.js';
+import { forgetShareTopics, handleShareRequest } from '../share/share-state.js';
+import { deleteGroup } from './deletion.js';
+import { describeGroup, overviewOf } from './describe.js';
+import { tick } from './expiry.js';
+import { type Group, type RequestId, wrongType } from './group.js';
+import { heartbeat } from './heartbeat.js';
+import { join } from './join.js';
+import { leave } from './leave.js';
+import { commit, type DeletedTopic, deleteOffsets, fetchOffsets, forgetTopic } from './offsets.js';
+import { prepareRebalance } from './rebalance.js';
+import { type ClockJump, restamp, sweep } from './retention.js';
+import type { GroupSettings } from './settings.js';
+import { type Effects, type Now, StepContext } from './step-context.js';
+import { sync } from './sync.js';
+
+export type GroupEvent =
+  | { readonly kind: 'request'; readonly requestId: RequestId; readonly request: GroupRequest; readonly freshId: string }
+  | { readonly kind: 'tick' }
+  /** Sent periodically to expire offsets whose retention has passed. */
+  | { readonly kind: 'sweep' }
+  | ({ readonly kind: 'clock-jumped' } & ClockJump)
+  | ({ readonly kind: 'topic-deleted' } & DeletedTopic)
+  /** The log has stored or rejected these records of a transaction. */
+  | { readonly kind: 'settled'; readonly records: readonly GroupRecord[]; readonly isStored: boolean }
+  | { readonly kind: 'marker'; readonly producerId: number; readonly isCommit: boolean }
+  /** Topics have been created, grown or deleted, or a regular expression has been resolved. */
+  | { readonly kind: 'cluster-changed' }
+  /** Sent once, after a replay. */
+  | { readonly kind: 'restored' };
+
+/**
+ * Applies one event to a group. Deterministic: the result depends only on the arguments. Without `hasMemory`, the group's
+ * target assignment cannot grow.
+ */
+export function step(
+  group: Group,
+  event: GroupEvent,
+  now: Now,
+  settings: GroupSettings,
+  cluster: GroupCluster,
+  hasMemory = true,
+): Effects {
+  const context = new StepContext(group, now, settings, cluster, hasMemory);
+  if (event.kind === 'request') handleRequest(context, event.requestId, event.request, event.freshId);
+  else if (event.kind === 'tick') handleTick(context);
+  else if (event.kind === 'sweep') sweep(context);
+  else if (event.kind === 'clock-jumped') restamp(context, event);
+  else if (event.kind === 'topic-deleted') handleTopicDeleted(context, event);
+  else if (event.kind === 'settled') settle(group, event.records, event.isStored);
+  else if (event.kind === 'marker') group.stored.endTransaction(event.producerId, event.isCommit);
+  else if (event.kind === 'restored') restore(context);
+  else if (group.stored.modern !== undefined) updateTarget(context, group.stored.modern);
+  const { modern } = group.stored;
+  if (modern !== undefined && context.records.some(({ kind }) => kind === 'modern')) {
+    endChangedPolls(context, modern);
+    downgradeIfPossible(context, modern);
+  }
+  // A group that has become a classic one must not use the result if it is converted again.
+  if (group.stored.modern === undefined) group.runningAssignment = undefined;
+  return context;
+}
+
+function handleTick(context: StepContext): void {
+  const { modern } = context.group.stored;
+  if (modern === undefined) tick(context);
+  else tickModern(context, modern);
+}
+
+function handleTopicDeleted(context: StepContext, deleted: DeletedTopic): void {
+  forgetTopic(context, deleted);
+  forgetShareTopics(context, [deleted.topicId]);
+}
+
+function settle({ stored }: Group, records: readonly GroupRecord[], isStored: boolean): void {
+  for (const record of records) if (record.kind === 'offset') stored.pending.settle(record, isStored);
+}
+
+function handleRequest(context: StepContext, requestId: RequestId, request: GroupRequest, freshId: string): void {
+  const { group, cluster } = context;
+  const { modern } = group.stored;
+  switch (request.operation) {
+    case 'join':
+    case 'sync':
+    case 'heartbeat':
+    case 'leave':
+      if (modern === undefined) handleInClassicGroup(context, requestId, request, freshId);
+      else handleInModernGroup(context, modern, requestId, request, freshId);
+      break;
+    case 'consumerHeartbeat':
+      context.reply(requestId, modernHeartbeat(context, 'consumer', request, freshId));
+      break;
+    case 'shareHeartbeat':
+      context.reply(requestId, modernHeartbeat(context, 'share', request, freshId));
+      break;
+    case 'openShareState':
+    case 'writeShareState':
+    case 'describeShareOffsets':
+    case 'alterShareOffsets':
+    case 'deleteShareOffsets':
+      context.reply(requestId, handleShareRequest(context, request));
+      break;
+    case 'awaitChange':
+      awaitChange(context, requestId, request);
+      break;
+    case 'commit':
+      commit(context, requestId, request);
+      break;
+    case 'fetchOffsets': {
+      const error = checkFetcher(modern, request);
+      if (error === undefined) context.respond('fetchOffsets', requestId, fetchOffsets(group.stored, request));
+      else context.reject(requestId, error);
+      break;
+    }
+    case 'describeModern':
+      if (modern?.type === request.type)
+        context.respond('describeModern', requestId, describeModern(cluster, group.groupId, modern));
+      else context.reply(requestId, failed(wrongType(group.groupId, request.type)));
+      break;
+    case 'overview':
+      context.respond('overview', requestId, overviewOf(group, cluster));
+      break;
+    case 'deleteOffsets':
+      deleteOffsets(context, requestId, request);
+      break;
+    case 'describe':
+      context.respond('describe', requestId, describeGroup(context.group));
+      break;
+    case 'deleteGroup':
+      handleDeleteGroup(context, requestId);
+      break;
+  }
+}
+
+type ClassicRequest = Extract<GroupRequest, { readonly operation: 'join' | 'sync' | 'heartbeat' | 'leave' }>;
+
+function handleInClassicGroup(context: StepContext, requestId: RequestId, request: ClassicRequest, freshId: string): void {
+  if (request.operation === 'join') join(context, requestId, request, freshId);
+  else if (request.operation === 'sync') sync(context, requestId, request);
+  else if (request.operation === 'heartbeat') heartbeat(context, requestId, request);
+  else leave(context, requestId, request);
+}
+
+function handleInModernGroup(
+  context: StepContext,
+  modern: ModernState,
+  requestId: RequestId,
+  request: ClassicRequest,
+  freshId: string,
+): void {
+  if (request.operation === 'join') joinAsClassic(context, modern, requestId, { request, freshId });
+  else if (request.operation === 'sync') syncAsClassic(context, modern, requestId, request);
+  else if (request.operation === 'heartbeat') heartbeatAsClassic(context, modern, requestId, request);
+  else leaveAsClassic(context, modern, requestId, request);
+}
+
+function handleDeleteGroup(context: StepContext, requestId: RequestId): void {
+  const error = deleteGroup(context);
+  if (error === undefined) context.respond('deleteGroup', requestId, undefined);
+  else context.reject(requestId, error);
+}
+
+/**
+ * A classic group that exceeds a lowered size limit rebalances. Members get a chance to commit, and the first to rejoin stay.
+ * See modern/migration.ts for a group that is stored as both types, or without a leader.
+ */
+function restore(context: StepContext): void {
+  const { group, settings } = context;
+  const { modern, metadata } = group.stored;
+  if (modern !== undefined && metadata === undefined) restoreModern(context, modern);
+  else if (modern !== undefined) dropModernState(context, modern);
+  if (group.members.count > settings.membersMax) prepareRebalance(context, 'the group exceeds the maximum size');
+  else if (group.members.count > 0 && group.leaderId === undefined) prepareRebalance(context, 'the group has no leader');
+}

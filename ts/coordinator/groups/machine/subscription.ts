@@ -1,0 +1,32 @@
+import type { GroupCluster } from '../../../model/groups/group-cluster.js';
+import { subscribesTo } from '../modern/subscriptions.js';
+import { consumerProtocolType, decodeSubscribedTopics } from '../records/consumer-protocol.js';
+import type { Group } from './group.js';
+import { metadataOf } from './members.js';
+
+/**
+ * Returns a predicate for whether any member subscribes to a topic. If that is unknown, because a subscription is
+ * unreadable or no protocol has been chosen yet, it assumes so. This is the safe side, as the result decides whether
+ * offsets are deleted.
+ */
+export function isSubscribed(group: Group, cluster: GroupCluster): (topic: string) => boolean {
+  if (group.stored.modern !== undefined) return subscribesTo(cluster, group.stored.modern);
+  if (!isConsumerGroup(group)) return () => false;
+  const topics = subscribedTopics(group);
+  return topics === undefined ? () => true : (topic) => topics.has(topic);
+}
+
+export function isConsumerGroup({ protocolType }: Group): boolean {
+  return protocolType === consumerProtocolType;
+}
+
+function subscribedTopics(group: Group): ReadonlySet<string> | undefined {
+  const topics = new Set<string>();
+  for (const member of group.members) {
+    if (!member.protocols.some(({ name }) => name === group.protocolName)) return undefined;
+    const subscription = decodeSubscribedTopics(metadataOf(member, group.protocolName))?.topics;
+    if (subscription === undefined) return undefined;
+    for (const topic of subscription) topics.add(topic);
+  }
+  return topics;
+}

@@ -1,0 +1,122 @@
+// The coordinator's side of share partitions. It stores what a partition's leader writes, and decides only which leader may
+// write: opening a state, or resetting it, gives it a new state epoch, and that fences the previous writer.
+
+import type { GroupRejection, GroupRequest, GroupResponse } from '../../../model/groups/group-requests.js';
+import type { TopicId } from '@millrace/protocol/ids';
+import { failed, ok } from '@millrace/common/result';
+import { countOf, partitionKeyOf, type SharedPartition } from '../../../model/groups/share-records.js';
+import { type DescribedShareOffset, remainingDelayMs, type ShareOperations, startOffsetOf } from '../../../model/groups/share-requests.js';
+import { hasMembers, typeOf, wrongType } from '../machine/group.js';
+import { offsetsMaxOf } from '../machine/settings.js';
+import type { StepContext } from '../machine/step-context.js';
+import { ensureModernGroup } from '../modern/creation.js';
+import { isStorableCount, isValidShareState, type StoredShare, storedRangeSize } from '../records/share-state.js';
+
+type Operation = keyof ShareOperations;
+type Request<V extends Operation> = ShareOperations[V]['request'];
+export type ShareRequest = Extract<GroupRequest, { readonly operation: Operation }>;
+
+const tooManyPartitions: GroupRejection = { error: 'policy-violation', message: 'The share group has too many partitions.' };
+const tooManyRanges: GroupRejection = { error: 'policy-violation', message: 'The state does not fit in a record.' };
+const notEmpty: GroupRejection = { error: 'non-empty-group', message: 'The group is not empty. Stop its members first.' };
+
+export function handleShareRequest(context: StepContext, request: ShareRequest): GroupResponse {
+  if (request.operation === 'alterShareOffsets') return alterOffsets(context, request);
+  if (typeOf(context.group) !== 'share') return failed(wrongType(request.groupId, 'share'));
+  switch (request.operation) {
+    case 'openShareState':
+      return open(context, request);
+    case 'writeShareState':
+      return write(context, request);
+    case 'describeShareOffsets':
+      return ok(describeOffsets(context));
+    case 'deleteShareOffsets':
+      return hasMembers(context.group) ? failed(notEmpty) : ok(forgetShareTopics(context, request.topicIds));
+  }
+}
+
+/** Removes the state of these topics, and returns those that had any. */
+export function forgetShareTopics(context: StepContext, topicIds: readonly TopicId[]): readonly TopicId[] {
+  const wanted = new Set(topicIds);
+  const tombstones = context.group.stored.shares.tombstones(wanted);
+  for (const tombstone of tombstones) context.record(tombstone);
+  return [...new Set(tombstones.map(({ topicId }) => topicId))];
+}
+
+function open(context: StepContext, request: Request<'openShareState'>): GroupResponse<'openShareState'> {
+  const { leaderEpoch } = request;
+  if (!isStorableCount(leaderEpoch))
+    return failed({ error: 'invalid-request', message: `The leader epoch ${leaderEpoch} is out of range.` });
+  const stored = context.group.stored.shares.get(request);
+  const rejection = rejectionOfPartitions(context, [request]);
+  if (rejection !== undefined) return failed(rejection);
+  if (stored !== undefined && leaderEpoch < stored.leaderEpoch) return failed({ error: 'fenced-leader-epoch' });
+  const [stateEpoch, state] = [nextStateEpoch(context, stored), stored?.state];
+  store(context, request, { leaderEpoch, stateEpoch, version: 0, state });
+  return ok({ stateEpoch, state });
+}
+
+/** A call may be repeated, and the first attempt may then arrive after a later write. */
+function write(context: StepContext, request: Request<'writeShareState'>): GroupResponse<'writeShareState'> {
+  const { stateEpoch, version, state } = request;
+  const stored = context.group.stored.shares.get(request);
+  if (stored?.stateEpoch !== stateEpoch) return failed({ error: 'fenced-state-epoch' });
+  if (!isValidShareState(state))
+    return failed({ error: 'invalid-request', message: 'The state has ranges out of order, or a number out of range.' });
+  if (state.unfinished.length * storedRangeSize > context.settings.groupSizeMax) return failed(tooManyRanges);
+  if (version > stored.version) store(context, request, { ...stored, version, state });
+  return ok(undefined);
+}
+
+function alterOffsets(
+  context: StepContext,
+  { offsets, isOnlyMissing }: Request<'alterShareOffsets'>,
+): GroupResponse<'alterShareOffsets'> {
+  const isActive = !isOnlyMissing && typeOf(context.group) === 'share' && hasMembers(context.group);
+  const rejection = isActive ? notEmpty : (rejectionOfPartitions(context, offsets) ?? ensureModernGroup(context, 'share'));
+  if (rejection !== undefined) return failed(rejection);
+  // A partition that is listed twice gets one record, with its last offset.
+  for (const offset of new Map(offsets.map((each) => [partitionKeyOf(each), each])).values()) {
+    const stored = context.group.stored.shares.get(offset);
+    if (isOnlyMissing && stored?.state !== undefined) continue;
+    const fences = { leaderEpoch: stored?.leaderEpoch ?? -1, stateEpoch: nextStateEpoch(context, stored), version: 0 };
+    store(context, offset, { ...fences, state: { nextOffset: offset.startOffset, unfinished: [], leaderEpoch: undefined } });
+  }
+  return ok(undefined);
+}
+
+/** Omits a deleted topic whose state is left over, because the coordinator was moving at the time. */
+function describeOffsets({ group, cluster, now }: StepContext): readonly DescribedShareOffset[] {
+  const offsets = group.stored.shares.records.flatMap(({ topicId, partition, stored }) => {
+    const topic = cluster.topicById(topicId)?.name;
+    if (topic === undefined || stored?.state === undefined) return [];
+    const { state, leaderEpoch } = stored;
+    const startOffset = startOffsetOf(state);
+    const finishedCount = state.nextOffset - startOffset - countOf(state.unfinished);
+    const postponedCount = countOf(state.unfinished.filter((range) => remainingDelayMs(state, range, now.wallMs) > 0));
+    const archivingCount = countOf(state.unfinished.filter(({ archiveCause }) => archiveCause !== undefined));
+    return [{ topic, topicId, partition, startOffset, leaderEpoch, finishedCount, postponedCount, archivingCount }];
+  });
+  return offsets.sort((a, b) => (a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1));
+}
+
+/** Checks that the group may have state for these partitions. The caller's metadata may be ahead of this node's. */
+function rejectionOfPartitions(
+  { group, cluster, settings }: StepContext,
+  partitions: readonly SharedPartition[],
+): GroupRejection | undefined {
+  const { shares } = group.stored;
+  if (partitions.some(({ topicId, partition }) => partition >= (cluster.topicById(topicId)?.partitionsCount ?? 0)))
+    return { error: 'coordinator-not-available', message: 'The coordinator does not know the partition.' };
+  const addedCount = new Set(partitions.filter((each) => shares.get(each) === undefined).map(partitionKeyOf)).size;
+  return addedCount > 0 && shares.count + addedCount > offsetsMaxOf(settings, group.groupId) ? tooManyPartitions : undefined;
+}
+
+/** Follows the clock, so that a state that was deleted and created again does not repeat the epoch of a former writer. */
+function nextStateEpoch({ now }: StepContext, stored: StoredShare | undefined): number {
+  return Math.max((stored?.stateEpoch ?? 0) + 1, now.wallMs);
+}
+
+function store(context: StepContext, { topicId, partition }: SharedPartition, stored: StoredShare): void {
+  context.record({ kind: 'share-state', groupId: context.group.groupId, topicId, partition, stored });
+}

@@ -1,0 +1,157 @@
+import { effectiveConfig, listOf, longMax, type TopicConfigKey, type TopicConfigs, type TopicDefaults } from '@millrace/protocol/topic-config';
+
+export type Durability = 'fsync' | 'buffered';
+
+/**
+ * A topic's configuration in the form that the data plane uses. An absent field keeps its current value, or takes its
+ * default in a new topic.
+ */
+export interface TopicSettings {
+  readonly durability?: Durability;
+  readonly batchSizeMax?: number;
+  readonly segmentSizeMax?: number;
+  readonly segmentAgeMaxMs?: number;
+  readonly indexInterval?: number;
+  readonly isLogAppendTime?: boolean;
+  readonly validatesRecords?: boolean;
+  /** A negative value means unlimited retention. */
+  readonly retentionMs?: number;
+  readonly retentionSize?: number;
+}
+
+export type CompleteSettings = Required<TopicSettings>;
+
+/** The native log's default settings. They must match native/src/storage/log/config.rs. */
+export const logDefaults: CompleteSettings = {
+  durability: 'fsync',
+  batchSizeMax: 1_048_576,
+  segmentSizeMax: 2 ** 30,
+  segmentAgeMaxMs: 604_800_000,
+  indexInterval: 4096,
+  isLogAppendTime: false,
+  validatesRecords: true,
+  retentionMs: 604_800_000,
+  retentionSize: -1,
+};
+
+/** Converts topic configs to data plane settings. */
+export function settingsOf(configs: TopicConfigs, defaults: TopicDefaults): CompleteSettings {
+  const text = (key: TopicConfigKey) => effectiveConfig(configs, key, defaults);
+  const number = (key: TopicConfigKey) => numberOf(text(key));
+  // The store must not delete what has not been uploaded, so the tier service applies the retention of a tiered topic.
+  const deletes = text('cleanup.policy').split(',').includes('delete') && !isTiered(configs);
+  return {
+    // Only the journal can tell an imported gap from lost batches (durability.md rule 40).
+    durability: text('flush.messages') === '1' || text('read.only') === 'true' ? 'fsync' : 'buffered',
+    batchSizeMax: number('max.message.bytes'),
+    segmentSizeMax: number('segment.bytes'),
+    segmentAgeMaxMs: number('segment.ms'),
+    indexInterval: number('index.interval.bytes'),
+    isLogAppendTime: text('message.timestamp.type') === 'LogAppendTime',
+    validatesRecords: text('record.validation') === 'full',
+    retentionMs: deletes ? number('retention.ms') : -1,
+    retentionSize: deletes ? number('retention.bytes') : -1,
+  };
+}
+
+/** The configs of a compacted topic. Unlike `TopicSettings` they are not stored, because recovery does not need them. */
+export interface CompactionSettings {
+  readonly lagMinMs: number;
+  readonly lagMaxMs: number;
+  readonly deleteRetentionMs: number;
+  readonly dirtyRatioMin: number;
+  readonly fileDeleteDelayMs: number;
+}
+
+/** Undefined if the topic's cleanup policy does not include `compact`. A changed default does not compact a tiered topic. */
+export function compactionOf(configs: TopicConfigs, defaults: TopicDefaults): CompactionSettings | undefined {
+  const text = (key: TopicConfigKey) => effectiveConfig(configs, key, defaults);
+  if (!listOf(text('cleanup.policy')).includes('compact') || isTiered(configs)) return undefined;
+  return {
+    lagMinMs: numberOf(text('min.compaction.lag.ms')),
+    lagMaxMs: numberOf(text('max.compaction.lag.ms')),
+    deleteRetentionMs: numberOf(text('delete.retention.ms')),
+    dirtyRatioMin: Number(text('min.cleanable.dirty.ratio')),
+    fileDeleteDelayMs: numberOf(text('file.delete.delay.ms')),
+  };
+}
+
+/** A negative value means no limit. */
+export interface RetentionLimits {
+  readonly ms: number;
+  readonly size: number;
+}
+
+/** The configs of a topic with tiered storage. They are not stored either. */
+export interface TieringSettings {
+  readonly retention: RetentionLimits;
+  readonly localRetention: RetentionLimits;
+  readonly isCopyDisabled: boolean;
+}
+
+export function isTiered(configs: TopicConfigs): boolean {
+  return configs['remote.storage.enable'] === 'true';
+}
+
+export function tieringOf(configs: TopicConfigs, defaults: TopicDefaults): TieringSettings | undefined {
+  if (!isTiered(configs)) return undefined;
+  const text = (key: TopicConfigKey) => effectiveConfig(configs, key, defaults);
+  const deletes = listOf(text('cleanup.policy')).includes('delete');
+  const total = (key: TopicConfigKey) => (deletes ? numberOf(text(key)) : -1);
+  const local = (key: 'retention.ms' | 'retention.bytes') => numberOf(text(text(`local.${key}`) === '-2' ? key : `local.${key}`));
+  return {
+    retention: { ms: total('retention.ms'), size: total('retention.bytes') },
+    localRetention: { ms: local('retention.ms'), size: local('retention.bytes') },
+    isCopyDisabled: text('remote.log.copy.disable') === 'true',
+  };
+}
+
+/** Clamps to the largest safe integer. No real age or size reaches it: it is 285,000 years or 8 PiB. */
+function numberOf(value: string): number {
+  const number = BigInt(value);
+  return number > BigInt(Number.MAX_SAFE_INTEGER) ? Number.MAX_SAFE_INTEGER : Number(number);
+}
+
+const integerKeys: readonly (readonly [TopicConfigKey, keyof CompleteSettings])[] = [
+  ['max.message.bytes', 'batchSizeMax'],
+  ['segment.bytes', 'segmentSizeMax'],
+  ['segment.ms', 'segmentAgeMaxMs'],
+  ['index.interval.bytes', 'indexInterval'],
+  ['retention.ms', 'retentionMs'],
+  ['retention.bytes', 'retentionSize'],
+];
+
+/** A topic's state before its settings are changed offline, without a running broker. */
+export interface KnownTopic {
+  readonly settings: CompleteSettings;
+  readonly configs: TopicConfigs;
+}
+
+/** The initial state of a topic that is being created. */
+const unknownTopic: KnownTopic = { settings: logDefaults, configs: {} };
+
+/**
+ * Derives the configs of a topic whose settings were created or changed offline. An unchanged setting is not treated as
+ * explicit: it may have come from the native log's defaults or the broker's topic defaults, and it keeps following them.
+ */
+export function configsOf(settings: CompleteSettings, known: KnownTopic = unknownTopic): TopicConfigs {
+  const configs: Record<string, string> = { ...known.configs };
+  const isChanged = (name: keyof CompleteSettings) => settings[name] !== known.settings[name];
+  for (const [key, name] of integerKeys) {
+    if (isChanged(name)) configs[key] = String(settings[name]);
+  }
+  if (isChanged('durability')) configs['flush.messages'] = settings.durability === 'fsync' ? '1' : String(longMax);
+  if (isChanged('isLogAppendTime')) configs['message.timestamp.type'] = settings.isLogAppendTime ? 'LogAppendTime' : 'CreateTime';
+  if (isChanged('validatesRecords')) configs['record.validation'] = settings.validatesRecords ? 'full' : 'header';
+  const hidesRetention = !listOf(configs['cleanup.policy'] ?? 'delete').includes('delete');
+  if (hidesRetention && (isChanged('retentionMs') || isChanged('retentionSize'))) {
+    configs['cleanup.policy'] = 'delete';
+    configs['retention.ms'] = String(settings.retentionMs);
+    configs['retention.bytes'] = String(settings.retentionSize);
+  }
+  return configs;
+}
+
+export function areSameSettings(a: CompleteSettings, b: CompleteSettings): boolean {
+  return (Object.keys(logDefaults) as (keyof CompleteSettings)[]).every((key) => a[key] === b[key]);
+}

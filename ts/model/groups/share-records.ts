@@ -1,0 +1,120 @@
+// Protocol-independent requests and responses that acquire and acknowledge the records of share partitions.
+
+import type { Failure } from '@millrace/protocol/errors';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { Offset } from '@millrace/protocol/offset';
+import type { Result } from '@millrace/common/result';
+
+export interface ShareMember {
+  readonly groupId: string;
+  readonly memberId: string;
+}
+
+export interface SharedPartition {
+  readonly topicId: TopicId;
+  readonly partition: number;
+}
+
+/** `gap` says that an acquired offset has no record, and `renew` restarts the lock timeout. */
+export const acknowledgeTypes = ['gap', 'accept', 'release', 'reject', 'renew'] as const;
+export type AcknowledgeType = (typeof acknowledgeTypes)[number];
+
+/** Both offsets are inclusive, here and in `DeliveredRange`. */
+export interface Acknowledgement {
+  readonly first: Offset;
+  readonly last: Offset;
+  readonly type: AcknowledgeType;
+  /** Postpones released records: they are not delivered again for this long. Kafka's protocol has no such field. */
+  readonly delayMs?: number | undefined;
+}
+
+export interface PartitionAcknowledgements extends SharedPartition {
+  /** In order of offset, without overlaps. Either all of them are applied or none. */
+  readonly acknowledgements: readonly Acknowledgement[];
+}
+
+/** Consecutive offsets that have been delivered equally often. */
+export interface DeliveredRange {
+  readonly first: Offset;
+  readonly last: Offset;
+  readonly deliveryCount: number;
+}
+
+export interface AcquiredRecords {
+  /** Their delivery counts include this delivery. */
+  readonly ranges: readonly DeliveredRange[];
+  /** Whole batches, which the receiver may keep. Their records outside `ranges` must be skipped. */
+  readonly batches: Uint8Array;
+}
+
+export interface AcquireLimits {
+  readonly recordsMax: number;
+  /** If false, acquisition continues to the end of the batch in which it reaches `recordsMax`. */
+  readonly isRecordsMaxStrict: boolean;
+  /** At least one batch is returned, even if it is larger. */
+  readonly sizeMax: number;
+}
+
+interface AcquireCall extends MemberPartitions, AcquireLimits {
+  /**
+   * Whether the group has a dead-letter topic in the caller's metadata. A leader that does not know of it yet delivers nothing,
+   * because it would skip the records that fail.
+   */
+  readonly hasDeadLetterTopic?: boolean;
+}
+
+export interface ShareFetchRequest extends AcquireCall {
+  /** How long to wait while no record is available. */
+  readonly waitMs: number;
+}
+
+/** A fetch lists only the partitions that have records or have failed. */
+export interface FetchedShare extends SharedPartition {
+  readonly result: Result<AcquiredRecords, Failure>;
+}
+
+interface MemberPartitions extends ShareMember {
+  readonly partitions: readonly SharedPartition[];
+}
+
+/** The calls to the thread that leads some partitions. Requests are plain JSON. */
+export interface ShareCalls {
+  /** Never waits for records. */
+  readonly acquire: { readonly request: AcquireCall; readonly response: readonly FetchedShare[] };
+  /**
+   * Responds with true once `acquire` is worth calling, and with false after `waitMs` or when the member waits again. It
+   * acquires nothing, so the caller may abandon it.
+   */
+  readonly wait: { readonly request: MemberPartitions & { readonly waitMs: number }; readonly response: boolean };
+  readonly acknowledge: { readonly request: ShareMember & PartitionAcknowledgements; readonly response: undefined };
+  readonly release: { readonly request: ShareMember & SharedPartition; readonly response: undefined };
+}
+
+export type ShareCall = {
+  readonly [V in keyof ShareCalls]: { readonly operation: V; readonly request: ShareCalls[V]['request'] };
+}[keyof ShareCalls];
+
+/** A gateway's interface to the share partitions of one shard. `done` may be called synchronously. */
+export interface ShareHost {
+  send(call: ShareCall, done: (response: Result<unknown, Failure>) => void): void;
+}
+
+/** Limits on one call. They keep its request and its response within one message between nodes. */
+export const shareLimits = {
+  groupIdLengthMax: 8_000,
+  memberIdLengthMax: 128,
+  partitionsMax: 10_000,
+  acknowledgementsMax: 10_000,
+  recordsMax: 5_000,
+  sizeMax: 1 << 20,
+  waitMsMax: 30_000,
+  delayMsMax: 86_400_000,
+} as const;
+
+export function partitionKeyOf({ topicId, partition }: SharedPartition): string {
+  return `${topicId}${partition}`;
+}
+
+export function countOf(ranges: readonly { readonly first: number; readonly last: number }[]): number {
+  return ranges.reduce((count, { first, last }) => count + last - first + 1, 0);
+}

@@ -1,0 +1,103 @@
+// The durable state of share groups (KIP-932), and the requests to a group coordinator that read and change it. Every type here
+// is plain JSON.
+
+import type { TopicId } from '@millrace/protocol/ids';
+import type { Offset } from '@millrace/protocol/offset';
+import type { DeliveredRange, SharedPartition } from './share-records.js';
+
+/** One partition as consumed by one share group. */
+export interface SharePartitionKey extends SharedPartition {
+  readonly groupId: string;
+}
+
+/** Why a record will not be delivered again, although it was not accepted. A stored state holds the index. */
+export const archiveCauses = ['rejected', 'delivery-limit'] as const;
+export type ArchiveCause = (typeof archiveCauses)[number];
+
+/** At most one of the optional fields is set. Without either, the records are available. */
+export interface UnfinishedRange extends DeliveredRange {
+  /** The records are postponed until this long after the state's `writtenAtMs`. */
+  readonly delayMs?: number | undefined;
+  /** The records are archiving: their dead letters have yet to be written. */
+  readonly archiveCause?: ArchiveCause | undefined;
+}
+
+/**
+ * The durable state of a share partition. A record is finished once it has been accepted. A record that is rejected or reaches
+ * the delivery limit is finished once its dead letter is written, or at once if the group has no dead-letter topic.
+ */
+export interface ShareState {
+  /** No record from this offset on has been delivered. */
+  readonly nextOffset: Offset;
+  /** The records below `nextOffset` that are not finished, in order of offset. */
+  readonly unfinished: readonly UnfinishedRange[];
+  /** The wall-clock time from which the delays count. Absent if no record is postponed. */
+  readonly writtenAtMs?: number | undefined;
+  /** The leader epoch of the log that the offsets refer to. Absent after a reset. */
+  readonly leaderEpoch?: number | undefined;
+}
+
+/** Kafka's share-partition start offset: every record below it is finished. */
+export function startOffsetOf({ nextOffset, unfinished }: ShareState): Offset {
+  return unfinished[0]?.first ?? nextOffset;
+}
+
+/** How much of a range's delay is left. A clock that is behind the writer's cannot make the delay longer than the stored one. */
+export function remainingDelayMs({ writtenAtMs = 0 }: ShareState, { delayMs = 0 }: UnfinishedRange, wallMs: number): number {
+  return Math.max(0, delayMs - Math.max(0, wallMs - writtenAtMs));
+}
+
+/** Makes the caller the only writer of the state. It fails if a leader with a later epoch has opened the state. */
+export interface OpenShareStateRequest extends SharePartitionKey {
+  readonly leaderEpoch: number;
+}
+
+export interface OpenedShareState {
+  /** Writes with any other state epoch are fenced from now on. */
+  readonly stateEpoch: number;
+  /** Absent if the group has no start offset in this partition yet. */
+  readonly state?: ShareState | undefined;
+}
+
+export interface WriteShareStateRequest extends SharePartitionKey {
+  readonly stateEpoch: number;
+  /** Numbers the states of one state epoch, from 1. A write that is not newer than the stored one succeeds without effect. */
+  readonly version: number;
+  readonly state: ShareState;
+}
+
+export interface ShareOffset {
+  readonly topic: string;
+  readonly topicId: TopicId;
+  readonly partition: number;
+  readonly startOffset: Offset;
+}
+
+export interface DescribedShareOffset extends ShareOffset {
+  /** The epoch of the last leader that has opened the state, or -1. */
+  readonly leaderEpoch: number;
+  /** The number of finished offsets above the start offset. The lag is the end offset minus both. */
+  readonly finishedCount: number;
+  /** The numbers of unfinished records that are postponed and archiving. A coordinator of an older release omits them. */
+  readonly postponedCount?: number;
+  readonly archivingCount?: number;
+}
+
+export interface ShareOperations {
+  readonly describeShareOffsets: {
+    readonly request: { readonly groupId: string };
+    readonly response: readonly DescribedShareOffset[];
+  };
+  /** Creates the group if it does not exist. It must have no members, unless `isOnlyMissing` skips the partitions with state. */
+  readonly alterShareOffsets: {
+    readonly request: { readonly groupId: string; readonly offsets: readonly ShareOffset[]; readonly isOnlyMissing?: true };
+    readonly response: undefined;
+  };
+  /** The group must have no members. The response lists the topics that had state. */
+  readonly deleteShareOffsets: {
+    readonly request: { readonly groupId: string; readonly topicIds: readonly TopicId[] };
+    readonly response: readonly TopicId[];
+  };
+  readonly openShareState: { readonly request: OpenShareStateRequest; readonly response: OpenedShareState };
+  readonly writeShareState: { readonly request: WriteShareStateRequest; readonly response: undefined };
+}

@@ -1,0 +1,132 @@
+import { assert } from '@millrace/common/assert';
+import { offset as offsetOf } from '@millrace/protocol/offset';
+import type { Acks, Appended, AppendSubmitStatus, CopyInto, Failure } from '../../../model/ports.js';
+import { failed, ok, type Result } from '@millrace/common/result';
+import { claimError, type RingWriter } from '../writer.js';
+import type { LargeBatches } from './large-batches.js';
+import { acksLeaderFlag, appendedFlag, appendedWords, importFlag, wordSize } from './layout.js';
+import type { ReplySlot } from './read-reply.js';
+
+type Done = (result: Result<Appended, Failure>) => void;
+
+export interface BatchChannels {
+  readonly ring: RingWriter;
+  /** Copies a batch into the ring. */
+  readonly copy: CopyInto;
+  /** Carries batches that are too large for any ring. */
+  readonly large: LargeBatches;
+}
+
+/**
+ * The in-flight appends from one gateway to one shard. Keeps each partition's batches in order, whether they go through the
+ * ring or the message port.
+ */
+export class Appends {
+  readonly #channels: BatchChannels;
+  readonly #countMax: number;
+  readonly #nextRequestId: () => number;
+  readonly #waiting = new Map<number, Done>();
+  /** In-flight appends by partition. An oversize batch waits until the earlier ones have completed. */
+  readonly #counts = new Map<number, number>();
+  /** Completed appends whose replies still occupy the reply ring. They count against the limit until the ring is freed. */
+  #deliveredCount = 0;
+
+  constructor(channels: BatchChannels, countMax: number, nextRequestId: () => number) {
+    this.#channels = channels;
+    this.#countMax = countMax;
+    this.#nextRequestId = nextRequestId;
+  }
+
+  /** `originFlags` marks a batch that no client may write. Such a batch must fit in the ring. */
+  append(handle: number, batch: Uint8Array, done: Done, acks: Acks, originFlags = 0): AppendSubmitStatus {
+    const { ring, copy } = this.#channels;
+    const obstacle = this.#obstacleFor(handle);
+    if (obstacle !== undefined) return obstacle;
+    const claim = ring.claim(batch.length);
+    if (claim === claimError.tooLarge) return this.#appendLarge(handle, batch, done, acks);
+    if (claim < 0) return claim === claimError.closed ? 'closed' : 'full';
+    copy(ring.data, claim, batch);
+    ring.publish(claim, handle, originFlags | (acks === 'leader' ? acksLeaderFlag : 0), this.#expect(handle, done));
+    return 'accepted';
+  }
+
+  /** All the batches share one slot and one acknowledgement. */
+  import(handle: number, batches: Uint8Array, done: Done, expectedEnd: number): AppendSubmitStatus {
+    const { ring, copy } = this.#channels;
+    const obstacle = this.#obstacleFor(handle);
+    if (obstacle !== undefined) return obstacle;
+    const claim = ring.claim(wordSize + batches.length);
+    if (claim === claimError.tooLarge) return this.#appendLarge(handle, batches, done, 'all', expectedEnd);
+    if (claim < 0) return claim === claimError.closed ? 'closed' : 'full';
+    new DataView(ring.data.buffer, ring.data.byteOffset).setBigUint64(claim, BigInt(expectedEnd), true);
+    copy(ring.data, claim + wordSize, batches);
+    ring.publish(claim, handle, importFlag, this.#expect(handle, done));
+    return 'accepted';
+  }
+
+  #obstacleFor(handle: number): 'blocked' | 'full' | undefined {
+    if (this.#channels.large.isInFlight(handle)) return 'blocked';
+    return this.#waiting.size + this.#deliveredCount >= this.#countMax ? 'full' : undefined;
+  }
+
+  /** An oversize batch goes by message port, where it could overtake earlier batches, so it waits for those. */
+  #appendLarge(handle: number, batch: Uint8Array, done: Done, acks: Acks, expectedEnd?: number): AppendSubmitStatus {
+    const { large } = this.#channels;
+    if ((this.#counts.get(handle) ?? 0) > 0 || !large.hasCapacity(batch.length)) return 'blocked';
+    large.send(handle, this.#expect(handle, done), batch, acks, expectedEnd);
+    return 'unordered';
+  }
+
+  #expect(handle: number, done: Done): number {
+    const requestId = this.#nextRequestId();
+    this.#waiting.set(requestId, (result) => {
+      this.#countDown(handle);
+      this.#channels.large.completed(handle);
+      done(result);
+    });
+    this.#counts.set(handle, (this.#counts.get(handle) ?? 0) + 1);
+    return requestId;
+  }
+
+  #countDown(handle: number): void {
+    const left = (this.#counts.get(handle) ?? 0) - 1;
+    if (left > 0) this.#counts.set(handle, left);
+    else this.#counts.delete(handle);
+  }
+
+  /** Completes the appends in one reply, which holds the acknowledgements of a whole shard tick. */
+  deliver(slot: ReplySlot, words: Float64Array): void {
+    const end = slot.word + slot.size / wordSize;
+    for (let at = slot.word; at < end; at += appendedWords) this.#complete(words[at] ?? 0, ok(appendedAt(words, at)));
+  }
+
+  deliverFailure(requestId: number, failure: Failure): void {
+    this.#complete(requestId, failed(failure));
+  }
+
+  #complete(requestId: number, result: Result<Appended, Failure>): void {
+    const done = this.#waiting.get(requestId);
+    assert(done !== undefined, () => `append ${requestId} was completed twice`);
+    this.#waiting.delete(requestId);
+    this.#deliveredCount += 1;
+    done(result);
+  }
+
+  /** Called when the delivered replies have been freed from the ring. */
+  onRepliesFreed(): void {
+    this.#deliveredCount = 0;
+  }
+}
+
+function appendedAt(words: Float64Array, at: number): Appended {
+  const flags = words[at + 6] ?? 0;
+  return {
+    base: offsetOf(words[at + 1] ?? 0),
+    next: offsetOf(words[at + 2] ?? 0),
+    timestampMs: words[at + 3] ?? 0,
+    leaderEpoch: words[at + 4] ?? 0,
+    logStart: offsetOf(words[at + 5] ?? 0),
+    durability: (flags & appendedFlag.buffered) === 0 ? 'fsync' : 'buffered',
+    isDuplicate: (flags & appendedFlag.duplicate) !== 0,
+  };
+}

@@ -1,0 +1,173 @@
+// The protocol between a gateway and a shard, apart from the batches themselves: small requests in one direction and replies
+// in the other, each in a slot of a ring that JavaScript reads (ts/rpc/ring/layout.ts).
+//
+// ```
+//   slot      target     flags   request id                  payload
+//   request   handle     kind    sequence * 64 + gateway     words
+//   reply     handle     kind    the request's; 0 for tail   words, then bytes
+//   batch     handle     acks    sequence * 64 + gateway     the batch; read by native code, which echoes the request id
+// ```
+//
+// Words are 64-bit floats, which represent every offset exactly. A payload starts at a multiple of 32 bytes.
+//
+// A failure is encoded as JSON, because it is rare and contains text. The reply to a read that overlaps aborted transactions
+// goes by message port, because no space is reserved for their list.
+
+import { assert } from '@millrace/common/assert';
+import type { Isolation } from '../../../model/ports.js';
+import { layout as ringLayout } from '../layout.js';
+
+/** `largeRead` is a read whose bytes arrive by message port, so they take no space in the reply ring. */
+export const requestKind = {
+  read: 1,
+  find: 2,
+  epochEnd: 3,
+  describe: 4,
+  watch: 5,
+  unwatch: 6,
+  largeRead: 7,
+  raiseLogStart: 8,
+  producers: 9,
+  /** Releases the lease on a file region. Has no reply. */
+  releaseLease: 10,
+  /** Returns a reply buffer to the shard's pool. Has no reply. */
+  releaseBuffer: 11,
+  /** Producer id, epoch, base sequence. The reply is the guard, or 0 if the transaction is open. */
+  beginVerification: 12,
+  /** Producer id, epoch, guard, coordinator epoch. The reply is 1, or 0 if the guard is void. */
+  confirmVerification: 13,
+  /** Addressed to the shard, not to a partition. */
+  openTransactions: 14,
+} as const;
+
+export const replyKind = {
+  /** Acknowledgements of many batches, `appendedWords` words each. */
+  appended: 1,
+  failed: 2,
+  /** A read header followed by slices in ring memory. */
+  slices: 3,
+  /** A read header followed by the bytes read. */
+  bytes: 4,
+  /** The result words of any other request. */
+  result: 5,
+  /** Unsolicited: the high watermark of a watched partition has advanced. Laid out like `slices`. */
+  tail: 6,
+  /** The first batch of a read exceeds the requested size. Carries the batch's size. */
+  sizeRequired: 7,
+  /** A read header followed by a file region: lease, file, position. */
+  fileRegion: 8,
+  /** Unsolicited: the shard needs the named lease back. */
+  recalled: 9,
+  /** A read header followed by the index of a pooled reply buffer. */
+  pooledBuffer: 10,
+} as const;
+
+/** Flags in the third word of a read request: the reply forms allowed besides plain bytes. Reply buffers replace slices. */
+export const replyForms = { inReplyBuffer: 1, inFiles: 2 } as const;
+/** Another flag in that word: the request has a fifth word, the generation to read. */
+export const rereadFlag = 4;
+
+/** The word of a read or find request that gives its isolation level. */
+export function isolationWord(isolation: Isolation | undefined): number {
+  return isolation === 'read_committed' ? 1 : 0;
+}
+
+export const wordSize = 8;
+
+/** The slot flag of a batch that is acknowledged once the leader has stored it. See native/src/storage/append.rs. */
+export const acksLeaderFlag = 4;
+/** The slot flags of a transaction marker. A strict one has transaction version 2 or later. */
+export const markerFlag = { classic: 1, strict: 3 } as const;
+/** The slot flag of an import, whose payload is the expected log end as a little-endian u64, and then the batches. */
+export const importFlag = 8;
+
+/**
+ * A description: log start offset, high watermark, last stable offset, leader epoch, size, segment count, log end, and flags. The
+ * cleaned offset and dirty size of a compacted partition come after it, or the local log start, remote end, remote size and
+ * upload lag of a tiered one, and then the node ID and end of each follower.
+ */
+export const descriptionWords = 8;
+export const descriptionFlag = {
+  highWatermarkKnown: 1,
+  replicated: 2,
+  compacted: 4,
+  uncleanable: 8,
+  tiered: 16,
+  logStartKnown: 32,
+} as const;
+/** Followers beyond this length are left out, so that a description fits the space reserved for any reply. */
+export const descriptionWordsMax = 28;
+
+/** Request id, base offset, next offset, timestamp, leader epoch, log start offset, flags. */
+export const appendedWords = 7;
+/** Bits of an acknowledgement's flags. */
+export const appendedFlag = { buffered: 1, duplicate: 2 } as const;
+
+/**
+ * The read header: log start offset, high watermark, last stable offset, base offset, next offset, leader epoch, 1 if a
+ * notification's batches are committed, the log's generation, and slice count or byte count.
+ */
+export const readWords = 9;
+/** Ring, high half of the position, low half, byte offset in the ring's data area, size. */
+export const sliceWords = 5;
+/** Lease, file, position. */
+export const fileRegionWords = 3;
+/** Maximum slices in one reply. */
+export const slicesMax = 256;
+
+/** Producer id, epoch, last sequence, timestamp, coordinator epoch, first offset of the open transaction or -1. */
+export const producerWords = 6;
+/** Maximum producers in one reply. */
+export const producersMax = 1000;
+
+/** Handle, producer id, epoch, first offset, start time, high watermark. */
+export const openTransactionWords = 6;
+/** Maximum open transactions in one reply. */
+export const openTransactionsMax = 1000;
+
+/**
+ * A request id modulo this value is the sending gateway, so a shard needs no lookup table. The last value stands for the
+ * shard itself.
+ */
+const gatewaysMax = 64;
+const shardItself = gatewaysMax - 1;
+
+/** The request id of a batch or a request. Both share one sequence, because a failure carries only the id. */
+export function linkRequestId(sequence: number, gateway: number): number {
+  assert(gateway < shardItself, `at most ${shardItself} gateways are supported`);
+  return sequence * gatewaysMax + gateway;
+}
+
+/** The request id of a batch written by a coordinator on the shard. */
+export function internalRequestId(sequence: number): number {
+  return sequence * gatewaysMax + shardItself;
+}
+
+export function isInternal(requestId: number): boolean {
+  return gatewayOf(requestId) === shardItself;
+}
+
+export function gatewayOf(requestId: number): number {
+  return requestId % gatewaysMax;
+}
+
+/** Maximum size of a reply, including its slot header but not the bytes or slices that were requested. */
+const replySizeMax = 256;
+/** Maximum size of an encoded failure. Longer messages are truncated. */
+export const failureSizeMax = replySizeMax - ringLayout.slotHeaderSize;
+
+/** Limits on a gateway's in-flight work that guarantee space for every reply, so that a shard never waits for a gateway. */
+export function linkLimits(replyCapacity: number) {
+  return {
+    /** Append replies take at most a quarter of the ring, even if all appends fail. */
+    appendsMax: Math.floor(replyCapacity / 4 / replySizeMax),
+    /** Read data takes at most another quarter. */
+    readSizeMax: replyCapacity / 4,
+    requestsMax: Math.floor(replyCapacity / 8 / replySizeMax),
+  } as const;
+}
+
+/** Maximum size of an ordinary read. A larger batch needs a `largeRead`. */
+export function bytesMax(replyCapacity: number): number {
+  return replyCapacity / 16;
+}

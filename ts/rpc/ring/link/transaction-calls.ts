@@ -1,0 +1,87 @@
+import { offset } from '@millrace/protocol/offset';
+import type {
+  Appended,
+  AppendSubmitStatus,
+  Failure,
+  OpenTransaction,
+  ProducerIdentity,
+  SubmitStatus,
+  TransactionMarker,
+  TransactionPort,
+} from '../../../model/ports.js';
+import { ok, type Result } from '@millrace/common/result';
+import { markerFlag, openTransactionsMax, openTransactionWords, requestKind, wordSize } from './layout.js';
+
+type Done<T> = (result: Result<T, Failure>) => void;
+
+/** A request whose reply consists of words. */
+export interface WordsRequest<T> {
+  readonly kind: number;
+  readonly handle: number;
+  readonly words: readonly number[];
+  /** Bytes to reserve in the reply ring, beyond those that every reply has. */
+  readonly replySize: number;
+  readonly decode: (words: Float64Array) => Result<T, never>;
+}
+
+export interface TransactionLink {
+  /** The most bytes that one reply may have. */
+  readonly replySizeMax: number;
+  request<T>(request: WordsRequest<T>, done: Done<T>): SubmitStatus;
+  appendMarker(handle: number, marker: TransactionMarker, flags: number, done: Done<Appended>): AppendSubmitStatus;
+}
+
+const coordinatorEpochMax = 2 ** 31 - 1;
+
+/** A gateway's transaction calls to one shard. Markers go through the batch ring, so tailing readers find them in memory. */
+export class TransactionCalls implements TransactionPort {
+  readonly #link: TransactionLink;
+
+  constructor(link: TransactionLink) {
+    this.#link = link;
+  }
+
+  beginVerification(handle: number, producer: ProducerIdentity, baseSequence: number, done: Done<'open' | number>): SubmitStatus {
+    const words = [producer.producerId, producer.producerEpoch, baseSequence];
+    const decode = ([guard = 0]: Float64Array) => ok<'open' | number>(guard === 0 ? 'open' : guard);
+    return this.#link.request({ kind: requestKind.beginVerification, handle, words, replySize: 0, decode }, done);
+  }
+
+  confirmVerification(
+    handle: number,
+    producer: ProducerIdentity,
+    guard: number,
+    done: Done<boolean>,
+    coordinatorEpoch = coordinatorEpochMax,
+  ): SubmitStatus {
+    const words = [producer.producerId, producer.producerEpoch, guard, coordinatorEpoch];
+    const decode = ([isConfirmed]: Float64Array) => ok(isConfirmed === 1);
+    return this.#link.request({ kind: requestKind.confirmVerification, handle, words, replySize: 0, decode }, done);
+  }
+
+  writeMarker(handle: number, marker: TransactionMarker, done: Done<Appended>): SubmitStatus {
+    const flags = marker.transactionVersion >= 2 ? markerFlag.strict : markerFlag.classic;
+    const status = this.#link.appendMarker(handle, marker, flags, done);
+    // `blocked` means that an oversize batch of this partition is in flight, which the marker must not overtake.
+    return status === 'accepted' || status === 'closed' ? status : 'full';
+  }
+
+  openTransactions(done: Done<readonly OpenTransaction[]>): SubmitStatus {
+    const size = openTransactionWords * wordSize;
+    const count = Math.min(openTransactionsMax, Math.floor(this.#link.replySizeMax / size));
+    const decode = (words: Float64Array) => ok(decodeOpenTransactions(words));
+    return this.#link.request(
+      { kind: requestKind.openTransactions, handle: 0, words: [count], replySize: count * size, decode },
+      done,
+    );
+  }
+}
+
+function decodeOpenTransactions(words: Float64Array): readonly OpenTransaction[] {
+  return Array.from({ length: words.length / openTransactionWords }, (_, index) => {
+    const [handle = 0, producerId = 0, producerEpoch = 0, first = 0, startedMs = 0, highWatermark = 0] = words.subarray(
+      index * openTransactionWords,
+    );
+    return { handle, producerId, producerEpoch, firstOffset: offset(first), startedMs, highWatermark: offset(highWatermark) };
+  });
+}

@@ -1,0 +1,231 @@
+// Keeps the chunks of one partition in step with its log.
+//
+// 1. The chunks are one history. If the log no longer has their last batch, it was truncated, and the copy starts again.
+// 2. If compaction has removed a record before it was copied, that record may have been a tombstone or a marker which the older
+//    chunks need. The copy starts again, so no deleted key returns.
+// 3. A copy that meets such a gap continues to the high watermark, so it also has the record that replaced the missing one.
+//    If it has outlasted delete.retention.ms by then, it stands only if the log still has all that it copied before the gap.
+// 4. Chunks that retention has passed are dropped, and the copy of a compacted log starts again once it is twice the log's size.
+
+import type { PartitionUsage } from '@millrace/client/internal/core/descriptions';
+import { errorForName } from '@millrace/client/internal/core/errors';
+import type { StoredBatches } from '@millrace/client/internal/core/stored-batches';
+import { batchesOf, type StoredBatch } from '@millrace/protocol/records/batches';
+import type { BatchHeader } from '@millrace/protocol/records/header';
+import type { BackupChunk, PartitionIndex } from '../bucket/manifest.js';
+import { ChunkBuilder, chunkSizeTarget } from '../chunk.js';
+import { type ClusterClient, hasCode } from '../cluster-client.js';
+import { BackupError, inBackground, type Job, totalSize } from '../job.js';
+import { packedSizeMax, type Uploader } from './uploader.js';
+
+export interface CopyPorts {
+  readonly job: Job;
+  readonly cluster: ClusterClient;
+  readonly uploader: Uploader;
+}
+
+export interface SourcePartition {
+  readonly topic: string;
+  readonly topicId: string;
+  readonly partition: number;
+}
+
+export interface CopyRequest {
+  readonly log: PartitionUsage;
+  readonly isCompacted: boolean;
+  readonly deleteRetentionMs: number;
+  readonly endOffset: number;
+  readonly onBatch?: ((batch: StoredBatch) => void) | undefined;
+}
+
+type LastBatch = BackupChunk['lastBatch'] & { readonly endOffset: number };
+
+/** This many small chunks in a row are read again as one, so that frequent backups do not grow the manifest without limit. */
+const smallChunksMax = 16;
+const restartsMax = 10;
+
+export class PartitionCopy {
+  readonly #ports: CopyPorts;
+  readonly #source: SourcePartition;
+  #chunks: BackupChunk[] = [];
+  #builder = new ChunkBuilder();
+  #lastBatch: LastBatch | undefined;
+  #nextOffset = 0;
+  #compactedUntilMs: number | undefined;
+  /** Whether the current call of `copy` has missed records. */
+  #hasGap = false;
+  /** Whether the chunks come from an earlier run, and have not been compared with the log yet. */
+  #isInherited = true;
+  /** Copied records whose tombstones or markers may have been missed. No checkpoint includes them. */
+  #unconfirmed: { readonly baseOffset: number; readonly endOffset: number; readonly recordsCount: number } | undefined;
+
+  constructor(ports: CopyPorts, source: SourcePartition, inherited: PartitionIndex = { chunks: [] }) {
+    this.#ports = ports;
+    this.#source = source;
+    this.#compactedUntilMs = inherited.compactedUntilMs;
+    this.#continueAfter(inherited.chunks);
+  }
+
+  get nextOffset(): number {
+    return this.#nextOffset;
+  }
+
+  get index(): PartitionIndex {
+    if (this.#unconfirmed !== undefined) return { chunks: [] };
+    return { chunks: this.#chunks, compactedUntilMs: this.#compactedUntilMs };
+  }
+
+  /** Copies at least up to `endOffset`. Returns false if some records since the last call were gone before they were read. */
+  async copy(request: CopyRequest): Promise<boolean> {
+    this.#hasGap = false;
+    await this.#dropOutdated(request);
+    for (let restartsCount = 0; !(await this.#readUntilEnd(request)); restartsCount++) {
+      if (restartsCount === restartsMax) {
+        throw new BackupError(
+          `${this.#name} loses records faster than they can be copied; raise its retention.ms or delete.retention.ms, or the upload rate`,
+        );
+      }
+      this.#restartAt(await this.#ports.cluster.offsetOf(this.#source, 'beginning'));
+    }
+    await this.#closeChunk();
+    return !this.#hasGap;
+  }
+
+  get #name(): string {
+    return `${this.#source.topic}-${this.#source.partition}`;
+  }
+
+  async #dropOutdated({ log, isCompacted }: CopyRequest): Promise<void> {
+    const mayHaveDiverged = this.#isInherited || log.highWatermark < this.#nextOffset;
+    if (mayHaveDiverged && !(await this.#isLastBatchInLog())) this.#restartAt(log.logStartOffset);
+    this.#chunks = this.#chunks.filter(({ endOffset }) => endOffset > log.logStartOffset);
+    if (this.#isInherited) {
+      const smallFrom = this.#chunks.findLastIndex(({ size }) => size >= packedSizeMax) + 1;
+      if (isCompacted && totalSize(this.#chunks) > 2 * log.size) this.#restartAt(log.logStartOffset);
+      else if (this.#chunks.length - smallFrom >= smallChunksMax) this.#continueAfter(this.#chunks.slice(0, smallFrom));
+    }
+    if (this.#nextOffset < log.logStartOffset) this.#restartAt(log.logStartOffset);
+    this.#isInherited = false;
+  }
+
+  /** Returns false if the copy has to start again. */
+  async #readUntilEnd({ endOffset: requestedEnd, isCompacted, deleteRetentionMs, onBatch }: CopyRequest): Promise<boolean> {
+    const tombstonesExpireMs = performance.now() + deleteRetentionMs;
+    const baseOffset = this.#nextOffset;
+    let recordsCount = 0;
+    const hasOlderChunks = this.#chunks.length > 0;
+    let endOffset = requestedEnd;
+    let isThinned = false;
+    let readAhead: Promise<StoredBatches | undefined> | undefined;
+    while (this.#nextOffset < endOffset) {
+      const fetched = await (readAhead ?? this.#fetch(this.#nextOffset));
+      if (fetched === undefined) return false;
+      readAhead = fetched.nextOffset < endOffset ? inBackground(this.#fetch(fetched.nextOffset)) : undefined;
+      const batches = [...batchesOf(fetched.batches)];
+      if (!(await this.#continuesHistory(batches[0]?.header))) return false;
+      if (isCompacted && countRecords(batches) < fetched.nextOffset - this.#nextOffset) {
+        if (hasOlderChunks) return false;
+        if (performance.now() > tombstonesExpireMs) this.#unconfirmed = { baseOffset, endOffset: this.#nextOffset, recordsCount };
+        isThinned = true;
+        this.#hasGap = true;
+        endOffset = Math.max(endOffset, fetched.highWatermark);
+      }
+      if (isThinned) this.#compactedUntilMs = batches.reduce(laterTimestamp, this.#compactedUntilMs ?? 0);
+      if (onBatch !== undefined) batches.forEach(onBatch);
+      recordsCount += countRecords(batches);
+      await this.#append(batches, fetched.nextOffset);
+    }
+    return this.#confirm();
+  }
+
+  /** Reads the unconfirmed range again. Returns false if compaction has removed records from it since they were copied. */
+  async #confirm(): Promise<boolean> {
+    if (this.#unconfirmed === undefined) return true;
+    const { baseOffset, endOffset, recordsCount } = this.#unconfirmed;
+    let count = 0;
+    for (let offset = baseOffset; offset < endOffset; ) {
+      const fetched = await this.#fetch(offset);
+      if (fetched === undefined) return false;
+      count += countRecords([...batchesOf(fetched.batches)].filter(({ header }) => header.baseOffset < endOffset));
+      offset = fetched.nextOffset;
+    }
+    if (count !== recordsCount) return false;
+    this.#unconfirmed = undefined;
+    return true;
+  }
+
+  /** Returns undefined if the offset is outside the log. */
+  #fetch(offset: number): Promise<StoredBatches | undefined> {
+    const fetching = this.#ports.cluster.call(async (admin) => {
+      const fetched = await admin.fetchBatches({ ...this.#source, offset });
+      if (fetched.nextOffset > offset) return fetched;
+      // A new leader may not know the high watermark yet.
+      throw errorForName('offset-not-available', `${this.#name} now ends at offset ${offset}, earlier than before; try again`);
+    });
+    return fetching.catch(undefinedIfOutOfRange);
+  }
+
+  /** A log can only have diverged where its leader epoch changes. */
+  async #continuesHistory(next: BatchHeader | undefined): Promise<boolean> {
+    return next === undefined || next.leaderEpoch === this.#lastBatch?.leaderEpoch || this.#isLastBatchInLog();
+  }
+
+  async #isLastBatchInLog(): Promise<boolean> {
+    if (this.#lastBatch === undefined) return true;
+    const { endOffset, leaderEpoch, crc } = this.#lastBatch;
+    const { cluster } = this.#ports;
+    if ((await cluster.offsetOf(this.#source, 'end')) < endOffset) return false;
+    const fetched = await cluster
+      .fetchBatches({ ...this.#source, offset: endOffset - 1, maxBytes: 1 })
+      .catch(undefinedIfOutOfRange);
+    const [batch] = fetched === undefined ? [] : batchesOf(fetched.batches);
+    return batch?.header.lastOffset === endOffset - 1 && batch.header.leaderEpoch === leaderEpoch && batch.header.crc === crc;
+  }
+
+  async #append(batches: readonly StoredBatch[], nextOffset: number): Promise<void> {
+    for (const batch of batches) this.#builder.add(batch);
+    const last = batches.at(-1)?.header;
+    if (last !== undefined) this.#lastBatch = { endOffset: last.lastOffset + 1, leaderEpoch: last.leaderEpoch, crc: last.crc };
+    this.#ports.job.progress.doneCount += nextOffset - this.#nextOffset;
+    this.#nextOffset = nextOffset;
+    if (this.#builder.size >= chunkSizeTarget) await this.#closeChunk();
+  }
+
+  async #closeChunk(): Promise<void> {
+    if (this.#builder.size === 0 || this.#lastBatch === undefined) return;
+    const { leaderEpoch, crc } = this.#lastBatch;
+    const stored = await this.#ports.uploader.add(this.#builder.finish());
+    this.#chunks.push({ ...stored, lastBatch: { leaderEpoch, crc } });
+    this.#builder = new ChunkBuilder();
+  }
+
+  #continueAfter(chunks: readonly BackupChunk[]): void {
+    const last = chunks.at(-1);
+    this.#chunks = [...chunks];
+    this.#builder = new ChunkBuilder();
+    this.#lastBatch = last && { ...last.lastBatch, endOffset: last.endOffset };
+    this.#nextOffset = last?.endOffset ?? 0;
+  }
+
+  #restartAt(logStartOffset: number): void {
+    this.#ports.job.progress.totalCount += Math.max(0, this.#nextOffset - logStartOffset);
+    this.#continueAfter([]);
+    this.#nextOffset = logStartOffset;
+    this.#compactedUntilMs = undefined;
+    this.#unconfirmed = undefined;
+    this.#hasGap = true;
+  }
+}
+
+function countRecords(batches: readonly StoredBatch[]): number {
+  return batches.reduce((sum, { header }) => sum + header.recordsCount, 0);
+}
+
+function laterTimestamp(timestamp: number, { header }: StoredBatch): number {
+  return Math.max(timestamp, header.maxTimestamp);
+}
+
+function undefinedIfOutOfRange(error: unknown): undefined {
+  if (!hasCode(error, 'offset-out-of-range')) throw error;
+  return undefined;
+}

@@ -1,0 +1,157 @@
+// Decides which backup a restore reads, and which topics it creates from it.
+
+import { auditTopic, isInternalTopic, offsetsTopic } from '@millrace/protocol/internal-topics';
+import { suggestion } from '@millrace/common/nearest';
+import { schemasTopic } from '../../../model/schema-registry.js';
+import type { TopicConfigs } from '@millrace/protocol/topic-config';
+import type { RunObject } from '../bucket/layout.js';
+import { findManifests, type Manifest, readManifest, type TopicBackup } from '../bucket/manifest.js';
+import { BackupError, type Job } from '../job.js';
+import { S3Error } from '@millrace/common/s3/errors';
+
+export interface RestoreOptions {
+  readonly backupId?: string | undefined;
+  /** Without any, the whole cluster is restored. */
+  readonly topics?: readonly string[];
+  /** Another name for the only topic. */
+  readonly newName?: string | undefined;
+  readonly untilMs?: number | undefined;
+  /** Accepts a point in time that compaction had passed before the records were copied. */
+  readonly allowsCompacted?: boolean;
+  /** Replaces these configs in every restored topic. */
+  readonly configs?: TopicConfigs;
+}
+
+export interface PlannedTopic {
+  readonly name: string;
+  readonly source: TopicBackup;
+  /** The configs that the topic has once it is restored. */
+  readonly configs: TopicConfigs;
+}
+
+export interface RestorePlan {
+  readonly topics: readonly PlannedTopic[];
+  readonly schemas: TopicBackup | undefined;
+  readonly groupOffsets: TopicBackup | undefined;
+  readonly isWholeCluster: boolean;
+}
+
+/** Configs that refer to the mirrors, nodes or bucket of the cluster that was backed up. */
+const clusterBoundConfig = /^(read\.only$|remote\.|local\.retention\.)|\.replication\.throttled\.replicas$/;
+
+/** Bounds the manifests that are downloaded only for a notice. It covers the 48 that a schedule keeps by default. */
+const olderBackupsMax = 50;
+
+/** Picks the newest backup that has the topics. For a point in time it picks the first one after it, which has lost the least. */
+export async function chooseBackup(job: Job, { backupId, topics = [], untilMs }: RestoreOptions): Promise<Manifest> {
+  const manifests = await findManifests(job, backupId);
+  let chosen: Manifest | undefined;
+  for (const [index, { key }] of manifests.entries()) {
+    const manifest = await readManifest(job, key);
+    if (!topics.every((name) => findTopic(manifest, name) !== undefined)) continue;
+    if (untilMs === undefined || manifest.timeMs < untilMs) {
+      if (chosen !== undefined) checkDeletions(job, manifest, chosen, topics);
+      if (untilMs === undefined) await notifyOfRecreation(job, manifest, manifests.slice(index + 1), topics);
+      return chosen ?? manifest;
+    }
+    chosen = manifest;
+  }
+  return chosen ?? readManifest(job, manifests[0].key);
+}
+
+/** Running producers recreate a topic that was deleted by accident, so its newest backup may be of the wrong topic. */
+async function notifyOfRecreation(
+  job: Job,
+  chosen: Manifest,
+  older: readonly RunObject[],
+  names: readonly string[],
+): Promise<void> {
+  const unreported = new Set(names);
+  for (const { key } of older.slice(0, olderBackupsMax)) {
+    if (unreported.size === 0) return;
+    // An older backup that is damaged or being pruned must not stop this restore.
+    const manifest = await readManifest(job, key).catch((error) => {
+      if (!(error instanceof S3Error && (error.kind === 'damaged' || error.kind === 'no-object'))) throw error;
+    });
+    if (manifest === undefined) continue;
+    for (const { name, topicId } of manifest.topics) {
+      if (!unreported.has(name) || topicId === findTopic(chosen, name)?.topicId) continue;
+      unreported.delete(name);
+      job.notify(
+        `${name} was deleted and recreated, and this restores the new topic; for the deleted one, restore backup ${manifest.id}`,
+      );
+    }
+  }
+}
+
+/** A deletion between two backups may have come after the point in time, and may be the very thing to undo. */
+function checkDeletions(job: Job, before: Manifest, after: Manifest, names: readonly string[]): void {
+  const laterTopics = new Map(after.topics.map((topic) => [topic.topicId, topic]));
+  const wanted = before.topics.filter(({ name }) => (names.length === 0 ? !isInternalTopic(name) : names.includes(name)));
+  for (const { name, topicId, partitions } of wanted) {
+    const later = laterTopics.get(topicId);
+    const laterStartOf = (index: number) => later?.partitions[index]?.logStartOffset ?? 0;
+    const isTrimmed = partitions.some(({ logStartOffset }, index) => laterStartOf(index) > logStartOffset);
+    const isEmptied = isTrimmed && partitions.every(({ endOffset }, index) => laterStartOf(index) >= endOffset);
+    if (later === undefined || isEmptied) {
+      throw new BackupError(
+        `${name} was deleted or emptied between the two backups around that time; name the one to restore: ` +
+          `${before.id} has its old records but ends earlier, and ${after.id} reaches that time without them`,
+      );
+    }
+    if (isTrimmed)
+      job.notify(`the oldest records of ${name} were deleted before backup ${after.id}; ${before.id} still has them`);
+  }
+}
+
+export function planRestore(manifest: Manifest, options: RestoreOptions, targetDefaults: TopicConfigs): RestorePlan {
+  // A different default of this cluster could delete the restored records.
+  const pinned = Object.fromEntries(
+    Object.entries(manifest.retentionDefaults).filter(([name, value]) => targetDefaults[name] !== value),
+  );
+  const { topics: requested = [], newName } = options;
+  const isWholeCluster = requested.length === 0;
+  const sources = isWholeCluster
+    ? manifest.topics.filter(({ name }) => name !== offsetsTopic && name !== auditTopic)
+    : [...new Set(requested)].map((name) => requireTopic(manifest, name));
+  const all = sources.map((source) => ({
+    name: newName ?? source.name,
+    source,
+    configs: { ...pinned, ...configsOf(source, options) },
+  }));
+  const schemas = all.find(({ name, source }) => name === schemasTopic && source.name === name);
+  const topics = all.filter((topic) => topic !== schemas);
+  const internal = topics.find(({ name }) => isInternalTopic(name));
+  if (internal !== undefined) throw new BackupError(`${internal.name} is an internal topic; choose another name with --as`);
+  const groupOffsets = newName === undefined ? findTopic(manifest, offsetsTopic) : undefined;
+  for (const source of [...topics.map((topic) => topic.source), groupOffsets]) checkPointInTime(source, options);
+  return { topics, schemas: schemas?.source, groupOffsets, isWholeCluster };
+}
+
+function findTopic({ topics }: Manifest, name: string): TopicBackup | undefined {
+  return topics.find((topic) => topic.name === name);
+}
+
+function requireTopic(manifest: Manifest, name: string): TopicBackup {
+  const topic = findTopic(manifest, name);
+  if (topic !== undefined) return topic;
+  const names = manifest.topics.map((each) => each.name);
+  throw new BackupError(`backup ${manifest.id} has no topic ${name}${suggestion(name, names)}`);
+}
+
+function configsOf({ configs }: TopicBackup, options: RestoreOptions): TopicConfigs {
+  return {
+    ...Object.fromEntries(Object.entries(configs).filter(([name]) => !clusterBoundConfig.test(name))),
+    ...options.configs,
+  };
+}
+
+function checkPointInTime(topic: TopicBackup | undefined, { untilMs, allowsCompacted }: RestoreOptions): void {
+  if (topic === undefined || untilMs === undefined || allowsCompacted === true) return;
+  const exactFromMs = Math.max(...topic.partitions.map(({ compactedUntilMs = 0 }) => compactedUntilMs));
+  if (untilMs >= exactFromMs) return;
+  throw new BackupError(
+    `${topic.name} was compacted before it was backed up, so keys may be missing at any time before ${new Date(exactFromMs).toISOString()}; ` +
+      'choose a later time or an older backup, or accept that with --allow-compacted',
+  );
+}

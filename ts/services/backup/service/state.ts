@@ -1,0 +1,36 @@
+// The content of __backups. The keys `schedule`, `runs` and `restore/ID` each hold one field of `StoredValue`.
+
+import type { BackupRun, BackupSchedule, RestoreState, RunningBackup } from '@millrace/protocol/admin/backup';
+
+export interface ScheduleState {
+  readonly schedule: BackupSchedule;
+  /** It changes only when a run ends, so a run that a crash has interrupted is still due. */
+  readonly dueMs: number;
+  /** When the last scheduled backup succeeded, or else when the schedule was set. */
+  readonly succeededMs: number;
+  /** Set from the time that a chunk was found damaged until a backup succeeds. */
+  readonly needsFullBackup: boolean;
+  readonly running?: RunningBackup | undefined;
+}
+
+export interface StoredValue {
+  readonly scheduled?: ScheduleState | undefined;
+  readonly runs?: readonly BackupRun[];
+  readonly restore?: RestoreState;
+}
+
+const retryDelayMsMax = 60_000;
+
+/** `started` is the state in which the run began. If the operator has changed `dueMs` since, another run is due. */
+export function afterRun(current: ScheduleState, started: ScheduleState, run: BackupRun): ScheduleState {
+  const { intervalMs } = current.schedule;
+  const endedMs = run.startedMs + run.durationMs;
+  const hasFailed = run.error !== undefined;
+  const nextMs = hasFailed ? endedMs + Math.min(intervalMs, retryDelayMsMax) : run.startedMs + intervalMs;
+  return {
+    schedule: current.schedule,
+    dueMs: current.dueMs === started.dueMs ? nextMs : current.dueMs,
+    succeededMs: hasFailed ? current.succeededMs : endedMs,
+    needsFullBackup: hasFailed && (current.needsFullBackup || run.reason === 'damaged'),
+  };
+}

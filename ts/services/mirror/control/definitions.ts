@@ -1,0 +1,76 @@
+// Checks new mirrors, and decides the state changes that operators ask for.
+
+import { createSecureContext } from 'node:tls';
+import type { MirrorChange, MirrorSource, MirrorState, NewMirror } from '@millrace/protocol/admin/mirror';
+import type { Clock } from '../../../model/ports.js';
+import { parseAddress } from '@millrace/common/quantities';
+import { errorForName } from '@millrace/client/internal/core/errors';
+import { messageOf } from '../errors.js';
+import { SourceCluster } from '../source/cluster.js';
+import type { Definition } from '../store.js';
+import { groupSelector, topicSelector } from './selection.js';
+
+const addressesMax = 10;
+const definitionLengthMax = 512 * 1024;
+/** The parts of a regular expression such as `{1,3}` and `[^,]`. */
+const countsAndClasses = /\{[^}]*\}?|\[[^\]]*\]?/g;
+
+export const invalidRequest = (message: string) => errorForName('invalid-request', message);
+
+export function checkNewMirror(mirror: NewMirror): void {
+  const { name, mode, groups, directOnly } = mirror;
+  if (!/^\w[\w.-]{0,99}$/.test(name))
+    throw invalidRequest("a mirror's name must have 1 to 100 letters, digits, '_', '.' or '-', and not begin with '.' or '-'");
+  if (JSON.stringify(mirror).length > definitionLengthMax) throw invalidRequest("a mirror's settings must fit in 512 KiB");
+  if (mode === 'aggregate' && groups !== undefined) throw invalidRequest('only link mode copies group offsets');
+  if (mode === 'link' && directOnly) throw invalidRequest('only aggregate mode can leave out records');
+  topicSelector(mirror);
+  // MirrorMaker takes a list with commas. Here it would match nothing, because no topic name has a comma.
+  if (mirror.topics.replace(countsAndClasses, '').includes(','))
+    throw invalidRequest("the topic pattern is a regular expression, not a list; separate names with '|' instead of ','");
+  groupSelector(mirror);
+  checkSource(mirror.source);
+}
+
+function checkSource({ bootstrap, ssl }: MirrorSource): void {
+  if (
+    bootstrap.length === 0 ||
+    bootstrap.length > addressesMax ||
+    bootstrap.some((each) => each.length > 300 || !parseAddress(each)?.port)
+  )
+    throw invalidRequest(`the source must be 1 to ${addressesMax} addresses of the form HOST:PORT`);
+  for (const [name, pem] of Object.entries(ssl ?? {}))
+    if (pem?.includes('-----BEGIN ') === false) throw invalidRequest(`the source's ssl.${name} is not PEM text`);
+  try {
+    createSecureContext({ cert: ssl?.cert, key: ssl?.key });
+  } catch (error) {
+    throw invalidRequest(`cannot use the certificate and key for the source: ${messageOf(error)}`);
+  }
+}
+
+/** Connects to the source, so that a wrong address or password fails at once. */
+export async function clusterIdOf(settings: MirrorSource, clock: Clock): Promise<string> {
+  const source = new SourceCluster(settings, clock);
+  try {
+    return (await source.metadata([])).clusterId;
+  } catch (error) {
+    throw invalidRequest(`${messageOf(error)}; check that this is a Kafka listener, and the TLS and login settings for it`);
+  } finally {
+    source.close();
+  }
+}
+
+/** Returns undefined for a deletion. Pausing or resuming calls off a promotion that is still draining. */
+export function stateAfter({ name, mode, state }: Definition, change: MirrorChange): MirrorState | undefined {
+  const isFinal = state === 'promoting' || state === 'promoted';
+  if (change.action === 'promote') {
+    if (mode !== 'link')
+      throw invalidRequest(`the mirror ${name} aggregates, so its topics are already writable; delete it instead`);
+    if (isFinal) return state;
+    return change.force ? 'promoting' : 'draining';
+  }
+  if (state === 'promoting') throw invalidRequest(`the mirror ${name} is being promoted; wait until that has finished`);
+  if (change.action === 'delete') return undefined;
+  if (isFinal) throw invalidRequest(`the mirror ${name} is promoted, so it can only be deleted`);
+  return change.action === 'pause' ? 'paused' : 'running';
+}

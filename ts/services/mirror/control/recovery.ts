@@ -1,0 +1,54 @@
+// What `mirror resume` does with stopped partitions.
+
+import { errorForName } from '@millrace/client/internal/core/errors';
+import { messageOf, type Stop } from '../errors.js';
+import { resultFor } from '../partitions.js';
+import type { MirrorPorts } from '../ports.js';
+import { sourceOffsets } from '../source/logs.js';
+import { type Change, type CopiedPartition, type Definition, keys } from '../store.js';
+
+/** A link cannot continue once the same offsets hold other records at the source. */
+export function canContinue({ mode }: Definition, { reason }: Stop): boolean {
+  return mode === 'aggregate' || reason === 'trimmed';
+}
+
+/**
+ * Moves stopped partitions to where the source can be read again, and dismisses warnings. Stops are never just retried: the
+ * evidence of a truncation may be gone by then.
+ */
+export async function acceptLoss(ports: MirrorPorts): Promise<void> {
+  const { mirror, store } = ports;
+  const states = new Map(store.partitionsOf(mirror).map((each) => [each, store.partition(each)]));
+  const movable = [...states].filter(
+    ([, { stop }]) => stop !== undefined && stop.reason !== 'recreated' && canContinue(mirror, stop),
+  );
+  const starts = await logStartsOf(
+    ports,
+    movable.map(([each]) => each),
+  );
+  await store.updateInSteps(() =>
+    [...states].flatMap(([each, state]): Change[] => {
+      const { stop, warning, ...kept } = state;
+      const start = starts.get(each);
+      if (store.partition(each) !== state || store.copy(mirror.sourceClusterId, each.topic)?.id !== each.copy.id) return [];
+      if (stop === undefined) return warning === undefined ? [] : [[keys.partition(each), kept]];
+      // Without its copy, a recreated topic is discovered as a new one.
+      if (start === undefined) return canContinue(mirror, stop) ? [[keys.copy(each.copy), null]] : [];
+      const restart = { count: (state.restart?.count ?? 0) + 1, offset: Math.max(start, stop.commonEnd ?? 0) };
+      return [[keys.partition(each), { ...kept, restart, sourceEpoch: undefined }]];
+    }),
+  );
+}
+
+async function logStartsOf(
+  { source }: MirrorPorts,
+  partitions: readonly CopiedPartition[],
+): Promise<Map<CopiedPartition, number>> {
+  if (partitions.length === 0) return new Map();
+  try {
+    const starts = await sourceOffsets(source, await source.metadata(), partitions, 'start');
+    return new Map(partitions.map((each) => [each, resultFor(starts, each)]));
+  } catch (error) {
+    throw errorForName('invalid-request', `cannot find out where the source's partitions start: ${messageOf(error)}`);
+  }
+}

@@ -1,0 +1,144 @@
+// Creates the local topics of a mirror, and follows the source's partition counts and configs. Every step can be repeated.
+
+import { randomUUID } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
+import type { MirrorProblem } from '@millrace/protocol/admin/mirror';
+import type { TopicDescription } from '@millrace/client/internal/core/descriptions';
+import { messageOf } from '../errors.js';
+import { localOffset } from '../local-logs.js';
+import { resultFor } from '../partitions.js';
+import type { MirrorPorts, NodePorts } from '../ports.js';
+import { type SourceConfigs, topicConfigsAt } from '../source/admin.js';
+import type { SourceMetadata, SourceTopic } from '../source/cluster.js';
+import { sourceOffsets } from '../source/logs.js';
+import { keys, type TopicCopy } from '../store.js';
+import { configChanges, copiedConfigs } from './configs.js';
+import { topicSelector } from './selection.js';
+
+const partitionsMax = 20_000;
+
+export class TopicSync {
+  readonly #ports: MirrorPorts;
+  readonly #isSelected: (topic: string) => boolean;
+
+  constructor(ports: MirrorPorts) {
+    this.#ports = ports;
+    this.#isSelected = topicSelector(ports.mirror);
+  }
+
+  /** Returns the problems of single topics, and throws those of the whole mirror. */
+  async run(metadata: SourceMetadata): Promise<readonly MirrorProblem[]> {
+    const { mirror, source, positions } = this.#ports;
+    const selected = new Map([...metadata.topics].filter(([name]) => this.#isSelected(name)));
+    if (selected.size === 0)
+      return [
+        {
+          kind: 'warning',
+          message: `no topic at the source matches ${mirror.topics}; check the pattern, which must match whole names, and the source's ACLs`,
+        },
+      ];
+    const count = [...selected.values()].reduce((sum, { partitionsCount }) => sum + partitionsCount, 0);
+    if (count > partitionsMax) throw new Error(`${count} partitions match, but a mirror can have ${partitionsMax}; use several`);
+    if (mirror.mode === 'aggregate') await positions.createTopic();
+    const allConfigs = await topicConfigsAt(source.connection(metadata.sender), [...selected.keys()], copiedConfigs[mirror.mode]);
+    const problems: MirrorProblem[] = [];
+    for (const [topic, found] of selected) {
+      if (!this.#isActive) break;
+      try {
+        const configs = allConfigs.get(topic);
+        if (found.error !== undefined) throw new Error(found.error);
+        if (!configs?.ok) throw new Error(configs?.error ?? 'the source did not describe its configs');
+        await this.#syncTopic(topic, found, configs.value, metadata);
+      } catch (error) {
+        problems.push({ kind: 'retrying', topic, message: messageOf(error) });
+      }
+    }
+    return problems;
+  }
+
+  get #isActive(): boolean {
+    const state = this.#ports.store.stateOf(this.#ports.mirror);
+    return state === 'running' || state === 'draining';
+  }
+
+  /** `found` is the topic at the source, `local` the topic here, and a `TopicCopy` the stored record that ties the two together. */
+  async #syncTopic(topic: string, found: SourceTopic, configs: SourceConfigs, metadata: SourceMetadata): Promise<void> {
+    const { client, cluster, mirror, store } = this.#ports;
+    const stored = store.copy(mirror.sourceClusterId, topic);
+    const local = await this.#ensureTopic(topic, found, configs);
+    const isContinued = stored?.topicId === local.topicId && stored.mode === mirror.mode;
+    if (!isContinued || stored.mirrorId !== mirror.id) this.#checkOwner(local.topicId);
+    const copy = isContinued ? stored : await this.#newCopy(local, found, metadata);
+    // The partitions of a recreated topic stop by themselves. Its configs must not apply to the old records.
+    if ((copy.sourceTopicId ?? found.topicId) !== found.topicId) return this.#save(stored, copy);
+    if (local.partitions.length < found.partitionsCount) await client.admin.createPartitions(topic, found.partitionsCount);
+    const length = Math.max(found.partitionsCount, copy.startOffsets.length);
+    await this.#save(stored, { ...copy, startOffsets: Array.from({ length }, (_, index) => copy.startOffsets[index] ?? 0) });
+    if (mirror.mode !== 'link') return;
+    const changes = configChanges('link', configs, cluster.view.configsOf(topic) ?? {}, cluster.view.topicDefaults);
+    if (Object.keys(changes).length > 0) await client.admin.alterTopicConfigs(topic, changes);
+  }
+
+  async #ensureTopic(topic: string, found: SourceTopic, source: SourceConfigs): Promise<TopicDescription> {
+    const { client, cluster, mirror } = this.#ports;
+    const isLink = mirror.mode === 'link';
+    const configs = {
+      ...configChanges(mirror.mode, source, {}, cluster.view.topicDefaults),
+      ...(isLink && { 'read.only': 'true' }),
+    };
+    const local = await client.admin.ensureTopic(topic, { partitions: found.partitionsCount, configs });
+    if (local === undefined) throw new Error('the topic could not be created');
+    // The view does not have a topic yet that was created just now.
+    const isReadOnly = (cluster.view.configsOf(topic) ?? configs)['read.only'] === 'true';
+    if (isLink && !isReadOnly)
+      throw new Error('a writable topic of this name already exists here; delete it, or leave it out of --topics');
+    if (!isLink && isReadOnly) throw new Error('the topic of this name here is read-only, so nothing can be aggregated into it');
+    return local;
+  }
+
+  /** A link has its topic to itself, and one source topic is aggregated only once. */
+  #checkOwner(topicId: string): void {
+    const { mirror, store } = this.#ports;
+    for (const copy of store.copies()) {
+      const isRival = copy.topicId === topicId && (mirror.mode === 'link' || copy.sourceClusterId === mirror.sourceClusterId);
+      const owner = isRival ? store.mirrors().find(({ id, state }) => id === copy.mirrorId && state !== 'promoted') : undefined;
+      if (owner !== undefined && owner.id !== mirror.id) throw new Error(`the mirror ${owner.name} already copies to this topic`);
+    }
+  }
+
+  async #newCopy(local: TopicDescription, found: SourceTopic, metadata: SourceMetadata): Promise<TopicCopy> {
+    const { client, clock, mirror, source } = this.#ports;
+    const { id: mirrorId, mode, sourceClusterId } = mirror;
+    const { name: topic, topicId } = local;
+    for (const { partition } of mode === 'link' ? local.partitions : [])
+      if ((await localOffset(client.admin, { topic, partition }, 'end')) > 0)
+        throw new Error('a topic of this name with other records already exists here; delete it, or leave it out of --topics');
+    const partitions = Array.from({ length: found.partitionsCount }, (_, partition) => ({ topic, partition }));
+    const starts = await sourceOffsets(source, metadata, partitions, 'start');
+    const startOffsets = partitions.map((each) => resultFor(starts, each));
+    const origin = { sourceClusterId, sourceTopicId: found.topicId, startOffsets };
+    return { id: randomUUID(), mirrorId, mode, topic, topicId, ...origin, createdMs: clock.wallMs() };
+  }
+
+  async #save(stored: TopicCopy | undefined, changed: TopicCopy): Promise<void> {
+    const { mirror, store } = this.#ports;
+    const copy = { ...changed, mirrorId: mirror.id };
+    if (isDeepStrictEqual(copy, stored)) return;
+    await store.update(() => {
+      this.#checkOwner(copy.topicId);
+      if (!this.#isActive || store.copy(copy.sourceClusterId, copy.topic) !== stored)
+        throw new Error('the mirror has just changed');
+      return [[keys.copy(copy), copy]];
+    });
+  }
+}
+
+/** Forgets the copies whose local topic was deleted. If the source still has the topic, it is copied anew. */
+export async function forgetDeletedTopics({ client, cluster, store }: NodePorts): Promise<void> {
+  for (const copy of store.copies()) {
+    if (cluster.view.topic(copy.topic) !== undefined) continue;
+    // This node's view may be behind, so the controller confirms that the name is free.
+    await client.admin.createTopic(copy.topic, { partitions: 1, replicationFactor: 1, validateOnly: true });
+    await store.update(() => (store.copy(copy.sourceClusterId, copy.topic) === copy ? [[keys.copy(copy), null]] : []));
+  }
+}

@@ -1,0 +1,135 @@
+import { sleep } from '@millrace/client/internal/core/context';
+import { deferred } from '@millrace/common/deferred';
+import { keyOf, resultFor } from '../partitions.js';
+import type { MirrorPorts } from '../ports.js';
+import type { SourceConnection } from '../source/connection.js';
+import { recycle } from '../source/frame-reader.js';
+import { epochEnds, fetchPartitions, offsetsAtBroker } from '../source/logs.js';
+import type { Attachment } from './partition-copier.js';
+
+/** No fetch starts while the responses that are being written add up to this. */
+const bufferedSizeMax = 64 * 2 ** 20;
+const idleWaitMs = 500;
+/** The wait of a fetch that leaves out partitions whose writes are behind, so that they are soon included again. */
+const busyWaitMs = 20;
+/** After a response smaller than `lingerBelowSize`, the next fetch lingers, so that records share an import or a transaction. */
+const lingerBelowSize = 128 * 1024;
+const modes = {
+  link: { isolation: 'read_uncommitted', lingerMs: 5 },
+  aggregate: { isolation: 'read_committed', lingerMs: 100 },
+} as const;
+
+const isCurrent = (attachment: Attachment) => attachment.copier.attachment === attachment;
+
+function requestOf({ copier, cursor, leaderEpoch }: Attachment) {
+  const { topic, partition, copy } = copier.target;
+  return { topic, partition, topicId: copy.sourceTopicId, currentLeaderEpoch: leaderEpoch, fetchOffset: cursor.fetchOffset };
+}
+
+/** Fetches a mirror's partitions from one source broker. It ends with its connection, so a restarted broker is validated again. */
+export class BrokerFetcher {
+  readonly #ports: MirrorPorts;
+  readonly #connection: SourceConnection;
+  #attachments: Attachment[];
+  #bufferedSize = 0;
+  #wakeUp = deferred();
+
+  constructor(ports: MirrorPorts, first: Attachment) {
+    this.#ports = ports;
+    this.#connection = ports.source.connect(first.broker);
+    this.#attachments = [first];
+    queueMicrotask(() => void this.#run());
+  }
+
+  get isClosed(): boolean {
+    return this.#connection.isClosed;
+  }
+
+  add(attachment: Attachment): void {
+    this.#attachments.push(attachment);
+    this.#wakeUp.resolve();
+  }
+
+  close(): void {
+    this.#connection.close();
+  }
+
+  async #run(): Promise<void> {
+    try {
+      while (this.#attachments.length > 0) {
+        await this.#validate(this.#attachments.filter(({ isValidated }) => !isValidated));
+        await this.#fetch();
+        this.#attachments = this.#attachments.filter(isCurrent);
+      }
+    } catch (error) {
+      for (const { copier } of this.#attachments.filter(isCurrent)) copier.fail(error);
+    }
+    this.close();
+  }
+
+  async #validate(attachments: readonly Attachment[]): Promise<void> {
+    if (attachments.length === 0) return;
+    const withEpoch = attachments.flatMap((attachment) => {
+      const { leaderEpoch } = attachment.cursor.position;
+      return leaderEpoch === undefined ? [] : [{ ...requestOf(attachment), leaderEpoch }];
+    });
+    const ends = await epochEnds(this.#connection, withEpoch);
+    const starts = await offsetsAtBroker(this.#connection, attachments.map(requestOf), 'start');
+    forEachCurrent(attachments, (attachment) => {
+      const { cursor, copier } = attachment;
+      const epochEnd = cursor.position.leaderEpoch === undefined ? undefined : resultFor(ends, copier.target);
+      cursor.validate(resultFor(starts, copier.target), epochEnd);
+      attachment.isValidated = true;
+    });
+  }
+
+  async #fetch(): Promise<void> {
+    const validated = this.#attachments.filter((each) => each.isValidated && isCurrent(each));
+    if (validated.length === 0) return;
+    const ready = validated.filter(({ copier }) => copier.canFetch);
+    if (ready.length === 0 || this.#bufferedSize >= bufferedSizeMax) {
+      this.#wakeUp = deferred();
+      return this.#wakeUp.promise;
+    }
+    const { isolation, lingerMs } = modes[this.#ports.mirror.mode];
+    const waitMs = ready.length < this.#attachments.length ? busyWaitMs : idleWaitMs;
+    const response = await fetchPartitions(this.#connection, ready.map(requestOf), isolation, waitMs);
+    const writes: unknown[] = [];
+    const served = new Set<Attachment>();
+    forEachCurrent(ready, (attachment) => {
+      const fetched = response.get(keyOf(attachment.copier.target));
+      // A broker that throttles a fetch returns no partitions.
+      if (fetched === undefined) return;
+      const { fetchOffset } = attachment.cursor;
+      writes.push(attachment.copier.receive(attachment, fetched)?.then(() => this.#wakeUp.resolve()));
+      const end = isolation === 'read_committed' ? fetched.lastStableOffset : fetched.highWatermark;
+      if (attachment.cursor.fetchOffset > fetchOffset || fetchOffset >= end) served.add(attachment);
+    });
+    // A broker fills its response in the order of the request, and returns an oversized batch only as the first. The
+    // partitions that had records but got none therefore lead the next request.
+    this.#attachments = [...this.#attachments.filter((each) => !served.has(each)), ...served];
+    const buffer = [...response.values()].find(({ records }) => records?.length)?.records?.buffer;
+    if (buffer !== undefined) void this.#holdUntilWritten(buffer, writes);
+    if ((buffer?.byteLength ?? 0) < lingerBelowSize) await sleep(this.#ports.clock, lingerMs);
+  }
+
+  /** The partitions of a response share one buffer, which is reused after the last write. */
+  async #holdUntilWritten(buffer: ArrayBufferLike, writes: readonly unknown[]): Promise<void> {
+    this.#bufferedSize += buffer.byteLength;
+    await Promise.all(writes);
+    this.#bufferedSize -= buffer.byteLength;
+    recycle(buffer);
+    this.#wakeUp.resolve();
+  }
+}
+
+/** An error fails only its own partition. */
+function forEachCurrent(attachments: readonly Attachment[], handle: (attachment: Attachment) => void): void {
+  for (const attachment of attachments.filter(isCurrent)) {
+    try {
+      handle(attachment);
+    } catch (error) {
+      attachment.copier.fail(error);
+    }
+  }
+}

@@ -1,0 +1,161 @@
+// Copies one partition that this node leads.
+//
+// ```
+//   no cursor ── open ──► cursor ── attach ──► attached to a source leader
+//       ▲                   ▲                       │          │
+//       │                   └─ the source failed ───┘          │
+//       └───────────────────── a write failed ─────────────────┘
+// ```
+//
+// The cursor runs ahead of the writes. When one fails, those behind it are dropped with the cursor.
+
+import { backoffMs } from '@millrace/common/backoff';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import { messageOf, type Stop, StopError } from '../errors.js';
+import type { MirrorPorts } from '../ports.js';
+import { leaderOf, type SourceLeader, type SourceMetadata } from '../source/cluster.js';
+import { checkCode } from '../source/error-codes.js';
+import type { FetchedPartition } from '../source/logs.js';
+import { type CopiedPartition, keys } from '../store.js';
+import { AggregateSink } from './aggregate-sink.js';
+import { type Accepted, Cursor } from './cursor.js';
+import { LinkSink } from './link-sink.js';
+import type { Sink } from './sink.js';
+
+/** A partition's time with one source leader. A response is used only while this is still `copier.attachment`. */
+export interface Attachment extends SourceLeader {
+  readonly copier: PartitionCopier;
+  readonly cursor: Cursor;
+  isValidated: boolean;
+}
+
+const backoff = { initialMs: 100, maxMs: 3_000 };
+const queuedWritesMax = 3;
+
+export class PartitionCopier {
+  readonly target: CopiedPartition;
+  attachment: Attachment | undefined;
+  /** The last error, until copying succeeds again. */
+  problem: string | undefined;
+  /** As of the last fetch. */
+  lag = 0;
+  readonly #ports: MirrorPorts;
+  readonly #sink: Sink;
+  readonly #restartCount: number | undefined;
+  readonly #onCopied: (size: number) => void;
+  #cursor: Cursor | undefined;
+  #storedOffset = 0;
+  #queue: Promise<void> = Promise.resolve();
+  #queuedCount = 0;
+  #failuresCount = 0;
+  #retryAtMs = 0;
+  #isClosed = false;
+
+  constructor(ports: MirrorPorts, target: CopiedPartition, onCopied: (size: number) => void) {
+    this.#ports = ports;
+    this.target = target;
+    this.#onCopied = onCopied;
+    this.#restartCount = ports.store.partition(target).restart?.count;
+    this.#sink = ports.mirror.mode === 'link' ? new LinkSink(ports, target) : new AggregateSink(ports, target);
+  }
+
+  get canFetch(): boolean {
+    return this.#queuedCount < queuedWritesMax;
+  }
+
+  get needsOpening(): boolean {
+    return this.#isDue && this.#cursor === undefined && this.#queuedCount === 0;
+  }
+
+  /** Requires `canFetch`, because a new fetcher is woken only by the writes that it has queued itself. */
+  get needsLeader(): boolean {
+    return this.#isDue && this.canFetch && this.#cursor !== undefined && this.attachment === undefined;
+  }
+
+  open(): Promise<void> {
+    return this.#enqueue(async () => {
+      const position = await this.#sink.open();
+      this.#storedOffset = position.offset;
+      this.#cursor = new Cursor(position);
+    });
+  }
+
+  /** Throws if the metadata has no usable leader. */
+  attach(metadata: SourceMetadata): Attachment | undefined {
+    const cursor = this.#cursor;
+    if (cursor === undefined || this.#isClosed) return undefined;
+    const { sourceTopicId, topic } = this.target.copy;
+    const topicId = metadata.topics.get(topic)?.topicId;
+    if (sourceTopicId !== undefined && topicId !== undefined && topicId !== sourceTopicId)
+      throw new StopError('recreated', 'the source topic was deleted and recreated, so its offsets no longer match the copy');
+    this.attachment = { ...leaderOf(metadata, this.target), copier: this, cursor, isValidated: false };
+    return this.attachment;
+  }
+
+  /** Queues the write of a fetched partition, and resolves when that has ended. Throws if the fetch has failed. */
+  receive({ cursor }: Attachment, fetched: FetchedPartition): Promise<void> | undefined {
+    if (fetched.errorCode === kafkaErrors.OFFSET_OUT_OF_RANGE.code) cursor.markOutOfRange();
+    checkCode('Fetch', fetched.errorCode);
+    this.lag = Math.max(0, fetched.highWatermark - this.#storedOffset);
+    const accepted = cursor.accept(fetched.records ?? new Uint8Array(0), fetched.highWatermark);
+    if (accepted === undefined || (accepted.batches.length === 0 && this.#queuedCount > 0)) return undefined;
+    return this.#enqueue(async () => {
+      if (this.#cursor === cursor && !this.#isClosed) await this.#write(accepted, fetched);
+    });
+  }
+
+  /** Detaches from the source's leader, to try again after a delay or to stop. */
+  fail(error: unknown): void {
+    this.attachment = undefined;
+    this.problem = messageOf(error);
+    this.#retryAtMs = this.#ports.clock.monotonicMs() + backoffMs(backoff, this.#failuresCount++, Math.random);
+    if (!(error instanceof StopError) || this.#isClosed) return;
+    this.#cursor = undefined;
+    void this.#enqueue(() => this.#saveStop(error.stop));
+  }
+
+  /** Resolves when no write is in flight. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.attachment = undefined;
+    await this.#queue;
+    this.#sink.close();
+  }
+
+  get #isDue(): boolean {
+    return this.#ports.clock.monotonicMs() >= this.#retryAtMs;
+  }
+
+  async #write(accepted: Accepted, fetched: FetchedPartition): Promise<void> {
+    await this.#sink.write(accepted, fetched);
+    this.#onCopied(accepted.batches.length);
+    this.#storedOffset = accepted.next.offset;
+    this.lag = Math.max(0, fetched.highWatermark - this.#storedOffset);
+    if (this.attachment === undefined) return;
+    this.problem = undefined;
+    this.#failuresCount = 0;
+  }
+
+  #enqueue(task: () => Promise<void>): Promise<void> {
+    this.#queuedCount++;
+    this.#queue = this.#queue
+      .then(task)
+      .catch((error: unknown) => {
+        this.#cursor = undefined;
+        this.fail(error);
+      })
+      .finally(() => this.#queuedCount--);
+    return this.#queue;
+  }
+
+  async #saveStop(stop: Stop): Promise<void> {
+    const { store, mirror, log } = this.#ports;
+    const { topic, partition } = this.target;
+    log.error({ mirror: mirror.name, topic, partition }, `mirroring has stopped: ${stop.message}; see millrace mirror status`);
+    await store.update(() => {
+      const state = store.partition(this.target);
+      return state.restart?.count === this.#restartCount ? [[keys.partition(this.target), { ...state, stop }]] : [];
+    });
+    this.problem = undefined;
+  }
+}

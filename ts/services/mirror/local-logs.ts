@@ -1,0 +1,42 @@
+// Operations on the partitions of this cluster.
+
+import type { Admin } from '@millrace/client/internal/core/admin';
+import { concatBytes } from '@millrace/common/concat';
+import { abortMarkerAt } from '@millrace/protocol/records/import-batches';
+import { keyOf, type TopicPartition } from './partitions.js';
+import type { CopiedPartition, TopicCopy } from './store.js';
+
+const uncommitted = { isolation: 'read_uncommitted' } as const;
+
+/** The log start offset or the high watermark. */
+export async function localOffset(admin: Admin, { topic, partition }: TopicPartition, at: 'beginning' | 'end'): Promise<number> {
+  const [found] = await admin.listOffsets(topic, at, [partition], uncommitted);
+  if (found === undefined || found.error !== undefined) throw found?.error ?? new Error('the partition does not exist');
+  return found.offset;
+}
+
+/** High watermarks by `keyOf`. Partitions whose leader does not respond are omitted. */
+export async function localEnds(admin: Admin, copies: readonly TopicCopy[]): Promise<ReadonlyMap<string, number>> {
+  const ends = new Map<string, number>();
+  for (const { topic } of copies) {
+    const listed = await admin.listOffsets(topic, 'end', [], uncommitted).catch(() => []);
+    for (const { partition, offset, error } of listed) if (error === undefined) ends.set(keyOf({ topic, partition }), offset);
+  }
+  return ends;
+}
+
+/** Appends an abort marker for each open transaction, using only offsets below `limit`. Returns the new log end. */
+export async function abortOpenTransactions(
+  admin: Admin,
+  target: CopiedPartition,
+  limit = Number.MAX_SAFE_INTEGER,
+): Promise<number> {
+  const { topic, partition, copy } = target;
+  for (;;) {
+    const end = await localOffset(admin, target, 'end');
+    const open = (await admin.listOpenTransactions(topic, partition)).slice(0, Math.max(0, limit - end));
+    if (open.length === 0) return end;
+    const markers = open.map(({ producerId, producerEpoch }, index) => abortMarkerAt(end + index, producerId, producerEpoch));
+    await admin.importBatches({ topic, topicId: copy.topicId, partition, expectedEndOffset: end, batches: concatBytes(markers) });
+  }
+}

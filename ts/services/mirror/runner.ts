@@ -1,0 +1,92 @@
+import type { Sample } from '@millrace/common/metrics/registry';
+import { groupBy } from '@millrace/common/group-by';
+import { type MirrorProblem, type MirrorState, problemText } from '@millrace/protocol/admin/mirror';
+import { Coordinator } from './control/coordinator.js';
+import { condensed } from './control/status.js';
+import { MirrorCopier } from './copy/mirror-copier.js';
+import { messageOf } from './errors.js';
+import type { metricsByMirror } from './metrics.js';
+import { PeriodicTask } from './periodic-task.js';
+import type { MirrorPorts, NodePorts } from './ports.js';
+import { SourceCluster } from './source/cluster.js';
+import { type CopiedPartition, type Definition, keys } from './store.js';
+
+const reportIntervalMs = 1_000;
+
+/** Runs one mirror on this node: copies the partitions that the node leads, and coordinates while it leads `__mirrors`. */
+export class MirrorRunner {
+  readonly ports: MirrorPorts;
+  /** Partitions led by this node that wait for an operator. */
+  stoppedCount = 0;
+  readonly #copier: MirrorCopier;
+  readonly #reporter: PeriodicTask;
+  #coordinator: Coordinator | undefined;
+
+  constructor(node: NodePorts, mirror: Definition) {
+    const onError = (error: unknown) =>
+      node.log.debug({ reason: messageOf(error) }, "could not store a mirror's status; retrying");
+    this.ports = { ...node, mirror, source: new SourceCluster(mirror.source, node.clock, mirror.sourceClusterId) };
+    this.#copier = new MirrorCopier(this.ports);
+    this.#reporter = new PeriodicTask(node.clock, () => this.#report(), onError);
+  }
+
+  tick(state: MirrorState): void {
+    const { mirror, store } = this.ports;
+    const led = store.partitionsOf(mirror).filter((each) => this.#leads(each));
+    const healthy = led.filter((each) => store.partition(each).stop === undefined);
+    this.stoppedCount = led.length - healthy.length;
+    this.#copier.tick(state === 'running' || state === 'draining' ? healthy : []);
+    this.#coordinator = store.isCoordinator ? (this.#coordinator ?? new Coordinator(this.ports)) : undefined;
+    this.#coordinator?.tick(state);
+    // A promotion waits until every node has reported `isHalted`.
+    this.#reporter.startIfDue(state === 'promoting' ? 0 : reportIntervalMs);
+  }
+
+  close(): void {
+    this.#copier.tick([]);
+    this.ports.source.close();
+  }
+
+  get failuresCount(): number {
+    return this.#problems().filter(({ kind }) => kind === 'retrying').length;
+  }
+
+  samples(): Readonly<Record<keyof typeof metricsByMirror, readonly Sample[]>> {
+    const labels = { mirror: this.ports.mirror.name };
+    const lag = [...groupBy(this.#copier.copiers, ({ target }) => target.topic)].map(([topic, copiers]) => ({
+      labels: { ...labels, topic },
+      value: copiers.reduce((sum, each) => sum + each.lag, 0),
+    }));
+    return { lag, copied: [{ labels, value: this.#copier.copiedSize }] };
+  }
+
+  #leads({ copy, topic, partition }: CopiedPartition): boolean {
+    const { view } = this.ports.cluster;
+    const route = view.topic(topic);
+    return route?.topicId === copy.topicId && route.partitions[partition]?.leader === view.nodeId;
+  }
+
+  #problems(): readonly MirrorProblem[] {
+    const ofPartitions = this.#copier.copiers.flatMap(({ target: { topic, partition }, problem: message }): MirrorProblem[] =>
+      message === undefined ? [] : [{ kind: 'retrying', topic, partition, message }],
+    );
+    return [...(this.#coordinator?.problems ?? []), ...ofPartitions];
+  }
+
+  /** Stores this node's problems when they change, so that every node can show them. */
+  async #report(): Promise<void> {
+    const { cluster, log, mirror, store } = this.ports;
+    const { nodeId } = cluster.view;
+    const stored = store.report(mirror, nodeId);
+    const report = {
+      isHalted: store.stateOf(mirror) === 'promoting' && this.#copier.isIdle,
+      problems: condensed(this.#problems()),
+    };
+    if (JSON.stringify(report) === JSON.stringify(stored)) return;
+    await store.update(() => [[keys.report(mirror, nodeId), report]]);
+    const added = report.problems.find(
+      ({ kind, message }) => kind === 'retrying' && !stored.problems.some((old) => old.message === message),
+    );
+    if (added !== undefined) log.warn({ mirror: mirror.name, reason: problemText(added) }, 'mirroring failed; retrying');
+  }
+}

@@ -1,0 +1,157 @@
+import { connect, isIP, type Socket } from 'node:net';
+import { connect as connectTls } from 'node:tls';
+import type { MirrorSource, SourceLogin } from '@millrace/protocol/admin/mirror';
+import type { Clock } from '../../../model/ports.js';
+import { type Address, formatAddress } from '@millrace/common/quantities';
+import type { Api, Versions } from '@millrace/protocol/kafka/api';
+import type { Decoded, Encodable, Fields } from '@millrace/protocol/kafka/field';
+import { encodeRequest, readResponseHeader } from '@millrace/protocol/kafka/frames';
+import { defaultMessageLimits, Reader } from '@millrace/protocol/kafka/reader';
+import { saslHandshake } from '@millrace/protocol/kafka/schema/17-sasl-handshake';
+import { apiVersions } from '@millrace/protocol/kafka/schema/18-api-versions';
+import { saslAuthenticate } from '@millrace/protocol/kafka/schema/36-sasl-authenticate';
+import { messageOf } from '../errors.js';
+import { checkCode } from './error-codes.js';
+import { FrameReader } from './frame-reader.js';
+import { logIn } from './sasl.js';
+
+const clientId = 'millrace-mirror';
+/** Shared by the thread's sockets, because each read is copied out at once. */
+const readBuffer = new Uint8Array(256 * 1024);
+const messageLimits = { ...defaultMessageLimits, stringSizeMax: 32_767, longStringsMax: 100 };
+const unsentSizeMax = 16 * 2 ** 20;
+const connectTimeoutMs = 10_000;
+/** Long enough for a full fetch response over a slow link, and for the delay that a quota imposes. */
+const requestTimeoutMs = 60_000;
+/** The part of a SASL session's lifetime after which it is renewed. */
+const renewalPoint = 0.7;
+
+/** A connection to one broker of the source, with one request in flight. Any failure closes it for good. */
+export class SourceConnection {
+  readonly #address: Address;
+  readonly #login: SourceLogin | undefined;
+  readonly #clock: Clock;
+  readonly #socket: Socket;
+  readonly #frames = new FrameReader();
+  #versions: ReadonlyMap<number, Versions> | undefined;
+  #loginDueMs = Number.NEGATIVE_INFINITY;
+  #correlationId = 0;
+  #queue: Promise<unknown> = Promise.resolve();
+  #inFlight: { resolve(frame: Uint8Array): void; reject(error: Error): void } | undefined;
+  #failure: Error | undefined;
+
+  constructor(address: Address, { ssl, sasl }: MirrorSource, clock: Clock) {
+    this.#address = address;
+    this.#login = sasl;
+    this.#clock = clock;
+    this.#socket = openSocket(address, ssl, (chunk) => this.#receive(chunk))
+      .on('error', ({ message }) => this.close(message || 'cannot connect'))
+      .on('close', () => this.close('it closed the connection'));
+  }
+
+  get isClosed(): boolean {
+    return this.#failure !== undefined;
+  }
+
+  /** Sends a request in the highest of `versions` that the broker supports. */
+  request<Request extends Fields, Response extends Fields>(
+    api: Api<number, Request, Response>,
+    versions: Versions,
+    body: (version: number) => Encodable<Request>,
+  ): Promise<Decoded<Response>> {
+    const response = this.#queue.then(async () => {
+      try {
+        await this.#prepare();
+        const version = this.#choose(api, versions);
+        return await this.#send(api, version, body(version));
+      } catch (error) {
+        this.close(messageOf(error));
+        throw this.#failure;
+      }
+    });
+    this.#queue = Promise.allSettled([response]).then(() => undefined);
+    return response;
+  }
+
+  close(reason = 'the connection is no longer needed'): void {
+    this.#failure ??= new Error(`source broker ${formatAddress(this.#address)}: ${reason}`);
+    this.#socket.destroy();
+    this.#inFlight?.reject(this.#failure);
+  }
+
+  async #prepare(): Promise<void> {
+    if (this.#versions === undefined) {
+      const { errorCode, apiKeys } = await this.#send(apiVersions, 0, {}, connectTimeoutMs);
+      checkCode(apiVersions.name, errorCode);
+      this.#versions = new Map(apiKeys.map(({ apiKey, minVersion, maxVersion }) => [apiKey, [minVersion, maxVersion]]));
+    }
+    if (this.#login !== undefined && this.#clock.monotonicMs() >= this.#loginDueMs) await this.#authenticate(this.#login);
+  }
+
+  async #authenticate(login: SourceLogin): Promise<void> {
+    const startMs = this.#clock.monotonicMs();
+    const { errorCode, mechanisms } = await this.#send(saslHandshake, 1, { mechanism: login.mechanism });
+    if (errorCode !== 0) throw new Error(`the listener offers ${mechanisms.join(', ') || 'no SASL'}, not ${login.mechanism}`);
+    const version = this.#choose(saslAuthenticate, saslAuthenticate.served);
+    await logIn(login, async (message) => {
+      const response = await this.#send(saslAuthenticate, version, { authBytes: Buffer.from(message) });
+      // The broker's own message is left out, because it could quote the credentials.
+      checkCode('Logging in', response.errorCode);
+      const lifetimeMs = response.sessionLifetimeMs > 0 ? response.sessionLifetimeMs : Number.POSITIVE_INFINITY;
+      this.#loginDueMs = startMs + lifetimeMs * renewalPoint;
+      return Buffer.from(response.authBytes).toString();
+    });
+  }
+
+  #choose({ key, name }: Pick<Api, 'key' | 'name'>, [min, max]: Versions): number {
+    const [brokerMin, brokerMax] = this.#versions?.get(key) ?? [0, -1];
+    const version = Math.min(max, brokerMax);
+    if (version >= Math.max(min, brokerMin)) return version;
+    throw new Error(`it supports none of the versions ${min} to ${max} of ${name}; a source needs Kafka 2.1 or later`);
+  }
+
+  async #send<Request extends Fields, Response extends Fields>(
+    api: Api<number, Request, Response>,
+    version: number,
+    body: Encodable<Request>,
+    timeoutMs = requestTimeoutMs,
+  ): Promise<Decoded<Response>> {
+    if (this.#failure !== undefined) throw this.#failure;
+    if (this.#socket.writableLength > unsentSizeMax) throw new Error('it responds to requests without reading them');
+    this.#correlationId = (this.#correlationId + 1) | 0;
+    const { bytes } = encodeRequest(api, version, { correlationId: this.#correlationId, clientId }, body);
+    const cancel = this.#clock.after(timeoutMs, () => this.close(`no response to ${api.name} within ${timeoutMs / 1000} s`));
+    const frame = await new Promise<Uint8Array>((resolve, reject) => {
+      this.#inFlight = { resolve, reject };
+      this.#socket.write(bytes);
+    }).finally(cancel);
+    const reader = new Reader(frame);
+    reader.limits = messageLimits;
+    if (readResponseHeader(reader, api.key, version) !== this.#correlationId)
+      throw new Error(`the response to ${api.name} has the wrong correlation ID`);
+    return api.response.decode(version, reader);
+  }
+
+  #receive(chunk: Uint8Array): void {
+    try {
+      for (const frame of this.#frames.read(chunk)) {
+        if (this.#inFlight === undefined) throw new Error('it sent a response without a request');
+        this.#inFlight.resolve(frame);
+        this.#inFlight = undefined;
+      }
+    } catch (error) {
+      this.close(messageOf(error));
+    }
+  }
+}
+
+function openSocket({ host, port }: Address, ssl: MirrorSource['ssl'], onChunk: (chunk: Uint8Array) => void): Socket {
+  const callback = (size: number) => {
+    onChunk(readBuffer.subarray(0, size));
+    return true;
+  };
+  const options = { host, port, onread: { buffer: readBuffer, callback } };
+  if (ssl === undefined) return connect(options).setNoDelay();
+  const { ca, cert, key } = ssl;
+  return connectTls({ ...options, ca, cert, key, ...(isIP(host) === 0 && { servername: host }) }).setNoDelay();
+}

@@ -1,0 +1,163 @@
+// The state of all mirrors, in `__mirrors`:
+//
+// ```
+//   mirror/NAME               Definition      written by an operator's request, and by the coordinator during a promotion
+//   copy/SOURCE_ID/TOPIC      TopicCopy       written by the coordinator
+//   partition/COPY_ID/NUMBER  PartitionState  written by the partition's leader, and by `mirror resume`
+//   report/MIRROR_ID/NODE_ID  NodeReport      written by that node
+// ```
+//
+// Positions are not here. That of a link is its log end, and that of an aggregate is committed with its records.
+
+import type { TopicId } from '@millrace/protocol/ids';
+import { type MirrorMode, type MirrorProblem, type MirrorState, mirrorsTopic, type NewMirror } from '@millrace/protocol/admin/mirror';
+import { StateTopic, type StateTopicPorts } from '../state-topic.js';
+import type { Stop } from './errors.js';
+import type { TopicPartition } from './partitions.js';
+
+export interface Definition extends NewMirror {
+  readonly id: string;
+  readonly sourceClusterId: string;
+  readonly state: MirrorState;
+}
+
+/** Ties a source topic to a local one. It outlives its mirror, so that a later mirror of the same source continues the copy. */
+export interface TopicCopy {
+  /** Changes when copying starts over. */
+  readonly id: string;
+  readonly mirrorId: string;
+  readonly mode: MirrorMode;
+  readonly sourceClusterId: string;
+  readonly topic: string;
+  readonly topicId: string;
+  readonly sourceTopicId: TopicId | undefined;
+  /** For each partition, the offset at which copying began. */
+  readonly startOffsets: readonly number[];
+  readonly createdMs: number;
+}
+
+export interface PartitionState {
+  readonly stop?: Stop | undefined;
+  readonly warning?: string | undefined;
+  /** Where an operator has moved the position to. `count` tells the positions from before and after that apart. */
+  readonly restart?: { readonly count: number; readonly offset: number };
+  /** A time at which the copy of a compacted partition had no lag. */
+  readonly caughtUpMs?: number;
+  /** The source's leader epoch of a link's last batch, provided that the copy has reached `offset`. */
+  readonly sourceEpoch?: { readonly leaderEpoch: number; readonly offset: number } | undefined;
+}
+
+export interface NodeReport {
+  /** Whether the node has stopped copying for a promotion, and has no import in flight. */
+  readonly isHalted: boolean;
+  readonly problems: readonly MirrorProblem[];
+}
+
+export interface CopiedPartition extends TopicPartition {
+  readonly copy: TopicCopy;
+}
+
+type Entry = Definition | TopicCopy | PartitionState | NodeReport;
+export type Change = readonly [key: string, value: Entry | null];
+
+export const keys = {
+  mirror: (name: string) => `mirror/${name}`,
+  copy: ({ sourceClusterId, topic }: Pick<TopicCopy, 'sourceClusterId' | 'topic'>) => `copy/${sourceClusterId}/${topic}`,
+  partition: ({ copy, partition }: CopiedPartition) => `partition/${copy.id}/${partition}`,
+  report: ({ id }: Definition, nodeId: number) => `report/${id}/${nodeId}`,
+};
+
+/** Keeps an update below the size limit of a batch. */
+const changesPerUpdateMax = 500;
+
+export class MirrorStore {
+  readonly #state: StateTopic<Entry>;
+
+  constructor(ports: StateTopicPorts) {
+    this.#state = new StateTopic(ports, mirrorsTopic);
+  }
+
+  /** Whether this node does each mirror's cluster-wide work. */
+  get isCoordinator(): boolean {
+    return this.#state.isLeader;
+  }
+
+  sync(): Promise<void> {
+    return this.#state.sync();
+  }
+
+  /** `decide` reads this store, and may run several times. The changes are atomic with what it has read. */
+  update(decide: () => readonly Change[]): Promise<void> {
+    return this.#state.update(() => ({ changes: decide(), result: undefined }));
+  }
+
+  /** For any number of independent changes. `decide` returns those that are still to be made. */
+  async updateInSteps(decide: () => readonly Change[]): Promise<void> {
+    for (let left = decide().length; left > 0; left -= changesPerUpdateMax)
+      await this.update(() => decide().slice(0, changesPerUpdateMax));
+  }
+
+  mirrors(): readonly Definition[] {
+    return this.#all<Definition>('mirror/');
+  }
+
+  mirror(name: string): Definition | undefined {
+    return this.#get(keys.mirror(name));
+  }
+
+  /** Undefined once the mirror is deleted. */
+  stateOf({ name, id }: Definition): MirrorState | undefined {
+    const current = this.mirror(name);
+    return current?.id === id ? current.state : undefined;
+  }
+
+  copies(): readonly TopicCopy[] {
+    return this.#all<TopicCopy>('copy/');
+  }
+
+  copy(sourceClusterId: string, topic: string): TopicCopy | undefined {
+    return this.#get(keys.copy({ sourceClusterId, topic }));
+  }
+
+  copiesOf({ id }: Definition): readonly TopicCopy[] {
+    return this.copies().filter(({ mirrorId }) => mirrorId === id);
+  }
+
+  partitionsOf(mirror: Definition): readonly CopiedPartition[] {
+    return this.copiesOf(mirror).flatMap((copy) =>
+      copy.startOffsets.map((_, partition) => ({ copy, topic: copy.topic, partition })),
+    );
+  }
+
+  partition(partition: CopiedPartition): PartitionState {
+    return this.#get(keys.partition(partition)) ?? {};
+  }
+
+  report(mirror: Definition, nodeId: number): NodeReport {
+    return this.#get(keys.report(mirror, nodeId)) ?? { isHalted: false, problems: [] };
+  }
+
+  /** Deletes the reports and partition states whose mirror or copy is gone. */
+  deleteOrphans(): Promise<void> {
+    return this.updateInSteps(() => {
+      const ids = new Set([...this.mirrors(), ...this.copies()].map(({ id }) => id));
+      return [...this.#state.entries.keys()].flatMap((key): Change[] => {
+        const [kind, id = ''] = key.split('/');
+        return (kind === 'report' || kind === 'partition') && !ids.has(id) ? [[key, null]] : [];
+      });
+    });
+  }
+
+  #get<T extends Entry>(key: string): T | undefined {
+    return this.#state.entries.get(key) as T | undefined;
+  }
+
+  #all<T extends Entry>(prefix: string): T[] {
+    return [...this.#state.entries].filter(([key]) => key.startsWith(prefix)).map(([, value]) => value as T);
+  }
+}
+
+/** The offset at which a partition's copy began, or was last restarted. */
+export function startOffsetOf({ copy, partition }: CopiedPartition, { restart }: PartitionState): number {
+  return restart?.offset ?? copy.startOffsets[partition] ?? 0;
+}

@@ -1,0 +1,75 @@
+import { randomBytes } from 'node:crypto';
+import { sleep } from '@millrace/client/internal/core/context';
+import { MillraceError } from '@millrace/client/internal/core/errors';
+import { logKeyOf } from './catalog.js';
+import type { LedLog, TierPorts } from './ports.js';
+import { nextUpload, type Upload } from './rules.js';
+import { SegmentUpload } from './segment-upload.js';
+
+/** Each holds up to four chunks in memory. */
+const uploadsMax = 3;
+/** A damaged local segment fails every upload until it is repaired, and each attempt costs requests. */
+const failurePauseMs = 30_000;
+/** These mean that the log has changed since the survey. */
+const expectedErrors: ReadonlySet<string> = new Set(['not-leader', 'unknown-partition', 'offset-out-of-range']);
+
+/** Uploads the sealed segments of the partitions that this node leads. Partitions take turns, one segment each. */
+export class Uploader {
+  readonly #ports: TierPorts;
+  readonly #bytesPerSecond: number;
+  /** By log key, in the order of their turns. */
+  readonly #queue = new Map<string, LedLog>();
+  readonly #running = new Set<string>();
+  readonly #paused = new Set<string>();
+  #throttledUntilMs = 0;
+
+  constructor(ports: TierPorts, bytesPerSecond = Number.POSITIVE_INFINITY) {
+    this.#ports = ports;
+    this.#bytesPerSecond = bytesPerSecond;
+  }
+
+  /** Takes the result of a survey. */
+  offer(logs: readonly LedLog[]): void {
+    const led = new Map(logs.map((log) => [logKeyOf(log.local), log]));
+    for (const key of this.#queue.keys()) if (!led.has(key)) this.#queue.delete(key);
+    for (const [key, log] of led) this.#queue.set(key, log);
+    this.#startUploads();
+  }
+
+  #startUploads(): void {
+    for (const [key, log] of this.#queue) {
+      if (this.#running.size >= uploadsMax) return;
+      if (this.#running.has(key) || this.#paused.has(key)) continue;
+      const upload = nextUpload(this.#ports.catalog.logOf(log.local), log.local, randomBytes(4).toString('hex'));
+      if (upload === undefined) this.#queue.delete(key);
+      else void this.#run(key, log, upload);
+    }
+  }
+
+  async #run(key: string, log: LedLog, upload: Upload): Promise<void> {
+    this.#running.add(key);
+    const segment = new SegmentUpload(this.#ports, log, upload, (size) => this.#throttle(size));
+    const isStored = await segment.run().catch((error) => this.#onFailure(key, error));
+    this.#running.delete(key);
+    const latest = this.#queue.get(key);
+    this.#queue.delete(key);
+    if (isStored === true && latest !== undefined) this.#queue.set(key, latest);
+    this.#startUploads();
+  }
+
+  #onFailure(key: string, error: unknown): void {
+    if (error instanceof MillraceError && expectedErrors.has(error.code)) return;
+    this.#ports.report('upload a segment', new Error(`${key}: ${(error as Error).message}`));
+    if (error instanceof MillraceError && error.code !== 'corrupt-log') return;
+    this.#paused.add(key);
+    this.#ports.clock.after(failurePauseMs, () => this.#paused.delete(key));
+  }
+
+  async #throttle(size: number): Promise<void> {
+    const { clock } = this.#ports;
+    const nowMs = clock.monotonicMs();
+    const startMs = Math.max(this.#throttledUntilMs, nowMs);
+    this.#throttledUntilMs = startMs + (1000 * size) / this.#bytesPerSecond;
+    if (startMs > nowMs) await sleep(clock, startMs - nowMs);
+  }
+}
