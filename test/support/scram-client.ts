@@ -1,5 +1,5 @@
 import { createHash, createHmac, pbkdf2Sync, randomBytes } from 'node:crypto';
-import type { ScramMechanism } from '../../ts/model/security/users.js';
+import type { ScramMechanism } from '@millrace/protocol/security/credentials';
 
 /** The client's side of SCRAM (RFC 5802). It shares no code with the server's. */
 export class ScramClient {

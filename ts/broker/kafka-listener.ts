@@ -6,7 +6,7 @@ import type { FastPathSockets } from '../gateway/sockets/fast-path-results.js';
 import { latencyBounds } from '@millrace/common/metrics/definitions';
 import { assert } from '@millrace/common/assert';
 import { errorRow } from '@millrace/protocol/errors';
-import type { Clock } from '../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import { formatAddress } from '@millrace/common/quantities';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { BindingConnectionLimiter } from '../native/generated/addon.js';

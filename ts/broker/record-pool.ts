@@ -1,7 +1,7 @@
 import type { Piscina } from 'piscina';
 import type { RecordViews } from '../gateway/http/ports.js';
 import type { Offset } from '@millrace/protocol/offset';
-import type { Failure } from '../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { failed } from '@millrace/common/result';
 
 const waitingMax = 64;

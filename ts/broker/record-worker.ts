@@ -1,6 +1,6 @@
 import type { DecodedRecords } from '../gateway/http/ports.js';
 import { decodeRecords, decompressedSizeMax } from '../gateway/http/record-views.js';
-import type { Failure } from '../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import type { Result } from '@millrace/common/result';
 import { decompressRecordsInto } from '../native/codec.js';
 import type { DecodeTask } from './record-pool.js';

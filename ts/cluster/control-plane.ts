@@ -1,8 +1,10 @@
-import type { HostResult, PartitionName, ShardAssignment } from '../model/assignment.js';
+import type { HostResult, ShardAssignment } from '../model/assignment.js';
+import type { PartitionName } from '@millrace/protocol/ids';
 import { noNode } from '../model/cluster.js';
 import type { ExitReason } from '../model/exit-codes.js';
 import { defaultFailureTimeouts, type FailureTimeouts } from '../model/config/failure-timeouts.js';
-import type { Clock, ClusterCommands, Random } from '../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
+import type { ClusterCommands, Random } from '../model/ports.js';
 import type { BalanceCounts } from '@millrace/protocol/admin/rebalance';
 import type { IsrProposal, ReplicaLogEnd, RoleUpdate } from '../model/replication.js';
 import type { HandoverCall, HandoverResult, ShardMove } from '../model/shard-moves.js';

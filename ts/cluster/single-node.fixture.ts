@@ -1,6 +1,6 @@
 import { metadataVersions } from '../model/cluster.js';
 import { defaultGroupConfigSettings } from '../model/config/group-config.js';
-import type { Clock } from '../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import type { TopicDefaults } from '@millrace/protocol/topic-config';
 import type { ControlPlaneEvents, ControlPlaneOptions } from './control-plane.js';
 import type { ControllerSettings } from './controller/requests.js';

@@ -1,4 +1,5 @@
-import type { AppendSubmitStatus, Failure, ShardPort } from '../model/ports.js';
+import type { AppendSubmitStatus, ShardPort } from '../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 
 export interface CallLimits {
   /** Maximum total bytes of queued batches. */

@@ -1,4 +1,4 @@
-import type { Clock } from '../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 
 /** A timeout callback. */
 export interface Deadline {

@@ -1,5 +1,5 @@
 import type { ClusterNode } from '../model/cluster.js';
-import { isIsolated } from '@millrace/protocol/admin/cluster-status';
+import { isIsolated } from '../model/cluster-health.js';
 import { hasFeature } from '../model/metadata-features.js';
 import type { ClusterView, PartitionRoute, TopicRoute } from '../model/ports.js';
 import type { RoutedPartition, Routing } from './routing.js';

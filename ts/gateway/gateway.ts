@@ -3,21 +3,8 @@ import { createMetricsBuffer, type MetricsBuffer, valuesIn } from '@millrace/com
 import type { MetricsRegistry } from '@millrace/common/metrics/registry';
 import { assert, stackOfContained } from '@millrace/common/assert';
 import type { GroupCoordinator } from '../model/groups/group-ports.js';
-import type {
-  ClusterCommands,
-  ClusterWatch,
-  ConnectionLimiter,
-  ConnectionUsage,
-  CopyInto,
-  DebugLog,
-  Failure,
-  NodeCommands,
-  NodeView,
-  RecordProcessor,
-  ShardPort,
-  SystemClock,
-  TopicRoute,
-} from '../model/ports.js';
+import type { ClusterCommands, ClusterWatch, ConnectionLimiter, ConnectionUsage, CopyInto, DebugLog, NodeCommands, NodeView, RecordProcessor, ShardPort, SystemClock, TopicRoute } from '../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import type { Result } from '@millrace/common/result';
 import { type AuditLog, noAuditLog } from '../model/security/audit.js';
 import { networkOf } from '@millrace/protocol/security/host';

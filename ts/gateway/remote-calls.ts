@@ -1,5 +1,7 @@
 import type { GroupCall } from '../model/groups/group-calls.js';
-import type { Failure, ShardPort, SubmitStatus, TransactionMarker } from '../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { ShardPort, SubmitStatus } from '../model/ports.js';
+import type { TransactionMarker } from '@millrace/protocol/records/marker';
 import type { Result } from '@millrace/common/result';
 import type { ShareCall } from '../model/groups/share-records.js';
 import type { TransactionCall } from '../model/transactions.js';

@@ -1,5 +1,6 @@
 import { noNode } from '../model/cluster.js';
-import type { ClusterView, ClusterWatch, Failure, PartitionRoute, TopicRoute } from '../model/ports.js';
+import type { ClusterView, ClusterWatch, PartitionRoute, TopicRoute } from '../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { ShardCalls } from './shard-calls.js';
 

@@ -1,4 +1,5 @@
-import type { Failure, PartitionDescription, PartitionOffsets, Tail } from '../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { PartitionDescription, PartitionOffsets, Tail } from '../model/ports.js';
 import { failed, type Result } from '@millrace/common/result';
 import { hasAdvanced, offsetsOf } from './isolation.js';
 import { remoteShard } from './leaders.js';

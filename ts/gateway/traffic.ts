@@ -1,4 +1,5 @@
-import type { Clock, ConnectionUsage } from '../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
+import type { ConnectionUsage } from '../model/ports.js';
 
 /** Maximum number of connections reported. */
 export const busiestMax = 20;

@@ -1,11 +1,6 @@
 import type { Failure } from '@millrace/protocol/errors';
-import type { TopicId } from '@millrace/protocol/ids';
+import type { TopicId, PartitionName } from '@millrace/protocol/ids';
 import type { CompactionSettings, CompleteSettings, TieringSettings } from './config/topic-settings.js';
-
-export interface PartitionName {
-  readonly topicId: TopicId;
-  readonly partition: number;
-}
 
 /**
  * A partition that a shard must host from now on. The shard creates it if it does not exist, and otherwise applies any

@@ -1,24 +1,13 @@
 // The cluster's members and its metadata quorum, as every subsystem sees them.
 
 import type { Failure } from '@millrace/protocol/errors';
+import type { NodeState, Departure } from '@millrace/protocol/admin/cluster-status';
 
 /** The node ID that means "no node", for a partition without a leader or a cluster without a known controller. */
 export const noNode = 0;
 
 /** The versions of the metadata records that this release can read and write. See metadata-features.ts. */
 export const metadataVersions = { min: 1, max: 7 } as const;
-
-/**
- * `active` nodes may lead partitions and join in-sync replica sets. A `stopping` node has handed over what it could and
- * still serves clients. A `fenced` node has stopped, or the controller cannot reach it.
- */
-export type NodeState = 'active' | 'stopping' | 'fenced';
-
-/**
- * A node that is leaving gets no new replicas or leaders, and its own move to other nodes. One that is `draining` stays in the
- * cluster when it is empty, and one that is `removing` is then removed.
- */
-export type Departure = 'draining' | 'removing';
 
 export interface DepartureRequest {
   readonly nodeId: number;

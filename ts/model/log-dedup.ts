@@ -1,4 +1,4 @@
-import type { Clock } from './ports.js';
+import type { Clock } from '@millrace/common/clock';
 
 /**
  * Deduplicates log messages about an operation that fails on every retry. A failure is logged when it first occurs, when

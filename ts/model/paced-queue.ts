@@ -1,4 +1,4 @@
-import type { Clock } from './ports.js';
+import type { Clock } from '@millrace/common/clock';
 
 /** Tasks start without delay until they have used this much more time than the thread's other work. */
 const burstMs = 5;

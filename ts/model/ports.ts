@@ -1,4 +1,4 @@
-import type { ClockStatus } from './clocks.js';
+import type { ClockStatus } from '@millrace/protocol/admin/cluster-status';
 import type { ClusterNode, DepartureRequest, LeaderElectionRequest, LeaderElectionResult, QuorumDescription } from './cluster.js';
 import type { Failure } from '@millrace/protocol/errors';
 import type { GroupConfig } from './config/group-config.js';
@@ -8,7 +8,7 @@ import type { LogLevel } from './config/log-level.js';
 import type { NodeConfigs } from './config/node-configs.js';
 import type { NodeSetting } from './config/node-settings.js';
 import type { NodeUsage, ReplicaSize } from '@millrace/protocol/admin/node-usage';
-import type { Offset } from '@millrace/protocol/offset';
+import type { Offset, Isolation } from '@millrace/protocol/offset';
 import type { ProduceRules, TopicCompression } from '@millrace/protocol/produce-rules';
 import type { Reassignment, ReassignmentRequest, ReassignmentResult, ReplicationFactorChange } from '@millrace/protocol/admin/reassignment';
 import type { RebalanceLimits, RebalancePreview, RebalanceStatus } from '@millrace/protocol/admin/rebalance';
@@ -24,24 +24,8 @@ import type { ReplicaShards, ShardMove } from './shard-moves.js';
 import type { Assignments, ConfigChange } from './config/topic-changes.js';
 import type { TopicConfigs, TopicDefaults } from '@millrace/protocol/topic-config';
 import type { Durability } from './config/topic-settings.js';
-
-// Interfaces between the subsystems. ts/broker supplies the real implementations, and simulators supply fakes. Every
-// completion callback is called exactly once, on the caller's thread, and never before the call that received it has
-// returned.
-
-export interface Clock {
-  /** Monotonic time, for ages, delays and deadlines. */
-  monotonicMs(): number;
-  /**
-   * Wall-clock time in whole milliseconds. On a node it is the cluster's time, and a jump takes effect only after it has
-   * persisted for a while.
-   */
-  wallMs(): number;
-  /** Only a node's clock has this. Read it with `expiryTimeOf` in clocks.ts. */
-  expiryMs?(): number;
-  /** Calls `callback` once after the delay. Returns a function that cancels the timer. */
-  after(delayMs: number, callback: () => void): () => void;
-}
+import type { Clock } from '@millrace/common/clock';
+import type { ProducerIdentity, TransactionMarker } from '@millrace/protocol/records/marker';
 
 export interface SystemClock extends Clock {
   /**
@@ -55,9 +39,6 @@ export interface Random {
   bytes(size: number): Uint8Array;
 }
 
-export type { Failure } from '@millrace/protocol/errors';
-export type { Assignments, ConfigChange } from './config/topic-changes.js';
-export type { Durability } from './config/topic-settings.js';
 
 // The data plane, as seen by a gateway.
 
@@ -144,9 +125,6 @@ export interface PartitionOffsets {
   /** The last stable offset: every transaction that began below it has ended. At most the high watermark. */
   readonly lastStable: Offset;
 }
-
-/** A committed read ends at the last stable offset, and an uncommitted one at the high watermark. */
-export type Isolation = 'read_uncommitted' | 'read_committed';
 
 /** The producer's transactional batches from `firstOffset` up to its next marker are aborted. */
 export interface AbortedTransaction {
@@ -285,21 +263,6 @@ export interface KnownProducer {
   readonly coordinatorEpoch: number;
   /** The first offset of the producer's open transaction, if it has one. */
   readonly transactionStart: Offset | undefined;
-}
-
-export interface ProducerIdentity {
-  readonly producerId: number;
-  readonly producerEpoch: number;
-}
-
-/** Ends a producer's transaction in one partition. */
-export interface TransactionMarker extends ProducerIdentity {
-  readonly coordinatorEpoch: number;
-  readonly isCommit: boolean;
-  /** From version 2 on, a marker ends only a transaction of an older producer epoch (KIP-1228). */
-  readonly transactionVersion: number;
-  /** When the coordinator decided. It is the timestamp of all the transaction's markers, by which a backup matches them. */
-  readonly decidedMs?: number;
 }
 
 /** A transaction that has written to a partition and has no marker there yet. */

@@ -1,6 +1,6 @@
 // What the control plane and the shards tell each other about replicas.
 
-import type { PartitionName } from './assignment.js';
+import type { PartitionName } from '@millrace/protocol/ids';
 import type { ClusterNode } from './cluster.js';
 
 /**

@@ -1,6 +1,6 @@
 // What shards and the tier service (ts/services/tiering) say to each other. docs/internals/tiered-storage.md has the rules.
 
-import type { PartitionName } from './assignment.js';
+import type { PartitionName } from '@millrace/protocol/ids';
 import type { Failure } from '@millrace/protocol/errors';
 import type { AbortedTransaction, FoundOffset, LargerBatch } from './ports.js';
 import type { Result } from '@millrace/common/result';

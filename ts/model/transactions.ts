@@ -1,16 +1,11 @@
 import type { Failure } from '@millrace/protocol/errors';
-import type { TopicId } from '@millrace/protocol/ids';
+import type { TopicId, TopicPartition } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
 import { partitionOfGroup } from './groups/partition-of-group.js';
-import type { ProducerIdentity, TransactionMarker, TransactionVersion } from './ports.js';
+import type { ProducerIdentity, TransactionMarker } from '@millrace/protocol/records/marker';
+import type { TransactionVersion } from './ports.js';
 import type { Result } from '@millrace/common/result';
-
-// The requests that a transaction coordinator serves. They are plain JSON, because they cross threads and nodes.
-
-export interface TopicPartition {
-  readonly topic: string;
-  readonly partition: number;
-}
+import type { TransactionState } from '@millrace/protocol/admin/transaction-status';
 
 export interface AddedPartition extends TopicPartition {
   /** The ID under which the partition's leader knows the topic. It is checked, but not stored. */
@@ -40,18 +35,6 @@ export function producerIdentityProblem({ producerId, producerEpoch }: ProducerI
   if (isEpoch && Number.isSafeInteger(producerId) && producerId >= 0) return undefined;
   return { error: 'invalid-request', message: `producer ID ${producerId} or producer epoch ${producerEpoch} is out of range` };
 }
-
-/** Kafka's names of the states that are stored, in the order of their numbers in the log. */
-export const transactionStates = [
-  'Empty',
-  'Ongoing',
-  'PrepareCommit',
-  'PrepareAbort',
-  'CompleteCommit',
-  'CompleteAbort',
-] as const;
-
-export type TransactionState = (typeof transactionStates)[number];
 
 export interface ListedTransaction extends TransactionalProducer {
   readonly state: TransactionState;

@@ -1,4 +1,4 @@
-import type { PartitionName } from '../model/assignment.js';
+import type { PartitionName } from '@millrace/protocol/ids';
 import type { Result } from '@millrace/common/result';
 import { type Failure, resultOf } from './failure.js';
 import type { BindingStore, HandoverStep } from './generated/addon.js';

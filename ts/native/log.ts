@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { assert } from '@millrace/common/assert';
-import { expiryTimeOf } from '../model/clocks.js';
+import { expiryTimeOf } from '@millrace/common/clock';
 import type { Acks } from '../model/ports.js';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { CompactionSettings, TopicSettings } from '../model/config/topic-settings.js';

@@ -1,5 +1,5 @@
 import { assert } from '@millrace/common/assert';
-import type { PartitionName } from '../model/assignment.js';
+import type { PartitionName } from '@millrace/protocol/ids';
 import type { LinkThrottle, WhenFull } from '../model/replication.js';
 import type {
   BindingReplication,

@@ -1,6 +1,7 @@
 import { assert } from '@millrace/common/assert';
 import { offset } from '@millrace/protocol/offset';
-import type { AbortedTransaction, ProducerIdentity } from '../model/ports.js';
+import type { AbortedTransaction } from '../model/ports.js';
+import type { ProducerIdentity } from '@millrace/protocol/records/marker';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { BindingStore } from './generated/addon.js';
 import { decodeRejectionReason, type RejectionReason } from './log-events.js';

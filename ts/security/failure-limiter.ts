@@ -7,7 +7,7 @@
 // Keys that share a slot share its limit. Threads do not lock: a lost update allows one more guess.
 
 import { createHash, randomFillSync } from 'node:crypto';
-import type { Clock } from '../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import { networkOf } from '@millrace/protocol/security/host';
 
 const seedSize = 16;

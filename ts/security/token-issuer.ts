@@ -4,8 +4,8 @@ import type { ClusterCommands, ClusterView, SystemClock } from '../model/ports.j
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { AuditLog, Requester } from '../model/security/audit.js';
 import { keyLimitsProblem } from '../model/security/key-limits.js';
-import type { IssuedToken, Login, TokenRequest } from '../model/security/login.js';
-import { parseTokenLimits } from '@millrace/protocol/security/token-limits';
+import { type IssuedToken, parseTokenLimits } from '@millrace/protocol/security/token-limits';
+import type { Login, TokenRequest } from '../model/security/login.js';
 import { type Sessions, sessionEndMessages } from './sessions.js';
 import type { LoginSettings } from './settings.js';
 import { hasSubjectOrKeys, type Tokens } from './tokens.js';

@@ -3,7 +3,8 @@
 import type { MetricsWriter } from '@millrace/common/metrics/buffer';
 import type { Collected } from '@millrace/common/metrics/registry';
 import type { BrokerConfig } from '../model/config/broker-config.js';
-import type { Clock, ClusterView, ClusterWatch } from '../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
+import type { ClusterView, ClusterWatch } from '../model/ports.js';
 import type { Client } from '@millrace/client/internal/core/client';
 
 export type ServiceLogLevel = 'debug' | 'info' | 'warn' | 'error';

@@ -1,4 +1,4 @@
-import type { PartitionName } from '../model/assignment.js';
+import type { PartitionName } from '@millrace/protocol/ids';
 import { offset } from '@millrace/protocol/offset';
 import type { CleaningPlan, DirtyLog, StoreCleaning } from '../native/cleaning.js';
 import { keyOf, type Partition } from './partition.js';

@@ -1,5 +1,4 @@
-import { type ErrorName, prematureSequence } from '@millrace/protocol/errors';
-import type { Failure } from '../model/ports.js';
+import { type ErrorName, prematureSequence, type Failure } from '@millrace/protocol/errors';
 import { compressionNames } from '@millrace/protocol/produce-rules';
 import type { Rejection, RejectionReason, StoreFailure } from '../native/log.js';
 

@@ -1,6 +1,6 @@
-import type { HostedPartition, PartitionName } from '../model/assignment.js';
-import type { TopicId } from '@millrace/protocol/ids';
-import type { Clock } from '../model/ports.js';
+import type { HostedPartition } from '../model/assignment.js';
+import type { PartitionName, TopicId } from '@millrace/protocol/ids';
+import type { Clock } from '@millrace/common/clock';
 import { failed, ok } from '@millrace/common/result';
 import type { HandoverCall, HandoverResult } from '../model/shard-moves.js';
 import type { LogStore } from '../native/log.js';

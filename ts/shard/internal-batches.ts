@@ -1,7 +1,7 @@
 import type { Failure } from '@millrace/protocol/errors';
 import type { LogRecord } from '../model/groups/group-ports.js';
 import { type Offset, offset } from '@millrace/protocol/offset';
-import type { ProducerIdentity } from '../model/ports.js';
+import type { ProducerIdentity } from '@millrace/protocol/records/marker';
 import { ok, type Result } from '@millrace/common/result';
 import { crc32c } from '../native/codec.js';
 import { type BatchOptions, BatchPlan } from '@millrace/protocol/records/build';

@@ -2,7 +2,7 @@ import { assert } from '@millrace/common/assert';
 import type { ErrorName, Failure } from '@millrace/protocol/errors';
 import type { CoordinatorLog, LogMarker, LogRecord } from '../model/groups/group-ports.js';
 import { type Offset, offset } from '@millrace/protocol/offset';
-import type { ProducerIdentity } from '../model/ports.js';
+import type { ProducerIdentity } from '@millrace/protocol/records/marker';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { FileRead, HotSlice, LogStore, StoreFailure } from '../native/log.js';
 import { recordsFrom } from '../model/internal-records.js';

@@ -1,4 +1,5 @@
-import type { Clock, DebugLog } from '../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
+import type { DebugLog } from '../model/ports.js';
 import type { RoleUpdate } from '../model/replication.js';
 import type { PeerShard } from '../native/replication.js';
 import type { DialedConnection, dialPeer } from '../rpc/peer/dial.js';

@@ -1,4 +1,4 @@
-import type { Clock } from '../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import type { LogStore, StoreFailure } from '../native/log.js';
 import type { ShardEnd } from '../rpc/ring/link/shard-end.js';
 import { failureOfStore } from './failures.js';

@@ -1,4 +1,4 @@
-import type { Clock } from '../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import type { LogStore, PartitionOperation, StoreFailure } from '../native/log.js';
 import type { RequestIds } from './request-ids.js';
 

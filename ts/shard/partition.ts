@@ -1,5 +1,4 @@
-import type { PartitionName } from '../model/assignment.js';
-import type { TopicId } from '@millrace/protocol/ids';
+import type { PartitionName, TopicId } from '@millrace/protocol/ids';
 import type { CompactionState } from '../model/ports.js';
 import type { LogStore } from '../native/log.js';
 import type { ShardEnd } from '../rpc/ring/link/shard-end.js';

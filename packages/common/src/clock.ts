@@ -1,7 +1,22 @@
-import type { Clock } from '../../../ts/model/ports.js';
+// Interfaces between the subsystems. ts/broker supplies the real implementations, and simulators supply fakes. Every
+// completion callback is called exactly once, on the caller's thread, and never before the call that received it has
+// returned.
 
-// The real clock, built on APIs that both browsers and Node provide. Tests inject their own clocks.
+export interface Clock {
+  /** Monotonic time, for ages, delays and deadlines. */
+  monotonicMs(): number;
+  /**
+   * Wall-clock time in whole milliseconds. On a node it is the cluster's time, and a jump takes effect only after it has
+   * persisted for a while.
+   */
+  wallMs(): number;
+  /** Only a node's clock has this. Read it with `expiryTimeOf`. */
+  expiryMs?(): number;
+  /** Calls `callback` once after the delay. Returns a function that cancels the timer. */
+  after(delayMs: number, callback: () => void): () => void;
+}
 
+/** The real clock, built on APIs that both browsers and Node provide. Tests inject their own clocks. */
 export const systemClock: Clock = {
   monotonicMs: () => performance.now(),
   // Not derived from the monotonic clock, which stops in some browsers while the machine sleeps.
@@ -14,3 +29,11 @@ export const systemClock: Clock = {
 
 /** Returns a random number in [0, 1), like `Math.random`. */
 export type Random = () => number;
+
+/**
+ * The time against which anything expires that has a stored timestamp. It is negative infinity while the node's time is not
+ * confirmed, so that nothing is old.
+ */
+export function expiryTimeOf(clock: { wallMs(): number; expiryMs?(): number }): number {
+  return clock.expiryMs?.() ?? clock.wallMs();
+}

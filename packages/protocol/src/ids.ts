@@ -15,3 +15,15 @@ export function topicIdOf(bytes: Uint8Array): TopicId | undefined {
 export function topicIdBytes(id: TopicId): Uint8Array {
   return Uint8Array.from({ length: 16 }, (_, index) => Number.parseInt(id.slice(index * 2, index * 2 + 2), 16));
 }
+
+export interface PartitionName {
+  readonly topicId: TopicId;
+  readonly partition: number;
+}
+
+// The requests that a transaction coordinator serves. They are plain JSON, because they cross threads and nodes.
+
+export interface TopicPartition {
+  readonly topic: string;
+  readonly partition: number;
+}

@@ -14,3 +14,6 @@ export function offset(value: number): Offset {
   assert(isOffset(value), () => `${value} is not a valid offset`);
   return value;
 }
+
+/** A committed read ends at the last stable offset, and an uncommitted one at the high watermark. */
+export type Isolation = 'read_uncommitted' | 'read_committed';

@@ -5,18 +5,8 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
 import type { ShardAssignment } from '../../../ts/model/assignment.js';
 import { type Offset, offset } from '@millrace/protocol/offset';
-import type {
-  Appended,
-  Failure,
-  HeldRead,
-  KnownProducer,
-  LargerBatch,
-  PartitionOffsets,
-  ReadResult,
-  ShardPort,
-  SubmitStatus,
-  Tail,
-} from '../../../ts/model/ports.js';
+import type { Appended, HeldRead, KnownProducer, LargerBatch, PartitionOffsets, ReadResult, ShardPort, SubmitStatus, Tail } from '../../../ts/model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import type { PartitionRole } from '../../../ts/model/replication.js';
 import { ok, type Result } from '@millrace/common/result';
 import { runToEnd } from '@millrace/common/stepwise';

@@ -6,7 +6,7 @@ import { singleNodeEvents, singleNodeOptions } from '../../../ts/cluster/single-
 import { View, type ViewChange } from '../../../ts/cluster/view.js';
 import type { ShardAssignment } from '../../../ts/model/assignment.js';
 import { isTopicId, type TopicId } from '@millrace/protocol/ids';
-import type { Clock } from '../../../ts/model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import type { Result } from '@millrace/common/result';
 import { DataDirectory, type DataDirectoryOptions, LogStore } from '../../../ts/native/log.js';
 import type { Consensus } from '../../../ts/native/raft.js';

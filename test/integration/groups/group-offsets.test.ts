@@ -4,7 +4,7 @@ import { SerialTasks } from '../../../ts/gateway/operations/serial-tasks.js';
 import type { Failure } from '@millrace/protocol/errors';
 import type { CommitGroupOffsets, GroupOffset } from '../../../ts/model/groups/group-offsets.js';
 import { offset } from '@millrace/protocol/offset';
-import type { ProducerIdentity } from '../../../ts/model/ports.js';
+import type { ProducerIdentity } from '@millrace/protocol/records/marker';
 import type { Result } from '@millrace/common/result';
 import type { TransactionalProducer } from '../../../ts/model/transactions.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';

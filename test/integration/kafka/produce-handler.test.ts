@@ -8,7 +8,7 @@ import { ProducerSequenceGuard } from '../../../ts/gateway/operations/sequence-g
 import { watchRequest } from '../../../ts/gateway/requests/queue.js';
 import type { Routing } from '../../../ts/gateway/routing.js';
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
-import type { Failure } from '../../../ts/model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok } from '@millrace/common/result';
 import { failureOfRejection } from '../../../ts/shard/failures.js';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';

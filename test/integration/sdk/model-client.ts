@@ -1,7 +1,6 @@
 import { afterEach } from 'vitest';
-import type { Clock } from '../../../ts/model/ports.js';
+import { type Clock, systemClock } from '@millrace/common/clock';
 import { Client, type ConnectOptions, type Runtime } from '@millrace/client/internal/core/client';
-import { systemClock } from '@millrace/common/clock';
 import { codecLoaders } from '@millrace/client/internal/core/compression/loaders';
 import type { InstrumentationEvents } from '@millrace/client/internal/core/observer';
 import type { ModelServer } from './model-server.js';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { acknowledgeTypes } from '../../../ts/model/groups/share-records.js';
+import { acknowledgeTypes } from '@millrace/protocol/shares';
 import { systemClock } from '@millrace/common/clock';
 import type { QueueOptions } from '@millrace/client/internal/core/index';
 import type { AcquiredPartition, AcquireResponse } from '@millrace/protocol/proto/generated/messages';

@@ -4,7 +4,7 @@ import { createMetricsBuffer, valuesIn } from '@millrace/common/metrics/buffer';
 import type { ErrorName, Failure } from '@millrace/protocol/errors';
 import type { CoordinatorLog, LogRecord } from '../../../ts/model/groups/group-ports.js';
 import { offset } from '@millrace/protocol/offset';
-import type { TransactionMarker } from '../../../ts/model/ports.js';
+import type { TransactionMarker } from '@millrace/protocol/records/marker';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { TransactionCall, TransactionOperation, TransactionRequest } from '../../../ts/model/transactions.js';
 import { producerEpochMax } from '../../../ts/coordinator/transactions/machine/transaction.js';

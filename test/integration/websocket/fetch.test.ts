@@ -6,7 +6,7 @@ import type { FetchResult } from '../../../ts/gateway/operations/fetch-types.js'
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
 import { Tails } from '../../../ts/gateway/tails.js';
 import type { Offset } from '@millrace/protocol/offset';
-import type { Clock } from '../../../ts/model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import { MemoryBudget } from '../../../ts/rpc/ring/memory-budget.js';
 import { MemoryShard } from '../../support/gateway/memory-shard.js';
 import { routedTopic } from './routed-topic.js';

@@ -10,8 +10,7 @@ import { Flow, SendBudget, type SocketWriter } from '../../../ts/gateway/subscri
 import type { DelegationProgress, FeedDelegate } from '../../../ts/gateway/subscriptions/feed.js';
 import { ConnectionSubscriptions, Subscriptions } from '../../../ts/gateway/subscriptions/subscriptions.js';
 import { Tails } from '../../../ts/gateway/tails.js';
-import { type Offset, offset } from '@millrace/protocol/offset';
-import type { Isolation } from '../../../ts/model/ports.js';
+import { type Offset, offset, type Isolation } from '@millrace/protocol/offset';
 import { MemoryBudget } from '../../../ts/rpc/ring/memory-budget.js';
 import { concatBytes } from '@millrace/common/concat';
 import { filterOptions } from '../../support/gateway/filter-options.js';

@@ -5,7 +5,7 @@ import { ConnectionMembers, Members } from '../../../ts/gateway/members/members.
 import type { GroupError } from '../../../ts/model/groups/group-errors.js';
 import type { ConsumerHeartbeat } from '../../../ts/model/groups/group-members.js';
 import type { TopicId } from '@millrace/protocol/ids';
-import type { Failure } from '../../../ts/model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { ManualClock } from '../../support/gateway/memory-cluster.js';
 

@@ -1,6 +1,7 @@
 // Simulated time and randomness. Everything that happens in a simulation is an event in one queue.
 
-import type { Clock, Random } from '../../../ts/model/ports.js';
+import type { Clock } from '@millrace/common/clock';
+import type { Random } from '../../../ts/model/ports.js';
 
 /** A seeded generator (mulberry32). */
 export class SeededRandom implements Random {

@@ -1,16 +1,8 @@
 import { GroupConfigTable } from '../../../ts/model/config/group-config-table.js';
 import type { TopicId } from '@millrace/protocol/ids';
-import type {
-  ClusterCommands,
-  ClusterView,
-  ClusterWatch,
-  ConfigChange,
-  Failure,
-  NewTopic,
-  PartitionRoute,
-  SystemClock,
-  TopicRoute,
-} from '../../../ts/model/ports.js';
+import type { ClusterCommands, ClusterView, ClusterWatch, NewTopic, PartitionRoute, SystemClock, TopicRoute } from '../../../ts/model/ports.js';
+import type { ConfigChange } from '../../../ts/model/config/topic-changes.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { produceRulesOf } from '@millrace/protocol/produce-rules';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Acl, AclFilter } from '@millrace/protocol/security/acl';

@@ -1,23 +1,7 @@
-import type { Offset } from '@millrace/protocol/offset';
-import type {
-  AbortedTransaction,
-  Appended,
-  AppendSubmitStatus,
-  Batches,
-  Durability,
-  Failure,
-  HeldRange,
-  HeldRead,
-  Isolation,
-  KnownProducer,
-  LargerBatch,
-  PartitionDescription,
-  PartitionOffsets,
-  ReadResult,
-  ShardPort,
-  SubmitStatus,
-  Tail,
-} from '../../../ts/model/ports.js';
+import type { Offset, Isolation } from '@millrace/protocol/offset';
+import type { AbortedTransaction, Appended, AppendSubmitStatus, Batches, HeldRange, HeldRead, KnownProducer, LargerBatch, PartitionDescription, PartitionOffsets, ReadResult, ShardPort, SubmitStatus, Tail } from '../../../ts/model/ports.js';
+import type { Durability } from '../../../ts/model/config/topic-settings.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { layout } from '@millrace/protocol/records/layout';
 

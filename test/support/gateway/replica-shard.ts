@@ -1,5 +1,6 @@
 import type { Offset } from '@millrace/protocol/offset';
-import type { Appended, AppendSubmitStatus, Failure, ShardPort, SubmitStatus } from '../../../ts/model/ports.js';
+import type { Appended, AppendSubmitStatus, ShardPort, SubmitStatus } from '../../../ts/model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { MemoryShard, type StoredBatch } from './memory-shard.js';
 

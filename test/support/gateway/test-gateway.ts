@@ -8,7 +8,8 @@ import { slowFrameMs } from '../../../ts/gateway/websocket/message-assembler.js'
 import type { NativeWebSocketServer, WebSocketSockets } from '../../../ts/gateway/websocket/native/server.js';
 import { MetricsRegistry } from '@millrace/common/metrics/registry';
 import type { LogLevel } from '../../../ts/model/config/log-level.js';
-import type { Failure, SystemClock } from '../../../ts/model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { SystemClock } from '../../../ts/model/ports.js';
 import { failed, ok } from '@millrace/common/result';
 import { recordWork } from '../../../ts/native/codec.js';
 import { createConnectionLimiter } from '../../../ts/native/connection-limiter.js';

@@ -1,6 +1,6 @@
 import { expect } from 'vitest';
 import type { TopicId } from '@millrace/protocol/ids';
-import { type AcknowledgeType, acknowledgeTypes } from '../../../ts/model/groups/share-records.js';
+import { type AcknowledgeType, acknowledgeTypes } from '@millrace/protocol/shares';
 import type { Encodable } from '@millrace/protocol/kafka/field';
 import { shareGroupHeartbeat } from '@millrace/protocol/kafka/schema/76-share-group-heartbeat';
 import { shareFetch } from '@millrace/protocol/kafka/schema/78-share-fetch';

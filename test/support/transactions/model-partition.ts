@@ -1,6 +1,7 @@
 import type { RoutedPartition } from '../../../ts/gateway/routing.js';
 import type { Failure } from '@millrace/protocol/errors';
-import type { ProducerIdentity, TransactionMarker, TransactionPort } from '../../../ts/model/ports.js';
+import type { ProducerIdentity, TransactionMarker } from '@millrace/protocol/records/marker';
+import type { TransactionPort } from '../../../ts/model/ports.js';
 import { failed, ok, type Result } from '@millrace/common/result';
 
 export interface ModelRecord {

@@ -1,7 +1,7 @@
 import { type Claim, Verifier } from '../../../ts/gateway/operations/verifier.js';
 import { createMetricsBuffer } from '@millrace/common/metrics/buffer';
 import type { Failure } from '@millrace/protocol/errors';
-import type { TransactionMarker } from '../../../ts/model/ports.js';
+import type { TransactionMarker } from '@millrace/protocol/records/marker';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { partitionOfCall, type TransactionCall } from '../../../ts/model/transactions.js';
 import { transactionMetrics } from '../../../ts/coordinator/transactions/metrics.js';

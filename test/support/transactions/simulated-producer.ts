@@ -1,5 +1,6 @@
 import type { ErrorName, Failure } from '@millrace/protocol/errors';
-import type { ProducerIdentity, TransactionVersion } from '../../../ts/model/ports.js';
+import type { ProducerIdentity } from '@millrace/protocol/records/marker';
+import type { TransactionVersion } from '../../../ts/model/ports.js';
 import type { Result } from '@millrace/common/result';
 import { partitionOfCall, type TransactionCall } from '../../../ts/model/transactions.js';
 import { topic } from './model-partition.js';

@@ -1,7 +1,6 @@
-import type { PartitionName } from '../../model/assignment.js';
+import type { PartitionName, TopicId } from '@millrace/protocol/ids';
 import type { BrokerConfig } from '../../model/config/broker-config.js';
-import type { TopicId } from '@millrace/protocol/ids';
-import type { Clock } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import { cancelCleaning, type PassLimits } from '../../native/cleaner.js';
 import { diskSpace } from '../../native/disk-space.js';
 import { CleanerPool } from './pool.js';

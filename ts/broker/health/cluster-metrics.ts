@@ -1,7 +1,7 @@
 import { counter, gauge, type Metric, valuesOf } from '@millrace/common/metrics/definitions';
 import type { Collected } from '@millrace/common/metrics/registry';
 import { noNode } from '../../model/cluster.js';
-import { countPartitions } from '@millrace/protocol/admin/cluster-status';
+import { countPartitions } from '../../model/cluster-health.js';
 import type { ClusterView } from '../../model/ports.js';
 import { policyDifferences } from '../../model/security/node-policies.js';
 

@@ -11,7 +11,7 @@
 
 import { constants, open } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Clock } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 
 /** In `failed-over` the node rejects writes. In `recovering` it accepts them again, but its replicas stay out of service. */
 export type DiskState = 'working' | 'stalled' | 'failed-over' | 'recovering';

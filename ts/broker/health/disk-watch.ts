@@ -1,4 +1,5 @@
-import type { Clock, Failure } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
+import type { Failure } from '@millrace/protocol/errors';
 import type { Result } from '@millrace/common/result';
 import type { DiskSpace } from '../../native/disk-space.js';
 

@@ -4,7 +4,7 @@ import { retryOf } from '@millrace/protocol/errors';
 import { groupBy } from '@millrace/common/group-by';
 import type { TopicId } from '@millrace/protocol/ids';
 import { LogDeduplicator } from '../../model/log-dedup.js';
-import type { Clock } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 
 /** Maximum number of partitions listed in one log line. */
 const loggedPartitionsMax = 20;

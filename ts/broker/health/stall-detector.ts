@@ -1,6 +1,6 @@
 import type { Logger } from 'pino';
 import { type MetricsBuffer, valuesIn } from '@millrace/common/metrics/buffer';
-import type { Clock } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import { shardMetrics } from '../../shard/metrics.js';
 import { threadMetrics } from '../threads/thread-metrics.js';
 

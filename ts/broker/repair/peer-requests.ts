@@ -1,7 +1,6 @@
 // The requests about repair that one node sends to another over their control link, as JSON.
 
-import type { PartitionName } from '../../model/assignment.js';
-import { isTopicId } from '@millrace/protocol/ids';
+import { type PartitionName, isTopicId } from '@millrace/protocol/ids';
 import type { ScrubStatus } from '@millrace/protocol/admin/scrub';
 import { isCount, isRecord, isText, listOf, optional, shape } from '../../rpc/peer/json.js';
 

@@ -1,4 +1,4 @@
-import type { PartitionName } from '../../model/assignment.js';
+import type { PartitionName } from '@millrace/protocol/ids';
 import type { ScrubCursor } from '../../native/repair.js';
 import type { RepairCall, StepOutcome } from '../../shard/repair.js';
 

@@ -1,6 +1,6 @@
-import type { PartitionName } from '../../model/assignment.js';
+import type { PartitionName } from '@millrace/protocol/ids';
 import type { ReplicaUsage } from '@millrace/protocol/admin/node-usage';
-import type { Clock } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import type { ScrubProgress } from '@millrace/protocol/admin/scrub';
 import { keyOf } from '../../shard/partition.js';
 import type { Suspect } from '../../shard/repair.js';

@@ -3,7 +3,7 @@ import type { StaticViewInfo, ViewChange, ViewedCluster, ViewedTopic } from '../
 import { createMetricsBuffer, type MetricsBuffer, MetricsWriter } from '@millrace/common/metrics/buffer';
 import type { BrokerConfig } from '../../model/config/broker-config.js';
 import type { TopicId } from '@millrace/protocol/ids';
-import type { Clock } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import type { ServiceName } from '../../model/services.js';
 import type { ServiceLog } from '../../services/service.js';
 import type { SharedTime } from '../clock.js';

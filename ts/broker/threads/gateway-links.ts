@@ -1,4 +1,6 @@
-import type { Clock, CopyInto, TransactionMarker } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
+import type { CopyInto } from '../../model/ports.js';
+import { type TransactionMarker, encodeMarker } from '@millrace/protocol/records/marker';
 import { crc32c } from '../../native/codec.js';
 import { openDoorbell } from '../../native/wakeup.js';
 import { Lease } from '../../rpc/ring/lease.js';
@@ -11,7 +13,6 @@ import { RingReader } from '../../rpc/ring/reader.js';
 import type { Doorbell } from '../../rpc/ring/wakeup.js';
 import { ringWords } from '../../rpc/ring/words.js';
 import { RingWriter } from '../../rpc/ring/writer.js';
-import { encodeMarker } from '@millrace/protocol/records/marker';
 import { gatewayPort } from './link-ports.js';
 import type { TickLoop } from './tick-loop.js';
 import type { GatewayWiring, LinkEndWiring } from './wiring.js';

@@ -1,11 +1,13 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { ViewChange } from '../../cluster/view.js';
 import type { SkippedTotal } from '../../gateway/share/queue-events.js';
-import type { HostResult, PartitionName, ShardAssignment } from '../../model/assignment.js';
-import type { ClockStatus } from '../../model/clocks.js';
+import type { HostResult, ShardAssignment } from '../../model/assignment.js';
+import type { PartitionName } from '@millrace/protocol/ids';
+import type { ClockStatus } from '@millrace/protocol/admin/cluster-status';
 import type { LogLevel } from '../../model/config/log-level.js';
 import type { ReplicaUsage } from '@millrace/protocol/admin/node-usage';
-import type { ClusterCommands, ConnectionUsage, Failure, NodeCommands } from '../../model/ports.js';
+import type { ClusterCommands, ConnectionUsage, NodeCommands } from '../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import type { BalanceCounts } from '@millrace/protocol/admin/rebalance';
 import type { IsrProposal, ReplicaLogEnd, RoleUpdate } from '../../model/replication.js';
 import type { Result } from '@millrace/common/result';

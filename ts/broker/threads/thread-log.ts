@@ -1,5 +1,6 @@
 import { isLevelEnabled, type LogLevel } from '../../model/config/log-level.js';
-import type { Clock, DebugLog } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
+import type { DebugLog } from '../../model/ports.js';
 
 export interface LogLine {
   readonly level: 'debug' | 'info' | 'error';

@@ -1,4 +1,4 @@
-import type { Clock } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import { type Doorbell, type Sleeper, Wakeup } from '../../rpc/ring/wakeup.js';
 
 /** A component on a data thread that does a bounded amount of work in each tick. */

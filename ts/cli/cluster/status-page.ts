@@ -1,5 +1,4 @@
-import { clockProblems } from '../../model/clocks.js';
-import type { ClusterStatus, NodeStatus } from '@millrace/protocol/admin/cluster-status';
+import { clockProblems, type ClusterStatus, type NodeStatus } from '@millrace/protocol/admin/cluster-status';
 import { durationText } from '@millrace/common/quantities';
 import type { NodeScrubStatus } from '@millrace/protocol/admin/scrub';
 import type { NodeDescription } from '@millrace/client';

@@ -5,7 +5,7 @@
 // copies, or its follower's limit divided by that follower's, whichever is lower. A copy that ends changes the ISR, and its
 // share goes to the others.
 
-import type { PartitionName } from '../../model/assignment.js';
+import type { PartitionName } from '@millrace/protocol/ids';
 import { noNode } from '../../model/cluster.js';
 import type { NodeConfigName } from '../../model/config/node-configs.js';
 import { addingReplicas } from '@millrace/protocol/admin/reassignment';

@@ -1,4 +1,4 @@
-import type { Clock } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import type { RebalancePreview } from '@millrace/protocol/admin/rebalance';
 import type { Image } from '../metadata/image.js';
 import { type PlanGoal, planCluster } from './cluster-plan.js';

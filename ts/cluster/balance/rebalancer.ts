@@ -1,4 +1,4 @@
-import type { Clock } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import type { RebalanceLimits, RebalanceProgress } from '@millrace/protocol/admin/rebalance';
 import { ok } from '@millrace/common/result';
 import type { ClusterDefaults, Decision } from '../commands/decision.js';

@@ -3,7 +3,8 @@
 //
 //   marked ─► leaderships move ─► replicas are reassigned ─► its vote is given up (quorum/voters.ts) ─► removed
 
-import { type Departure, type DepartureRequest, noNode } from '../../model/cluster.js';
+import type { Departure } from '@millrace/protocol/admin/cluster-status';
+import { type DepartureRequest, noNode } from '../../model/cluster.js';
 import type { Failure } from '@millrace/protocol/errors';
 import { checkFeature } from '../../model/metadata-features.js';
 import { removingReplicas, targetReplicas } from '@millrace/protocol/admin/reassignment';

@@ -9,7 +9,7 @@
 //   fewer                                                   long, or short if the topic allows unclean elections
 //   none                                                    until an operator asks for an unclean election
 
-import type { PartitionName } from '../../model/assignment.js';
+import type { PartitionName } from '@millrace/protocol/ids';
 import { noNode } from '../../model/cluster.js';
 import type { ReplicaLogEnd } from '../../model/replication.js';
 import { ok } from '@millrace/common/result';

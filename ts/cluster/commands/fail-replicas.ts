@@ -1,4 +1,4 @@
-import type { PartitionName } from '../../model/assignment.js';
+import type { PartitionName } from '@millrace/protocol/ids';
 import { ok } from '@millrace/common/result';
 import type { Image } from '../metadata/image.js';
 import { type Decision, type NodeRun, nodeOfRun } from './decision.js';

@@ -1,5 +1,4 @@
-import type { PartitionName } from '../../model/assignment.js';
-import type { TopicId } from '@millrace/protocol/ids';
+import type { PartitionName, TopicId } from '@millrace/protocol/ids';
 import { hasFeature } from '../../model/metadata-features.js';
 import { isReadOnlyEpoch, isReadOnlyTopic } from '../../model/read-only.js';
 import { allowsUncleanElection, minInSyncReplicasOf } from '@millrace/protocol/topic-config';

@@ -22,7 +22,8 @@
 // `#obstacleTo` finds nothing: that entry moves the leadership if it must, and drops the old replicas. Each step follows from
 // the image, so a new controller has nothing to resume.
 
-import { type NodeState, noNode } from '../../model/cluster.js';
+import type { NodeState } from '@millrace/protocol/admin/cluster-status';
+import { noNode } from '../../model/cluster.js';
 import { leaderEpochFrom } from '../../model/read-only.js';
 import { replicationFactorOf, requiredIsrCount } from '@millrace/protocol/admin/reassignment';
 import type { PartitionImage } from '../metadata/image.js';

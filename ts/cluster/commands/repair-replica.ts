@@ -1,7 +1,7 @@
 // What a node asks of the controller when it cannot repair a replica in place (durability.md rule 45). `source` is a replica
 // that has just verified its whole log.
 
-import type { PartitionName } from '../../model/assignment.js';
+import type { PartitionName } from '@millrace/protocol/ids';
 import { checkFeature } from '../../model/metadata-features.js';
 import { failed, ok } from '@millrace/common/result';
 import type { Image } from '../metadata/image.js';

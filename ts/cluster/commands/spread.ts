@@ -1,7 +1,7 @@
 // Chooses the nodes for new replicas. The goals, in order of priority: use active nodes, use different racks for one
 // partition, load nodes and shards evenly within the topic, and load them evenly across all topics.
 
-import type { NodeState } from '../../model/cluster.js';
+import type { NodeState } from '@millrace/protocol/admin/cluster-status';
 import type { Assignments } from '../../model/config/topic-changes.js';
 import { shardsOfTopic } from '../assignments/shard-of.js';
 import { type Image, type NodeImage, type NodeLoad, stayingNodes, type TopicImage } from '../metadata/image.js';

@@ -1,7 +1,7 @@
 import type { PendingElection, QuorumDescription } from '../../model/cluster.js';
 import type { Failure } from '@millrace/protocol/errors';
 import { hasFeature } from '../../model/metadata-features.js';
-import type { Clock } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure as LogFailure } from '../../native/failure.js';
 import type { Decision, NodeRun } from '../commands/decision.js';

@@ -1,6 +1,6 @@
-import type { PartitionName } from '../../model/assignment.js';
+import type { PartitionName } from '@millrace/protocol/ids';
 import type { PendingElection } from '../../model/cluster.js';
-import { unhealthyMax } from '@millrace/protocol/admin/cluster-status';
+import { unhealthyMax } from '../../model/cluster-health.js';
 import type { ReplicaLogEnd } from '../../model/replication.js';
 import type { NodeRun } from '../commands/decision.js';
 import {

@@ -1,7 +1,7 @@
 import { assert } from '@millrace/common/assert';
 import type { Failure } from '@millrace/protocol/errors';
 import { checkMetadataVersion } from '../../model/metadata-features.js';
-import type { Clock } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Decision } from '../commands/decision.js';
 import type { Image } from '../metadata/image.js';

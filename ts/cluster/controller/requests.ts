@@ -8,7 +8,7 @@ import { auditTopic, offsetsTopic, transactionsTopic } from '@millrace/protocol/
 import type { NewTopic } from '../../model/ports.js';
 import type { RebalanceLimits } from '@millrace/protocol/admin/rebalance';
 import { ok } from '@millrace/common/result';
-import { scramMechanisms } from '../../model/security/users.js';
+import { scramMechanisms } from '@millrace/protocol/security/credentials';
 import { isVersionRange } from '../../rpc/peer/hello.js';
 import { type Check, isCount, isRecord, isText, listOf, optional, recordOf, shape } from '../../rpc/peer/json.js';
 import { type BalanceSettings, manualBalancing } from '../balance/settings.js';

@@ -1,7 +1,8 @@
 // The metadata reducer: (image, records) → image, with the same result on every node. It never throws. Records that
 // contradict the image produce an error, which during replay means that the log is corrupt.
 
-import { type Departure, noNode } from '../../model/cluster.js';
+import type { Departure } from '@millrace/protocol/admin/cluster-status';
+import { noNode } from '../../model/cluster.js';
 import type { GroupConfigs } from '../../model/config/group-config.js';
 import type { TopicId } from '@millrace/protocol/ids';
 import { failed, ok, type Result } from '@millrace/common/result';

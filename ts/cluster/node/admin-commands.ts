@@ -3,7 +3,9 @@ import type { DepartureRequest, LeaderElectionRequest, LeaderElectionResult, Quo
 import type { Failure } from '@millrace/protocol/errors';
 import { type TopicId, topicIdOf } from '@millrace/protocol/ids';
 import { PacedQueue } from '../../model/paced-queue.js';
-import type { Assignments, Clock, ClusterCommands, ConfigChange, NewTopic, Random, TopicRoute } from '../../model/ports.js';
+import type { Assignments, ConfigChange } from '../../model/config/topic-changes.js';
+import type { Clock } from '@millrace/common/clock';
+import type { ClusterCommands, NewTopic, Random, TopicRoute } from '../../model/ports.js';
 import type { ReassignmentRequest, ReassignmentResult, ReplicationFactorChange } from '@millrace/protocol/admin/reassignment';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Acl, AclFilter } from '@millrace/protocol/security/acl';

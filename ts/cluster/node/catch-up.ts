@@ -1,4 +1,4 @@
-import type { PartitionName } from '../../model/assignment.js';
+import type { PartitionName } from '@millrace/protocol/ids';
 import { noNode } from '../../model/cluster.js';
 import type { Image } from '../metadata/image.js';
 

@@ -1,4 +1,4 @@
-import type { PartitionName } from '../../model/assignment.js';
+import type { PartitionName } from '@millrace/protocol/ids';
 import type { Failure } from '@millrace/protocol/errors';
 import { hasFeature } from '../../model/metadata-features.js';
 import type { ControllerClient } from '../controller/client.js';

@@ -1,4 +1,5 @@
-import type { HostResult, PartitionName } from '../../model/assignment.js';
+import type { HostResult } from '../../model/assignment.js';
+import type { PartitionName } from '@millrace/protocol/ids';
 import { retryOf } from '@millrace/protocol/errors';
 import { replicaShard, shardsOfTopic } from '../assignments/shard-of.js';
 import { whenFull } from '../metadata/full-disks.js';

@@ -1,8 +1,7 @@
 // The requests that any node answers, as opposed to those for the controller.
 
-import type { PartitionName } from '../../model/assignment.js';
-import { isTopicId } from '@millrace/protocol/ids';
-import type { Clock } from '../../model/ports.js';
+import { type PartitionName, isTopicId } from '@millrace/protocol/ids';
+import type { Clock } from '@millrace/common/clock';
 import type { ReplicaLogEnd } from '../../model/replication.js';
 import { failed } from '@millrace/common/result';
 import { isCount, isText, listOf, optional, shape } from '../../rpc/peer/json.js';

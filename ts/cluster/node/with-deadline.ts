@@ -1,4 +1,4 @@
-import type { Clock } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 
 /** Returns a function that calls `done` at most once. It is also called when the delay has passed. */
 export function withDeadline(clock: Clock, delayMs: number, done: () => void): () => void {

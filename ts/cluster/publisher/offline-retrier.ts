@@ -1,7 +1,7 @@
-import type { HostResult, PartitionName } from '../../model/assignment.js';
+import type { HostResult } from '../../model/assignment.js';
+import type { PartitionName, TopicId } from '@millrace/protocol/ids';
 import { retryOf } from '@millrace/protocol/errors';
-import type { TopicId } from '@millrace/protocol/ids';
-import type { Clock } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 
 /** Bounds of the retry delay, which doubles after each failed attempt. */
 const retryMinMs = 1000;

@@ -1,7 +1,8 @@
-import type { HostResult, PartitionName, ShardAssignment } from '../../model/assignment.js';
+import type { HostResult, ShardAssignment } from '../../model/assignment.js';
+import type { PartitionName, TopicId } from '@millrace/protocol/ids';
 import type { Failure } from '@millrace/protocol/errors';
-import type { TopicId } from '@millrace/protocol/ids';
-import type { Clock, TopicRoute } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
+import type { TopicRoute } from '../../model/ports.js';
 import type { PartitionRole, RoleUpdate } from '../../model/replication.js';
 import { assignAgain, assignAll, assignChanges, regroup } from '../assignments/diff.js';
 import { localShards, type NodeLayout } from '../assignments/layout.js';

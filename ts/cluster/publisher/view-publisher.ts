@@ -1,7 +1,7 @@
-import type { HostResult, PartitionName } from '../../model/assignment.js';
+import type { HostResult } from '../../model/assignment.js';
+import type { PartitionName, TopicId } from '@millrace/protocol/ids';
 import { noNode } from '../../model/cluster.js';
 import type { GroupConfigChanges } from '../../model/config/group-config-table.js';
-import type { TopicId } from '@millrace/protocol/ids';
 import type { PartitionRoute, TopicRoute } from '../../model/ports.js';
 import { produceRulesOf } from '@millrace/protocol/produce-rules';
 import { securityChanges } from '../../model/security/tables.js';

@@ -1,6 +1,6 @@
 import type { ExitReason } from '../../model/exit-codes.js';
 import type { TopicId } from '@millrace/protocol/ids';
-import type { Clock } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { LogEntry, LogPosition } from '../../native/raft.js';
 import { emptyImage, type Image } from '../metadata/image.js';

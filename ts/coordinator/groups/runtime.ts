@@ -12,7 +12,8 @@ import type {
 } from '../../model/groups/group-requests.js';
 import type { TopicId } from '@millrace/protocol/ids';
 import { partitionOfGroup } from '../../model/groups/partition-of-group.js';
-import type { Clock, DebugLog, Random } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
+import type { DebugLog, Random } from '../../model/ports.js';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { CoordinatorCounters, GroupCounts } from './counters.js';
 import type { RequestId } from './machine/group.js';

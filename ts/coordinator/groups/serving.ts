@@ -1,9 +1,9 @@
-import { expiryTimeOf } from '../../model/clocks.js';
+import { expiryTimeOf } from '@millrace/common/clock';
 import type { Failure } from '@millrace/protocol/errors';
 import type { GroupCluster } from '../../model/groups/group-cluster.js';
 import type { LogMarker } from '../../model/groups/group-ports.js';
 import type { GroupOperation, GroupRequest, GroupResponse, ListedGroup, ListRequest } from '../../model/groups/group-requests.js';
-import type { ProducerIdentity } from '../../model/ports.js';
+import type { ProducerIdentity } from '@millrace/protocol/records/marker';
 import { failed } from '@millrace/common/result';
 import { PacedTask, sliceMs } from './cluster/paced-task.js';
 import type { CoordinatorCounters, GroupCounts } from './counters.js';

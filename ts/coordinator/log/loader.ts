@@ -1,8 +1,7 @@
 import { stackOfContained } from '@millrace/common/assert';
-import { expiryTimeOf } from '../../model/clocks.js';
+import { expiryTimeOf, type Clock } from '@millrace/common/clock';
 import type { Failure } from '@millrace/protocol/errors';
 import type { CoordinatorLog, LogMarker, LogRecord } from '../../model/groups/group-ports.js';
-import type { Clock } from '../../model/ports.js';
 
 /** Why a coordinator is not serving. */
 export type Unavailable = 'coordinator-load-in-progress' | 'coordinator-not-available' | 'not-coordinator';

@@ -1,4 +1,4 @@
-import type { Clock } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 
 /** Times out requests that all have the same timeout, using one timer. */
 export class RequestTimeouts {

@@ -1,6 +1,8 @@
 import type { ErrorName } from '@millrace/protocol/errors';
-import type { Clock, TransactionMarker } from '../../model/ports.js';
-import type { TopicPartition, TransactionPartitions } from '../../model/transactions.js';
+import type { Clock } from '@millrace/common/clock';
+import type { TransactionMarker } from '@millrace/protocol/records/marker';
+import type { TopicPartition } from '@millrace/protocol/ids';
+import type { TransactionPartitions } from '../../model/transactions.js';
 
 export interface MarkerPorts {
   readonly partitions: TransactionPartitions;

@@ -3,7 +3,7 @@
 import type { LogReplay } from '../log/loader.js';
 import { VersionedCodec } from '../groups/records/stored.js';
 import type { LogRecord } from '../../model/groups/group-ports.js';
-import { transactionStates } from '../../model/transactions.js';
+import { transactionStates } from '@millrace/protocol/admin/transaction-status';
 import { CodecError } from '@millrace/protocol/kafka/codec-error';
 import { int8, int16, int32, int64, list, rows, string } from '@millrace/protocol/kafka/field';
 import { Reader } from '@millrace/protocol/kafka/reader';

@@ -1,8 +1,8 @@
 import { Appender, type AppendNumber } from '../log/appender.js';
-import { expiryTimeOf } from '../../model/clocks.js';
+import { expiryTimeOf, type Clock } from '@millrace/common/clock';
 import type { Failure } from '@millrace/protocol/errors';
 import type { CoordinatorLog } from '../../model/groups/group-ports.js';
-import type { Clock, DebugLog } from '../../model/ports.js';
+import type { DebugLog } from '../../model/ports.js';
 import type { ListedTransaction, TransactionDescription, TransactionPartitions } from '../../model/transactions.js';
 import { complete, fence } from './machine/rules.js';
 import { isIdle, isPrepared, listPartitions, sizeOfPartitions, type Transaction } from './machine/transaction.js';

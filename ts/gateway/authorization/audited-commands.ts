@@ -1,5 +1,6 @@
 import type { Failure } from '@millrace/protocol/errors';
-import type { ClusterCommands, ConfigChange } from '../../model/ports.js';
+import type { ClusterCommands } from '../../model/ports.js';
+import type { ConfigChange } from '../../model/config/topic-changes.js';
 import type { Result } from '@millrace/common/result';
 import type { Access } from './access.js';
 

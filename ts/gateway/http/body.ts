@@ -1,4 +1,4 @@
-import type { ConfigChange } from '../../model/ports.js';
+import type { ConfigChange } from '../../model/config/topic-changes.js';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { HttpRequest } from './message.js';
 

@@ -1,4 +1,4 @@
-import { isIsolated } from '@millrace/protocol/admin/cluster-status';
+import { isIsolated } from '../../model/cluster-health.js';
 import { aclOperations, patternTypes, resourceTypes } from '@millrace/protocol/security/acl';
 import { parseTokenLimits, tokenLimitFields } from '@millrace/protocol/security/token-limits';
 import { issueToken, revokeSubject } from '../authorization/issue-token.js';

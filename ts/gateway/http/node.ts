@@ -1,5 +1,5 @@
 import { expositionType } from '@millrace/common/metrics/exposition';
-import { isIsolated } from '@millrace/protocol/admin/cluster-status';
+import { isIsolated } from '../../model/cluster-health.js';
 import { withGatewaysFor } from '../../model/config/listeners.js';
 import { actions } from '@millrace/protocol/security/actions';
 import { json, text } from './responses.js';

@@ -1,5 +1,5 @@
 import type { Offset } from '@millrace/protocol/offset';
-import type { Failure } from '../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import type { RecordFilter } from '@millrace/protocol/record-filter';
 import type { Result } from '@millrace/common/result';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Failure } from '../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { idsMax, type ProducerIdentity, ProducerIds } from './producer-ids.js';
 

@@ -1,4 +1,5 @@
-import type { Clock, ClusterCommands } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
+import type { ClusterCommands } from '../../model/ports.js';
 
 export interface ProducerIdentity {
   readonly producerId: number;

@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import type { Offset } from '@millrace/protocol/offset';
-import type { Failure } from '../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { byteString } from '@millrace/protocol/record-filter';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { matchesFilter } from '@millrace/protocol/records/filter';

@@ -1,5 +1,6 @@
-import type { Offset } from '@millrace/protocol/offset';
-import type { Failure, Isolation, PartitionOffsets } from '../../model/ports.js';
+import type { Offset, Isolation } from '@millrace/protocol/offset';
+import type { Failure } from '@millrace/protocol/errors';
+import type { PartitionOffsets } from '../../model/ports.js';
 import { parseFilter, type RecordFilter } from '@millrace/protocol/record-filter';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { actions } from '@millrace/protocol/security/actions';
@@ -7,8 +8,7 @@ import { concatBytes } from '@millrace/common/concat';
 import { checkRecordKeys } from '../authorization/key-limited-writes.js';
 import { checkAutoCreation } from '../authorization/web-rules.js';
 import { offsetsOf } from '../isolation.js';
-import type { ListedOffsets } from '../operations/list-offsets.js';
-import { listOffsets } from '../operations/list-offsets.js';
+import { type ListedOffsets, listOffsets } from '../operations/list-offsets.js';
 import { fetchPartition } from '../operations/partition-fetch.js';
 import type { ProduceResult } from '../operations/produce.js';
 import type { Start } from '../operations/start.js';

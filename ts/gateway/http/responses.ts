@@ -1,5 +1,4 @@
-import { type ErrorName, errorRow } from '@millrace/protocol/errors';
-import type { Failure } from '../../model/ports.js';
+import { type ErrorName, errorRow, type Failure } from '@millrace/protocol/errors';
 import { rejectedHeader } from '@millrace/protocol/rejected-header';
 import type { HttpResponse } from './message.js';
 

@@ -1,4 +1,5 @@
-import { partitionStatus, worstHealth } from '@millrace/protocol/admin/cluster-status';
+import { partitionStatus } from '../../model/cluster-health.js';
+import { worstHealth } from '@millrace/protocol/admin/cluster-status';
 import type { TopicRoute } from '../../model/ports.js';
 import { replicationFactorOf } from '@millrace/protocol/admin/reassignment';
 import { actions } from '@millrace/protocol/security/actions';

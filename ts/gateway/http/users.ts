@@ -1,6 +1,6 @@
 import { failed, ok, type Result } from '@millrace/common/result';
 import { actions } from '@millrace/protocol/security/actions';
-import { scramMechanisms } from '../../model/security/users.js';
+import { scramMechanisms } from '@millrace/protocol/security/credentials';
 import { jsonBody, unknownField } from './body.js';
 import type { HttpRequest } from './message.js';
 import { badRequest, failure, json } from './responses.js';

@@ -1,5 +1,6 @@
 import { noNode } from '../../model/cluster.js';
-import type { Clock, ClusterView, ClusterWatch, PartitionRoute } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
+import type { ClusterView, ClusterWatch, PartitionRoute } from '../../model/ports.js';
 import { inRequest } from '../requests/queue.js';
 
 /** The longest that a response is held. */

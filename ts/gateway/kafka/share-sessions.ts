@@ -1,11 +1,6 @@
 import { failed, ok, type Result } from '@millrace/common/result';
-import {
-  type FetchedShare,
-  partitionKeyOf,
-  type SharedPartition,
-  type ShareMember,
-  shareLimits,
-} from '../../model/groups/share-records.js';
+import { type FetchedShare, partitionKeyOf, type SharedPartition, type ShareMember } from '../../model/groups/share-records.js';
+import { shareLimits } from '@millrace/protocol/shares';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import type { Shares } from '../share/shares.js';
 

@@ -1,4 +1,4 @@
-import type { Clock } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';
 import { shareFetch } from '@millrace/protocol/kafka/schema/78-share-fetch';

@@ -16,7 +16,7 @@
 import type { Failure } from '@millrace/protocol/errors';
 import { type ConsumerHeartbeat, type HeartbeatResult, memberEpochs, type NamedPartitions } from '../../model/groups/group-members.js';
 import type { GroupResponse } from '../../model/groups/group-requests.js';
-import type { Clock } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Deadline, Deadlines } from '../deadlines.js';
 import { groupFailure } from '../operations/group-failures.js';

@@ -3,7 +3,8 @@
 // so a client's position advances over it without any rule of its own.
 
 import { assert } from '@millrace/common/assert';
-import type { Failure, ReadResult } from '../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { ReadResult } from '../../model/ports.js';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { concatBytes } from '@millrace/common/concat';
 import { emptyAborted } from '@millrace/protocol/records/aborted';

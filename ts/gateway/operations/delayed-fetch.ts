@@ -1,5 +1,6 @@
 import type { Offset } from '@millrace/protocol/offset';
-import type { Failure, HeldRead, LargerBatch, PartitionDescription, PartitionOffsets, Tail } from '../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { HeldRead, LargerBatch, PartitionDescription, PartitionOffsets, Tail } from '../../model/ports.js';
 import { ok, type Result } from '@millrace/common/result';
 import type { Deadline } from '../deadlines.js';
 import { offsetsOf, visibleEndOf } from '../isolation.js';

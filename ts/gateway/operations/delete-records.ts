@@ -1,6 +1,6 @@
 import { isInternalTopic } from '@millrace/protocol/internal-topics';
 import type { Offset } from '@millrace/protocol/offset';
-import type { Failure } from '../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { failed, type Result } from '@millrace/common/result';
 import { effectiveConfig, listOf } from '@millrace/protocol/topic-config';
 import type { Leaders } from '../leaders.js';

@@ -1,5 +1,6 @@
 import { noNode, type QuorumDescription } from '../../model/cluster.js';
-import { type ClusterStatus, clusterStatus } from '@millrace/protocol/admin/cluster-status';
+import type { ClusterStatus } from '@millrace/protocol/admin/cluster-status';
+import { clusterStatus } from '../../model/cluster-health.js';
 import type { Operations } from './operations.js';
 
 /** The status matters most when the controller is in trouble, so it does not wait for the controller longer than this. */

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import type { Failure, PartitionDescription } from '../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { PartitionDescription } from '../../model/ports.js';
 import { ok, type Result } from '@millrace/common/result';
 import type { RoutedPartition } from '../routing.js';
 import { describePartitions } from './describe-partitions.js';

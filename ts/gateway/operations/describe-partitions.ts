@@ -1,4 +1,5 @@
-import type { Failure, PartitionDescription } from '../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { PartitionDescription } from '../../model/ports.js';
 import type { Result } from '@millrace/common/result';
 import type { RoutedPartition } from '../routing.js';
 import { mapBounded } from './map-bounded.js';

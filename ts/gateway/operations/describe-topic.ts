@@ -1,6 +1,6 @@
 import { noNode } from '../../model/cluster.js';
-import type { ErrorName } from '@millrace/protocol/errors';
-import type { Failure, PartitionDescription, PartitionRoute, TieringState, TopicRoute } from '../../model/ports.js';
+import type { ErrorName, Failure } from '@millrace/protocol/errors';
+import type { PartitionDescription, PartitionRoute, TieringState, TopicRoute } from '../../model/ports.js';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { remoteReadPending } from '../../model/tiering.js';
 import { onPartitions } from '../requests/queue.js';

@@ -1,5 +1,5 @@
 import type { Offset } from '@millrace/protocol/offset';
-import type { Failure } from '../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { ok, type Result } from '@millrace/common/result';
 import type { RoutedPartition } from '../routing.js';
 

@@ -1,5 +1,6 @@
-import type { Offset } from '@millrace/protocol/offset';
-import type { Failure, Isolation, PartitionOffsets, Tail } from '../../model/ports.js';
+import type { Offset, Isolation } from '@millrace/protocol/offset';
+import type { Failure } from '@millrace/protocol/errors';
+import type { PartitionOffsets, Tail } from '../../model/ports.js';
 import type { Result } from '@millrace/common/result';
 import { offsetsOf, visibleEndOf } from '../isolation.js';
 import type { TailFollower } from '../tails.js';

@@ -1,5 +1,6 @@
-import type { Offset } from '@millrace/protocol/offset';
-import type { Failure, HeldRead, Isolation } from '../../model/ports.js';
+import type { Offset, Isolation } from '@millrace/protocol/offset';
+import type { Failure } from '@millrace/protocol/errors';
+import type { HeldRead } from '../../model/ports.js';
 import type { Result } from '@millrace/common/result';
 import type { MemoryBudget } from '../../rpc/ring/memory-budget.js';
 import type { Deadlines } from '../deadlines.js';

@@ -10,7 +10,7 @@ import type {
   GroupStatus,
   GroupSummary,
 } from '@millrace/protocol/admin/group-status';
-import type { ConfigChange } from '../../model/ports.js';
+import type { ConfigChange } from '../../model/config/topic-changes.js';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { toSetGroupConfigs } from '@millrace/protocol/security/actions';
 import type { Access } from '../authorization/access.js';

@@ -1,4 +1,4 @@
-import { isIsolated } from '@millrace/protocol/admin/cluster-status';
+import { isIsolated } from '../../model/cluster-health.js';
 import type { Failure } from '@millrace/protocol/errors';
 import type { ForwardedOperation, GroupCall, ListGroupsCall, OperationCall } from '../../model/groups/group-calls.js';
 import type { GroupOperations, GroupRejection, GroupResponse, ListedGroup } from '../../model/groups/group-requests.js';

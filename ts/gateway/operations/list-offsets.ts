@@ -1,6 +1,7 @@
 import type { TopicId } from '@millrace/protocol/ids';
-import type { Offset } from '@millrace/protocol/offset';
-import type { Failure, Isolation, PartitionDescription } from '../../model/ports.js';
+import type { Offset, Isolation } from '@millrace/protocol/offset';
+import type { Failure } from '@millrace/protocol/errors';
+import type { PartitionDescription } from '../../model/ports.js';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Leaders } from '../leaders.js';
 import { onPartitions } from '../requests/queue.js';

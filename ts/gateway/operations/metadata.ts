@@ -1,4 +1,5 @@
-import type { Failure, TopicRoute } from '../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { TopicRoute } from '../../model/ports.js';
 import { ok, type Result } from '@millrace/common/result';
 import type { Routing } from '../routing.js';
 import type { MissingTopics } from './missing-topics.js';

@@ -1,4 +1,5 @@
-import type { ClusterCommands, Failure } from '../../model/ports.js';
+import type { ClusterCommands } from '../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { inRequest } from '../requests/queue.js';
 import type { Routing } from '../routing.js';
 import { inFlightMax } from './map-bounded.js';

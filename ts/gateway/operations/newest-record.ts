@@ -1,4 +1,6 @@
-import type { Failure, FoundOffset, Isolation } from '../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { FoundOffset } from '../../model/ports.js';
+import type { Isolation } from '@millrace/protocol/offset';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { RoutedPartition } from '../routing.js';
 

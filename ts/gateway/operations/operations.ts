@@ -1,4 +1,5 @@
-import type { Clock, ClusterCommands, NodeCommands, NodeView } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
+import type { ClusterCommands, NodeCommands, NodeView } from '../../model/ports.js';
 import type { AuditLog } from '../../model/security/audit.js';
 import type { Authorizer } from '../../model/security/authorizer.js';
 import type { Authenticator } from '../../model/security/login.js';

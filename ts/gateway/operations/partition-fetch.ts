@@ -3,7 +3,8 @@
 
 import { assert } from '@millrace/common/assert';
 import type { Offset } from '@millrace/protocol/offset';
-import type { Batches, Failure, PartitionDescription, PartitionOffsets } from '../../model/ports.js';
+import type { Batches, PartitionDescription, PartitionOffsets } from '../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { offsetsOf } from '../isolation.js';
 import { leaderWaitMs } from '../leader-waits.js';

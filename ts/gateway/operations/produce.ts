@@ -1,14 +1,7 @@
-import type { ErrorName } from '@millrace/protocol/errors';
+import type { ErrorName, Failure } from '@millrace/protocol/errors';
 import { auditTopic, isInternalTopic } from '@millrace/protocol/internal-topics';
-import type {
-  Appended,
-  Durability,
-  Failure,
-  NodeView,
-  RecordProcessor,
-  SystemClock,
-  TransactionContext,
-} from '../../model/ports.js';
+import type { Appended, NodeView, RecordProcessor, SystemClock, TransactionContext } from '../../model/ports.js';
+import type { Durability } from '../../model/config/topic-settings.js';
 import type { TopicCompression } from '@millrace/protocol/produce-rules';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { runToEnd, type Stepwise } from '@millrace/common/stepwise';

@@ -1,5 +1,6 @@
 import { constants, crc32, deflateRawSync } from 'node:zlib';
-import type { Failure, RecordProcessor } from '../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { RecordProcessor } from '../../model/ports.js';
 import { compressionNames, type TopicCompression } from '@millrace/protocol/produce-rules';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Stepwise } from '@millrace/common/stepwise';

@@ -1,4 +1,4 @@
-import type { Clock } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import type { Result } from '@millrace/common/result';
 import type { RegistryApi } from '../../model/schema-registry.js';
 import { type RemoteService, remoteService, type ServiceCaller } from '../../model/services.js';

@@ -4,7 +4,9 @@
 // 2. An ID counts as unregistered only after a lookup that began after the batch had arrived.
 // 3. While the registry cannot say, a batch is rejected with a retriable error. It is never accepted unchecked.
 
-import type { Clock, Failure, RecordProcessor, TopicRoute } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
+import type { RecordProcessor, TopicRoute } from '../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { SchemaUse } from '@millrace/protocol/schema-ids';
 import type { ServiceCaller } from '../../model/services.js';

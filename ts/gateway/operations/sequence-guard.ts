@@ -1,5 +1,5 @@
 import { type ErrorName, type Failure, prematureSequence } from '@millrace/protocol/errors';
-import type { Clock } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import { BatchHeader, noProducerId } from '@millrace/protocol/records/header';
 
 /** The sequence check for one batch of an idempotent producer. */

@@ -1,6 +1,7 @@
 import type { TopicId } from '@millrace/protocol/ids';
-import type { Offset } from '@millrace/protocol/offset';
-import type { Failure, Isolation, PartitionDescription, PartitionOffsets } from '../../model/ports.js';
+import type { Offset, Isolation } from '@millrace/protocol/offset';
+import type { Failure } from '@millrace/protocol/errors';
+import type { PartitionDescription, PartitionOffsets } from '../../model/ports.js';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { remoteReadPending } from '../../model/tiering.js';
 import { offsetsOf, visibleEndOf } from '../isolation.js';

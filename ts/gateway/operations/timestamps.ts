@@ -1,4 +1,5 @@
-import type { Failure, SystemClock } from '../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { SystemClock } from '../../model/ports.js';
 import type { ProduceRules } from '@millrace/protocol/produce-rules';
 import { noTimestamp } from '@millrace/protocol/records/header';
 import { layout } from '@millrace/protocol/records/layout';

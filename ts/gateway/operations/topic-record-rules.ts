@@ -1,4 +1,5 @@
-import type { Failure, FoundRecord, RecordProcessor, SystemClock, TopicRoute } from '../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { FoundRecord, RecordProcessor, SystemClock, TopicRoute } from '../../model/ports.js';
 import type { ProduceRules } from '@millrace/protocol/produce-rules';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { BatchHeader, compressionIdOf, recordsOf } from '@millrace/protocol/records/header';

@@ -1,11 +1,6 @@
-import type { TransactionPartition, TransactionStatus } from '@millrace/protocol/admin/transaction-status';
-import type {
-  ListedTransaction,
-  OpenPartitionTransaction,
-  TopicPartition,
-  TransactionDescription,
-  TransactionState,
-} from '../../model/transactions.js';
+import type { TransactionPartition, TransactionStatus, TransactionState } from '@millrace/protocol/admin/transaction-status';
+import type { ListedTransaction, OpenPartitionTransaction, TransactionDescription } from '../../model/transactions.js';
+import type { TopicPartition } from '@millrace/protocol/ids';
 
 // Joins what coordinators know about transactions with what partitions know.
 

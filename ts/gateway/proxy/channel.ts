@@ -1,5 +1,6 @@
 import type { FailureTimeouts } from '../../model/config/failure-timeouts.js';
-import type { Clock, CopyInto, DebugLog } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
+import type { CopyInto, DebugLog } from '../../model/ports.js';
 import { FrameStream, type FrameStreamLimits } from '../../rpc/peer/frame-stream.js';
 import { isRecord, parseJson } from '../../rpc/peer/json.js';
 import type { PeerSocket } from '../../rpc/peer/transport.js';

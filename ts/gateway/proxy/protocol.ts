@@ -14,8 +14,8 @@
 
 import { errors, type Failure } from '@millrace/protocol/errors';
 import { isTopicId, type TopicId } from '@millrace/protocol/ids';
-import type { Offset } from '@millrace/protocol/offset';
-import type { Batches, Isolation, ReadResult, Tail, TransactionContext } from '../../model/ports.js';
+import type { Offset, Isolation } from '@millrace/protocol/offset';
+import type { Batches, ReadResult, Tail, TransactionContext } from '../../model/ports.js';
 import { isCount, isRecord, isText } from '../../rpc/peer/json.js';
 import type { RemoteTransactionCall } from '../remote-calls.js';
 import { isGroupCall, isGroupResult } from './group-calls.js';

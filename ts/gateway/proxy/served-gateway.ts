@@ -1,4 +1,5 @@
-import type { Failure, ReadResult, ShardPort, SubmitStatus } from '../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { ReadResult, ShardPort, SubmitStatus } from '../../model/ports.js';
 import { failed, type Result } from '@millrace/common/result';
 import type { FetchedShare, ShareCall, ShareHost } from '../../model/groups/share-records.js';
 import type { PeerSocket } from '../../rpc/peer/transport.js';

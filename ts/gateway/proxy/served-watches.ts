@@ -1,4 +1,5 @@
-import type { Failure, PartitionOffsets, ReadResult, Tail } from '../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { PartitionOffsets, ReadResult, Tail } from '../../model/ports.js';
 import type { Result } from '@millrace/common/result';
 import { hasAdvanced, offsetsOf } from '../isolation.js';
 import type { RoutedPartition } from '../routing.js';

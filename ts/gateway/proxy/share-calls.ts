@@ -4,16 +4,8 @@
 import type { Failure } from '@millrace/protocol/errors';
 import { isTopicId } from '@millrace/protocol/ids';
 import { ok, type Result } from '@millrace/common/result';
-import {
-  type Acknowledgement,
-  acknowledgeTypes,
-  type DeliveredRange,
-  type FetchedShare,
-  type ShareCall,
-  type SharedPartition,
-  type ShareMember,
-  shareLimits,
-} from '../../model/groups/share-records.js';
+import type { Acknowledgement, DeliveredRange, FetchedShare, ShareCall, SharedPartition, ShareMember } from '../../model/groups/share-records.js';
+import { acknowledgeTypes, shareLimits } from '@millrace/protocol/shares';
 import { type Check, isCount, isRecord, isText, listOf, shape } from '../../rpc/peer/json.js';
 import { acknowledgementsProblem, memberProblem } from '../share/checks.js';
 

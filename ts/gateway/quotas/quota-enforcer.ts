@@ -1,4 +1,4 @@
-import type { Clock } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import { networkOf } from '@millrace/protocol/security/host';
 import { anonymousName, type Principal } from '@millrace/protocol/security/principal';
 import {

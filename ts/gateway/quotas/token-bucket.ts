@@ -1,4 +1,4 @@
-import type { Clock } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import type { SharedTable, TableKey } from '../../rpc/ring/shared-table.js';
 
 export interface BucketShape {

@@ -11,7 +11,8 @@
 // 4. A small request can concern thousands of partitions. A sender runs one such operation at a time, with a pause after each.
 
 import { StorageFault } from '@millrace/common/assert';
-import type { Clock, ClusterWatch, DebugLog } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
+import type { ClusterWatch, DebugLog } from '../../model/ports.js';
 import { actions } from '@millrace/protocol/security/actions';
 import type { Authorizer } from '../../model/security/authorizer.js';
 import { networkOf } from '@millrace/protocol/security/host';

@@ -1,6 +1,7 @@
 // Checks on what clients and other nodes send to share partitions. Each returns why the input is invalid, if it is.
 
-import { type Acknowledgement, type ShareMember, shareLimits } from '../../model/groups/share-records.js';
+import type { Acknowledgement, ShareMember } from '../../model/groups/share-records.js';
+import { shareLimits } from '@millrace/protocol/shares';
 
 /** An unpaired surrogate would not survive the round trip through the coordinator's log. */
 export function memberProblem({ groupId, memberId }: ShareMember): string | undefined {

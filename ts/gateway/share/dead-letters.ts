@@ -2,7 +2,8 @@
 
 import type { GroupConfig } from '../../model/config/group-config.js';
 import type { Offset } from '@millrace/protocol/offset';
-import type { ClusterCommands, ClusterView, Failure, PartitionDescription, SystemClock, TopicRoute } from '../../model/ports.js';
+import type { ClusterCommands, ClusterView, PartitionDescription, SystemClock, TopicRoute } from '../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { ArchiveCause } from '../../model/groups/share-requests.js';
 import { effectiveConfig } from '@millrace/protocol/topic-config';

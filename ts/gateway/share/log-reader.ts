@@ -1,5 +1,6 @@
-import type { Offset } from '@millrace/protocol/offset';
-import type { CopyInto, Failure, Isolation, PartitionDescription, ReadResult } from '../../model/ports.js';
+import type { Offset, Isolation } from '@millrace/protocol/offset';
+import type { CopyInto, PartitionDescription, ReadResult } from '../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { AcquiredRecords, DeliveredRange } from '../../model/groups/share-records.js';
 import { BatchHeader } from '@millrace/protocol/records/header';

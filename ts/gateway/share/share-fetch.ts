@@ -1,8 +1,7 @@
-import type { ErrorName } from '@millrace/protocol/errors';
-import type { Clock, Failure } from '../../model/ports.js';
+import type { ErrorName, Failure } from '@millrace/protocol/errors';
+import type { Clock } from '@millrace/common/clock';
 import { failed, type Result } from '@millrace/common/result';
-import type { FetchedShare, ShareCall, SharedPartition, ShareFetchRequest, ShareHost } from '../../model/groups/share-records.js';
-import { partitionKeyOf } from '../../model/groups/share-records.js';
+import { type FetchedShare, type ShareCall, type SharedPartition, type ShareFetchRequest, type ShareHost, partitionKeyOf } from '../../model/groups/share-records.js';
 import type { Deadlines } from '../deadlines.js';
 import { isLeaderFailure } from '../leader-waits.js';
 import { runningQueue } from '../requests/queue.js';

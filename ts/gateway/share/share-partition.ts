@@ -1,6 +1,8 @@
 import type { GroupConfig } from '../../model/config/group-config.js';
 import type { Offset } from '@millrace/protocol/offset';
-import type { Clock, CopyInto, Failure, PartitionOffsets } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
+import type { CopyInto, PartitionOffsets } from '../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Acknowledgement, AcquiredRecords, AcquireLimits } from '../../model/groups/share-records.js';
 import type { Deadlines } from '../deadlines.js';

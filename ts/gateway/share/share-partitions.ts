@@ -1,16 +1,8 @@
-import type { DebugLog, Failure } from '../../model/ports.js';
+import type { DebugLog } from '../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
-import {
-  countOf,
-  type FetchedShare,
-  partitionKeyOf,
-  type ShareCall,
-  type ShareCalls,
-  type SharedPartition,
-  type ShareHost,
-  type ShareMember,
-  shareLimits,
-} from '../../model/groups/share-records.js';
+import { countOf, type FetchedShare, partitionKeyOf, type ShareCall, type ShareCalls, type SharedPartition, type ShareHost, type ShareMember } from '../../model/groups/share-records.js';
+import { shareLimits } from '@millrace/protocol/shares';
 import { isEndOfStep, runToEnd, type Stepwise } from '@millrace/common/stepwise';
 import { SerialTasks } from '../operations/serial-tasks.js';
 import { type RequestQueue, runInSteps, runningQueue } from '../requests/queue.js';

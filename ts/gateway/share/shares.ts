@@ -1,15 +1,8 @@
-import type { Failure, TopicRoute } from '../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { TopicRoute } from '../../model/ports.js';
 import { failed, type Result } from '@millrace/common/result';
-import {
-  type FetchedShare,
-  type PartitionAcknowledgements,
-  type ShareCall,
-  type SharedPartition,
-  type ShareFetchRequest,
-  type ShareHost,
-  type ShareMember,
-  shareLimits,
-} from '../../model/groups/share-records.js';
+import type { FetchedShare, PartitionAcknowledgements, ShareCall, SharedPartition, ShareFetchRequest, ShareHost, ShareMember } from '../../model/groups/share-records.js';
+import { shareLimits } from '@millrace/protocol/shares';
 import type { Deadlines } from '../deadlines.js';
 import { type Leaders, remoteShard } from '../leaders.js';
 import { mapBounded } from '../operations/map-bounded.js';

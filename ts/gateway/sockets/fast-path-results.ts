@@ -1,6 +1,5 @@
-import type { ErrorName } from '@millrace/protocol/errors';
+import type { ErrorName, Failure } from '@millrace/protocol/errors';
 import { offset } from '@millrace/protocol/offset';
-import type { Failure } from '../../model/ports.js';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { FastPath, FastPathOutcome } from '../../native/fast-path.js';
 import type { RejectionReason } from '../../native/log.js';

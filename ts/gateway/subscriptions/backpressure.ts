@@ -1,5 +1,5 @@
 import { assert } from '@millrace/common/assert';
-import type { Clock } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import type { Deadline, Deadlines } from '../deadlines.js';
 import type { Frame } from '../frame.js';
 

@@ -1,5 +1,6 @@
-import type { Offset } from '@millrace/protocol/offset';
-import type { Batches, Failure, Isolation, PartitionOffsets, ReadResult, Tail } from '../../model/ports.js';
+import type { Offset, Isolation } from '@millrace/protocol/offset';
+import type { Batches, PartitionOffsets, ReadResult, Tail } from '../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { ok, type Result } from '@millrace/common/result';
 import type { Frame } from '../frame.js';
 import { hasAdvanced, offsetsOf, visibleEndOf } from '../isolation.js';

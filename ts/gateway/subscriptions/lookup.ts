@@ -2,7 +2,8 @@
 // memory, and survives a change of leader as a subscription does.
 
 import type { Offset } from '@millrace/protocol/offset';
-import type { Batches, Failure } from '../../model/ports.js';
+import type { Batches } from '../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { parseFilter, type RecordFilter } from '@millrace/protocol/record-filter';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { effectiveConfig } from '@millrace/protocol/topic-config';

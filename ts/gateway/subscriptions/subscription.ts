@@ -1,7 +1,7 @@
-import { retryOf } from '@millrace/protocol/errors';
+import { retryOf, type Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
-import type { Offset } from '@millrace/protocol/offset';
-import type { Failure, Isolation, PartitionOffsets, TopicRoute } from '../../model/ports.js';
+import type { Offset, Isolation } from '@millrace/protocol/offset';
+import type { PartitionOffsets, TopicRoute } from '../../model/ports.js';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Deadline } from '../deadlines.js';
 import { isLeaderFailure, leaderWaitMs } from '../leader-waits.js';

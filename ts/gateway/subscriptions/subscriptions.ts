@@ -1,4 +1,5 @@
-import type { Failure, Isolation } from '../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Isolation } from '@millrace/protocol/offset';
 import { matchAll, type RecordFilter } from '@millrace/protocol/record-filter';
 import { failed, type Result } from '@millrace/common/result';
 import type { Deadlines } from '../deadlines.js';

@@ -1,6 +1,7 @@
-import { isIsolated } from '@millrace/protocol/admin/cluster-status';
+import { isIsolated } from '../../model/cluster-health.js';
 import type { ClientTransport } from '../../model/config/listeners.js';
-import type { Batches, DebugLog, Failure } from '../../model/ports.js';
+import type { Batches, DebugLog } from '../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { anonymous, type Principal } from '@millrace/protocol/security/principal';
 import type { ClientMessage, FetchResponse, Hello, ServerMessage } from '@millrace/protocol/proto/generated/messages';
 import {

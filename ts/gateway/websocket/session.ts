@@ -1,5 +1,4 @@
-import { type ErrorName, errors } from '@millrace/protocol/errors';
-import type { Failure } from '../../model/ports.js';
+import { type ErrorName, errors, type Failure } from '@millrace/protocol/errors';
 import type { ClientMessage } from '@millrace/protocol/proto/generated/messages';
 
 // The protocol state machine of one WebSocket connection. It tracks which messages are allowed next and which requests are

@@ -1,5 +1,5 @@
 import type { Failure } from '@millrace/protocol/errors';
-import type { Clock } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import { isStepwise, runToEnd, type Stepwise } from '@millrace/common/stepwise';
 import type { ByteQuota, QuotaCounts, Throttle } from '../quotas/client-meter.js';
 import type { ConnectionQuota } from '../quotas/connection-quota.js';

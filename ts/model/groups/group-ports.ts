@@ -8,7 +8,7 @@ import type {
   ListRequest,
 } from './group-requests.js';
 import type { Offset } from '@millrace/protocol/offset';
-import type { ProducerIdentity } from '../ports.js';
+import type { ProducerIdentity } from '@millrace/protocol/records/marker';
 import type { Result } from '@millrace/common/result';
 
 // Callbacks follow the rules in ports.ts: each is called exactly once, on the caller's thread, and never before the call

@@ -11,7 +11,7 @@ import type {
 } from './group-members.js';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
-import type { ProducerIdentity } from '../ports.js';
+import type { ProducerIdentity } from '@millrace/protocol/records/marker';
 import type { Result } from '@millrace/common/result';
 import type { Principal } from '@millrace/protocol/security/principal';
 import type { ShareOperations } from './share-requests.js';

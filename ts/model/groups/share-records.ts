@@ -4,6 +4,7 @@ import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
 import type { Result } from '@millrace/common/result';
+import type { AcknowledgeType } from '@millrace/protocol/shares';
 
 export interface ShareMember {
   readonly groupId: string;
@@ -14,10 +15,6 @@ export interface SharedPartition {
   readonly topicId: TopicId;
   readonly partition: number;
 }
-
-/** `gap` says that an acquired offset has no record, and `renew` restarts the lock timeout. */
-export const acknowledgeTypes = ['gap', 'accept', 'release', 'reject', 'renew'] as const;
-export type AcknowledgeType = (typeof acknowledgeTypes)[number];
 
 /** Both offsets are inclusive, here and in `DeliveredRange`. */
 export interface Acknowledgement {
@@ -98,18 +95,6 @@ export type ShareCall = {
 export interface ShareHost {
   send(call: ShareCall, done: (response: Result<unknown, Failure>) => void): void;
 }
-
-/** Limits on one call. They keep its request and its response within one message between nodes. */
-export const shareLimits = {
-  groupIdLengthMax: 8_000,
-  memberIdLengthMax: 128,
-  partitionsMax: 10_000,
-  acknowledgementsMax: 10_000,
-  recordsMax: 5_000,
-  sizeMax: 1 << 20,
-  waitMsMax: 30_000,
-  delayMsMax: 86_400_000,
-} as const;
 
 export function partitionKeyOf({ topicId, partition }: SharedPartition): string {
   return `${topicId}${partition}`;

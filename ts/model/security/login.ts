@@ -3,7 +3,8 @@ import type { ClientCertificate } from '../config/listeners.js';
 import type { Result } from '@millrace/common/result';
 import type { Requester } from './audit.js';
 import type { Principal, ScopeEntry } from '@millrace/protocol/security/principal';
-import type { ScramMechanism } from './users.js';
+import type { ScramMechanism } from '@millrace/protocol/security/credentials';
+import type { IssuedToken } from '@millrace/protocol/security/token-limits';
 
 /** `password` is SASL PLAIN or its equivalent in another protocol, and `token` is a JWT, as in SASL OAUTHBEARER. */
 export const loginMechanisms = ['password', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'token', 'certificate'] as const;
@@ -67,12 +68,6 @@ export interface TokenRequest {
   readonly subject?: string | undefined;
   /** Lets a token with a scope log in on Kafka listeners too. One without a scope always can. */
   readonly allowKafka?: boolean | undefined;
-}
-
-export interface IssuedToken {
-  /** A JWT. It is a secret. */
-  readonly token: string;
-  readonly expiresAtMs: number;
 }
 
 /**

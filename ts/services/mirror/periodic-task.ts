@@ -1,4 +1,4 @@
-import type { Clock } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 
 /** Background work that a tick starts when it is due, and never twice at once. */
 export class PeriodicTask {

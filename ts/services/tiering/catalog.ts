@@ -7,7 +7,7 @@
 // A segment that an unclean election has cut from its log becomes `detached`. It may be the only copy of its records, so it is
 // discarded only with its topic.
 
-import type { PartitionName } from '../../model/assignment.js';
+import type { PartitionName } from '@millrace/protocol/ids';
 import type { EpochStart } from '../../model/tiering.js';
 import type { StateTopic } from '../state-topic.js';
 

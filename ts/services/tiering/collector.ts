@@ -1,4 +1,4 @@
-import { expiryTimeOf } from '../../model/clocks.js';
+import { expiryTimeOf } from '@millrace/common/clock';
 import type { DiscardedSegment } from './catalog.js';
 import { type TierPorts, writeAll } from './ports.js';
 import { folderOf } from './segment-index.js';

@@ -1,4 +1,5 @@
-import type { Clock, Failure } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
+import type { Failure } from '@millrace/protocol/errors';
 import { failed, type Result } from '@millrace/common/result';
 import { remoteReadPending } from '../../model/tiering.js';
 

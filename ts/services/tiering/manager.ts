@@ -1,6 +1,5 @@
-import type { PartitionName } from '../../model/assignment.js';
+import type { PartitionName, TopicId } from '@millrace/protocol/ids';
 import type { Failure } from '@millrace/protocol/errors';
-import type { TopicId } from '@millrace/protocol/ids';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { LocalLog, LocalLogs, RemoteStatus } from '../../model/tiering.js';
 import { Collector } from './collector.js';

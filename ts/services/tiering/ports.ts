@@ -1,6 +1,6 @@
 import type { MetricsWriter } from '@millrace/common/metrics/buffer';
 import { errors, type Failure } from '@millrace/protocol/errors';
-import type { Clock } from '../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import type { LocalLog, LocalLogs } from '../../model/tiering.js';
 import { MillraceError } from '@millrace/client/internal/core/errors';
 import type { ObjectStore } from '@millrace/common/s3/client';

@@ -1,4 +1,5 @@
-import type { Failure, FoundOffset } from '../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { FoundOffset } from '../../model/ports.js';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { type RemoteRange, type RemoteRead, remoteReadPending } from '../../model/tiering.js';
 import { chunkSizeTarget, readChunk } from '../backup/chunk.js';

@@ -1,6 +1,6 @@
 // Assembles the tier service. docs/internals/tiered-storage.md describes its parts.
 
-import type { PartitionName } from '../../model/assignment.js';
+import type { PartitionName } from '@millrace/protocol/ids';
 import { remoteSegmentsTopic } from '@millrace/protocol/internal-topics';
 import type { CopyInto } from '../../model/ports.js';
 import { failed, ok } from '@millrace/common/result';

@@ -1,6 +1,6 @@
 import { assert } from '@millrace/common/assert';
-import { expiryTimeOf } from '../../model/clocks.js';
-import type { Clock, Failure } from '../../model/ports.js';
+import { expiryTimeOf, type Clock } from '@millrace/common/clock';
+import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Leadership, LocalLogs, RemoteStatus, StableBatches } from '../../model/tiering.js';
 import { concatBytes } from '@millrace/common/concat';

@@ -1,5 +1,6 @@
-import { expiryTimeOf } from '../../model/clocks.js';
-import type { Clock, Failure, FoundOffset } from '../../model/ports.js';
+import { expiryTimeOf, type Clock } from '@millrace/common/clock';
+import type { FoundOffset } from '../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { type RemoteLogs, type RemoteRange, type RemoteRead, remoteReadPending } from '../../model/tiering.js';
 import type { LogStore } from '../../native/log.js';

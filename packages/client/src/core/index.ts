@@ -12,13 +12,13 @@ export type {
   OffsetChange,
   ResetTarget,
 } from '@millrace/protocol/admin/group-status';
-export type { Isolation } from '../../../../ts/model/ports.js';
+export type { Isolation } from '@millrace/protocol/offset';
 export type { AccessQuestion, Acl, AclFilter, Explanation, NewAcl } from '@millrace/protocol/security/acl';
-export type { IssuedToken } from '../../../../ts/model/security/login.js';
+export type { IssuedToken } from '@millrace/protocol/security/token-limits';
 export type { ScopeEntry } from '@millrace/protocol/security/principal';
 export type { QuotaEntity, QuotaEntry, QuotaName } from '@millrace/protocol/security/quotas';
 export type { TopicLimit } from '@millrace/protocol/security/token-limits';
-export type { UserDescription } from '../../../../ts/model/security/users.js';
+export type { UserDescription } from '@millrace/protocol/security/credentials';
 export type { HangingTransaction, TransactionPartition, TransactionStatus } from '@millrace/protocol/admin/transaction-status';
 export type { AckedDurability, Acks } from '@millrace/protocol/proto/enums';
 export { BatchWriter, recordSizeMax as maxRecordSize } from '@millrace/protocol/records/batch-writer';

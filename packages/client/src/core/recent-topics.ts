@@ -1,4 +1,4 @@
-import type { Clock } from '../../../../ts/model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import { UnknownTopicError } from './errors.js';
 
 /** Maximum time for a node to learn about a topic that was created through another node. */

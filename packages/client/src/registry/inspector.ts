@@ -1,5 +1,4 @@
-import type { Clock } from '../../../../ts/model/ports.js';
-import { systemClock } from '@millrace/common/clock';
+import { type Clock, systemClock } from '@millrace/common/clock';
 import type { MillraceError } from '../core/errors.js';
 import type { RegistryApi } from './api.js';
 import { Decoders } from './decoders.js';

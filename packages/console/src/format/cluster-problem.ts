@@ -1,5 +1,4 @@
-import { clockProblems } from '../../../../ts/model/clocks.js';
-import type { ClusterStatus } from '@millrace/protocol/admin/cluster-status';
+import { clockProblems, type ClusterStatus } from '@millrace/protocol/admin/cluster-status';
 import { counted } from './numbers.js';
 
 export interface ClusterProblem {

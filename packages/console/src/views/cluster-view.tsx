@@ -1,7 +1,6 @@
 import { useSignal } from '@preact/signals';
 import { useEffect, useMemo } from 'preact/hooks';
-import { clockProblems } from '../../../../ts/model/clocks.js';
-import type { ClusterStatus, NodeStatus } from '@millrace/protocol/admin/cluster-status';
+import { clockProblems, type ClusterStatus, type NodeStatus } from '@millrace/protocol/admin/cluster-status';
 import type { NodeScrubStatus } from '@millrace/protocol/admin/scrub';
 import { clusterProblem } from '../format/cluster-problem.js';
 import { count } from '../format/numbers.js';

@@ -2,7 +2,7 @@
 
 import type { Acl } from '../security/acl.js';
 import type { QuotaEntry } from '../security/quotas.js';
-import type { ScramCredentials } from '../../../../ts/model/security/users.js';
+import type { ScramCredentials } from '../security/credentials.js';
 
 export const backupsTopic = '__backups';
 export const backupsPath = '/api/v1/backups';

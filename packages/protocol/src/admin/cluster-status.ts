@@ -1,16 +1,24 @@
-// The cluster's health as operators see it. REST, the WebSocket protocol, the CLI, the console and /metrics all use these rules.
+// The cluster's health as operators see it.
 
-import type { ClockStatus } from '../../../../ts/model/clocks.js';
-import { type Departure, type NodeState, noNode, type PendingElection, type QuorumDescription } from '../../../../ts/model/cluster.js';
-import type { ClusterView, PartitionRoute, TopicRoute } from '../../../../ts/model/ports.js';
 import { durationText } from '@millrace/common/quantities';
-import { replicationFactorOf, requiredIsrCount } from './reassignment.js';
+
+/**
+ * `active` nodes may lead partitions and join in-sync replica sets. A `stopping` node has handed over what it could and
+ * still serves clients. A `fenced` node has stopped, or the controller cannot reach it.
+ */
+export type NodeState = 'active' | 'stopping' | 'fenced';
+
+/**
+ * A node that is leaving gets no new replicas or leaders, and its own move to other nodes. One that is `draining` stays in the
+ * cluster when it is empty, and one that is `removing` is then removed.
+ */
+export type Departure = 'draining' | 'removing';
 
 /**
  * From best to worst. An `under-replicated` partition has a replica that is not in sync. An `under-min-isr` partition has so few
  * in-sync replicas that it rejects writes with acks=all. An `offline` partition has no leader that can serve it.
  */
-const partitionHealths = ['healthy', 'under-replicated', 'under-min-isr', 'offline'] as const;
+export const partitionHealths = ['healthy', 'under-replicated', 'under-min-isr', 'offline'] as const;
 export type PartitionHealth = (typeof partitionHealths)[number];
 
 export interface PartitionStatus {
@@ -87,120 +95,30 @@ export interface ClusterStatus {
   readonly clocks?: ClockStatus | undefined;
 }
 
-export const unhealthyMax = 100;
-
-function healthOf({ minInSyncReplicas }: TopicRoute, route: PartitionRoute): PartitionHealth {
-  const { leader, replicas, isr, offlineReason } = route;
-  if (leader === noNode || (offlineReason !== undefined && replicas.length === 1)) return 'offline';
-  if (isr.length < requiredIsrCount(route, minInSyncReplicas)) return 'under-min-isr';
-  return isr.length < replicationFactorOf(route) ? 'under-replicated' : 'healthy';
-}
-
 export function worstHealth(partitions: readonly { readonly health: PartitionHealth }[]): PartitionHealth {
   return partitionHealths.findLast((worst) => partitions.some(({ health }) => health === worst)) ?? 'healthy';
 }
 
-export function partitionStatus(topic: TopicRoute, route: PartitionRoute): PartitionStatus {
-  const { partition, leader, leaderEpoch, replicas, isr, elr } = route;
-  const health = healthOf(topic, route);
-  return { partition, leaderId: leader, leaderEpoch, replicas, inSyncReplicas: isr, eligibleLeaderReplicas: elr, health };
+/** The nodes' clocks, as one node sees them. */
+export interface ClockStatus {
+  readonly nodeId: number;
+  /** Whether this node knows the cluster's time. Until it does, it expires nothing. */
+  readonly isConfirmed: boolean;
+  /** How far this node's system clock is ahead of the cluster's time. */
+  readonly skewMs: number;
+  /** The nodes whose system clock is further than `clock.max.skew.ms` from the cluster's time, or else from this node's. */
+  readonly skewed: readonly { readonly nodeId: number; readonly skewMs: number }[];
 }
 
-/** Counts the partitions for which `isIncluded` is true. */
-export function countPartitions(view: ClusterView, isIncluded: (route: PartitionRoute) => boolean = () => true): PartitionCounts {
-  const counts = { partitions: 0, underReplicated: 0, underMinIsr: 0, offline: 0, notOnPreferredLeader: 0 };
-  for (const topic of view.topics()) {
-    for (const route of topic.partitions.filter(isIncluded)) {
-      const health = healthOf(topic, route);
-      const [preferred = noNode] = route.replicas;
-      counts.partitions++;
-      if (health === 'offline') counts.offline++;
-      else if (route.leader !== preferred && route.isr.includes(preferred)) counts.notOnPreferredLeader++;
-      if (health === 'under-min-isr') counts.underMinIsr++;
-      if (health === 'under-min-isr' || health === 'under-replicated') counts.underReplicated++;
-    }
-  }
-  return counts;
-}
-
-/** Whether the node is cut off from the cluster, so that its clients are better served by another node. */
-export function isIsolated({ nodeId, nodes, controllerId }: ClusterView): boolean {
-  return controllerId === noNode || nodes.some((node) => node.nodeId === nodeId && node.state === 'fenced');
-}
-
-export function clusterStatus(view: ClusterView, quorum: QuorumDescription | undefined): ClusterStatus {
-  const topics = [...view.topics()].sort((a, b) => (a.name < b.name ? -1 : 1));
-  return {
-    clusterId: view.clusterId,
-    controllerId: view.controllerId,
-    nodes: nodeStatuses(view),
-    quorum: quorum && quorumStatus(quorum),
-    counts: { topics: topics.length, ...countPartitions(view) },
-    unhealthy: worstPartitions(topics).map((status) =>
-      status.leaderId === noNode && quorum?.elections ? { ...status, reason: whyLeaderless(status, quorum.elections) } : status,
-    ),
-  };
-}
-
-function whyLeaderless({ topic, partition }: ClusterStatus['unhealthy'][number], elections: readonly PendingElection[]): string {
-  const election = elections.find((each) => each.topic === topic && each.partition === partition);
-  if (election === undefined) return 'no running node has reported a copy of it';
-  const { absent, remainingMs } = election;
-  const awaited = absent.length === 0 ? 'its other replicas' : `node ${absent.join(' and ')}`;
-  if (remainingMs !== undefined)
-    return `its running replicas have crashed; waits ${durationText(remainingMs)} more for ${awaited}`;
-  return `its running replicas lack records; waits for ${absent.length === 0 ? '' : `${awaited} or `}an unclean election`;
-}
-
-function nodeStatuses(view: ClusterView): readonly NodeStatus[] {
-  const loads = new Map(view.nodes.map(({ nodeId }) => [nodeId, { leaders: 0, replicas: 0 }]));
-  for (const { partitions } of view.topics()) {
-    for (const { leader, replicas } of partitions) {
-      for (const nodeId of replicas) {
-        const load = loads.get(nodeId);
-        if (load === undefined) continue;
-        load.replicas++;
-        if (nodeId === leader) load.leaders++;
-      }
-    }
-  }
-  return view.nodes.map(({ nodeId, state, departure, rack, version, shardsCount, gateway, kafka, peer }) => {
-    const { leaders = 0, replicas = 0 } = loads.get(nodeId) ?? {};
-    return {
-      nodeId,
-      state,
-      ...(departure && { departure }),
-      rack,
-      version,
-      shards: shardsCount,
-      gateway,
-      kafka,
-      peer,
-      leaders,
-      replicas,
-    };
+/** One sentence for each problem, for the log, the CLI and the console. */
+export function clockProblems({ nodeId, isConfirmed, skewed }: ClockStatus): readonly string[] {
+  const [reference, advice] = isConfirmed
+    ? ["the cluster's time, which the node uses instead", 'correct that clock']
+    : [`the time of node ${nodeId}`, 'correct the clock that is wrong'];
+  const differences = skewed.map(({ nodeId, skewMs }) => {
+    const distance = `${durationText(Math.abs(skewMs) + 500)} ${skewMs > 0 ? 'ahead of' : 'behind'}`;
+    return `the clock of node ${nodeId} is ${distance} ${reference}; ${advice}`;
   });
-}
-
-function quorumStatus({ quorumEpoch, commitIndex, members }: QuorumDescription): QuorumStatus {
-  return {
-    epoch: quorumEpoch,
-    commitIndex,
-    members: members.map(({ nodeId, isVoter, logEnd, silentMs }) => {
-      return { nodeId, isVoter, lag: Math.max(0, commitIndex - logEnd), silentMs: silentMs && Math.round(silentMs) };
-    }),
-  };
-}
-
-function worstPartitions(topics: readonly TopicRoute[]): ClusterStatus['unhealthy'] {
-  const found: ClusterStatus['unhealthy'][number][] = [];
-  for (const health of partitionHealths.slice(1).reverse()) {
-    for (const topic of topics) {
-      for (const route of topic.partitions) {
-        if (found.length === unhealthyMax) return found;
-        if (healthOf(topic, route) === health) found.push({ topic: topic.name, ...partitionStatus(topic, route) });
-      }
-    }
-  }
-  return found;
+  const pause = `no majority of the nodes has confirmed the clock of node ${nodeId}, so it does not compact or expire anything by age; start or upgrade the other nodes, and check their clocks`;
+  return isConfirmed ? differences : [pause, ...differences];
 }

@@ -1,6 +1,6 @@
 // Disk usage and replication lag, which only each node itself knows.
 
-import type { PartitionName } from '../../../../ts/model/assignment.js';
+import type { PartitionName } from '../ids.js';
 
 /** One replica, as its shard sees it. */
 export interface ReplicaUsage extends PartitionName {

@@ -1,4 +1,16 @@
-import type { TopicPartition, TransactionState } from '../../../../ts/model/transactions.js';
+import type { TopicPartition } from '../ids.js';
+
+/** Kafka's names of the states that are stored, in the order of their numbers in the log. */
+export const transactionStates = [
+  'Empty',
+  'Ongoing',
+  'PrepareCommit',
+  'PrepareAbort',
+  'CompleteCommit',
+  'CompleteAbort',
+] as const;
+
+export type TransactionState = (typeof transactionStates)[number];
 
 /** A transaction as operators see it: what its coordinator knows, joined with what its partitions know. */
 export interface TransactionStatus {

@@ -1,11 +1,25 @@
 // Transaction markers: control batches whose single record ends a producer's transaction in one partition. The layout is drawn
 // in native/src/protocol/records/marker.rs.
 
-import type { TransactionMarker } from '../../../../ts/model/ports.js';
 import { BatchPlan } from './build.js';
 import type { Crc32c } from './crc32c.js';
 import { attributeBits, type BatchHeader, recordsOf } from './header.js';
 import { iterateRecords } from './iterate.js';
+
+export interface ProducerIdentity {
+  readonly producerId: number;
+  readonly producerEpoch: number;
+}
+
+/** Ends a producer's transaction in one partition. */
+export interface TransactionMarker extends ProducerIdentity {
+  readonly coordinatorEpoch: number;
+  readonly isCommit: boolean;
+  /** From version 2 on, a marker ends only a transaction of an older producer epoch (KIP-1228). */
+  readonly transactionVersion: number;
+  /** When the coordinator decided. It is the timestamp of all the transaction's markers, by which a backup matches them. */
+  readonly decidedMs?: number;
+}
 
 type Outcome = Pick<TransactionMarker, 'isCommit' | 'coordinatorEpoch'>;
 

@@ -109,3 +109,9 @@ export function unknownFieldProblem(value: unknown, known: readonly string[]): s
     ? undefined
     : `unknown field ${JSON.stringify(name.slice(0, 50))}; the fields are ${known.join(', ')}`;
 }
+
+export interface IssuedToken {
+  /** A JWT. It is a secret. */
+  readonly token: string;
+  readonly expiresAtMs: number;
+}

@@ -15,7 +15,8 @@ import type { GroupOperation, GroupOperations } from '../../../../ts/model/group
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
 import { failed } from '@millrace/common/result';
-import type { AcknowledgeType, FetchedShare, ShareFetchRequest } from '../../../../ts/model/groups/share-records.js';
+import type { AcknowledgeType } from '@millrace/protocol/shares';
+import type { FetchedShare, ShareFetchRequest } from '../../../../ts/model/groups/share-records.js';
 import { recordWork } from '../../../../ts/native/codec.js';
 import { localLeaders } from '../../../support/gateway/local-leaders.js';
 import { MemoryCluster } from '../../../support/gateway/memory-cluster.js';

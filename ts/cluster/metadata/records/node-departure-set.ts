@@ -1,4 +1,4 @@
-import type { Departure } from '../../../model/cluster.js';
+import type { Departure } from '@millrace/protocol/admin/cluster-status';
 import { BadField } from './fields.js';
 import type { Kind } from './kind.js';
 

@@ -1,4 +1,4 @@
-import type { NodeState } from '../../../model/cluster.js';
+import type { NodeState } from '@millrace/protocol/admin/cluster-status';
 import { BadField, type FieldReader, type FieldWriter } from './fields.js';
 import type { Kind } from './kind.js';
 

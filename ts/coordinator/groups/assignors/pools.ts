@@ -1,5 +1,4 @@
-import type { PartitionName } from '../../../model/assignment.js';
-import type { TopicId } from '@millrace/protocol/ids';
+import type { PartitionName, TopicId } from '@millrace/protocol/ids';
 import { isEndOfStep, type Stepwise } from '@millrace/common/stepwise';
 import type { AssignorMember } from './assignor.js';
 

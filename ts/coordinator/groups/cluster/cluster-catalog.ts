@@ -3,7 +3,7 @@ import type { GroupConfig, GroupConfigSettings } from '../../../model/config/gro
 import { type GroupConfigChanges, GroupConfigTable } from '../../../model/config/group-config-table.js';
 import type { TopicId } from '@millrace/protocol/ids';
 import { isInternalTopic } from '@millrace/protocol/internal-topics';
-import type { Clock } from '../../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import type { Authorizer, TopicView } from '../../../model/security/authorizer.js';
 import type { Principal } from '@millrace/protocol/security/principal';
 import { PacedTask } from './paced-task.js';

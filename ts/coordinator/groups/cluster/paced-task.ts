@@ -1,4 +1,4 @@
-import type { Clock } from '../../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 
 /** A run should stop after this long, and request the next. */
 export const sliceMs = 2;

@@ -9,7 +9,7 @@
 // Kafka's states PrepareEpochFence and Dead are never stored. Here they are the function `fence` and a tombstone.
 
 import type { Failure } from '@millrace/protocol/errors';
-import type { ProducerIdentity } from '../../../model/ports.js';
+import type { ProducerIdentity } from '@millrace/protocol/records/marker';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { TransactionRequest } from '../../../model/transactions.js';
 import {

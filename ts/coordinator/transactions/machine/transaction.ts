@@ -1,5 +1,7 @@
-import type { ProducerIdentity, TransactionVersion } from '../../../model/ports.js';
-import type { TopicPartition, TransactionState } from '../../../model/transactions.js';
+import type { ProducerIdentity } from '@millrace/protocol/records/marker';
+import type { TransactionVersion } from '../../../model/ports.js';
+import type { TopicPartition } from '@millrace/protocol/ids';
+import type { TransactionState } from '@millrace/protocol/admin/transaction-status';
 
 /** No producer ID, epoch or start time. */
 export const none = -1;

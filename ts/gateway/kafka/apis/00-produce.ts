@@ -1,5 +1,5 @@
-import { prematureSequence } from '@millrace/protocol/errors';
-import type { ClusterView, Failure, TransactionVersion } from '../../../model/ports.js';
+import { prematureSequence, type Failure } from '@millrace/protocol/errors';
+import type { ClusterView, TransactionVersion } from '../../../model/ports.js';
 import { failed, type Result } from '@millrace/common/result';
 import { actions } from '@millrace/protocol/security/actions';
 import { mapNested, mapStepwise, type Stepwise } from '@millrace/common/stepwise';

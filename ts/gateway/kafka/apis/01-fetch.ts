@@ -1,5 +1,6 @@
-import type { Offset } from '@millrace/protocol/offset';
-import type { ClusterView, Failure, Isolation } from '../../../model/ports.js';
+import type { Offset, Isolation } from '@millrace/protocol/offset';
+import type { ClusterView } from '../../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { failed, type Result } from '@millrace/common/result';
 import { actions } from '@millrace/protocol/security/actions';
 import { mapNested, mapStepwise, type Stepwise } from '@millrace/common/stepwise';

@@ -1,4 +1,6 @@
-import type { Failure, FoundOffset, Isolation, PartitionDescription } from '../../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { FoundOffset, PartitionDescription } from '../../../model/ports.js';
+import type { Isolation } from '@millrace/protocol/offset';
 import type { Result } from '@millrace/common/result';
 import { actions } from '@millrace/protocol/security/actions';
 import { remoteReadPending } from '../../../model/tiering.js';

@@ -1,6 +1,7 @@
 import type { TopicId } from '@millrace/protocol/ids';
 import { isInternalTopic } from '@millrace/protocol/internal-topics';
-import type { ClusterView, Failure, PartitionRoute, TopicRoute } from '../../../model/ports.js';
+import type { ClusterView, PartitionRoute, TopicRoute } from '../../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { actions } from '@millrace/protocol/security/actions';
 import { topicNameError } from '@millrace/protocol/topic-name';
 import { type Decoded, type Encodable, mapLazily, noTopicId } from '@millrace/protocol/kafka/field';

@@ -1,5 +1,5 @@
 import { type Offset, offset as offsetOf } from '@millrace/protocol/offset';
-import type { Failure } from '../../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { failed, type Result } from '@millrace/common/result';
 import { actions } from '@millrace/protocol/security/actions';
 import type { Encodable } from '@millrace/protocol/kafka/field';

@@ -1,4 +1,4 @@
-import type { Failure } from '../../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { actions } from '@millrace/protocol/security/actions';
 import type { Encodable } from '@millrace/protocol/kafka/field';

@@ -1,5 +1,5 @@
 import type { Stepwise } from '@millrace/common/stepwise';
-import type { TopicPartition } from '../../../model/transactions.js';
+import type { TopicPartition } from '@millrace/protocol/ids';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import type { Decoded, Encodable } from '@millrace/protocol/kafka/field';
 import { writeTxnMarkers } from '@millrace/protocol/kafka/schema/27-write-txn-markers';

@@ -1,5 +1,5 @@
 import type { LeaderElectionRequest, LeaderElectionResult } from '../../../model/cluster.js';
-import type { Failure } from '../../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import type { Result } from '@millrace/common/result';
 import { isEndOfStep, mapNested, mapStepwise, type Stepwise } from '@millrace/common/stepwise';
 import type { Decoded, Encodable } from '@millrace/protocol/kafka/field';

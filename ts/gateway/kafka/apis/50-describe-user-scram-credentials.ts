@@ -1,4 +1,4 @@
-import { scramMechanisms, type UserDescription } from '../../../model/security/users.js';
+import { scramMechanisms, type UserDescription } from '@millrace/protocol/security/credentials';
 import { mapLazily } from '@millrace/protocol/kafka/field';
 import { describeUserScramCredentials } from '@millrace/protocol/kafka/schema/50-describe-user-scram-credentials';
 import { distinct } from './distinct.js';

@@ -1,16 +1,9 @@
 import { failed, ok, type Result } from '@millrace/common/result';
-import {
-  principalNameError,
-  scramKeySizes,
-  scramMechanisms,
-  type UserChange,
-  userFailure,
-  usersMax,
-} from '../../../model/security/users.js';
+import { principalNameError, type UserChange, userFailure, usersMax } from '../../../model/security/users.js';
+import { scramKeySizes, scramMechanisms } from '@millrace/protocol/security/credentials';
 import { isEndOfStep } from '@millrace/common/stepwise';
 import { credentialOf } from '../../../security/scram-keys.js';
-import type { Decoded } from '@millrace/protocol/kafka/field';
-import { mapLazily } from '@millrace/protocol/kafka/field';
+import { type Decoded, mapLazily } from '@millrace/protocol/kafka/field';
 import { alterUserScramCredentials } from '@millrace/protocol/kafka/schema/51-alter-user-scram-credentials';
 import { distinct } from './distinct.js';
 import { apiHandler } from './handler.js';

@@ -1,4 +1,5 @@
-import type { Failure, KnownProducer } from '../../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { KnownProducer } from '../../../model/ports.js';
 import { failed, type Result } from '@millrace/common/result';
 import { actions } from '@millrace/protocol/security/actions';
 import type { Encodable } from '@millrace/protocol/kafka/field';

@@ -1,5 +1,5 @@
 import { actions } from '@millrace/protocol/security/actions';
-import { transactionStates } from '../../../model/transactions.js';
+import { transactionStates } from '@millrace/protocol/admin/transaction-status';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { listTransactions } from '@millrace/protocol/kafka/schema/66-list-transactions';
 import { distinct } from './distinct.js';

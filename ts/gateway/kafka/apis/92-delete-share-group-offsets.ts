@@ -1,4 +1,4 @@
-import type { Failure } from '../../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { actions } from '@millrace/protocol/security/actions';
 import { mapStepwise } from '@millrace/common/stepwise';
 import { mapLazily, noTopicId } from '@millrace/protocol/kafka/field';

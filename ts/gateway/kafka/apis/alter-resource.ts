@@ -1,5 +1,5 @@
 import { isNodeConfigName } from '../../../model/config/node-configs.js';
-import type { ConfigChange } from '../../../model/ports.js';
+import type { ConfigChange } from '../../../model/config/topic-changes.js';
 import type { Result } from '@millrace/common/result';
 import { type Action, actions, toSetGroupConfigs } from '@millrace/protocol/security/actions';
 import { mapNested } from '@millrace/common/stepwise';

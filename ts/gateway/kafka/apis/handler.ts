@@ -1,5 +1,5 @@
 import { errorRow, type Failure } from '@millrace/protocol/errors';
-import type { Isolation } from '../../../model/ports.js';
+import type { Isolation } from '@millrace/protocol/offset';
 import type { Api } from '@millrace/protocol/kafka/api';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import type { Decoded, Encodable, Fields } from '@millrace/protocol/kafka/field';

@@ -1,5 +1,6 @@
-import { isIsolated } from '@millrace/protocol/admin/cluster-status';
-import type { ClusterView, Failure, PartitionRoute } from '../../../model/ports.js';
+import { isIsolated } from '../../../model/cluster-health.js';
+import type { ClusterView, PartitionRoute } from '../../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { failed, type Result } from '@millrace/common/result';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import type { RoutedPartition, Routing } from '../../routing.js';

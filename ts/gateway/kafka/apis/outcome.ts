@@ -1,4 +1,4 @@
-import type { Failure } from '../../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { codeOf, messageOf } from './handler.js';
 

@@ -2,17 +2,11 @@
 
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
-import type { Failure } from '../../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { actions } from '@millrace/protocol/security/actions';
-import {
-  type Acknowledgement,
-  acknowledgeTypes,
-  type PartitionAcknowledgements,
-  partitionKeyOf,
-  type SharedPartition,
-  type ShareMember,
-} from '../../../model/groups/share-records.js';
+import { type Acknowledgement, type PartitionAcknowledgements, partitionKeyOf, type SharedPartition, type ShareMember } from '../../../model/groups/share-records.js';
+import { acknowledgeTypes } from '@millrace/protocol/shares';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import type { acknowledgedTopics } from '@millrace/protocol/kafka/schema/78-share-fetch';
 import { memberProblem } from '../../share/checks.js';

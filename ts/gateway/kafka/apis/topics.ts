@@ -1,5 +1,5 @@
 import type { TopicId } from '@millrace/protocol/ids';
-import type { Failure } from '../../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Routing } from '../../routing.js';
 

@@ -1,5 +1,6 @@
 import type { Offset } from '@millrace/protocol/offset';
-import type { Batches, Clock } from '../../../model/ports.js';
+import type { Batches } from '../../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import type { SparseRecord } from '@millrace/protocol/records/sparse';
 import type { Deadline, Deadlines } from '../../deadlines.js';
 import type { FeedMember } from '../feed.js';

@@ -1,5 +1,6 @@
-import type { Offset } from '@millrace/protocol/offset';
-import type { Batches, Failure, Isolation, PartitionOffsets, Tail } from '../../../model/ports.js';
+import type { Offset, Isolation } from '@millrace/protocol/offset';
+import type { Batches, PartitionOffsets, Tail } from '../../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { filterLimits } from '@millrace/protocol/record-filter';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { matchesFilter } from '@millrace/protocol/records/filter';

@@ -1,4 +1,5 @@
-import type { Batches, Clock, RecordProcessor } from '../../../model/ports.js';
+import type { Batches, RecordProcessor } from '../../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import type { ByteString } from '@millrace/protocol/record-filter';
 import type { Crc32c } from '@millrace/protocol/records/crc32c';
 import { headerTermsAt } from '@millrace/protocol/records/filter';

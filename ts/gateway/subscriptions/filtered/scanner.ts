@@ -1,5 +1,6 @@
-import type { Offset } from '@millrace/protocol/offset';
-import type { Batches, Decompressed, Failure, Isolation, ReadResult, RecordProcessor } from '../../../model/ports.js';
+import type { Offset, Isolation } from '@millrace/protocol/offset';
+import type { Batches, Decompressed, ReadResult, RecordProcessor } from '../../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import type { ByteString } from '@millrace/protocol/record-filter';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { wholeBatchesOf } from '@millrace/protocol/records/batches';

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import type { Offset } from '@millrace/protocol/offset';
-import type { Batches, Failure } from '../../../model/ports.js';
+import type { Batches } from '../../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { type ByteString, filterLimits, type RecordFilter } from '@millrace/protocol/record-filter';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Crc32c } from '@millrace/protocol/records/crc32c';

@@ -1,5 +1,4 @@
-import { errorRow } from '@millrace/protocol/errors';
-import type { Failure } from '../../../model/ports.js';
+import { errorRow, type Failure } from '@millrace/protocol/errors';
 import { retries } from '@millrace/protocol/proto/enums';
 import type { Error as WireError } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';

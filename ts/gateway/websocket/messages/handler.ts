@@ -1,5 +1,6 @@
 import type { ClientTransport } from '../../../model/config/listeners.js';
-import type { Batches, Failure } from '../../../model/ports.js';
+import type { Batches } from '../../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import type { ClientMessage, FetchResponse, ServerMessage } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
 import type { Access } from '../../authorization/access.js';

@@ -1,5 +1,6 @@
 import { withGatewaysFor } from '../../../model/config/listeners.js';
-import type { ClusterView, Failure } from '../../../model/ports.js';
+import type { ClusterView } from '../../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { actions } from '@millrace/protocol/security/actions';
 import type { Access } from '../../authorization/access.js';

@@ -1,4 +1,4 @@
-import { isIsolated } from '@millrace/protocol/admin/cluster-status';
+import { isIsolated } from '../../../model/cluster-health.js';
 import type { MessageHandler } from './handler.js';
 
 export const ping: MessageHandler<'ping'> = (context, requestId) => {

@@ -1,4 +1,4 @@
-import type { Failure } from '../../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { failed, type Result } from '@millrace/common/result';
 import { actions } from '@millrace/protocol/security/actions';
 import { transactionalIdProblem } from '../../../model/transactions.js';

@@ -1,6 +1,6 @@
 import { topicIdOf } from '@millrace/protocol/ids';
-import type { Offset } from '@millrace/protocol/offset';
-import type { Failure, Isolation } from '../../../model/ports.js';
+import type { Offset, Isolation } from '@millrace/protocol/offset';
+import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { isolationNameOf } from '@millrace/protocol/proto/enums';
 import type { StartAt } from '@millrace/protocol/proto/generated/messages';

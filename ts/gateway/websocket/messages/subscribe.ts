@@ -1,5 +1,5 @@
 import { topicIdBytes } from '@millrace/protocol/ids';
-import type { Failure } from '../../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { parseFilter } from '@millrace/protocol/record-filter';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { SubscribeResponse, SubscribeRequest as WireRequest } from '@millrace/protocol/proto/generated/messages';

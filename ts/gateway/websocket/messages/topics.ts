@@ -1,4 +1,5 @@
-import { type PartitionStatus, partitionStatus } from '@millrace/protocol/admin/cluster-status';
+import type { PartitionStatus } from '@millrace/protocol/admin/cluster-status';
+import { partitionStatus } from '../../../model/cluster-health.js';
 import { topicIdBytes } from '@millrace/protocol/ids';
 import type { TopicRoute } from '../../../model/ports.js';
 import { durabilities, partitionHealths } from '@millrace/protocol/proto/enums';

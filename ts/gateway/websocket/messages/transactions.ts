@@ -1,5 +1,5 @@
 import type { Failure } from '@millrace/protocol/errors';
-import type { ProducerIdentity } from '../../../model/ports.js';
+import type { ProducerIdentity } from '@millrace/protocol/records/marker';
 import { visibleTransaction, visibleTransactions } from '../../authorization/web-rules.js';
 import * as admin from '../../operations/transaction-admin.js';
 import type { MessageHandler } from './handler.js';

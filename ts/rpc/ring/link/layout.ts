@@ -14,7 +14,7 @@
 // goes by message port, because no space is reserved for their list.
 
 import { assert } from '@millrace/common/assert';
-import type { Isolation } from '../../../model/ports.js';
+import type { Isolation } from '@millrace/protocol/offset';
 import { layout as ringLayout } from '../layout.js';
 
 /** `largeRead` is a read whose bytes arrive by message port, so they take no space in the reply ring. */

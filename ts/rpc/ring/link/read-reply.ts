@@ -1,5 +1,6 @@
 import { offset as offsetOf } from '@millrace/protocol/offset';
-import type { AbortedTransaction, Batches, Failure, HeldRead, PartitionOffsets, ReadResult, Tail } from '../../../model/ports.js';
+import type { AbortedTransaction, Batches, HeldRead, PartitionOffsets, ReadResult, Tail } from '../../../model/ports.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { ok, type Result } from '@millrace/common/result';
 import { freeBuffer } from './free-buffer.js';
 import type { HotMemory, Slice } from './hot-memory.js';

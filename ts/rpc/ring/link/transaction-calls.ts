@@ -1,14 +1,7 @@
 import { offset } from '@millrace/protocol/offset';
-import type {
-  Appended,
-  AppendSubmitStatus,
-  Failure,
-  OpenTransaction,
-  ProducerIdentity,
-  SubmitStatus,
-  TransactionMarker,
-  TransactionPort,
-} from '../../../model/ports.js';
+import type { Appended, AppendSubmitStatus, OpenTransaction, SubmitStatus, TransactionPort } from '../../../model/ports.js';
+import type { ProducerIdentity, TransactionMarker } from '@millrace/protocol/records/marker';
+import type { Failure } from '@millrace/protocol/errors';
 import { ok, type Result } from '@millrace/common/result';
 import { markerFlag, openTransactionsMax, openTransactionWords, requestKind, wordSize } from './layout.js';
 

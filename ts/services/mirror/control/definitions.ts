@@ -2,7 +2,7 @@
 
 import { createSecureContext } from 'node:tls';
 import type { MirrorChange, MirrorSource, MirrorState, NewMirror } from '@millrace/protocol/admin/mirror';
-import type { Clock } from '../../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import { parseAddress } from '@millrace/common/quantities';
 import { errorForName } from '@millrace/client/internal/core/errors';
 import { messageOf } from '../errors.js';

@@ -2,7 +2,7 @@
 
 import { groupBy } from '@millrace/common/group-by';
 import type { MirroredPartition, MirrorProblem, MirrorStatus, MirrorSummary } from '@millrace/protocol/admin/mirror';
-import type { Clock } from '../../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import { localEnds } from '../local-logs.js';
 import { keyOf } from '../partitions.js';
 import type { MirrorPorts } from '../ports.js';

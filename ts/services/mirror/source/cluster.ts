@@ -1,6 +1,6 @@
 import type { TopicId } from '@millrace/protocol/ids';
 import type { MirrorSource } from '@millrace/protocol/admin/mirror';
-import type { Clock } from '../../../model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import { type Address, formatAddress, parseAddress } from '@millrace/common/quantities';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import type { Decoded } from '@millrace/protocol/kafka/field';

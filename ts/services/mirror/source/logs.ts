@@ -2,7 +2,7 @@
 
 import { groupBy } from '@millrace/common/group-by';
 import type { TopicId } from '@millrace/protocol/ids';
-import type { Isolation } from '../../../model/ports.js';
+import type { Isolation } from '@millrace/protocol/offset';
 import { failed, type Result } from '@millrace/common/result';
 import type { Decoded } from '@millrace/protocol/kafka/field';
 import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';

@@ -1,4 +1,4 @@
-import type { Clock } from '../../../../../ts/model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import type { Credentials } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
 import { aString, checkOptions, required, rule } from '../arguments.js';

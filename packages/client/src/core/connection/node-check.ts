@@ -1,4 +1,4 @@
-import type { Clock } from '../../../../../ts/model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import type { Hello, Welcome } from '@millrace/protocol/proto/generated/messages';
 import { type Draft, decodeServerMessage, encodeClientMessage } from '@millrace/protocol/proto/messages';
 import { closedNormally, type Dial } from './transport.js';

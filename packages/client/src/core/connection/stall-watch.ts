@@ -1,4 +1,4 @@
-import type { Clock } from '../../../../../ts/model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 
 const checkEveryMs = 500;
 /** When pushes of latest values have stopped for this long, a ping tells a quiet topic from a stalled link. */

@@ -1,4 +1,4 @@
-import type { Isolation } from '../../../../../ts/model/ports.js';
+import type { Isolation } from '@millrace/protocol/offset';
 import { isolations } from '@millrace/protocol/proto/enums';
 import { oneOf } from '../arguments.js';
 

@@ -1,4 +1,4 @@
-import type { Clock } from '../../../../../ts/model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import type { MetadataResponse, PartitionDescription } from '@millrace/protocol/proto/generated/messages';
 
 export interface LeadersPorts {

@@ -1,4 +1,4 @@
-import type { Clock } from '../../../../../ts/model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 import type { BatchRecord } from '@millrace/protocol/records/iterate';
 import { rawRecord, StoredRecords } from '../consumer/batch.js';
 import { type MillraceError, type RawRecord, RecordError, toMillraceError } from '../errors.js';

@@ -1,4 +1,4 @@
-import { type AcknowledgeType, acknowledgeTypes } from '../../../../../ts/model/groups/share-records.js';
+import { type AcknowledgeType, acknowledgeTypes } from '@millrace/protocol/shares';
 import { type Context, withRetries } from '../context.js';
 import { fromWireError } from '../errors.js';
 

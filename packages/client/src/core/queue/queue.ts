@@ -1,4 +1,4 @@
-import { type AcknowledgeType, shareLimits } from '../../../../../ts/model/groups/share-records.js';
+import { type AcknowledgeType, shareLimits } from '@millrace/protocol/shares';
 import type { AcquiredPartition, AcquireResponse } from '@millrace/protocol/proto/generated/messages';
 import { checkOptions, checkRange } from '../arguments.js';
 import { invokeCallback } from '../callbacks.js';

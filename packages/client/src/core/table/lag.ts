@@ -1,4 +1,4 @@
-import type { Clock } from '../../../../../ts/model/ports.js';
+import type { Clock } from '@millrace/common/clock';
 
 /** A table becomes stale above the first lag, and live again below the second. The gap keeps its status from flapping. */
 const staleAboveMs = 2_000;
