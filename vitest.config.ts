@@ -1,6 +1,6 @@
 import { availableParallelism } from 'node:os';
-import { fileURLToPath } from 'node:url';
 import { configDefaults, defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
+import { sourceCondition } from '#paths';
 
 // One project per kind of test. `npx vitest run FILE` finds the project of any file. The stages of `npm test` select projects
 // by name (tools/stages/table.ts), and table.test.ts checks that every test file belongs to exactly one.
@@ -14,18 +14,15 @@ const diskTests = 'test/fault/disk';
 const withoutExtraCertificates = { NODE_EXTRA_CA_CERTS: '' };
 const projectsThatDownload = ['conformance', 'packages'];
 
-/** Resolves `@millrace/client` to the SDK's sources, because the examples' tests import it as an application would. */
-const clientPackage = {
-  '@millrace/client/testing': fileURLToPath(new URL('packages/client/src/testing/index.ts', import.meta.url)),
-  '@millrace/client': fileURLToPath(new URL('packages/client/src/node/index.ts', import.meta.url)),
-};
+/** Tests import the sources of our packages, so that most of them need no build. */
+const ssr = { resolve: { conditions: [sourceCondition, 'node'] } };
 
 function project(name: string, include: readonly string[], options: Options = {}): TestProjectInlineConfiguration {
   const exclude = [...configDefaults.exclude, '**/target/**', 'dist/**', ...(name.endsWith('long') ? [] : [longTests])];
   if (name === 'long') exclude.push(`${diskTests}/**`);
   const env = projectsThatDownload.includes(name) ? {} : withoutExtraCertificates;
   // Time limits are generous: they end a hang, and do not judge speed on a busy machine.
-  return { test: { name, include: [...include], exclude, env, testTimeout: 60_000, hookTimeout: 60_000, ...options } };
+  return { ssr, test: { name, include: [...include], exclude, env, testTimeout: 60_000, hookTimeout: 60_000, ...options } };
 }
 
 const testsIn = (...folders: readonly string[]) => folders.map((folder) => `${folder}/**/*.test.ts`);
@@ -36,12 +33,16 @@ export default defineConfig({
     maxWorkers: availableParallelism() + 1,
     projects: [
       // Files share processes, because starting one takes longer than most files do. A test must undo its mocks and fake timers.
-      project('unit', [...testsIn('ts', 'bench', 'test/support'), 'test/fault/cluster/!(campaign).test.ts'], { isolate: false }),
+      project(
+        'unit',
+        [...testsIn('ts', 'packages', 'tools', 'bench', 'test/support'), 'test/fault/cluster/!(campaign).test.ts'],
+        { isolate: false },
+      ),
       project('integration', testsIn('test/integration')),
-      project('e2e', [...testsIn('test/e2e/!(browser)'), 'examples/*/*.test.mjs'], { alias: clientPackage }),
+      project('e2e', [...testsIn('test/e2e/!(browser)'), 'examples/*/*.test.mjs']),
       project('crash', testsIn('test/fault/crash')),
       // Only `npm run test:all` runs these.
-      project('long', [`{ts,bench,test}/${longTests}`]),
+      project('long', [`{ts,packages,tools,bench,test}/${longTests}`]),
       project('browser', testsIn('test/e2e/browser'), { fileParallelism: false, expect: { poll: { timeout: 30_000 } } }),
       // These need root. Their stages run in a private mount namespace.
       project('disk', testsIn(diskTests)),

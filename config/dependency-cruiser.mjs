@@ -1,126 +1,123 @@
-// Import rules for ts/, the executable form of the table in docs/STYLE.md. Type imports count like value imports, so a type
-// shared by two subsystems belongs in model.
+// Import rules for the TypeScript code. Type imports count like value imports, so a type that two parts of the node share
+// belongs in ts/model, and one that the node shares with its clients in packages/protocol.
 
-/** @type {Readonly<Record<string, readonly string[]>>} */
+const [common, protocol, client, connect] = ['common', 'protocol', 'client', 'connect'].map((name) => `packages/${name}`);
+const [ring, peer] = ['ts/rpc/ring', 'ts/rpc/peer'];
+const coordinators = ['ts/coordinator/log', 'ts/coordinator/groups', 'ts/coordinator/transactions'];
+/** What every part of the node may import. */
+const base = [common, protocol, 'ts/model'];
+/** The files directly in ts/services, which every service builds on. */
+const serviceHost = 'ts/services(?=/[^/]+$)';
+
+/**
+ * The folders that each folder may import, besides itself.
+ * @type {Readonly<Record<string, readonly string[]>>}
+ */
 const may = {
-  model: [],
-  metrics: ['model'],
-  wire: ['model'],
-  native: ['model'],
-  ring: ['model', 'metrics'],
-  peer: ['model', 'metrics', 'wire', 'native'],
-  shard: ['model', 'metrics', 'wire', 'ring', 'native', 'peer'],
-  coordinator: ['model', 'metrics', 'wire'],
-  transactions: ['model', 'metrics', 'wire', 'coordinator'],
-  cluster: ['model', 'metrics', 'wire', 'native', 'peer'],
-  security: ['model'],
-  gateway: ['model', 'metrics', 'wire', 'ring', 'security'],
-  broker: [
-    'model',
-    'metrics',
-    'wire',
-    'native',
-    'ring',
-    'peer',
-    'shard',
-    'coordinator',
-    'transactions',
-    'cluster',
-    'gateway',
-    'security',
-  ],
-  sdk: ['model', 'wire'],
-  streams: ['model', 'metrics', 'sdk'],
-  connect: ['model', 'metrics', 'sdk'],
-  services: ['model', 'metrics', 'wire', 'sdk'],
-  registry: ['model', 'metrics', 'security', 'services'],
-  mirror: ['model', 'metrics', 'wire', 'native', 'security', 'sdk', 'services'],
-  backup: ['model', 'metrics', 'wire', 'sdk', 'services'],
-  cli: ['model', 'sdk', 'security'],
-  console: ['model', 'sdk'],
+  [common]: [],
+  [protocol]: [common],
+  [client]: [common, protocol],
+  'packages/streams': [common, protocol, client],
+  [connect]: [common, protocol, client],
+  'packages/console': [common, protocol, client, `${connect}/src/(api|control)`],
+  'ts/model': base,
+  'ts/native': base,
+  'ts/security': base,
+  [ring]: base,
+  [peer]: [...base, 'ts/native'],
+  'ts/shard': [...base, 'ts/native', ring, peer],
+  'ts/coordinator/log': base,
+  'ts/coordinator/groups': [...base, 'ts/coordinator/log'],
+  'ts/coordinator/transactions': [...base, ...coordinators],
+  'ts/cluster': [...base, 'ts/native', peer],
+  'ts/gateway': [...base, ring, 'ts/security'],
+  'ts/broker': [...base, ...coordinators, 'ts/(native|rpc|shard|cluster|gateway|security)'],
+  [serviceHost]: [...base, client],
+  'ts/services/registry': [...base, serviceHost, 'ts/security'],
+  'ts/services/mirror': [...base, serviceHost, client, 'ts/native', 'ts/security'],
+  'ts/services/backup': [...base, serviceHost, client, 'ts/services/tiering'],
+  'ts/services/tiering': [...base, serviceHost, client, 'ts/services/backup'],
+  'ts/cli': [...base, client, 'ts/security'],
 };
 
 /** Files and subfolders that may import more than their parent folder. */
 const exceptions = [
-  { from: 'ts/cli/(commands/connect|connect/)', also: ['connect'] },
-  { from: 'packages/connect/src/connectors/s3/', also: ['backup/s3'] },
-  { from: 'packages/console/src/connect/', also: ['connect'] },
-  { from: 'ts/gateway/(kafka|sockets|websocket/native)/', also: ['native'] },
-  { from: 'ts/broker/services/', also: ['sdk', 'services', 'registry', 'mirror', 'backup'] },
-  { from: 'ts/services/backup/restore/groups\\.', also: ['coordinator'] },
-  { from: 'ts/cli/(commands/backup-[a-z]+\\.|backup/)', also: ['backup'] },
-  { from: 'ts/gateway/proxy/', also: ['peer'] },
-  { from: 'ts/cli/commands/(start|cluster-recover)\\.', also: ['broker'] },
-  { from: 'ts/cli/(commands/(doctor|tune)\\.|doctor/|tune/)', also: ['native'] },
-  { from: 'ts/cli/(commands/log-[a-z-]+\\.|log/)', also: ['native', 'ring', 'wire'] },
+  { from: 'ts/cli/(commands/connect|connect/)', also: [connect] },
+  { from: 'ts/gateway/(kafka|sockets|websocket/native)/', also: ['ts/native'] },
+  { from: 'ts/broker/services/', also: [client, 'ts/services'] },
+  { from: 'ts/services/backup/restore/groups\\.', also: coordinators },
+  { from: 'ts/cli/(commands/backup\\.|backup/)', also: ['ts/services/backup'] },
+  { from: 'ts/coordinator/log/clock-jumps\\.', also: ['ts/coordinator/groups/machine'] },
+  { from: 'ts/gateway/proxy/', also: [peer] },
+  { from: 'ts/cli/commands/(start|cluster-recover)\\.', also: ['ts/broker'] },
+  { from: 'ts/cli/(commands/(doctor|tune)\\.|doctor/|tune/)', also: ['ts/native'] },
+  { from: 'ts/cli/(commands/log-[a-z-]+\\.|log/)', also: ['ts/native', ring] },
 ];
 
-const oneOf = (/** @type {readonly string[]} */ names) => `(${names.join('|')})`;
+const inside = (/** @type {readonly string[]} */ folders) => `^(${folders.join('|')})/`;
+const ours = inside(['ts', 'packages', 'tools', 'test', 'bench']);
 
-/** @param {string} folder */
-function rulesOf(folder) {
-  const allowed = [folder, ...(may[folder] ?? [])];
-  const special = exceptions.filter(({ from }) => from.startsWith(`ts/${folder}/`));
+/** @param {[string, readonly string[]]} entry */
+function rulesOf([folder, others]) {
+  const name = `${folder.replace(/\(.*/, '').replace(/.*\//, '')}-imports`;
+  const allowed = [folder, ...others];
+  const special = exceptions.filter(({ from }) => from.startsWith(`${folder}/`));
   const general = {
-    name: `${folder}-imports`,
-    from: { path: `^ts/${folder}/`, pathNot: special.map(({ from }) => `^${from}`) },
-    to: { path: '^(ts|test|bench)/', pathNot: `^ts/${oneOf(allowed)}/` },
+    name,
+    from: { path: inside([folder]), pathNot: special.map(({ from }) => `^${from}`) },
+    to: { path: ours, pathNot: inside(allowed) },
   };
-  const others = special.map(({ from, also }) => ({
-    name: `${folder}-imports-exception`,
+  const wider = special.map(({ from, also }) => ({
+    name: `${name}-exception`,
     from: { path: `^${from}` },
-    to: { path: '^(ts|test|bench)/', pathNot: `^ts/${oneOf([...allowed, ...also])}/` },
+    to: { path: ours, pathNot: inside([...allowed, ...also]) },
   }));
-  return [general, ...others];
+  return [general, ...wider];
 }
 
-const known = [...Object.keys(may), 'tools'];
+const timers = `${common}/src/clock\\.|(node:)?(timers|perf_hooks)$`;
 
 const rules = [
-  ...Object.keys(may).flatMap(rulesOf),
-  { name: 'folder-not-in-table', from: {}, to: { path: '^ts/[^/]+/', pathNot: `^ts/${oneOf(known)}/` } },
+  ...Object.entries(may).flatMap(rulesOf),
+  { name: 'folder-not-in-table', from: {}, to: { path: '^(ts|packages)/[^/]+/', pathNot: inside(Object.keys(may)) } },
   {
-    name: 'bench-imports',
-    from: { path: '^bench/' },
-    to: { path: '^ts/(broker|gateway|shard|coordinator|transactions|cluster)/' },
+    name: 'packages-by-name',
+    from: { path: '^(packages/[^/]+|ts|tools|bench)/' },
+    to: { path: '^packages/', pathNot: '^$1/', dependencyTypes: ['local'], dependencyTypesNot: ['aliased-workspace'] },
   },
+  { name: 'bench-imports', from: { path: '^bench/' }, to: { path: '^ts/(broker|gateway|shard|coordinator|cluster)/' } },
   {
-    name: 'streams-on-the-public-sdk',
-    from: { path: '^packages/streams/src/' },
-    to: { path: '^ts/(sdk|model)/', pathNot: '^ts/(sdk/node/index|model/copartitioning)\\.ts$' },
-  },
-  {
-    name: 'connect-on-the-public-sdk',
-    from: { path: '^packages/connect/src/' },
-    to: { path: '^packages/client/src/', pathNot: '^packages/client/src/(node/index|core/index|core/backoff|registry/node)\\.ts$' },
+    name: 'on-the-public-sdk',
+    from: { path: '^packages/(streams|connect)/' },
+    to: { path: `^${client}/`, pathNot: `^${client}/src/(node/index|registry/node)\\.ts$` },
   },
   { name: 'no-cycles', from: {}, to: { circular: true } },
   { name: 'resolvable', from: {}, to: { couldNotResolve: true } },
   {
     name: 'runs-in-a-browser',
     from: {
-      path: '^ts/(model|wire|sdk/core|sdk/browser|sdk/react|connect/control|sdk/registry|console)/',
-      pathNot: '(\\.test|\\.config|/registry/node)\\.ts$',
+      path: `^(ts/model|${common}|${protocol}|${client}/src/(core|browser|react|registry)|${connect}/src/control|packages/console)/`,
+      pathNot: `(\\.test|\\.config|/registry/node)\\.ts$|^${common}/src/s3/`,
     },
     to: { dependencyTypes: ['core'] },
   },
   {
     name: 'pure-cluster',
     from: { path: '^ts/cluster/(commands/|metadata/|assignments/diff\\.)' },
-    to: { path: '^(ts/model/ports\\.|(node:)?(timers|perf_hooks)$)' },
+    to: { path: `^(ts/model/ports\\.|${timers})` },
   },
   {
     name: 'pure-groups',
-    from: { path: '^ts/coordinator/groups/(assignors|group|modern|records|share)/', pathNot: '\\.test\\.ts$' },
-    to: { path: '^(ts/coordinator/groups/[^/]+$|ts/model/ports\\.|(node:)?(timers|perf_hooks)$)' },
+    from: { path: '^ts/coordinator/groups/(assignors|machine|modern|records|share)/', pathNot: '\\.test\\.ts$' },
+    to: { path: `^(ts/coordinator/groups/[^/]+$|ts/model/ports\\.|${timers})` },
   },
   {
     name: 'pure-transactions',
     from: { path: '^ts/coordinator/transactions/machine/', pathNot: '\\.test\\.ts$' },
-    to: { path: '^(ts/coordinator/transactions/[^/]+$|ts/coordinator/groups/|(node:)?(timers|perf_hooks)$)' },
+    to: { path: `^(ts/coordinator/(transactions/[^/]+$|groups/|log/)|${timers})` },
   },
-  { name: 'apis-through-operations', from: { path: '^ts/gateway/.*(apis|messages)/' }, to: { path: '^ts/rpc/ring/' } },
-  { name: 'generated-imports', from: { path: '^ts/.*/generated/' }, to: { path: '^ts/', pathNot: '^packages/protocol/src/' } },
+  { name: 'apis-through-operations', from: { path: '^ts/gateway/.*(apis|messages)/' }, to: { path: `^${ring}/` } },
+  { name: 'generated-imports', from: { path: '/generated/' }, to: { path: ours, pathNot: `^${protocol}/` } },
 ];
 
 export default {
@@ -130,9 +127,10 @@ export default {
     tsPreCompilationDeps: true,
     tsConfig: { fileName: 'tsconfig.json' },
     doNotFollow: { path: 'node_modules' },
+    exclude: { path: '^packages/[^/]+/lib/' },
     enhancedResolveOptions: {
       exportsFields: ['exports'],
-      conditionNames: ['import', 'require', 'node', 'default'],
+      conditionNames: ['@millrace/source', 'import', 'require', 'node', 'default'],
       extensions: ['.ts', '.tsx', '.d.ts', '.mjs', '.js', '.json'],
     },
   },

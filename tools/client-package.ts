@@ -1,20 +1,24 @@
 import { cpSync, existsSync, readdirSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { readManifest, writeClientPackage } from './release/library-package.js';
-import { root } from './stages/spawn-stage.js';
+import { root } from '#paths';
+import { readManifest, writeLibrary } from './release/library-package.js';
 
 // Assembles the @millrace/client package in a folder, ready for `npm install FOLDER`, `npm pack` or `npm publish`.
 
 const target = resolve(process.argv[2] ?? join(root, 'dist', 'client'));
 
-if (existsSync(target) && readdirSync(target).length > 0 && !existsSync(join(target, 'lib', 'sdk'))) {
+if (existsSync(target) && readdirSync(target).length > 0 && !isEarlierCopy()) {
   console.error(`${target} is not empty and would be replaced; name a new folder`);
   process.exit(2);
 }
 rmSync(target, { recursive: true, force: true });
-writeClientPackage(target);
+writeLibrary('client', target);
 copyDependencies(target);
 console.log(target);
+
+function isEarlierCopy(): boolean {
+  return existsSync(join(target, 'package.json')) && readManifest(target).name === '@millrace/client';
+}
 
 /**
  * Copies a package's dependencies, and theirs, into the target. `npm install FOLDER` only links the folder and does not

@@ -1,5 +1,7 @@
 import { existsSync, readdirSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
+import { join } from 'node:path';
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import { root } from '#paths';
 import { ExampleRun } from './examples/example-run.js';
 
 // `npm run example -- NAME`: runs examples/NAME/run.mjs with nodes of its own, on free ports and in a temporary directory.
@@ -9,7 +11,7 @@ interface Example {
   run(example: ExampleRun): Promise<void>;
 }
 
-const folder = new URL('../examples/', import.meta.url);
+const folder = pathToFileURL(join(root, 'examples/'));
 const scriptOf = (name: string) => new URL(`${name}/run.mjs`, folder);
 const load = (name: string): Promise<Example> => import(scriptOf(name).href);
 const names = readdirSync(folder).filter((name) => existsSync(scriptOf(name)));

@@ -1,7 +1,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { root } from '#paths';
 import { generate } from './generators.js';
-import { root } from './stages/spawn-stage.js';
 
 for (const [path, content] of await generate()) {
   mkdirSync(dirname(join(root, path)), { recursive: true });

@@ -19,7 +19,11 @@ function brokenRules(files: Readonly<Record<string, string>>): readonly string[]
       mkdirSync(dirname(join(tree, path)), { recursive: true });
       writeFileSync(join(tree, path), content);
     }
-    const args = ['--config', 'config/dependency-cruiser.mjs', 'ts'];
+    const args = [
+      '--config',
+      'config/dependency-cruiser.mjs',
+      ...new Set(Object.keys(files).map((path) => path.replace(/\/.*/, ''))),
+    ];
     const { stdout, status } = spawnSync(join(root, 'node_modules/.bin/depcruise'), args, { cwd: tree, encoding: 'utf8' });
     const names = [...stdout.matchAll(/^\s*error ([\w-]+): /gm)].map(([, name = '']) => name);
     // The exit status must agree, because a rule that only warns would be printed without failing the check.
@@ -39,18 +43,22 @@ test('accepts a tree with every kind of allowed import', () => {
   const files = {
     'ts/model/a.ts': value,
     'ts/native/a.ts': importOf('../model/a.js'),
-    'ts/rpc/ring/a.ts': importOf('../model/a.js'),
-    'ts/shard/a.ts': importOf('../ring/a.js').replaceAll('x', 'y').replace('const y', 'const z'),
+    'ts/rpc/ring/a.ts': importOf('../../model/a.js'),
+    'ts/shard/a.ts': importOf('../rpc/ring/a.js').replaceAll('x', 'y').replace('const y', 'const z'),
     'ts/cli/commands/log-dump.ts': importOf('../../native/a.js').replaceAll('x', 'y').replace('const y', 'const z'),
-    'tools/a.ts': importOf('../model/a.js'),
+    'tools/a.ts': importOf('../ts/model/a.js'),
   };
   expect(brokenRules(files)).toEqual([]);
 });
 
 test.each([
   ['a breach', 'shard-imports', { 'ts/gateway/a.ts': value, 'ts/shard/a.ts': importOf('../gateway/a.js') }],
-  ['a forbidden type-only import', 'ring-imports', { 'ts/shard/a.ts': type, 'ts/rpc/ring/a.ts': typeImportOf('../shard/a.js') }],
-  ['an import of tools', 'model-imports', { 'tools/a.ts': value, 'ts/model/a.ts': importOf('../tools/a.js') }],
+  [
+    'a forbidden type-only import',
+    'ring-imports',
+    { 'ts/shard/a.ts': type, 'ts/rpc/ring/a.ts': typeImportOf('../../shard/a.js') },
+  ],
+  ['an import of tools', 'model-imports', { 'tools/a.ts': value, 'ts/model/a.ts': importOf('../../tools/a.js') }],
   [
     'an import of native by an ordinary command',
     'cli-imports',
@@ -59,14 +67,24 @@ test.each([
   [
     'an import of ring by an API handler',
     'apis-through-operations',
-    { 'ts/rpc/ring/a.ts': value, 'ts/gateway/kafka/apis/a.ts': importOf('../../../ring/a.js') },
+    { 'ts/rpc/ring/a.ts': value, 'ts/gateway/kafka/apis/a.ts': importOf('../../../rpc/ring/a.js') },
   ],
   [
     'a Node import in browser code',
     'runs-in-a-browser',
     { 'packages/protocol/src/a.ts': "import { readFileSync } from 'node:fs';\nexport const y = readFileSync;\n" },
   ],
-  ['an unlisted folder', 'folder-not-in-table', { 'ts/surprise/a.ts': value, 'tools/a.ts': importOf('../surprise/a.js') }],
+  [
+    'a relative import of another package',
+    'packages-by-name',
+    { 'packages/common/src/a.ts': value, 'packages/client/src/a.ts': importOf('../../common/src/a.js') },
+  ],
+  [
+    'an import of the node by a package',
+    'protocol-imports',
+    { 'ts/model/a.ts': value, 'packages/protocol/src/a.ts': importOf('../../../ts/model/a.js') },
+  ],
+  ['an unlisted folder', 'folder-not-in-table', { 'ts/surprise/a.ts': value, 'tools/a.ts': importOf('../ts/surprise/a.js') }],
   ['an unresolvable import', 'resolvable', { 'ts/model/a.ts': importOf('./gone.js') }],
 ])('rejects %s', (_name, rule, files) => {
   expect(brokenRules(files)).toContain(rule);

@@ -1,3 +1,5 @@
+import { join } from 'node:path';
+import { root } from '#paths';
 import { chooseMutants } from './mutants/choose.js';
 import { problemsOf } from './mutants/fit.js';
 import { MutantSandbox } from './mutants/sandbox.js';
@@ -46,7 +48,7 @@ async function tryAll(mutants: readonly Mutant[], seconds: number): Promise<numb
 
 /** The text belongs to the bootstrap, which is not compiled into dist/. */
 async function printHelp(): Promise<number> {
-  const { usageOf } = await import(new URL('bootstrap/usage.mjs', import.meta.url).href);
+  const { usageOf } = await import(join(root, 'tools/bootstrap/usage.mjs'));
   process.stdout.write(usageOf('mutants'));
   return 0;
 }

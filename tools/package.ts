@@ -3,15 +3,15 @@ import { createHash } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { root } from '#paths';
 import { programVersion } from '#ts/cli/program';
 import { completionScript } from './release/completion.js';
 import { buildDebianPackage } from './release/debian.js';
 import { writeDocuments } from './release/documents.js';
-import { libraryPackages } from './release/library-package.js';
+import { publishedPackages, writeLibrary } from './release/library-package.js';
 import { addonPath, writeProgramTree } from './release/program-tree.js';
 import { PackagingError, run } from './release/run.js';
 import { librariesOf } from './release/system-libraries.js';
-import { root } from './stages/spawn-stage.js';
 
 // `npm run package`: writes the tarball, the .deb, the npm tarballs and their checksums to dist/release.
 
@@ -35,9 +35,9 @@ async function buildRelease(scratch: string): Promise<void> {
   } else {
     console.error('no .deb is built, because dpkg-deb is not installed');
   }
-  for (const [library, write] of Object.entries(libraryPackages)) {
+  for (const library of publishedPackages) {
     console.error(`compiling @millrace/${library}`);
-    write(join(scratch, library));
+    writeLibrary(library, join(scratch, library));
     run('npm', ['pack', '--silent', '--pack-destination', output, join(scratch, library)]);
   }
 }

@@ -1,8 +1,9 @@
 import { execFileSync } from 'node:child_process';
 import { copyFileSync, cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
+import { root } from '#paths';
 import { runSelected } from './stages/select.js';
-import { root, spawnStage } from './stages/spawn-stage.js';
+import { spawnStage } from './stages/spawn-stage.js';
 import type { Stage } from './stages/stage.js';
 import { byExitCode, byVitest, type ResultParser } from './stages/tally.js';
 
@@ -30,7 +31,7 @@ async function buildAddon(): Promise<string> {
 
 /** Some tests read documents and examples or build the client package, so those files are copied too. */
 const documents = ['docs', 'examples', 'proto', 'bench/golden', 'README.md', 'LICENSE'];
-const copied = ['dist', 'test', 'ts', 'config', 'package.json', 'tsconfig.json', 'vitest.config.ts', ...documents];
+const copied = ['dist', 'test', 'ts', 'tools', 'config', 'package.json', 'tsconfig.json', 'vitest.config.ts', ...documents];
 
 /** These tests run shell scripts whose programs (curl) hang with the sanitizer runtime preloaded. */
 const shellTests = ['test/e2e/examples', 'test/e2e/cli/readme.test.ts'];
@@ -40,7 +41,7 @@ function createTestTree(addon: string): void {
   mkdirSync(join(tree, 'native', 'target'), { recursive: true });
   for (const name of copied) cpSync(join(root, name), join(tree, name), { recursive: true });
   for (const name of shellTests) rmSync(join(tree, name), { recursive: true });
-  symlinkSync(join(root, 'node_modules'), join(tree, 'node_modules'));
+  for (const name of ['node_modules', 'packages']) symlinkSync(join(root, name), join(tree, name));
   copyFileSync(addon, join(tree, 'dist', 'millrace.node'));
 }
 

@@ -1,5 +1,5 @@
+import { root } from '#paths';
 import { generate } from './generators.js';
-import { root } from './stages/spawn-stage.js';
 import { generatedIsFresh } from './tidy/generated-rule.js';
 import * as repositoryRules from './tidy/repository-rules.js';
 import * as rustRules from './tidy/rust-rules.js';

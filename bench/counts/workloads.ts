@@ -1,5 +1,8 @@
+import * as sdk from '@millrace/client';
+import { produce } from '@millrace/protocol/kafka/schema/00-produce';
+import { fetch as fetchApi } from '@millrace/protocol/kafka/schema/01-fetch';
+import { BatchWriter } from '@millrace/protocol/records/batch-writer';
 import { createTopic, type Durability, type MillraceNode } from '../harness/node.js';
-import { BatchWriter, fetchApi, produce, sdk } from '../harness/product.js';
 import { batchOf } from '../load/batches.js';
 import { KafkaConnection } from '../load/kafka/connection.js';
 import { createTopic as createKafkaTopic } from '../load/kafka/topics.js';

@@ -1,7 +1,5 @@
-import { fileURLToPath } from 'node:url';
-
-// Unit tests load this file from bench/harness, and everything else loads its compiled form from dist/bench/harness.
-const relativePath = import.meta.url.endsWith('.ts') ? '..' : '../../../bench';
+import { join } from 'node:path';
+import { root } from '#paths';
 
 /** The bench folder of the source tree, which holds the schemas and baselines. */
-export const benchFolder = fileURLToPath(new URL(relativePath, import.meta.url));
+export const benchFolder = join(root, 'bench');

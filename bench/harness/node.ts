@@ -1,8 +1,8 @@
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import * as sdk from '@millrace/client';
+import { cliMain } from '#paths';
 import { type Server, startServer } from './child-server.js';
 import { Cluster, planNodes } from './cluster.js';
-import { millraceProgram, sdk } from './product.js';
 
 export interface MillraceNode extends Server {
   readonly port: number;
@@ -18,7 +18,7 @@ export function startMillrace(data: string, ...options: string[]): Promise<Millr
 
 /** Like `startMillrace`, with the build of another checkout if one is given. */
 export async function startBuild(checkout: string | undefined, data: string, ...options: string[]): Promise<MillraceNode> {
-  const program = checkout === undefined ? fileURLToPath(millraceProgram) : join(checkout, 'dist/cli/main.js');
+  const program = checkout === undefined ? cliMain : join(checkout, 'dist/cli/main.js');
   const ports = ['--gateway', '--kafka'].flatMap((name) => (options.includes(name) ? [] : [name, '127.0.0.1:0']));
   const server = await startServer({
     file: process.execPath,

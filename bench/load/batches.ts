@@ -1,4 +1,7 @@
-import { BatchPlan, BatchWriter, codecLoaders, crc32c, stampBatch } from '../harness/product.js';
+import { codecLoaders } from '@millrace/client/internal/core/compression/loaders';
+import { BatchWriter, stampBatch } from '@millrace/protocol/records/batch-writer';
+import { BatchPlan } from '@millrace/protocol/records/build';
+import { crc32c } from '@millrace/protocol/records/crc32c';
 
 // Builds record batches like those that real producers send.
 

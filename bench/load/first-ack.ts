@@ -1,5 +1,5 @@
+import * as sdk from '@millrace/client';
 import { type MillraceNode, startMillrace } from '../harness/node.js';
-import { sdk } from '../harness/product.js';
 
 const topic = 'first';
 

@@ -1,6 +1,11 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { acks as acksNumbers, apiVersions, encodeClientMessage, encodeRequest, metadata, produce } from '../harness/product.js';
+import { encodeRequest } from '@millrace/protocol/kafka/frames';
+import { produce } from '@millrace/protocol/kafka/schema/00-produce';
+import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
+import { apiVersions } from '@millrace/protocol/kafka/schema/18-api-versions';
+import { acks as acksNumbers } from '@millrace/protocol/proto/enums';
+import { encodeClientMessage } from '@millrace/protocol/proto/messages';
 import { batchOf } from './batches.js';
 
 // Encodes, in each server's protocol, the messages that the native load generator sends and expects. The generator only

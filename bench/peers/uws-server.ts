@@ -35,8 +35,7 @@ function publishBehavior(publish: (message: ArrayBuffer) => void): WebSocketBeha
 
 /** Uses the same native checksum as the broker. */
 async function sinkBehavior(directory: string): Promise<WebSocketBehavior<Sink>> {
-  const codec: unknown = await import(new URL('../../native/codec.js', import.meta.url).href);
-  const { crc32c } = codec as typeof import('#ts/native/codec');
+  const { crc32c } = await import('#ts/native/codec');
   let count = 0;
   return {
     ...commonOptions,

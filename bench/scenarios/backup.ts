@@ -7,11 +7,11 @@ import { execFile, spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import * as sdk from '@millrace/client';
+import { cliMain } from '#paths';
 import { defaultEnvironment } from '../harness/child-server.js';
 import { startMillrace } from '../harness/node.js';
-import { millraceProgram, sdk } from '../harness/product.js';
 import { parseScenarioContext, printMeasurement, printMissingDependency, runCountOf } from '../harness/scenario.js';
 import { interleave, ratiosPerRun } from '../harness/statistics.js';
 import { syncFilesystem } from '../harness/sync-filesystem.js';
@@ -50,7 +50,7 @@ const run = (file: string, args: readonly string[]) => promisify(execFile)(file,
 
 function backup(...args: readonly string[]) {
   const addresses = ['--endpoint', s3.endpoint, '--bootstrap', node.address];
-  return run(process.execPath, [fileURLToPath(millraceProgram), 'backup', ...args, ...addresses, '--json']);
+  return run(process.execPath, [cliMain, 'backup', ...args, ...addresses, '--json']);
 }
 
 function copyWithRclone(from: string, to: string) {

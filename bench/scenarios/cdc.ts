@@ -6,13 +6,13 @@
 // node dist/bench/scenarios/cdc.js --directory DIR --case drain --cache DIR [--quick]
 // ```
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import * as sdk from '@millrace/client';
+import { cliMain } from '#paths';
 import { startServer } from '../harness/child-server.js';
 import type { Numbers } from '../harness/measurement.js';
 import { meter, peakResidentMeter } from '../harness/meters/processes.js';
 import { type ResourceUsage, usageNumbers } from '../harness/meters/usage.js';
 import { startMillrace } from '../harness/node.js';
-import { loadTemporaryPostgres, millraceProgram, sdk } from '../harness/product.js';
 import { parseScenarioContext, printMeasurement, runCountOf, sleep } from '../harness/scenario.js';
 import { interleave, perRun, ratiosPerRun } from '../harness/statistics.js';
 import { type ConnectWorker, debeziumTuning, startDebezium } from '../peers/debezium.js';
@@ -37,7 +37,7 @@ const changesCount = 11 * warmUpCount;
 const waitSecondsMax = 300;
 const lastNote = 'the last change';
 
-const { TemporaryPostgres } = await loadTemporaryPostgres();
+const { TemporaryPostgres } = await import('../../tools/temporary-postgres.js');
 const postgres = await TemporaryPostgres.start({ settings: { autovacuum: 'off' } }).catch((error: Error) => {
   printMeasurement('cdc', context.case, { unavailable: error.message });
   process.exit();
@@ -68,7 +68,7 @@ async function writeChanges(): Promise<void> {
 async function startOurWorker(): Promise<ConnectWorker> {
   const server = await startServer({
     file: process.execPath,
-    args: [fileURLToPath(millraceProgram), 'connect', '--bootstrap', node.address, '--listen', '127.0.0.1:0'],
+    args: [cliMain, 'connect', '--bootstrap', node.address, '--listen', '127.0.0.1:0'],
     isReady: (line) => line.includes('"ready"'),
   });
   return { ...server, url: JSON.parse(server.ready).url };

@@ -5,11 +5,11 @@
 // ```
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import type { Numbers } from '../harness/measurement.js';
 import { meter, peakResidentMeter } from '../harness/meters/processes.js';
 import { type ResourceUsage, serverSeconds, usageNumbers } from '../harness/meters/usage.js';
 import { metricOf, startMillrace } from '../harness/node.js';
-import { produce } from '../harness/product.js';
 import { parseScenarioContext, printMeasurement, runCountOf, sleep } from '../harness/scenario.js';
 import { interleave, perRun, ratiosPerRun } from '../harness/statistics.js';
 import { type Codec, updateBatches } from '../load/batches.js';

@@ -15,9 +15,13 @@ import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
+import * as sdk from '@millrace/client';
+import { apis as kafkaApis } from '@millrace/protocol/kafka/apis';
+import { encodeRequest } from '@millrace/protocol/kafka/frames';
+import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
+import { cliMain } from '#paths';
 import { startServer } from '../harness/child-server.js';
 import { peakResidentMeter } from '../harness/meters/processes.js';
-import { encodeRequest, kafkaApis, metadata, millraceProgram, sdk } from '../harness/product.js';
 import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext, sleep } from '../harness/scenario.js';
 import { median, perRun, ratiosPerRun } from '../harness/statistics.js';
 import { Attacker, type Credentials, type Victim } from '../load/hostile/attacker.js';
@@ -75,7 +79,7 @@ function runAttacker(plan: Plan): void {
 }
 
 async function startVictim(home: string, isUser: boolean, ...options: readonly string[]) {
-  const program = fileURLToPath(millraceProgram);
+  const program = cliMain;
   execFileSync(process.execPath, [program, 'init', '--secure', '--dir', home]);
   const listeners = ['--kafka=SASL_SSL://127.0.0.1:0', '--gateway=https://127.0.0.1:0'];
   const server = await startServer({

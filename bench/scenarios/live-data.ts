@@ -6,12 +6,12 @@
 // node dist/bench/scenarios/live-data.js --directory DIR --case "first table" --cache DIR [--quick]
 // ```
 import { join } from 'node:path';
+import * as sdk from '@millrace/client';
 import type { Server } from '../harness/child-server.js';
 import type { Fields, Numbers } from '../harness/measurement.js';
 import { meter, type Pids } from '../harness/meters/processes.js';
 import { type ResourceUsage, serverSeconds, usageNumbers } from '../harness/meters/usage.js';
 import { type Durability, guarantees, startMillrace, startMillraceCluster } from '../harness/node.js';
-import { sdk } from '../harness/product.js';
 import { parseScenarioContext, printMeasurement, runCountOf, sleep } from '../harness/scenario.js';
 import { interleave, median, percentile, perRun, ratiosPerRun } from '../harness/statistics.js';
 import { meterUntilFlushed } from '../load/kafka/variant.js';

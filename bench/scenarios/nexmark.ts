@@ -8,12 +8,12 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import * as sdk from '@millrace/client';
 import { type Server, startServer } from '../harness/child-server.js';
 import type { Numbers } from '../harness/measurement.js';
 import { meter, peakResidentMeter } from '../harness/meters/processes.js';
 import { type ResourceUsage, usageNumbers } from '../harness/meters/usage.js';
 import { startMillrace } from '../harness/node.js';
-import { sdk } from '../harness/product.js';
 import { parseScenarioContext, printMeasurement, runCountOf } from '../harness/scenario.js';
 import { interleave, perRun, ratiosPerRun } from '../harness/statistics.js';
 import { nexmarkEvents } from '../load/nexmark/events.js';

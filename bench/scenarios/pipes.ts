@@ -7,13 +7,12 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { cliMain } from '#paths';
 import { defaultEnvironment } from '../harness/child-server.js';
 import type { Numbers } from '../harness/measurement.js';
 import { meter } from '../harness/meters/processes.js';
 import { type ResourceUsage, usageNumbers } from '../harness/meters/usage.js';
 import { guarantees, startMillrace } from '../harness/node.js';
-import { millraceProgram } from '../harness/product.js';
 import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../harness/scenario.js';
 import { interleave, perRun, ratiosPerRun } from '../harness/statistics.js';
 import { untilCompiled } from '../load/servers/warm-up.js';
@@ -40,7 +39,7 @@ interface Run extends ResourceUsage {
   readonly oneSeconds: number;
 }
 
-const millrace = `"${process.execPath}" "${fileURLToPath(millraceProgram)}"`;
+const millrace = `"${process.execPath}" "${cliMain}"`;
 
 async function startOurs({ directory }: ScenarioContext): Promise<Variant> {
   const node = await startMillrace(join(directory, 'data'));

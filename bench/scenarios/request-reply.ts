@@ -4,11 +4,11 @@
 // node dist/bench/scenarios/request-reply.js --directory DIR --case "1 in flight" --cache DIR [--quick]
 // ```
 import { join } from 'node:path';
+import * as sdk from '@millrace/client';
 import { connect as connectToNats } from '@nats-io/transport-node';
 import { meter } from '../harness/meters/processes.js';
 import { type ResourceUsage, usageNumbers } from '../harness/meters/usage.js';
 import { createTopic, guarantees, startMillrace } from '../harness/node.js';
-import { sdk } from '../harness/product.js';
 import { parseScenarioContext, printMeasurement, runCountOf } from '../harness/scenario.js';
 import { interleave, median, percentile, perRun, ratiosPerRun } from '../harness/statistics.js';
 import { natsVersion, startNats } from '../peers/nats.js';

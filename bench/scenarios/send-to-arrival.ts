@@ -7,12 +7,12 @@
 // node dist/bench/scenarios/send-to-arrival.js --directory DIR --case "1000 fsync follower" --cache DIR [--quick]
 // ```
 import { join } from 'node:path';
+import * as sdk from '@millrace/client';
 import { DeliverPolicy, jetstream, jetstreamManager } from '@nats-io/jetstream';
 import type { Cluster } from '../harness/cluster.js';
 import { meter } from '../harness/meters/processes.js';
 import { type ResourceUsage, serverSeconds, usageNumbers } from '../harness/meters/usage.js';
 import { type Durability, startMillraceCluster } from '../harness/node.js';
-import { sdk } from '../harness/product.js';
 import { parseScenarioContext, printMeasurement, runCountOf, sleep } from '../harness/scenario.js';
 import { interleave, percentile, perRun, ratiosPerRun } from '../harness/statistics.js';
 import { meterUntilFlushed } from '../load/kafka/variant.js';

@@ -3,9 +3,9 @@
 // node dist/bench/scenarios/stalled-subscribers.js --directory DIR --case 10000 --native PROGRAM [--quick]
 // ```
 import { join } from 'node:path';
+import * as sdk from '@millrace/client';
 import { residentKibOf } from '../harness/meters/processes.js';
 import { createTopic, guarantees, type MillraceNode, metricOf, startMillrace } from '../harness/node.js';
-import { sdk } from '../harness/product.js';
 import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext, sleep } from '../harness/scenario.js';
 import { perRun, ratiosPerRun } from '../harness/statistics.js';
 import { LoadGenerator, type LoadRun, latenciesOf, type MeteredRun, meterRun, pacedNumbers } from '../load/generator.js';

@@ -5,18 +5,18 @@ import { appendFileSync, readFileSync } from 'node:fs';
 import { get } from 'node:https';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import type { Client } from '@millrace/client';
+import * as sdk from '@millrace/client';
+import { cliMain } from '#paths';
 import { startServer } from '../harness/child-server.js';
 import { Cluster, type PlannedNode, planNodes } from '../harness/cluster.js';
-import { millraceProgram, sdk } from '../harness/product.js';
 import { patienceMs } from './plan.js';
 
 /** Only `admin` is a super user. It sets the cluster up and reads metrics. */
 export type User = 'admin' | 'writer' | 'reader';
 
-const program = fileURLToPath(millraceProgram);
+const program = cliMain;
 const scrapeMsMax = 10_000;
 
 /** Buffers, journals and internal segments are small, so that they are all reused many times in a run. */

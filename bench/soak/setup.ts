@@ -1,5 +1,5 @@
 import type { Client } from '@millrace/client';
-import { sdk } from '../harness/product.js';
+import * as sdk from '@millrace/client';
 import { until } from '../load/cluster/until.js';
 import type { SecuredCluster } from './cluster.js';
 import { fillRings } from './fill-rings.js';

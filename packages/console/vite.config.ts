@@ -1,12 +1,12 @@
 import { fileURLToPath } from 'node:url';
-import { defineConfig } from 'vite';
+import { defaultClientConditions, defineConfig } from 'vite';
 
 const at = (path: string) => fileURLToPath(new URL(path, import.meta.url));
 
 /** Builds the console into dist/console, from where the gateway serves it. */
 export default defineConfig({
-  root: at('.'),
-  publicDir: at('public'),
+  root: at('src'),
+  resolve: { conditions: ['@millrace/source', ...defaultClientConditions] },
   build: {
     outDir: at('../../dist/console'),
     emptyOutDir: true,

@@ -1,5 +1,4 @@
 import { join } from 'node:path';
-import { afterAll, expect, test } from 'vitest';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';
 import { listOffsets } from '@millrace/protocol/kafka/schema/02-list-offsets';
@@ -7,6 +6,7 @@ import { deleteRecords } from '@millrace/protocol/kafka/schema/21-delete-records
 import { offsetForLeaderEpoch } from '@millrace/protocol/kafka/schema/23-offset-for-leader-epoch';
 import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
+import { afterAll, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { killDrivers } from '../support/driver.mjs';
 import { KafkaSocket } from '../support/kafka/socket.js';

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
+import { connect } from '@millrace/client';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { registry } from '../../ts/cli/registry.js';
-import { connect } from '@millrace/client';
 import { hashBulk, holdRequests, isUpload, writeBulk } from '../support/backup/bulk.js';
 import { expectNoOrphans, fewCoordinators } from '../support/backup/engine.js';
 import { commandsAt, runCommand } from '../support/cli/command.js';

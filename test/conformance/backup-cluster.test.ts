@@ -1,10 +1,10 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
+import { type Client, connect } from '@millrace/client';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { keys } from '../../ts/services/backup/bucket/layout.js';
 import { chunksOf, readIndex, readManifest } from '../../ts/services/backup/bucket/manifest.js';
 import { totalSize } from '../../ts/services/backup/job.js';
-import { type Client, connect } from '@millrace/client';
 import { hashBulk, holdRequests, isUpload, writeBulk } from '../support/backup/bulk.js';
 import { expectNoOrphans, fewCoordinators, jobOn, readRecords } from '../support/backup/engine.js';
 import { createLedger, ledgerTopics, readLedger, Teller } from '../support/backup/ledger.js';

@@ -1,5 +1,5 @@
-import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '@millrace/client';
+import { expect, onTestFinished, test } from 'vitest';
 import { commandsAt } from '../support/cli/command.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { startNode } from '../support/node-process.mjs';

@@ -1,9 +1,9 @@
 import { randomBytes } from 'node:crypto';
 import { createInterface } from 'node:readline';
-import { afterAll, beforeAll, expect, test } from 'vitest';
 import { encodeRequest } from '@millrace/protocol/kafka/frames';
 import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
 import { apiVersions } from '@millrace/protocol/kafka/schema/18-api-versions';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { removeDirectoriesAfterwards } from '../support/directory.js';
 import { connectTo, KafkaSocket } from '../support/kafka/socket.js';
 import { killAll, type RunningNode } from '../support/node-process.mjs';

@@ -1,6 +1,5 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
 import { apiOf } from '@millrace/protocol/kafka/apis';
 import { readRequestHeader } from '@millrace/protocol/kafka/frames';
 import { Reader } from '@millrace/protocol/kafka/reader';
@@ -10,6 +9,7 @@ import { describeAcls } from '@millrace/protocol/kafka/schema/29-describe-acls';
 import { createAcls } from '@millrace/protocol/kafka/schema/30-create-acls';
 import { deleteAcls } from '@millrace/protocol/kafka/schema/31-delete-acls';
 import { saslAuthenticate } from '@millrace/protocol/kafka/schema/36-sasl-authenticate';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { type Driver, killDrivers } from '../support/driver.mjs';
 import { SecuredListener } from '../support/kafka/listener.js';

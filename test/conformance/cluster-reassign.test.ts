@@ -1,5 +1,5 @@
-import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { ReassignmentList } from '@millrace/protocol/admin/reassignment';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { removeDirectoriesAfterwards } from '../support/directory.js';
 import { KafkaCluster, untilSettled } from '../support/kafka/cluster.js';
 import { killAll } from '../support/node-process.mjs';

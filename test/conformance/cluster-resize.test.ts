@@ -1,5 +1,5 @@
-import { afterAll, expect, test, vi } from 'vitest';
 import { connect } from '@millrace/client';
+import { afterAll, expect, test, vi } from 'vitest';
 import { SdkLoad } from '../e2e/cluster/sdk-load.js';
 import { commandsAt } from '../support/cli/command.js';
 import { ProcessCluster } from '../support/cluster-process.mjs';

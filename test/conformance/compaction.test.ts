@@ -1,5 +1,5 @@
-import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Client, connect } from '@millrace/client';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { CompactedPartition, eagerCleaner, eagerCompaction, patience, updates } from '../support/compacted-topic.js';
 import { removeDirectoriesAfterwards } from '../support/directory.js';
 import { killAll, type RunningNode } from '../support/node-process.mjs';

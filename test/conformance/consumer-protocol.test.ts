@@ -1,6 +1,6 @@
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { describeConfigs } from '@millrace/protocol/kafka/schema/32-describe-configs';
 import { consumerGroupDescribe } from '@millrace/protocol/kafka/schema/69-consumer-group-describe';
+import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { removeDirectoriesAfterwards } from '../support/directory.js';
 import { type Driver, killDrivers } from '../support/driver.mjs';
 import { eventually, KafkaCluster } from '../support/kafka/cluster.js';

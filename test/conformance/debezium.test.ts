@@ -1,7 +1,7 @@
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { parseJson } from '@millrace/connect/internal/data/json';
 import { type Client, connect } from '@millrace/client';
+import { parseJson } from '@millrace/connect/internal/data/json';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { committedRecords, killWorkers, startWorker } from '../support/connect.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { killAll, startNode } from '../support/node-process.mjs';

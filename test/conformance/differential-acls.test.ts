@@ -1,12 +1,12 @@
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
+import { describeAcls } from '@millrace/protocol/kafka/schema/29-describe-acls';
+import { createAcls } from '@millrace/protocol/kafka/schema/30-create-acls';
+import { type Acl, aclOperations } from '@millrace/protocol/security/acl';
 import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { freePort, type KafkaBroker, startKafkaFromJars } from '../../bench/peers/kafka.js';
 import { isAvailable } from '../../bench/peers/outcome.js';
-import { type Acl, aclOperations } from '@millrace/protocol/security/acl';
-import { describeAcls } from '@millrace/protocol/kafka/schema/29-describe-acls';
-import { createAcls } from '@millrace/protocol/kafka/schema/30-create-acls';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { eventually } from '../support/kafka/cluster.js';
 import { KafkaSocket } from '../support/kafka/socket.js';

@@ -1,8 +1,8 @@
 import { join } from 'node:path';
+import { describeConfigs } from '@millrace/protocol/kafka/schema/32-describe-configs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type KafkaBroker, startKafkaFromJars } from '../../bench/peers/kafka.js';
 import { isAvailable } from '../../bench/peers/outcome.js';
-import { describeConfigs } from '@millrace/protocol/kafka/schema/32-describe-configs';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { killAll, type RunningNode, startNode } from '../support/node-process.mjs';
 import { changedConfigs, configValues, shownConfigs } from './differential/configs.js';

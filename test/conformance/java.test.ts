@@ -1,10 +1,10 @@
 import { statSync } from 'node:fs';
 import { cp } from 'node:fs/promises';
 import { join } from 'node:path';
-import { expect, test } from 'vitest';
 import { connect } from '@millrace/client';
 import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';
 import { offsetForLeaderEpoch } from '@millrace/protocol/kafka/schema/23-offset-for-leader-epoch';
+import { expect, test } from 'vitest';
 import { newDirectory } from '../support/directory.js';
 import type { Driver } from '../support/driver.mjs';
 import { freeze } from '../support/freeze.js';

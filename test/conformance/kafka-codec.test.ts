@@ -1,7 +1,7 @@
-import * as fc from 'fast-check';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { apis } from '@millrace/protocol/kafka/apis';
 import { Reader } from '@millrace/protocol/kafka/reader';
+import * as fc from 'fast-check';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { Driver } from '../support/driver.mjs';
 import { valueFromJson, withDefaults } from '../support/kafka/kafka-json.js';
 import { encoded, fileNameOf, type VersionedMessage, versionsOf } from '../support/kafka/messages.js';

@@ -1,7 +1,7 @@
 import { appendFile, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, expect, test } from 'vitest';
 import { describeGroups } from '@millrace/protocol/kafka/schema/15-describe-groups';
+import { afterAll, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { KafkaSocket } from '../support/kafka/socket.js';
 import { killAll, startNode } from '../support/node-process.mjs';

@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, expect, test } from 'vitest';
 import { connect } from '@millrace/client';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { removeDirectoriesAfterwards } from '../support/directory.js';
 import { metricsOf, totalOf } from '../support/metrics.js';
 import { killAll, type RunningNode } from '../support/node-process.mjs';

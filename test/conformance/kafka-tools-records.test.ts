@@ -1,8 +1,8 @@
 import type { ChildProcessWithoutNullStreams } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { connect } from '@millrace/client';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { killAll, type RunningNode, startNode } from '../support/node-process.mjs';
 import { createTopic, headerOf, kcat, kcatRead, newNode, webSocketBatches } from './kafka-clients.js';

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterEach, expect, test } from 'vitest';
 import { type Client, connect, type ProducerRecord, type Table, text } from '@millrace/client';
+import { afterEach, expect, test } from 'vitest';
 import { flipBit, segmentBatches, segmentFiles } from '../support/bit-rot.mjs';
 import { ProcessCluster } from '../support/cluster-process.mjs';
 import { eagerCleaner, eagerCompaction } from '../support/compacted-topic.js';

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { type Client, connect } from '@millrace/client';
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type Client, connect } from '@millrace/client';
 import { launch } from '../e2e/browser/chromium.js';
 import { ProcessCluster } from '../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
-import { afterEach, expect, onTestFailed, onTestFinished, test } from 'vitest';
 import { connect } from '@millrace/client';
+import { afterEach, expect, onTestFailed, onTestFinished, test } from 'vitest';
 import { TemporaryPostgres } from '../../tools/temporary-postgres.js';
 import { committedRecords, killWorkers, startWorker } from '../support/connect.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';

@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { type Client, connect, type NewAcl } from '@millrace/client';
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { committedRecords, killWorkers, type RunningWorker, startWorker } from '../support/connect.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { killAll, startNode } from '../support/node-process.mjs';

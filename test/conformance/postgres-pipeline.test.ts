@@ -1,6 +1,6 @@
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, onTestFailed, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '@millrace/client';
+import { afterAll, beforeAll, describe, expect, onTestFailed, onTestFinished, test } from 'vitest';
 import { commandsAt } from '../support/cli/command.js';
 import { committedRecords, killWorkers, type RunningWorker, startWorker } from '../support/connect.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';

@@ -1,10 +1,10 @@
-import { describe, expect, onTestFinished, test } from 'vitest';
 import type { RawConfig } from '@millrace/connect/internal/api/config';
 import type { SinkRecord, SourceRecord } from '@millrace/connect/internal/api/records';
 import { postgresSink } from '@millrace/connect/internal/connectors/postgres/sink/connector';
 import { postgresSource } from '@millrace/connect/internal/connectors/postgres/source/connector';
 import { parseJson, stringifyJson } from '@millrace/connect/internal/data/json';
 import { parseSettings, TaskObservations, testContext } from '@millrace/connect/internal/testing/context';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { createSamples, insertSamples, largeText } from '../support/postgres/column-samples.js';
 import { type TestDatabase, useDatabases } from '../support/postgres/database.js';
 import { SteppedSource } from '../support/postgres/stepped-source.js';

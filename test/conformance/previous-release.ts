@@ -33,6 +33,6 @@ async function build(home: string): Promise<void> {
   });
   await run('tar', ['-xf', archive], { cwd: home });
   process.stderr.write(`building the previous release, commit ${commit}; this takes some minutes, and only once\n`);
-  await run(process.execPath, ['tools/bootstrap.mjs', 'build'], { cwd: home });
+  await run('npm', ['run', 'build'], { cwd: home });
   for (const unused of ['source.tar', 'native', 'ts', 'test', 'bench']) await rm(join(home, unused), { recursive: true });
 }

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { connect } from '@millrace/client';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { killAll, startNode } from '../support/node-process.mjs';
 import { type Python, preparePython } from './python-environment.js';

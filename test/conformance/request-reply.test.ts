@@ -1,5 +1,5 @@
-import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Client, connect, text } from '@millrace/client';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { killAll, startNode } from '../support/node-process.mjs';
 import { Framework, killFrameworks } from './kafka-frameworks.js';

@@ -1,9 +1,9 @@
 import { randomBytes } from 'node:crypto';
 import { crc32 } from 'node:zlib';
-import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
-import { readChunk } from '../../ts/services/backup/chunk.js';
 import { S3Client } from '@millrace/common/s3/client';
 import { s3SettingsOf } from '@millrace/common/s3/settings';
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { readChunk } from '../../ts/services/backup/chunk.js';
 import { removeDirectoriesAfterwards } from '../support/directory.js';
 import { type Fault, noFaults } from '../support/s3/fault-proxy.js';
 import { damageObject, keysOf, startS3, type TestS3 } from '../support/s3/server.js';

@@ -1,8 +1,8 @@
 // The S3 sink in real workers, with a real node and a real S3 server. DuckDB reads what they have written.
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type Client, connect } from '@millrace/client';
+import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { committedRecords, killWorkers, type RunningWorker, startWorker, testPlugin } from '../support/connect.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { freeze } from '../support/freeze.js';

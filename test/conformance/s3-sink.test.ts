@@ -1,13 +1,13 @@
 // The S3 sink's task against a real S3 server, without a cluster. DuckDB reads what it has written.
 
-import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { type RawConfig, type Schema, SinkTestDriver, validateSettings } from '@millrace/connect';
 import { decimalToBytes } from '@millrace/connect/internal/connectors/postgres/types/numbers';
 import { days, microseconds, milliseconds } from '@millrace/connect/internal/connectors/postgres/types/temporal';
 import { s3Sink } from '@millrace/connect/internal/connectors/s3/connector';
 import { mapping as avro } from '@millrace/connect/internal/converters/avro-mapping';
 import { mapping as protobuf } from '@millrace/connect/internal/converters/protobuf-mapping';
-import { type RawConfig, type Schema, SinkTestDriver, validateSettings } from '@millrace/connect';
 import { parseSettings, TaskObservations, testContext } from '@millrace/connect/internal/testing/context';
+import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { removeDirectoriesAfterwards } from '../support/directory.js';
 import { dataKeysOf, installedDuckDb, queryBucket } from '../support/s3/duckdb.js';
 import { noFaults, transientFaults } from '../support/s3/fault-proxy.js';

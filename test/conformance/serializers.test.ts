@@ -1,11 +1,11 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { type Client, connect } from '@millrace/client';
+import { schemaTypes } from '@millrace/client/internal/registry/schema';
+import { type Schema, type SchemaRegistry, type SchemaType, schemaRegistry } from '@millrace/client/registry';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { installed, installPython } from '../../bench/peers/installed.js';
-import { type Client, connect } from '@millrace/client';
-import { type Schema, type SchemaRegistry, type SchemaType, schemaRegistry } from '@millrace/client/registry';
-import { schemaTypes } from '@millrace/client/internal/registry/schema';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { Driver, killDrivers } from '../support/driver.mjs';
 import { killAll, startNode } from '../support/node-process.mjs';

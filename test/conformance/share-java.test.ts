@@ -1,5 +1,5 @@
-import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/44-incremental-alter-configs';
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { removeDirectoriesAfterwards } from '../support/directory.js';
 import { type Driver, killDrivers } from '../support/driver.mjs';
 import { KafkaCluster } from '../support/kafka/cluster.js';

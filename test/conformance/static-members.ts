@@ -1,6 +1,6 @@
-import { afterAll, beforeAll, expect, test } from 'vitest';
 import { joinGroup } from '@millrace/protocol/kafka/schema/11-join-group';
 import { heartbeat } from '@millrace/protocol/kafka/schema/12-heartbeat';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Driver, killDrivers } from '../support/driver.mjs';
 import { killAll, type RunningNode } from '../support/node-process.mjs';
 import { createTopic, newNode } from './kafka-clients.js';

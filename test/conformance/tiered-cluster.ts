@@ -1,9 +1,9 @@
-import { expect, vi } from 'vitest';
-import type { Entry } from '../../ts/services/tiering/catalog.js';
-import type { TopicId } from '@millrace/protocol/ids';
 import { type Client, connect, text } from '@millrace/client';
+import type { TopicId } from '@millrace/protocol/ids';
 import { fetch as kafkaFetch } from '@millrace/protocol/kafka/schema/01-fetch';
 import { listOffsets } from '@millrace/protocol/kafka/schema/02-list-offsets';
+import { expect, vi } from 'vitest';
+import type { Entry } from '../../ts/services/tiering/catalog.js';
 import { recordsIn } from '../support/gateway/transactional-batches.js';
 import { eventually, KafkaCluster } from '../support/kafka/cluster.js';
 import { metricsOf, totalOf } from '../support/metrics.js';

@@ -1,9 +1,9 @@
 import { readdirSync } from 'node:fs';
 import { basename } from 'node:path';
-import { afterAll, afterEach, beforeAll, expect, onTestFailed, test, vi } from 'vitest';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { offsetForLeaderEpoch } from '@millrace/protocol/kafka/schema/23-offset-for-leader-epoch';
 import { alterPartitionReassignments } from '@millrace/protocol/kafka/schema/45-alter-partition-reassignments';
+import { afterAll, afterEach, beforeAll, expect, onTestFailed, test, vi } from 'vitest';
 import { removeDirectoriesAfterwards } from '../support/directory.js';
 import { freeze } from '../support/freeze.js';
 import { eventually } from '../support/kafka/cluster.js';

@@ -1,5 +1,5 @@
-import { afterAll, beforeAll, expect, test } from 'vitest';
 import { connect } from '@millrace/client';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { removeDirectoriesAfterwards } from '../support/directory.js';
 import { type Driver, killDrivers } from '../support/driver.mjs';
 import { KafkaCluster } from '../support/kafka/cluster.js';

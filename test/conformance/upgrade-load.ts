@@ -1,5 +1,5 @@
-import { expect, vi } from 'vitest';
 import { type Client, connect } from '@millrace/client';
+import { expect, vi } from 'vitest';
 import { Ledger } from '../e2e/cluster/ledger.js';
 import { SdkLoad } from '../e2e/cluster/sdk-load.js';
 import type { ProcessCluster } from '../support/cluster-process.mjs';

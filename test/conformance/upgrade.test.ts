@@ -1,6 +1,6 @@
+import { type Client, connect } from '@millrace/client';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { metadataVersions } from '../../ts/model/cluster.js';
-import { type Client, connect } from '@millrace/client';
 import { commandsAt } from '../support/cli/command.js';
 import { ProcessCluster } from '../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';

@@ -1,5 +1,5 @@
-import { expect } from 'vitest';
 import { type Client, type ProducerOptions, text } from '@millrace/client';
+import { expect } from 'vitest';
 
 /** Node options under which a closed segment is compacted within a fraction of a second. */
 export const eagerCleaner = ['--log-cleaner-backoff-ms', '20'];

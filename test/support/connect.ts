@@ -2,8 +2,8 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import type { TaskStatus } from '@millrace/connect/internal/control/status';
 import type { Client } from '@millrace/client';
+import type { TaskStatus } from '@millrace/connect/internal/control/status';
 
 const builtMain = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url));
 const running = new Set<ChildProcess>();

@@ -1,8 +1,8 @@
-import type { GroupCluster, TopicSummary } from '../../ts/model/groups/group-cluster.js';
-import { defaultGroupConfig, type GroupConfig } from '../../ts/model/config/group-config.js';
 import type { TopicId } from '@millrace/protocol/ids';
-import type { Authorizer, TopicView } from '../../ts/model/security/authorizer.js';
 import type { Principal } from '@millrace/protocol/security/principal';
+import { defaultGroupConfig, type GroupConfig } from '../../ts/model/config/group-config.js';
+import type { GroupCluster, TopicSummary } from '../../ts/model/groups/group-cluster.js';
+import type { Authorizer, TopicView } from '../../ts/model/security/authorizer.js';
 
 /** A cluster that tests change directly. It notifies at once, and uses JavaScript's regular expressions. */
 export class FakeGroupCluster implements GroupCluster {

@@ -1,6 +1,6 @@
-import { recordWork } from '../../ts/native/codec.js';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { layout } from '@millrace/protocol/records/layout';
+import { recordWork } from '../../ts/native/codec.js';
 import { batchOf } from './store.js';
 
 // Batches with a valid CRC that no well-behaved producer would send.

@@ -1,7 +1,7 @@
-import { offset } from '@millrace/protocol/offset';
 import { type Client, type Isolation, text } from '@millrace/client';
 import { concatBytes } from '@millrace/common/concat';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
+import { offset } from '@millrace/protocol/offset';
 import { type BatchOptions, BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { layout } from '@millrace/protocol/records/layout';

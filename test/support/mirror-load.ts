@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { expect, onTestFinished } from 'vitest';
 import type { Client } from '@millrace/client';
+import { expect, onTestFinished } from 'vitest';
 import type { Driver } from './driver.mjs';
 import { eventually } from './mirror.js';
 

@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
-import { expect, vi } from 'vitest';
-import type { MirrorStatus, NewMirror } from '@millrace/protocol/admin/mirror';
 import { type Client, connect, text } from '@millrace/client';
+import type { MirrorStatus, NewMirror } from '@millrace/protocol/admin/mirror';
 import { layout } from '@millrace/protocol/records/layout';
+import { expect, vi } from 'vitest';
 import { commandsAt } from './cli/command.js';
 import { ProcessCluster } from './cluster-process.mjs';
 import { newDirectory } from './directory.js';

@@ -1,5 +1,5 @@
-import { expect, vi } from 'vitest';
 import { type Client, connect, text } from '@millrace/client';
+import { expect, vi } from 'vitest';
 import type { ProcessCluster } from './cluster-process.mjs';
 
 const partitions = 3;

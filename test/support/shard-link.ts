@@ -1,3 +1,6 @@
+import type { Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { TopicId } from '@millrace/protocol/ids';
 import { onTestFinished } from 'vitest';
 import { systemClock } from '../../ts/broker/clock.js';
 import { planMemory } from '../../ts/broker/config/memory.js';
@@ -8,11 +11,8 @@ import { TickLoop } from '../../ts/broker/threads/tick-loop.js';
 import { wire } from '../../ts/broker/threads/wiring.js';
 import { coordinatorDefaults } from '../../ts/coordinator/groups/settings.js';
 import type { ShardAssignment } from '../../ts/model/assignment.js';
-import type { TopicId } from '@millrace/protocol/ids';
 import type { Appended, AppendSubmitStatus, ShardPort } from '../../ts/model/ports.js';
-import type { Failure } from '@millrace/protocol/errors';
 import type { PartitionRole } from '../../ts/model/replication.js';
-import type { Result } from '@millrace/common/result';
 import { copierOf } from '../../ts/native/copy.js';
 import { watchDoorbell } from '../../ts/native/wakeup.js';
 import { newDirectory } from './directory.js';

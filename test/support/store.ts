@@ -1,5 +1,6 @@
 import { assert } from '@millrace/common/assert';
 import type { Result } from '@millrace/common/result';
+import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '../../ts/native/codec.js';
 import type { Failure } from '../../ts/native/failure.js';
 import {
@@ -16,7 +17,6 @@ import {
 import { initialiseRing } from '../../ts/native/ring.js';
 import { allocateRing, ringBytes } from '../../ts/rpc/ring/memory.js';
 import { RingWriter } from '../../ts/rpc/ring/writer.js';
-import { BatchPlan } from '@millrace/protocol/records/build';
 
 /** Records every store event. */
 export class EventRecorder implements LogEvents {

@@ -1,14 +1,7 @@
 import { join } from 'node:path';
-import { afterEach } from 'vitest';
 import { type Client, connect, json } from '@millrace/client';
-import {
-  type Application,
-  type ApplicationEvent,
-  type ApplicationOptions,
-  serdes,
-  start,
-  Topology,
-} from '@millrace/streams';
+import { type Application, type ApplicationEvent, type ApplicationOptions, serdes, start, Topology } from '@millrace/streams';
+import { afterEach } from 'vitest';
 import { newDirectory } from './directory.js';
 import { killAll, startNode } from './node-process.mjs';
 import { password, securityOptions } from './security/secured-node.js';

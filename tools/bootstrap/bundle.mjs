@@ -2,15 +2,16 @@ import { copyFileSync, existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { codecReplacements } from './client-schema.mjs';
 import { filesUnder, fingerprint, readStamp, writeStamp } from './fingerprint.mjs';
-import { dist, nodeModules, packageLock, root } from './paths.mjs';
+import { dist, nodeModules, packageLock, packages, root, sourceCondition } from './paths.mjs';
 import { precompress } from './precompress.mjs';
 
 const output = join(dist, 'sdk', 'browser');
 const bundle = join(output, 'sdk.js');
+const client = join(packages, 'client', 'src');
 const stampFile = join(dist, '.bundle-stamp');
 
 function inputs() {
-  const folders = ['model', 'wire', 'sdk'].map((name) => join(root, 'ts', name));
+  const folders = ['common', 'protocol', 'client'].map((name) => join(packages, name, 'src'));
   const sources = folders.flatMap((folder) =>
     filesUnder(folder, (path) => /\.(ts|js)$/.test(path) && !path.endsWith('.test.ts')),
   );
@@ -51,7 +52,7 @@ const schemaCodec = {
 const shortErrorTable = {
   name: 'short-error-table',
   setup(build) {
-    build.onLoad({ filter: /model\/errors\.ts$/ }, ({ path }) => ({
+    build.onLoad({ filter: /protocol\/src\/errors\.ts$/ }, ({ path }) => ({
       contents: readFileSync(path, 'utf8').replaceAll(/\bkafka: -?\d+,|\btext:\s+('[^'\n]*'|"[^"\n]*"),?/g, ''),
       loader: 'ts',
     }));
@@ -84,7 +85,7 @@ const sharedErrors = {
   name: 'shared-errors',
   setup(build) {
     build.onResolve({ filter: /^\.\/sdk\.js$/ }, ({ path }) => ({ path, external: true }));
-    build.onLoad({ filter: /sdk\/core\/errors\.ts$/ }, ({ path }) => ({
+    build.onLoad({ filter: /client\/src\/core\/errors\.ts$/ }, ({ path }) => ({
       contents: readFileSync(path, 'utf8').replaceAll(
         /^export class (\w+).*?^}/gms,
         "import { $1 } from './sdk.js'; export { $1 };",
@@ -98,11 +99,12 @@ const sharedErrors = {
 export async function buildBundle() {
   const stamp = inputs();
   const esbuild = await import('esbuild');
-  const compression = join(root, 'ts', 'sdk', 'core', 'compression');
+  const compression = join(client, 'core', 'compression');
   /** @type {import('esbuild').BuildOptions} */
   const options = {
     outdir: output,
     bundle: true,
+    conditions: [sourceCondition, 'module'],
     format: 'esm',
     platform: 'browser',
     target: 'es2022',
@@ -111,14 +113,14 @@ export async function buildBundle() {
   };
   await esbuild.build({
     ...options,
-    entryPoints: { sdk: join(root, 'ts', 'sdk', 'browser', 'index.ts') },
+    entryPoints: { sdk: join(client, 'browser', 'index.ts') },
     plugins: [externalCodecs, schemaCodec, shortErrorTable],
   });
   await esbuild.build({
     ...options,
     entryPoints: Object.fromEntries(codecs.map((name) => [`sdk-${name}`, join(compression, `${name}.ts`)])),
   });
-  const registry = join(root, 'ts', 'sdk', 'registry');
+  const registry = join(client, 'registry');
   await esbuild.build({
     ...options,
     entryPoints: {

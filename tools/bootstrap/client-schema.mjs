@@ -70,6 +70,6 @@ export async function codecReplacements() {
     export const decodeServerMessage = (bytes) => decode(schema, 1, bytes);`;
   return [
     { filter: /proto\/generated\/messages\.js$/, contents: `export const millrace = { v1: ${JSON.stringify(enums)} };` },
-    { filter: /wire\/proto\/messages\.ts$/, contents: codec },
+    { filter: /src\/proto\/messages\.ts$/, contents: codec },
   ];
 }

@@ -2,18 +2,17 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { codecReplacements } from './client-schema.mjs';
 import { filesUnder, fingerprint, readStamp, writeStamp } from './fingerprint.mjs';
-import { dist, packageLock, root } from './paths.mjs';
+import { consoleOutput, dist, packageLock, packages, root } from './paths.mjs';
 import { precompress } from './precompress.mjs';
 
-export const consoleOutput = join(dist, 'console', '/');
 const page = join(consoleOutput, 'index.html');
 const stampFile = join(dist, '.console-stamp');
-const configuration = join(root, 'ts', 'console', 'vite.config.ts');
+const configuration = join(packages, 'console', 'vite.config.ts');
 
 function inputs() {
-  const folders = ['console', 'sdk', 'model', 'wire'].map((name) => join(root, 'ts', name));
+  const folders = ['console', 'connect', 'client', 'protocol', 'common'].map((name) => join(packages, name, 'src'));
   const sources = folders.flatMap((folder) => filesUnder(folder, (path) => !path.endsWith('.test.ts')));
-  return fingerprint(root, [...sources, packageLock]);
+  return fingerprint(root, [...sources, configuration, packageLock]);
 }
 
 export function isConsoleFresh() {

@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fingerprint, readStamp, writeStamp } from './fingerprint.mjs';
-import { nodeModules, packageLock, root } from './paths.mjs';
+import { nodeModules, packageLock, packages, root } from './paths.mjs';
 import { UserError } from './problem.mjs';
 import { step } from './step.mjs';
 
@@ -35,9 +35,11 @@ function dropForeignBinaries() {
 // Repeats a useful check of `npm ci`: package.json must not be edited without updating the lock file.
 function requireLockedManifest() {
   const kinds = ['dependencies', 'devDependencies', 'optionalDependencies'];
-  const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
-  const locked = JSON.parse(readFileSync(packageLock, 'utf8')).packages[''];
-  const differs = kinds.some((kind) => JSON.stringify(sorted(manifest[kind])) !== JSON.stringify(sorted(locked[kind])));
+  const locked = JSON.parse(readFileSync(packageLock, 'utf8')).packages;
+  const differs = ['', ...readdirSync(packages).map((name) => `packages/${name}`)].some((folder) => {
+    const manifest = JSON.parse(readFileSync(join(root, folder, 'package.json'), 'utf8'));
+    return kinds.some((kind) => JSON.stringify(sorted(manifest[kind])) !== JSON.stringify(sorted(locked[folder]?.[kind])));
+  });
   if (differs) throw new UserError('package.json and package-lock.json disagree: run "npm install" and commit both');
 }
 

@@ -1,15 +1,15 @@
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { cliMain, dist, root } from './paths.mjs';
+import { cliMain, dist, root, sourceCondition } from './paths.mjs';
 
 // Bundles the program that runs and ships, so that each thread loads only a few files. Loading one file per module took
-// longer than the rest of startup (decision 0096). The compiler's per-module output is used
+// longer than the rest of startup (decision 0096). The output of modules.mjs is used
 // only by tests and tools.
 
 export const programFolder = join(dist, 'program', '/');
 
 /**
- * Entry points of the threads and processes that the command starts. config/tsconfig.build.json excludes them, so that only the
+ * Entry points of the threads and processes that the command starts. modules.mjs leaves them out, so that only the
  * bundled copy exists.
  */
 const entryPoints = {
@@ -37,6 +37,7 @@ export async function buildProgram() {
     absWorkingDir: root,
     outdir: dist,
     bundle: true,
+    conditions: [sourceCondition],
     format: 'esm',
     platform: 'node',
     target: 'node20',

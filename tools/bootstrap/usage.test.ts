@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { campaigns } from '../stages/campaigns.js';
 import { allStages } from '../stages/table.js';
+import { root } from './paths.mjs';
 import { usageOf, usages } from './usage.mjs';
 
-const root = join(import.meta.dirname, '../../..');
 const { scripts } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { scripts: Record<string, string> };
 
 /** These scripts are product commands, which print their own help. */

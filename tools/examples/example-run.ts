@@ -7,23 +7,9 @@ import { tmpdir } from 'node:os';
 import { join, parse, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
-import { fileURLToPath } from 'node:url';
 import { parseEnv } from 'node:util';
+import { cliMain } from '#paths';
 import { TemporaryPostgres } from '../temporary-postgres.js';
-
-const built = (path: string) => new URL(`../../${path}`, import.meta.url);
-const moduleOf = (code: string) => `data:text/javascript,${encodeURIComponent(code)}`;
-
-// The programs import the packages by name, as a user's would. This hook finds them in the build, so nothing is installed.
-const packages = {
-  '@millrace/client': built('sdk/node/index.js'),
-  '@millrace/client/registry': built('sdk/registry/node.js'),
-  '@millrace/streams': built('streams/index.js'),
-};
-const hook = moduleOf(
-  `export const resolve = (name, context, next) => next(${JSON.stringify(packages)}[name] ?? name, context);`,
-);
-const withPackages = ['--import', moduleOf(`import { register } from 'node:module'; register(${JSON.stringify(hook)});`)];
 
 /** A file in the example's folder, or `ExampleRun.millrace`, followed by its arguments. */
 type Program = readonly [file: string, ...args: string[]];
@@ -39,7 +25,7 @@ export class ExampleRun {
   /** The working directory of every program. It is deleted at the end. */
   readonly directory = mkdtempSync(join(tmpdir(), 'millrace-example-'));
   /** The `millrace` command, for `start` and `finish`. */
-  readonly millrace = fileURLToPath(built('cli/main.js'));
+  readonly millrace = cliMain;
   /** The environment of every program. Starting nodes adds GATEWAY. */
   readonly env: NodeJS.ProcessEnv = { ...process.env };
   readonly #folder: string;
@@ -75,12 +61,6 @@ export class ExampleRun {
     await build({
       entryPoints: [join(this.#folder, file)],
       outfile: join(this.directory, `${parse(file).name}.js`),
-      alias: {
-        '@millrace/client': fileURLToPath(built('sdk/browser/index.js')),
-        '@millrace/client/react': fileURLToPath(built('sdk/react/index.js')),
-      },
-      // The repository's tsconfig.json would map those names to the SDK for Node.
-      tsconfigRaw: {},
       jsx: 'automatic',
       format: 'esm',
       bundle: true,
@@ -209,7 +189,7 @@ export class ExampleRun {
 
   #spawn([file, ...args]: Program, stdout: 'pipe' | 'inherit' | 'ignore'): ChildProcess {
     if (this.#stopping !== undefined) throw new Error(`${file} was not started, because the example is stopping`);
-    const script = file === this.millrace ? [file] : [...withPackages, resolve(this.#folder, file)];
+    const script = file === this.millrace ? [file] : [resolve(this.#folder, file)];
     const child = spawn(process.execPath, [...script, ...args], {
       cwd: this.directory,
       env: this.env,

@@ -1,5 +1,5 @@
-import { expect, test } from 'vitest';
 import { apis } from '@millrace/protocol/kafka/apis';
+import { expect, test } from 'vitest';
 import { type FuzzTarget, fuzz } from './fuzzer.js';
 import { kafkaRequests } from './kafka-requests.js';
 

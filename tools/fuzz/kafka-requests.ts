@@ -8,7 +8,7 @@ import { CodecError } from '@millrace/protocol/kafka/codec-error';
 import { readRequestHeader } from '@millrace/protocol/kafka/frames';
 import { Reader } from '@millrace/protocol/kafka/reader';
 import { Writer } from '@millrace/protocol/kafka/writer';
-import { root } from '../stages/spawn-stage.js';
+import { root } from '#paths';
 import type { FuzzTarget } from './fuzzer.js';
 import type { SeededRandom } from './mutations.js';
 

@@ -1,9 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
+import { cliMain } from '#paths';
 import type { NodePlan } from './plan.js';
-
-const main = fileURLToPath(new URL('../../ts/cli/main.js', import.meta.url));
 
 /** One run of a node. Its log is appended to a file, and its pid file exists while it runs. */
 export class NodeProcess {
@@ -17,7 +15,7 @@ export class NodeProcess {
   constructor(plan: NodePlan) {
     this.plan = plan;
     const log = openSync(plan.logFile, 'a');
-    const child = spawn(process.execPath, [main, ...plan.args], { stdio: ['ignore', 'pipe', log] });
+    const child = spawn(process.execPath, [cliMain, ...plan.args], { stdio: ['ignore', 'pipe', log] });
     closeSync(log);
     this.#child = child;
     writeFileSync(plan.pidFile, `${child.pid}\n`);

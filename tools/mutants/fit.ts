@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { root } from '../stages/spawn-stage.js';
+import { root } from '#paths';
 import type { Mutant } from './table.js';
 
 const sources = join(root, 'native', 'src');

@@ -1,6 +1,7 @@
 import { closeSync, cpSync, mkdirSync, openSync, readdirSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
-import { root, spawnStage } from '../stages/spawn-stage.js';
+import { root } from '#paths';
+import { spawnStage } from '../stages/spawn-stage.js';
 import type { ProcessResult } from '../stages/tally.js';
 import type { Mutant } from './table.js';
 

@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { root } from '../stages/spawn-stage.js';
+import { root } from '#paths';
 
 /** One deliberate bug in the native core, and the tests that must detect it. */
 export interface Mutant {

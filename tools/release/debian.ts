@@ -1,6 +1,6 @@
 import { cpSync, mkdirSync, renameSync, rmdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { root } from '../stages/spawn-stage.js';
+import { root } from '#paths';
 import { run } from './run.js';
 import type { SystemLibraries } from './system-libraries.js';
 

@@ -1,6 +1,6 @@
 import { cpSync, existsSync, readdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { root } from '../stages/spawn-stage.js';
+import { root } from '#paths';
 import { PackagingError, run } from './run.js';
 
 /** These keep their paths, so that the links between them work. */

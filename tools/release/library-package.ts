@@ -1,54 +1,77 @@
-import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { basename, join } from 'node:path';
-import { root } from '../stages/spawn-stage.js';
-import { run } from './run.js';
+import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { basename, dirname, join, relative } from 'node:path';
+import ts from 'typescript';
+import { packages, root, sourceCondition } from '#paths';
+import { PackagingError } from './run.js';
 
-/** The npm packages, each with the function that lays it out in a new folder, ready for `npm pack`. */
-export const libraryPackages = { client: writeClientPackage, streams: writeStreamsPackage, connect: writeConnectPackage };
+/** The workspaces that are published. */
+export const publishedPackages = ['client', 'streams', 'connect'] as const;
 
-export function writeClientPackage(target: string): void {
-  compile('config/tsconfig.client.json', target);
-  for (const file of ['messages.js', 'messages.d.ts']) {
-    cpSync(join(root, 'packages/protocol/src/proto/generated', file), join(target, 'lib/wire/proto/generated', file));
+interface Manifest {
+  readonly name: string;
+  readonly exports: object;
+  readonly dependencies?: object;
+}
+
+export function readManifest(folder: string): Manifest {
+  return JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'));
+}
+
+/**
+ * Lays out a workspace in a new folder, ready for `npm pack`. The package gets the JavaScript and the declarations of the
+ * modules that its entry points import, both its own and those of the private workspaces, which it bundles.
+ */
+export function writeLibrary(name: (typeof publishedPackages)[number], target: string): void {
+  const folder = join(packages, name);
+  const manifest = readManifest(folder);
+  const bundleDependencies = Object.keys(manifest.dependencies ?? {}).filter((dependency) => dependency.startsWith('@millrace/'));
+  const outputOf = (source: string) => {
+    const [workspace = '', , ...path] = relative(packages, source).split('/');
+    return join(target, workspace === name ? '' : `node_modules/@millrace/${workspace}`, 'lib', ...path);
+  };
+  const program = ts.createProgram(entryPoints(manifest.exports, folder), compilerOptions());
+  const { diagnostics } = program.emit(undefined, (path, text) => write(outputOf(path), text));
+  const [problem] = diagnostics;
+  if (problem)
+    throw new PackagingError(`${problem.file?.fileName}: ${ts.flattenDiagnosticMessageText(problem.messageText, '\n')}`);
+  // The compiler reads the declarations of generated JavaScript, and emits nothing for it.
+  for (const { fileName } of program.getSourceFiles()) {
+    if (!fileName.startsWith(packages) || !fileName.includes('/generated/')) continue;
+    for (const file of [fileName, fileName.replace(/\.d\.ts$/, '.js')]) cpSync(file, outputOf(file));
   }
-  embedZstdWasm(target);
-  copyDescription('packages/client/src', target);
+  for (const bundled of bundleDependencies) {
+    // npm does not install the dependencies of a bundled package, so the library lists those that it needs as its own.
+    const { dependencies: _, ...own } = readManifest(join(packages, basename(bundled)));
+    write(join(target, 'node_modules', bundled, 'package.json'), JSON.stringify(own, undefined, 2));
+  }
+  // npm cannot install a workspace that has `bundleDependencies`, so only the published manifest has them.
+  write(join(target, 'package.json'), JSON.stringify({ ...manifest, bundleDependencies }, undefined, 2));
+  const descriptions = [join(folder, 'README.md'), join(root, 'LICENSE')];
+  for (const path of descriptions.filter(existsSync)) cpSync(path, join(target, basename(path)));
+  if (name === 'client') embedZstdWasm(target);
+}
+
+/** Returns the source files that a manifest's `exports` name. A pattern such as `./internal/*` is not an entry point. */
+function entryPoints(exports: object, folder: string): readonly string[] {
+  return Object.entries(exports).flatMap(([key, value]) => {
+    if (key === sourceCondition) return [join(folder, value)];
+    return typeof value === 'object' && !key.includes('*') ? entryPoints(value, folder) : [];
+  });
+}
+
+function compilerOptions(): ts.CompilerOptions {
+  const path = join(root, 'config/tsconfig.package.json');
+  return ts.parseJsonConfigFileContent(ts.readConfigFile(path, ts.sys.readFile).config, ts.sys, dirname(path), {}, path).options;
 }
 
 /** Replaces packages/client/src/core/compression/zstd-wasm.ts, which says why. */
 function embedZstdWasm(target: string): void {
   const base64 = readFileSync(join(root, 'node_modules/@bokuweb/zstd-wasm/dist/web/zstd.wasm'), 'base64');
   const code = `export const zstdWasm = async () => Uint8Array.from(atob('${base64}'), (char) => char.charCodeAt(0));\n`;
-  writeFileSync(join(target, 'lib/sdk/core/compression/zstd-wasm.js'), code);
+  write(join(target, 'lib/core/compression/zstd-wasm.js'), code);
 }
 
-/** The SDK is a peer dependency and not a copy, so that an application has only one `MillraceError` class. */
-function writeStreamsPackage(target: string): void {
-  compile('config/tsconfig.streams.json', target);
-  for (const folder of ['sdk', 'wire']) rmSync(join(target, 'lib', folder), { recursive: true });
-  mkdirSync(join(target, 'lib/sdk/node'), { recursive: true });
-  for (const file of ['index.js', 'index.d.ts']) {
-    writeFileSync(join(target, 'lib/sdk/node', file), "export * from '@millrace/client';\n");
-  }
-  copyDescription('packages/streams/src', target);
-  const peerDependencies = { '@millrace/client': readManifest(join(root, 'packages/client/src')).version };
-  writeFileSync(join(target, 'package.json'), JSON.stringify({ ...readManifest(target), peerDependencies }, undefined, 2));
-}
-
-function writeConnectPackage(target: string): void {
-  compile('config/tsconfig.connect.json', target);
-  copyDescription('packages/connect/src', target);
-}
-
-export function readManifest(folder: string): { readonly version: string; readonly dependencies?: object } {
-  return JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'));
-}
-
-function compile(configuration: string, target: string): void {
-  run(process.execPath, ['node_modules/typescript/bin/tsc', '-p', configuration, '--outDir', join(target, 'lib')]);
-}
-
-function copyDescription(source: string, target: string): void {
-  const paths = [join(source, 'package.json'), join(source, 'README.md'), 'LICENSE'].map((path) => join(root, path));
-  for (const path of paths.filter(existsSync)) cpSync(path, join(target, basename(path)));
+function write(path: string, text: string): void {
+  mkdirSync(dirname(path), { recursive: true });
+  writeFileSync(path, text);
 }

@@ -1,6 +1,6 @@
 import { cpSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { root } from '../stages/spawn-stage.js';
+import { root } from '#paths';
 import { run } from './run.js';
 
 export const addonPath = 'dist/millrace.node';

@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { root } from '../stages/spawn-stage.js';
+import { root } from '#paths';
 
 /** A failure that the user can fix. Only its message is shown. */
 export class PackagingError extends Error {}

@@ -1,9 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
-import { fileURLToPath } from 'node:url';
 import { stripVTControlCharacters } from 'node:util';
+import { root } from '#paths';
 import type { ProcessResult } from './tally.js';
-
-export const root = fileURLToPath(new URL('../..', import.meta.url));
 
 const lineEveryMs = 15_000;
 const outputSizeMax = 4 << 20;

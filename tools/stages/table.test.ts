@@ -2,8 +2,8 @@ import { execFileSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { expect, test } from 'vitest';
+import { root } from '#paths';
 import { readTree } from '../tidy/tree.js';
-import { root } from './spawn-stage.js';
 import { allStages, checkStages, conformanceStages, testStages } from './table.js';
 
 test('every conformance test is in exactly one stage, and npm run test:all runs every stage of the other scripts', () => {

@@ -1,12 +1,9 @@
-import { existsSync } from 'node:fs';
-import { join } from 'node:path';
 import { type Campaign, campaigns } from './campaigns.js';
 import type { OptionalTool } from './optional-tools.js';
-import { root } from './spawn-stage.js';
 import type { Stage } from './stage.js';
 import { byCargo, byExitCode, byMutants, byRuns, byVitest } from './tally.js';
 
-const sourceFolders = ['ts', 'test', 'bench'].filter((folder) => existsSync(join(root, folder)));
+const sourceFolders = ['ts', 'packages', 'tools', 'test', 'bench'];
 
 const bin = (name: string) => `node_modules/.bin/${name}`;
 const vitest = (...projects: string[]) => [bin('vitest'), 'run', ...projects.map((name) => `--project=${name}`)] as const;

@@ -9,7 +9,7 @@ const code = /\.(tsx?|css|html|mjs|js|rs|c|sh|proto|toml|json)$|^\.ci\/run$/;
 export const folderMap: Rule = function* (tree) {
   const map = tree.get(sourceMap) ?? '';
   for (const folder of foldersOf(tree)) {
-    const mustBeListed = /^(ts\/|native\/src\/[^/]+$)/.test(folder);
+    const mustBeListed = /^((ts|tools)\/|(packages|native\/src)\/[^/]+$|packages\/[^/]+\/src\/)/.test(folder);
     if (mustBeListed && !map.includes(`\`${folder}/\``)) yield { path: sourceMap, text: `\`${folder}/\` is not listed` };
   }
 };
@@ -24,7 +24,9 @@ export const documentedPathsExist: Rule = function* (tree) {
       : tree.has(target) || !isText.test(target);
   for (const [path, content] of tree) {
     if (!path.endsWith('.md')) continue;
-    const sources = [...content.matchAll(/`((?:ts|native\/src|test)\/[\w./-]*)`/g)].map(([, source = '']) => source);
+    const sources = [...content.matchAll(/`((?:ts|packages|tools|native\/src|test)\/[\w./-]*)`/g)].map(
+      ([, source = '']) => source,
+    );
     const links = [...content.matchAll(/\]\(([\w./-]+)[)#]/g)].map(([, link = '']) => posix.join(posix.dirname(path), link));
     for (const target of [...sources, ...links]) if (!exists(target)) yield { path, text: `${target} does not exist` };
   }
@@ -101,7 +103,7 @@ export const documentsExist: Rule = function* (tree) {
 export const lockNamesNoRegistry: Rule = (tree) =>
   matchingLines(tree, {
     in: /^package-lock\.json$/,
-    pattern: /^\s*"resolved":/,
+    pattern: /^\s*"resolved": "(?!packages\/)/,
     text: 'the lock file must not name a registry: packages are pinned by hash, and each machine chooses its registry',
   });
 
@@ -110,7 +112,11 @@ const linesMax = 700;
 /** Files above the line limit must be split. Files listed in file-sizes.ts may shrink but not grow. */
 export const fileSizeRatchet: Rule = function* (tree) {
   for (const [path, content] of tree) {
-    if (!/^(ts|native\/src|test|bench)\/.*\.(tsx?|mjs|rs)$/.test(path) || /(generated|golden|\.test\.ts$)/.test(path)) continue;
+    if (
+      !/^(ts|packages|tools|native\/src|test|bench)\/.*\.(tsx?|mjs|rs)$/.test(path) ||
+      /(generated|golden|\.test\.ts$)/.test(path)
+    )
+      continue;
     yield* sizeFinding(path, linesOf(content));
   }
   for (const path of fileSizes.keys()) {

@@ -4,8 +4,8 @@ import { matchingLines, type Rule, testFile } from './tree.js';
 
 // TypeScript rules that an import linter cannot check.
 
-const typescript = /^ts\/.*\.ts$/;
-const ownPatterns = /^ts\/tools\/tidy\//;
+const typescript = /^(ts|packages|tools)\/.*\.ts$/;
+const ownPatterns = /^tools\/tidy\//;
 
 export const workers: Rule = (tree) =>
   matchingLines(tree, {
@@ -19,7 +19,7 @@ export const sharedMemory: Rule = (tree) =>
   matchingLines(tree, {
     in: typescript,
     notIn: new RegExp(
-      `^ts/(ring/|metrics/|security/failure-limiter\\.ts$|broker/clock\\.ts$)|${testFile.source}|${ownPatterns.source}`,
+      `^packages/common/src/metrics/|^ts/(rpc/ring/|security/failure-limiter\\.ts$|broker/clock\\.ts$)|${testFile.source}|${ownPatterns.source}`,
     ),
     pattern: /\b(SharedArrayBuffer|Atomics)\b/,
     text: "only ts/rpc/ring, packages/common/src/metrics, the node's clock and the limiter of failed logins may use shared memory",
@@ -43,13 +43,13 @@ export const addonImporter: Rule = (tree) =>
   matchingLines(tree, {
     in: typescript,
     notIn: new RegExp(
-      `^ts/(native/(load|server-library)|tools/(sanitize|release/program-tree))\\.ts$|${testFile.source}|${ownPatterns.source}`,
+      `^(ts/native/(load|server-library)|tools/(sanitize|release/program-tree))\\.ts$|${testFile.source}|${ownPatterns.source}`,
     ),
     pattern: /\bcreateRequire\b|process\.dlopen|\.node['"`]/,
     text: 'only ts/native/load.ts may load the addon',
   });
 
-/** The files that may build one regular expression at run time, and why that is safe. The rest use model/linear-regex.ts. */
+/** The files that may build one regular expression at run time, and why that is safe. The rest use `compileRegex`. */
 const builtRegexes: Readonly<Record<string, string>> = {
   'ts/cli/help.ts': "it wraps the program's own help texts",
   'packages/connect/src/config/patterns.ts': 'the SDK sends its source to the cluster, and never runs it',
@@ -59,7 +59,7 @@ const builtRegexes: Readonly<Record<string, string>> = {
 /** One request must not freeze a thread. The rule covers all code that ships, so it need not know where client input goes. */
 export const linearRegexes: Rule = function* (tree) {
   for (const [path, content] of tree) {
-    if (!/^ts\/(?!tools\/).*(?<!\.d|\.fixture)\.tsx?$/.test(path) || testFile.test(path)) continue;
+    if (!/^(ts|packages)\/.*(?<!\.d|\.fixture)\.tsx?$/.test(path) || testFile.test(path)) continue;
     // Parsing takes the time, and most files have slashes only in imports and comments.
     const code = content.replace(/^ *(\/\/.*|\/\*\*[^/\n]*\/?$|\*[^/\n]*\/?$|(import .*|\}) from '.*';$)/gm, '');
     if (!/\/|RegExp|\.(match|matchAll|search)\(/.test(code)) continue;

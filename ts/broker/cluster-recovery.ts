@@ -3,15 +3,15 @@
 
 import { once } from 'node:events';
 import { connect } from 'node:net';
+import { assert } from '@millrace/common/assert';
+import { parseAddress } from '@millrace/common/quantities';
+import { failed, ok, type Result } from '@millrace/common/result';
 import { isMajority, lostVoters, type SurvivingCopy, survivingCopy } from '../cluster/commands/recover-cluster.js';
 import type { Image, NodeImage } from '../cluster/metadata/image.js';
 import { nodeOf, noMember } from '../cluster/quorum/members.js';
 import { introduce, runOf } from '../cluster/quorum/run-identity.js';
 import { reduceStored } from '../cluster/raft/metadata-replica.js';
-import { assert } from '@millrace/common/assert';
 import { metadataVersions, noNode } from '../model/cluster.js';
-import { parseAddress } from '@millrace/common/quantities';
-import { failed, ok, type Result } from '@millrace/common/result';
 import { DataDirectory } from '../native/log.js';
 import type { Consensus, ConsensusMember } from '../native/raft.js';
 import { dialPeer } from '../rpc/peer/dial.js';

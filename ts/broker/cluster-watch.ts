@@ -1,5 +1,5 @@
-import { type StaticViewInfo, View, type ViewChange } from '../cluster/view.js';
 import type { TopicId } from '@millrace/protocol/ids';
+import { type StaticViewInfo, View, type ViewChange } from '../cluster/view.js';
 import type { ClusterView, ClusterWatch } from '../model/ports.js';
 
 type Changed = readonly { readonly name: string; readonly topicId: TopicId }[];

@@ -1,6 +1,6 @@
 import { workerData } from 'node:worker_threads';
-import type { GatewaySettings } from '../gateway/settings.js';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { GatewaySettings } from '../gateway/settings.js';
 import { loadServerLibrary, serverProblem, type Uws } from '../native/server-library.js';
 
 /** The `workerData` of a data thread: the settings that it needs before its first message arrives. */

@@ -1,9 +1,9 @@
 import { resolve } from 'node:path';
+import type { Clock } from '@millrace/common/clock';
+import { failed, type Result } from '@millrace/common/result';
 import type { Logger } from 'pino';
 import type { BrokerConfig } from '../model/config/broker-config.js';
 import type { ExitReason } from '../model/exit-codes.js';
-import type { Clock } from '@millrace/common/clock';
-import { failed, type Result } from '@millrace/common/result';
 import { lockHolder } from '../native/lock-holder.js';
 import { DataDirectory } from '../native/log.js';
 import { removeNodeFile } from './node-file.js';

@@ -1,6 +1,6 @@
+import { ok } from '@millrace/common/result';
 import type { ControlPlane } from '../cluster/control-plane.js';
 import type { ControlNetwork, OpenChannel } from '../cluster/quorum/network.js';
-import { ok } from '@millrace/common/result';
 import { dialPeer } from '../rpc/peer/dial.js';
 import { FrameStream } from '../rpc/peer/frame-stream.js';
 import type { AcceptedConnection } from '../rpc/peer/hello.js';

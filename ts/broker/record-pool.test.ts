@@ -1,9 +1,9 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { offset } from '@millrace/protocol/offset';
 import { Piscina } from 'piscina';
 import { afterAll, expect, test } from 'vitest';
-import { offset } from '@millrace/protocol/offset';
 import { RecordPool } from './record-pool.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'record-pool-'));

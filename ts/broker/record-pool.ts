@@ -1,8 +1,8 @@
+import { failed } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Offset } from '@millrace/protocol/offset';
 import type { Piscina } from 'piscina';
 import type { RecordViews } from '../gateway/http/ports.js';
-import type { Offset } from '@millrace/protocol/offset';
-import type { Failure } from '@millrace/protocol/errors';
-import { failed } from '@millrace/common/result';
 
 const waitingMax = 64;
 const tooManyReads: Failure = { error: 'overloaded', message: 'too many reads are waiting to be decoded; retry later' };

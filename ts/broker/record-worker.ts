@@ -1,7 +1,7 @@
+import type { Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
 import type { DecodedRecords } from '../gateway/http/ports.js';
 import { decodeRecords, decompressedSizeMax } from '../gateway/http/record-views.js';
-import type { Failure } from '@millrace/protocol/errors';
-import type { Result } from '@millrace/common/result';
 import { decompressRecordsInto } from '../native/codec.js';
 import type { DecodeTask } from './record-pool.js';
 

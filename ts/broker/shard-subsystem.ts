@@ -1,11 +1,11 @@
 import type { MessagePort } from 'node:worker_threads';
+import { assert } from '@millrace/common/assert';
+import type { Clock } from '@millrace/common/clock';
+import type { PartitionName } from '@millrace/protocol/ids';
 import type { CoordinatorSettings } from '../coordinator/groups/settings.js';
 import { ShardGroups } from '../coordinator/groups/shard-groups.js';
-import { assert } from '@millrace/common/assert';
-import type { PartitionName } from '@millrace/protocol/ids';
 import { defaultFailureTimeouts, type FailureTimeouts } from '../model/config/failure-timeouts.js';
 import type { GroupCluster } from '../model/groups/group-cluster.js';
-import type { Clock } from '@millrace/common/clock';
 import type { IsrProposal, RoleUpdate } from '../model/replication.js';
 import type { RemoteLogs } from '../model/tiering.js';
 import { LogStore } from '../native/log.js';

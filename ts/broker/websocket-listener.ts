@@ -1,12 +1,12 @@
 import { randomUUID } from 'node:crypto';
 import { accessSync, closeSync, constants, openSync } from 'node:fs';
+import { assert } from '@millrace/common/assert';
+import type { Clock } from '@millrace/common/clock';
 import { type Gateway, receivedSizeMax } from '../gateway/gateway.js';
 import type { GatewaySettings, SocketBuffers } from '../gateway/settings.js';
 import type { FastPathSockets } from '../gateway/sockets/fast-path-results.js';
 import { slowFrameMs } from '../gateway/websocket/message-assembler.js';
 import type { NativeWebSocketServer, WebSocketSockets } from '../gateway/websocket/native/server.js';
-import { assert } from '@millrace/common/assert';
-import type { Clock } from '@millrace/common/clock';
 import type { MessageLimits } from '../native/fast-path.js';
 import type { BindingConnectionLimiter } from '../native/generated/addon.js';
 import { Net } from '../native/net.js';

@@ -1,8 +1,8 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { type HardwareProfile, readProfile } from '../model/config/hardware-profile.js';
 import { suggestion } from '@millrace/common/nearest';
+import { type HardwareProfile, readProfile } from '../model/config/hardware-profile.js';
 import { UsageError } from './usage-error.js';
 
 // This path works from both ts/cli and dist/cli, which are two levels below the root.

@@ -1,5 +1,5 @@
-import type { ExitReason } from '../model/exit-codes.js';
 import { suggestion } from '@millrace/common/nearest';
+import type { ExitReason } from '../model/exit-codes.js';
 import type { Command, Terminal } from './command.js';
 import { commandHelp, generalHelp, groupHelp } from './help.js';
 import type { OptionTable } from './options.js';

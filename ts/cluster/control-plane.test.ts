@@ -1,9 +1,9 @@
+import type { Clock } from '@millrace/common/clock';
+import { failed, ok } from '@millrace/common/result';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { HostedPartition, ShardAssignment } from '../model/assignment.js';
 import type { ExitReason } from '../model/exit-codes.js';
-import type { Clock } from '@millrace/common/clock';
-import { failed, ok } from '@millrace/common/result';
 import type { LogCompaction, LogEntry } from '../native/raft.js';
 import { ControlPlane, type ControlPlaneEvents, type ControlPlaneOptions } from './control-plane.js';
 import { encodeRecords } from './metadata/records/record.js';

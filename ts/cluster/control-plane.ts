@@ -1,11 +1,11 @@
-import type { HostResult, ShardAssignment } from '../model/assignment.js';
-import type { PartitionName } from '@millrace/protocol/ids';
-import { noNode } from '../model/cluster.js';
-import type { ExitReason } from '../model/exit-codes.js';
-import { defaultFailureTimeouts, type FailureTimeouts } from '../model/config/failure-timeouts.js';
 import type { Clock } from '@millrace/common/clock';
-import type { ClusterCommands, Random } from '../model/ports.js';
 import type { BalanceCounts } from '@millrace/protocol/admin/rebalance';
+import type { PartitionName } from '@millrace/protocol/ids';
+import type { HostResult, ShardAssignment } from '../model/assignment.js';
+import { noNode } from '../model/cluster.js';
+import { defaultFailureTimeouts, type FailureTimeouts } from '../model/config/failure-timeouts.js';
+import type { ExitReason } from '../model/exit-codes.js';
+import type { ClusterCommands, Random } from '../model/ports.js';
 import type { IsrProposal, ReplicaLogEnd, RoleUpdate } from '../model/replication.js';
 import type { HandoverCall, HandoverResult, ShardMove } from '../model/shard-moves.js';
 import type { Hello, Rejection, Welcome } from '../rpc/peer/hello.js';

@@ -1,5 +1,5 @@
-import type { AppendSubmitStatus, ShardPort } from '../model/ports.js';
 import type { Failure } from '@millrace/protocol/errors';
+import type { AppendSubmitStatus, ShardPort } from '../model/ports.js';
 
 export interface CallLimits {
   /** Maximum total bytes of queued batches. */

@@ -1,15 +1,28 @@
 import type { MessagePort } from 'node:worker_threads';
+import { assert, stackOfContained } from '@millrace/common/assert';
 import { createMetricsBuffer, type MetricsBuffer, valuesIn } from '@millrace/common/metrics/buffer';
 import type { MetricsRegistry } from '@millrace/common/metrics/registry';
-import { assert, stackOfContained } from '@millrace/common/assert';
-import type { GroupCoordinator } from '../model/groups/group-ports.js';
-import type { ClusterCommands, ClusterWatch, ConnectionLimiter, ConnectionUsage, CopyInto, DebugLog, NodeCommands, NodeView, RecordProcessor, ShardPort, SystemClock, TopicRoute } from '../model/ports.js';
-import type { Failure } from '@millrace/protocol/errors';
 import type { Result } from '@millrace/common/result';
-import { type AuditLog, noAuditLog } from '../model/security/audit.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { networkOf } from '@millrace/protocol/security/host';
-import { noServices, type ServiceCaller } from '../model/services.js';
+import type { GroupCoordinator } from '../model/groups/group-ports.js';
 import type { ShareHost } from '../model/groups/share-records.js';
+import type {
+  ClusterCommands,
+  ClusterWatch,
+  ConnectionLimiter,
+  ConnectionUsage,
+  CopyInto,
+  DebugLog,
+  NodeCommands,
+  NodeView,
+  RecordProcessor,
+  ShardPort,
+  SystemClock,
+  TopicRoute,
+} from '../model/ports.js';
+import { type AuditLog, noAuditLog } from '../model/security/audit.js';
+import { noServices, type ServiceCaller } from '../model/services.js';
 import type { TransactionCoordinator } from '../model/transactions.js';
 import { MemoryBudget } from '../rpc/ring/memory-budget.js';
 import { auditAppender } from './audit/audit-topic.js';

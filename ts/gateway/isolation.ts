@@ -1,4 +1,4 @@
-import type { Offset, Isolation } from '@millrace/protocol/offset';
+import type { Isolation, Offset } from '@millrace/protocol/offset';
 import type { PartitionOffsets } from '../model/ports.js';
 
 /** The offset below which a reader sees records. Without an isolation level, that is the high watermark. */

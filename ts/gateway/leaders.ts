@@ -1,8 +1,8 @@
-import { noNode } from '../model/cluster.js';
 import type { Clock } from '@millrace/common/clock';
-import type { PartitionRoute, TopicRoute } from '../model/ports.js';
-import type { Failure } from '@millrace/protocol/errors';
 import { failed, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import { noNode } from '../model/cluster.js';
+import type { PartitionRoute, TopicRoute } from '../model/ports.js';
 import type { Deadlines } from './deadlines.js';
 import { isAtFollower } from './follower-reads.js';
 import { isLeaderFailure, LeaderWaits, leaderWaitMs } from './leader-waits.js';

@@ -1,8 +1,8 @@
 import { counter, gauge, histogram, latencyBounds, valuesOf } from '@millrace/common/metrics/definitions';
 import type { ErrorName } from '@millrace/protocol/errors';
+import { quotaNames } from '@millrace/protocol/security/quotas';
 import { auditStreams } from '../model/security/audit.js';
 import { loginMechanisms } from '../model/security/login.js';
-import { quotaNames } from '@millrace/protocol/security/quotas';
 import { loginOutcomes } from '../security/authenticator.js';
 import { sessionEndReasons } from '../security/sessions.js';
 import { closeReasons, rejectCodes } from './kafka/close-reasons.js';

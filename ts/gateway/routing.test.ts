@@ -1,7 +1,7 @@
-import { expect, test } from 'vitest';
 import type { TopicId } from '@millrace/protocol/ids';
-import type { ClusterView, TopicRoute } from '../model/ports.js';
 import { produceRulesOf } from '@millrace/protocol/produce-rules';
+import { expect, test } from 'vitest';
+import type { ClusterView, TopicRoute } from '../model/ports.js';
 import { Routing } from './routing.js';
 import type { ShardCalls } from './shard-calls.js';
 

@@ -1,7 +1,7 @@
 import { defaultFailureTimeouts, type FailureTimeouts } from '../model/config/failure-timeouts.js';
 import type { GatewayProtocol, KafkaProtocol, ListenerAddress } from '../model/config/listeners.js';
-import type { NodePolicy } from '../model/security/node-policies.js';
 import type { ClientAuth } from '../model/config/tls-config.js';
+import type { NodePolicy } from '../model/security/node-policies.js';
 import { defaultLoginSettings, type LoginSettings } from '../security/settings.js';
 import type { QuotaSettings } from './quotas/quota-enforcer.js';
 import type { RequestSettings } from './requests/scheduler.js';

@@ -1,8 +1,8 @@
 import { StorageFault } from '@millrace/common/assert';
-import type { Acks, AppendContext, Appended, AppendSubmitStatus, FoundOffset, ShardPort, SubmitStatus } from '../model/ports.js';
-import type { Isolation } from '@millrace/protocol/offset';
-import type { Failure } from '@millrace/protocol/errors';
 import { failed, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Isolation } from '@millrace/protocol/offset';
+import type { Acks, AppendContext, Appended, AppendSubmitStatus, FoundOffset, ShardPort, SubmitStatus } from '../model/ports.js';
 import { type CallLimits, CallQueue, type SubmitResult } from './call-queue.js';
 import type { SequenceCheck } from './operations/sequence-guard.js';
 

@@ -1,5 +1,5 @@
 import type { Failure } from '@millrace/protocol/errors';
-import type { TopicId, PartitionName } from '@millrace/protocol/ids';
+import type { PartitionName, TopicId } from '@millrace/protocol/ids';
 import type { CompactionSettings, CompleteSettings, TieringSettings } from './config/topic-settings.js';
 
 /**

@@ -1,10 +1,18 @@
 // Derives the cluster's status from a node's view of it. REST, the WebSocket protocol and /metrics all use these rules.
 
+import { durationText } from '@millrace/common/quantities';
+import {
+  type ClusterStatus,
+  type NodeStatus,
+  type PartitionCounts,
+  type PartitionHealth,
+  type PartitionStatus,
+  partitionHealths,
+  type QuorumStatus,
+} from '@millrace/protocol/admin/cluster-status';
+import { replicationFactorOf, requiredIsrCount } from '@millrace/protocol/admin/reassignment';
 import { noNode, type PendingElection, type QuorumDescription } from './cluster.js';
 import type { ClusterView, PartitionRoute, TopicRoute } from './ports.js';
-import { durationText } from '@millrace/common/quantities';
-import { replicationFactorOf, requiredIsrCount } from '@millrace/protocol/admin/reassignment';
-import { partitionHealths, type PartitionHealth, type PartitionStatus, type NodeStatus, type QuorumStatus, type PartitionCounts, type ClusterStatus } from '@millrace/protocol/admin/cluster-status';
 
 export const unhealthyMax = 100;
 

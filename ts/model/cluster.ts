@@ -1,7 +1,7 @@
 // The cluster's members and its metadata quorum, as every subsystem sees them.
 
+import type { Departure, NodeState } from '@millrace/protocol/admin/cluster-status';
 import type { Failure } from '@millrace/protocol/errors';
-import type { NodeState, Departure } from '@millrace/protocol/admin/cluster-status';
 
 /** The node ID that means "no node", for a partition without a leader or a cluster without a known controller. */
 export const noNode = 0;

@@ -1,9 +1,9 @@
-import type { Failure } from '@millrace/protocol/errors';
-import type { LogMarker, LogRecord } from './groups/group-ports.js';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
 import { BatchHeader, recordsOf } from '@millrace/protocol/records/header';
 import { iterateRecords } from '@millrace/protocol/records/iterate';
 import { decodeMarker } from '@millrace/protocol/records/marker';
+import type { LogMarker, LogRecord } from './groups/group-ports.js';
 
 /** Consecutive records, and the marker that follows them, if any. */
 export interface RecordRun {

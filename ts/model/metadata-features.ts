@@ -1,8 +1,8 @@
 // The metadata version gates everything that a node of an older release would not understand: kinds of metadata records,
 // requests between nodes and new fields in them. The cluster raises it once all its nodes support the next one.
 
-import type { ClusterNode } from './cluster.js';
 import type { Failure } from '@millrace/protocol/errors';
+import type { ClusterNode } from './cluster.js';
 
 /** The first metadata version that has each feature. A key completes the sentence "… needs metadata version N". */
 export const metadataFeatures = {

@@ -1,31 +1,36 @@
+import type { Clock } from '@millrace/common/clock';
+import type { Result } from '@millrace/common/result';
 import type { ClockStatus } from '@millrace/protocol/admin/cluster-status';
-import type { ClusterNode, DepartureRequest, LeaderElectionRequest, LeaderElectionResult, QuorumDescription } from './cluster.js';
+import type { NodeUsage, ReplicaSize } from '@millrace/protocol/admin/node-usage';
+import type {
+  Reassignment,
+  ReassignmentRequest,
+  ReassignmentResult,
+  ReplicationFactorChange,
+} from '@millrace/protocol/admin/reassignment';
+import type { RebalanceLimits, RebalancePreview, RebalanceStatus } from '@millrace/protocol/admin/rebalance';
+import type { NodeScrubStatus } from '@millrace/protocol/admin/scrub';
 import type { Failure } from '@millrace/protocol/errors';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { Isolation, Offset } from '@millrace/protocol/offset';
+import type { ProduceRules, TopicCompression } from '@millrace/protocol/produce-rules';
+import type { ProducerIdentity, TransactionMarker } from '@millrace/protocol/records/marker';
+import type { FindSchemaUses } from '@millrace/protocol/schema-ids';
+import type { Acl, AclFilter } from '@millrace/protocol/security/acl';
+import type { QuotaChange } from '@millrace/protocol/security/quotas';
+import type { TopicConfigs, TopicDefaults } from '@millrace/protocol/topic-config';
+import type { ClusterNode, DepartureRequest, LeaderElectionRequest, LeaderElectionResult, QuorumDescription } from './cluster.js';
 import type { GroupConfig } from './config/group-config.js';
 import type { GroupConfigTable } from './config/group-config-table.js';
-import type { TopicId } from '@millrace/protocol/ids';
 import type { LogLevel } from './config/log-level.js';
 import type { NodeConfigs } from './config/node-configs.js';
 import type { NodeSetting } from './config/node-settings.js';
-import type { NodeUsage, ReplicaSize } from '@millrace/protocol/admin/node-usage';
-import type { Offset, Isolation } from '@millrace/protocol/offset';
-import type { ProduceRules, TopicCompression } from '@millrace/protocol/produce-rules';
-import type { Reassignment, ReassignmentRequest, ReassignmentResult, ReplicationFactorChange } from '@millrace/protocol/admin/reassignment';
-import type { RebalanceLimits, RebalancePreview, RebalanceStatus } from '@millrace/protocol/admin/rebalance';
-import type { Result } from '@millrace/common/result';
-import type { FindSchemaUses } from '@millrace/protocol/schema-ids';
-import type { NodeScrubStatus } from '@millrace/protocol/admin/scrub';
-import type { Acl, AclFilter } from '@millrace/protocol/security/acl';
-import type { QuotaChange } from '@millrace/protocol/security/quotas';
+import type { Assignments, ConfigChange } from './config/topic-changes.js';
+import type { Durability } from './config/topic-settings.js';
 import type { SubjectRevocation } from './security/revocations.js';
 import type { SecurityView } from './security/tables.js';
 import type { InitialUser, UserChange } from './security/users.js';
 import type { ReplicaShards, ShardMove } from './shard-moves.js';
-import type { Assignments, ConfigChange } from './config/topic-changes.js';
-import type { TopicConfigs, TopicDefaults } from '@millrace/protocol/topic-config';
-import type { Durability } from './config/topic-settings.js';
-import type { Clock } from '@millrace/common/clock';
-import type { ProducerIdentity, TransactionMarker } from '@millrace/protocol/records/marker';
 
 export interface SystemClock extends Clock {
   /**
@@ -38,7 +43,6 @@ export interface SystemClock extends Clock {
 export interface Random {
   bytes(size: number): Uint8Array;
 }
-
 
 // The data plane, as seen by a gateway.
 

@@ -1,5 +1,5 @@
-import type { Failure } from '@millrace/protocol/errors';
 import { failed, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
 
 /** The features that run on a worker thread of their own in every node. See docs/internals/services.md. */
 export type ServiceName = 'registry' | 'mirror' | 'backup' | 'tier';

@@ -1,9 +1,9 @@
 // Moves of a replica between the shards of its node. The files stay where they are.
 
-import type { HostedPartition, HostResult } from './assignment.js';
-import type { PartitionName } from '@millrace/protocol/ids';
-import type { Failure } from '@millrace/protocol/errors';
 import type { Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { PartitionName } from '@millrace/protocol/ids';
+import type { HostedPartition, HostResult } from './assignment.js';
 
 export interface ShardMove {
   readonly topic: string;

@@ -1,10 +1,10 @@
 // What shards and the tier service (ts/services/tiering) say to each other. docs/internals/tiered-storage.md has the rules.
 
-import type { PartitionName } from '@millrace/protocol/ids';
-import type { Failure } from '@millrace/protocol/errors';
-import type { AbortedTransaction, FoundOffset, LargerBatch } from './ports.js';
 import type { Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { PartitionName } from '@millrace/protocol/ids';
 import type { TieringSettings } from './config/topic-settings.js';
+import type { AbortedTransaction, FoundOffset, LargerBatch } from './ports.js';
 
 type Outcome<T> = Promise<Result<T, Failure>>;
 

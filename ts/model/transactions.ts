@@ -1,11 +1,11 @@
+import type { Result } from '@millrace/common/result';
+import type { TransactionState } from '@millrace/protocol/admin/transaction-status';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId, TopicPartition } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
-import { partitionOfGroup } from './groups/partition-of-group.js';
 import type { ProducerIdentity, TransactionMarker } from '@millrace/protocol/records/marker';
+import { partitionOfGroup } from './groups/partition-of-group.js';
 import type { TransactionVersion } from './ports.js';
-import type { Result } from '@millrace/common/result';
-import type { TransactionState } from '@millrace/protocol/admin/transaction-status';
 
 export interface AddedPartition extends TopicPartition {
   /** The ID under which the partition's leader knows the topic. It is checked, but not stored. */

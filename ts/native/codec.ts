@@ -1,5 +1,5 @@
-import type { FoundRecord, RecordProcessor } from '../model/ports.js';
 import { ok, type Result } from '@millrace/common/result';
+import type { FoundRecord, RecordProcessor } from '../model/ports.js';
 import { type Failure, resultOf } from './failure.js';
 import { loadAddon } from './load.js';
 

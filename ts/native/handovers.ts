@@ -1,5 +1,5 @@
-import type { PartitionName } from '@millrace/protocol/ids';
 import type { Result } from '@millrace/common/result';
+import type { PartitionName } from '@millrace/protocol/ids';
 import { type Failure, resultOf } from './failure.js';
 import type { BindingStore, HandoverStep } from './generated/addon.js';
 

@@ -1,7 +1,7 @@
-import { errors } from '@millrace/protocol/errors';
-import type { LogMarker } from '../model/groups/group-ports.js';
-import { offset as offsetOf } from '@millrace/protocol/offset';
 import { failed, ok, type Result } from '@millrace/common/result';
+import { errors } from '@millrace/protocol/errors';
+import { offset as offsetOf } from '@millrace/protocol/offset';
+import type { LogMarker } from '../model/groups/group-ports.js';
 import { errnoText, isNoSpace, isOutOfFiles } from './failure.js';
 import { decodeFileRegion, type FileRegion } from './slices.js';
 

@@ -1,9 +1,9 @@
 import { randomBytes } from 'node:crypto';
 import { assert } from '@millrace/common/assert';
 import { expiryTimeOf } from '@millrace/common/clock';
-import type { Acks } from '../model/ports.js';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { CompactionSettings, TopicSettings } from '../model/config/topic-settings.js';
+import type { Acks } from '../model/ports.js';
 import { StoreCleaning } from './cleaning.js';
 import { type Failure, resultOf } from './failure.js';
 import type {

@@ -1,8 +1,8 @@
 import { assert } from '@millrace/common/assert';
-import { offset } from '@millrace/protocol/offset';
-import type { AbortedTransaction } from '../model/ports.js';
-import type { ProducerIdentity } from '@millrace/protocol/records/marker';
 import { failed, ok, type Result } from '@millrace/common/result';
+import { offset } from '@millrace/protocol/offset';
+import type { ProducerIdentity } from '@millrace/protocol/records/marker';
+import type { AbortedTransaction } from '../model/ports.js';
 import type { BindingStore } from './generated/addon.js';
 import { decodeRejectionReason, type RejectionReason } from './log-events.js';
 

@@ -1,16 +1,24 @@
 import { assert } from '@millrace/common/assert';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
+import type { ScramMechanism } from '@millrace/protocol/security/credentials';
+import type { Principal } from '@millrace/protocol/security/principal';
+import type { IssuedToken } from '@millrace/protocol/security/token-limits';
 import type { ClientCertificate } from '../model/config/listeners.js';
+import { type PrincipalMapping, parsePrincipalMapping } from '../model/config/principal-mapping.js';
 import { LogDeduplicator } from '../model/log-dedup.js';
 import type { ClusterCommands, DebugLog, SystemClock } from '../model/ports.js';
-import { failed, ok, type Result } from '@millrace/common/result';
 import type { AuditLog, Requester } from '../model/security/audit.js';
-import type { Authenticator, Login, LoginClient, LoginMechanism, LoginResult, ScramChallenge, TokenRequest } from '../model/security/login.js';
-import type { IssuedToken } from '@millrace/protocol/security/token-limits';
-import type { Principal } from '@millrace/protocol/security/principal';
-import { type PrincipalMapping, parsePrincipalMapping } from '../model/config/principal-mapping.js';
+import type {
+  Authenticator,
+  Login,
+  LoginClient,
+  LoginMechanism,
+  LoginResult,
+  ScramChallenge,
+  TokenRequest,
+} from '../model/security/login.js';
 import { certificateNameLengthMax, principalNameError } from '../model/security/users.js';
-import type { ScramMechanism } from '@millrace/protocol/security/credentials';
 import { createFailureMemory, FailureLimiter } from './failure-limiter.js';
 import type { FairQueue } from './fair-queue.js';
 import { KeySet, readKeySet } from './key-set.js';

@@ -1,6 +1,6 @@
 import { createReadStream } from 'node:fs';
-import type { CryptoKey, JWSHeaderParameters } from 'jose';
 import type { Clock } from '@millrace/common/clock';
+import type { CryptoKey, JWSHeaderParameters } from 'jose';
 
 const loadTimeoutMs = 5_000;
 const documentSizeMax = 1 << 20;

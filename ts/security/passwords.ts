@@ -1,10 +1,10 @@
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { failed, ok } from '@millrace/common/result';
+import type { ScramCredential, ScramMechanism } from '@millrace/protocol/security/credentials';
 import { networkOf } from '@millrace/protocol/security/host';
 import type { Login, LoginMechanism } from '../model/security/login.js';
 import type { SecurityView } from '../model/security/tables.js';
 import { findUser, principalNameError, secretNames } from '../model/security/users.js';
-import type { ScramCredential, ScramMechanism } from '@millrace/protocol/security/credentials';
 import type { FailureLimiter } from './failure-limiter.js';
 import type { FairQueue } from './fair-queue.js';
 import { type Attempt, invalid, queueIsFull } from './rejection.js';

@@ -1,5 +1,5 @@
-import type { Failure } from '@millrace/protocol/errors';
 import { failed, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
 
 /** A failed attempt to log in. */
 export interface Rejection {

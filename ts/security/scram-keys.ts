@@ -2,7 +2,14 @@
 
 import { createHash, createHmac, pbkdf2, randomBytes, timingSafeEqual } from 'node:crypto';
 import { promisify } from 'node:util';
-import { type ScramCredential, type ScramCredentials, type ScramMechanism, scramIterations, scramKeySizes, scramMechanisms } from '@millrace/protocol/security/credentials';
+import {
+  type ScramCredential,
+  type ScramCredentials,
+  type ScramMechanism,
+  scramIterations,
+  scramKeySizes,
+  scramMechanisms,
+} from '@millrace/protocol/security/credentials';
 
 const hashNames: Readonly<Record<ScramMechanism, string>> = { 'SCRAM-SHA-256': 'sha256', 'SCRAM-SHA-512': 'sha512' };
 const passwordLengthMax = 1024;

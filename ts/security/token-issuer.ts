@@ -1,10 +1,10 @@
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
+import { type IssuedToken, parseTokenLimits } from '@millrace/protocol/security/token-limits';
 import { checkFeature } from '../model/metadata-features.js';
 import type { ClusterCommands, ClusterView, SystemClock } from '../model/ports.js';
-import { failed, ok, type Result } from '@millrace/common/result';
 import type { AuditLog, Requester } from '../model/security/audit.js';
 import { keyLimitsProblem } from '../model/security/key-limits.js';
-import { type IssuedToken, parseTokenLimits } from '@millrace/protocol/security/token-limits';
 import type { Login, TokenRequest } from '../model/security/login.js';
 import { type Sessions, sessionEndMessages } from './sessions.js';
 import type { LoginSettings } from './settings.js';

@@ -13,15 +13,9 @@
 // jose is loaded on first use, so a node without tokens does not pay for it at startup.
 
 import { createHash } from 'node:crypto';
-import type { CryptoKey, JWSHeaderParameters, JWTPayload, JWTVerifyOptions } from 'jose';
-import type { ClusterView, SystemClock } from '../model/ports.js';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { networkOf } from '@millrace/protocol/security/host';
-import { keyLimitsProblem } from '../model/security/key-limits.js';
-import type { Login, TokenRequest } from '../model/security/login.js';
 import { isKeyLimited } from '@millrace/protocol/security/principal';
-import { revokedAtMs } from '../model/security/revocations.js';
-import type { SecurityTables } from '../model/security/tables.js';
 import {
   isObject,
   parseTokenLimits,
@@ -29,6 +23,12 @@ import {
   tokenLimitFields,
   unknownFieldProblem,
 } from '@millrace/protocol/security/token-limits';
+import type { CryptoKey, JWSHeaderParameters, JWTPayload, JWTVerifyOptions } from 'jose';
+import type { ClusterView, SystemClock } from '../model/ports.js';
+import { keyLimitsProblem } from '../model/security/key-limits.js';
+import type { Login, TokenRequest } from '../model/security/login.js';
+import { revokedAtMs } from '../model/security/revocations.js';
+import type { SecurityTables } from '../model/security/tables.js';
 import { principalNameError, secretNames } from '../model/security/users.js';
 import { FairQueue } from './fair-queue.js';
 import type { KeySet } from './key-set.js';

@@ -1,11 +1,11 @@
 // The contract between a node and its services. docs/internals/services.md explains how to add one.
 
+import type { Client } from '@millrace/client';
+import type { Clock } from '@millrace/common/clock';
 import type { MetricsWriter } from '@millrace/common/metrics/buffer';
 import type { Collected } from '@millrace/common/metrics/registry';
 import type { BrokerConfig } from '../model/config/broker-config.js';
-import type { Clock } from '@millrace/common/clock';
 import type { ClusterView, ClusterWatch } from '../model/ports.js';
-import type { Client } from '@millrace/client/internal/core/client';
 
 export type ServiceLogLevel = 'debug' | 'info' | 'warn' | 'error';
 export type ServiceLog = Readonly<Record<ServiceLogLevel, (fields: object, text: string) => void>>;

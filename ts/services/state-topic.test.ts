@@ -1,10 +1,10 @@
-import fc from 'fast-check';
-import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { systemClock } from '@millrace/common/clock';
+import { MillraceError } from '@millrace/client';
 import { sleep } from '@millrace/client/internal/core/context';
-import { MillraceError } from '@millrace/client/internal/core/errors';
+import { systemClock } from '@millrace/common/clock';
 import { BatchHeader, recordsOf } from '@millrace/protocol/records/header';
 import { type BatchRecord, iterateRecords } from '@millrace/protocol/records/iterate';
+import fc from 'fast-check';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { StateTopic, type StateTopicPorts } from './state-topic.js';
 
 const faults = ['none', 'request-lost', 'response-lost', 'request-late'] as const;

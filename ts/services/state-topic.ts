@@ -8,13 +8,11 @@
 //    offset went to its own batch or to a rival's, even if the response was lost.
 
 import { randomUUID } from 'node:crypto';
+import { type FetchResult, json, LimitExceededError, MillraceError, TimeoutError, text } from '@millrace/client';
+import { sleep } from '@millrace/client/internal/core/context';
+import { backoffMs } from '@millrace/common/backoff';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
-import { backoffMs } from '@millrace/common/backoff';
-import type { FetchResult } from '@millrace/client/internal/core/consumer/fetch';
-import { sleep } from '@millrace/client/internal/core/context';
-import { LimitExceededError, MillraceError, TimeoutError } from '@millrace/client/internal/core/errors';
-import { json, text } from '@millrace/client/internal/core/serde';
 import { batchOf } from '@millrace/protocol/records/build';
 import type { ServiceContext } from './service.js';
 

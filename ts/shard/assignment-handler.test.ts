@@ -1,6 +1,6 @@
+import type { TopicId } from '@millrace/protocol/ids';
 import { expect, test } from 'vitest';
 import type { HostedPartition, HostResult } from '../model/assignment.js';
-import type { TopicId } from '@millrace/protocol/ids';
 import { logDefaults } from '../model/config/topic-settings.js';
 import type { LogStore, PartitionState } from '../native/log.js';
 import { AssignmentHandler } from './assignment-handler.js';

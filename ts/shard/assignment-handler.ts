@@ -1,7 +1,7 @@
 import { assert } from '@millrace/common/assert';
-import type { HostedPartition, HostResult, ShardAssignment } from '../model/assignment.js';
-import type { PartitionName, TopicId } from '@millrace/protocol/ids';
 import type { Failure } from '@millrace/protocol/errors';
+import type { PartitionName, TopicId } from '@millrace/protocol/ids';
+import type { HostedPartition, HostResult, ShardAssignment } from '../model/assignment.js';
 import type { LogStore, PartitionState, StoreFailure } from '../native/log.js';
 import { failureOfStore } from './failures.js';
 import type { Operations } from './operations.js';

@@ -1,5 +1,5 @@
-import { expect, test } from 'vitest';
 import { errors } from '@millrace/protocol/errors';
+import { expect, test } from 'vitest';
 import { rejectionCodes } from '../native/log-events.js';
 import { failureOfRejection } from './failures.js';
 

@@ -1,4 +1,4 @@
-import { type ErrorName, prematureSequence, type Failure } from '@millrace/protocol/errors';
+import { type ErrorName, type Failure, prematureSequence } from '@millrace/protocol/errors';
 import { compressionNames } from '@millrace/protocol/produce-rules';
 import type { Rejection, RejectionReason, StoreFailure } from '../native/log.js';
 

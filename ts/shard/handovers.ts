@@ -1,7 +1,7 @@
-import type { HostedPartition } from '../model/assignment.js';
-import type { PartitionName, TopicId } from '@millrace/protocol/ids';
 import type { Clock } from '@millrace/common/clock';
 import { failed, ok } from '@millrace/common/result';
+import type { PartitionName, TopicId } from '@millrace/protocol/ids';
+import type { HostedPartition } from '../model/assignment.js';
 import type { HandoverCall, HandoverResult } from '../model/shard-moves.js';
 import type { LogStore } from '../native/log.js';
 import type { AssignmentHandler } from './assignment-handler.js';

@@ -1,11 +1,11 @@
-import type { Failure } from '@millrace/protocol/errors';
-import type { LogRecord } from '../model/groups/group-ports.js';
-import { type Offset, offset } from '@millrace/protocol/offset';
-import type { ProducerIdentity } from '@millrace/protocol/records/marker';
 import { ok, type Result } from '@millrace/common/result';
-import { crc32c } from '../native/codec.js';
+import type { Failure } from '@millrace/protocol/errors';
+import { type Offset, offset } from '@millrace/protocol/offset';
 import { type BatchOptions, BatchPlan } from '@millrace/protocol/records/build';
 import { attributeBits } from '@millrace/protocol/records/header';
+import type { ProducerIdentity } from '@millrace/protocol/records/marker';
+import type { LogRecord } from '../model/groups/group-ports.js';
+import { crc32c } from '../native/codec.js';
 
 type Done = (result: Result<Offset, Failure>) => void;
 

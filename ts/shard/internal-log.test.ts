@@ -1,10 +1,10 @@
-import { expect, test } from 'vitest';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
-import type { LogRecord } from '../model/groups/group-ports.js';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
-import { failed, ok, type Result } from '@millrace/common/result';
 import { BatchHeader } from '@millrace/protocol/records/header';
+import { expect, test } from 'vitest';
+import type { LogRecord } from '../model/groups/group-ports.js';
 import type { InternalStore } from './internal-log.js';
 import { InternalLogs } from './internal-logs.js';
 import { Partition } from './partition.js';

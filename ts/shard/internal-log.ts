@@ -1,11 +1,11 @@
 import { assert } from '@millrace/common/assert';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { ErrorName, Failure } from '@millrace/protocol/errors';
-import type { CoordinatorLog, LogMarker, LogRecord } from '../model/groups/group-ports.js';
 import { type Offset, offset } from '@millrace/protocol/offset';
 import type { ProducerIdentity } from '@millrace/protocol/records/marker';
-import { failed, ok, type Result } from '@millrace/common/result';
-import type { FileRead, HotSlice, LogStore, StoreFailure } from '../native/log.js';
+import type { CoordinatorLog, LogMarker, LogRecord } from '../model/groups/group-ports.js';
 import { recordsFrom } from '../model/internal-records.js';
+import type { FileRead, HotSlice, LogStore, StoreFailure } from '../native/log.js';
 import { failureOfStore } from './failures.js';
 import { OpenBatch } from './internal-batches.js';
 import type { Partition } from './partition.js';

@@ -1,7 +1,7 @@
 import { assert } from '@millrace/common/assert';
+import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { LogMarker } from '../model/groups/group-ports.js';
-import type { Result } from '@millrace/common/result';
 import type { FileRead, StoreFailure } from '../native/log.js';
 import { internalRequestId } from '../rpc/ring/link/layout.js';
 import { InternalLog, type InternalStore } from './internal-log.js';

@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net';
 import { setImmediate } from 'node:timers/promises';
+import { failed, ok } from '@millrace/common/result';
 import { expect, test } from 'vitest';
 import type { ClusterNode } from '../model/cluster.js';
-import { failed, ok } from '@millrace/common/result';
 import type { PeerShard } from '../native/replication.js';
 import type { dialPeer } from '../rpc/peer/dial.js';
 import { LeaderDialer } from './leader-dialer.js';

@@ -1,6 +1,6 @@
 import { assert } from '@millrace/common/assert';
-import type { AbortedTransaction } from '../model/ports.js';
 import type { Result } from '@millrace/common/result';
+import type { AbortedTransaction } from '../model/ports.js';
 import type { StableBatches } from '../model/tiering.js';
 import { copierOf } from '../native/copy.js';
 import type { Extent, FileRead, FileRegion, HotSlice, LogStore, StoreFailure, TimestampMatch } from '../native/log.js';

@@ -1,5 +1,5 @@
-import type { Failure } from '@millrace/protocol/errors';
 import type { Clock } from '@millrace/common/clock';
+import type { Failure } from '@millrace/protocol/errors';
 import type { LogStore, StoreFailure } from '../native/log.js';
 import type { Partition } from './partition.js';
 import type { RequestIds } from './request-ids.js';

@@ -1,5 +1,5 @@
-import type { PartitionName } from '@millrace/protocol/ids';
 import type { Clock } from '@millrace/common/clock';
+import type { PartitionName } from '@millrace/protocol/ids';
 import type { LogStore } from '../native/log.js';
 import type { RepairOutcome, ScrubCursor } from '../native/repair.js';
 import type { Partition } from './partition.js';

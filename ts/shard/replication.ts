@@ -1,6 +1,6 @@
+import type { Clock } from '@millrace/common/clock';
 import type { MetricsBuffer } from '@millrace/common/metrics/buffer';
 import type { FailureTimeouts } from '../model/config/failure-timeouts.js';
-import type { Clock } from '@millrace/common/clock';
 import type { DebugLog } from '../model/ports.js';
 import type { PartitionRole, RoleUpdate } from '../model/replication.js';
 import type { LogStore } from '../native/log.js';

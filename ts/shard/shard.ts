@@ -1,16 +1,35 @@
-import type { MetricsBuffer } from '@millrace/common/metrics/buffer';
 import { assert } from '@millrace/common/assert';
-import type { PartitionName, TopicId } from '@millrace/protocol/ids';
-import { withFailover, type Failure } from '@millrace/protocol/errors';
-import type { LogMarker } from '../model/groups/group-ports.js';
-import type { ReplicaUsage } from '@millrace/protocol/admin/node-usage';
 import type { Clock } from '@millrace/common/clock';
-import type { IsrProposal } from '../model/replication.js';
+import type { MetricsBuffer } from '@millrace/common/metrics/buffer';
 import type { Result } from '@millrace/common/result';
 import type { Stepwise } from '@millrace/common/stepwise';
-import type { Ack, FileRead, FileRegion, LogEvents, LogStore, Rejection, RejectionReason, StoreFailure, TimestampMatch } from '../native/log.js';
+import type { ReplicaUsage } from '@millrace/protocol/admin/node-usage';
+import { type Failure, withFailover } from '@millrace/protocol/errors';
+import type { PartitionName, TopicId } from '@millrace/protocol/ids';
+import type { LogMarker } from '../model/groups/group-ports.js';
+import type { IsrProposal } from '../model/replication.js';
+import type {
+  Ack,
+  FileRead,
+  FileRegion,
+  LogEvents,
+  LogStore,
+  Rejection,
+  RejectionReason,
+  StoreFailure,
+  TimestampMatch,
+} from '../native/log.js';
 import type { LargeAppend } from '../rpc/ring/link/large-batches.js';
-import { appendedFlag, descriptionFlag, descriptionWordsMax, gatewayOf, isInternal, replyForms, requestKind, rereadFlag } from '../rpc/ring/link/layout.js';
+import {
+  appendedFlag,
+  descriptionFlag,
+  descriptionWordsMax,
+  gatewayOf,
+  isInternal,
+  replyForms,
+  requestKind,
+  rereadFlag,
+} from '../rpc/ring/link/layout.js';
 import type { ShardEnd } from '../rpc/ring/link/shard-end.js';
 import type { RingSlot } from '../rpc/ring/reader.js';
 import { AssignmentHandler } from './assignment-handler.js';

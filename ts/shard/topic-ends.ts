@@ -1,5 +1,5 @@
-import type { TopicId } from '@millrace/protocol/ids';
 import { isEndOfStep, type Stepwise } from '@millrace/common/stepwise';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { LogStore } from '../native/log.js';
 import type { Partition } from './partition.js';
 

@@ -1,7 +1,11 @@
 // Consecutive partitions are on consecutive shards, and every topic here has a multiple of four. Each thread therefore owns the
 // same share of a workload, whichever of them accepts the connection.
+
+import * as sdk from '@millrace/client';
+import { produce } from '@millrace/protocol/kafka/schema/00-produce';
+import { fetch as fetchApi } from '@millrace/protocol/kafka/schema/01-fetch';
+import { apiVersions } from '@millrace/protocol/kafka/schema/18-api-versions';
 import type { Durability } from '../../harness/node.js';
-import { apiVersions, fetchApi, produce, sdk } from '../../harness/product.js';
 import { batchOf } from '../../load/batches.js';
 import { KafkaConnection } from '../../load/kafka/connection.js';
 import { createTopic } from '../../load/kafka/topics.js';

@@ -1,13 +1,11 @@
 // Observes a cluster over the Kafka protocol, so that Millrace and Apache Kafka receive the same requests.
 
-import {
-  alterPartitionReassignments,
-  describeQuorum,
-  electLeaders,
-  incrementalAlterConfigs,
-  listOffsets,
-  metadata,
-} from '../../harness/product.js';
+import { listOffsets } from '@millrace/protocol/kafka/schema/02-list-offsets';
+import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
+import { electLeaders } from '@millrace/protocol/kafka/schema/43-elect-leaders';
+import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/44-incremental-alter-configs';
+import { alterPartitionReassignments } from '@millrace/protocol/kafka/schema/45-alter-partition-reassignments';
+import { describeQuorum } from '@millrace/protocol/kafka/schema/55-describe-quorum';
 import { KafkaConnection, type Login } from '../kafka/connection.js';
 
 export interface PartitionState {

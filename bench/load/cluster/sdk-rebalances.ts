@@ -1,4 +1,4 @@
-import { sdk } from '../../harness/product.js';
+import * as sdk from '@millrace/client';
 import { sleep } from '../../harness/scenario.js';
 import { until } from './until.js';
 

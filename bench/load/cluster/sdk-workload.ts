@@ -1,6 +1,6 @@
 // The workload program for Millrace's SDK, which runs with its default settings. See workload.ts.
 
-import { sdk } from '../../harness/product.js';
+import * as sdk from '@millrace/client';
 import { sleep } from '../../harness/scenario.js';
 import { monotonicMs } from './events.js';
 import type { Workload } from './workload.js';

@@ -3,10 +3,10 @@
 
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import protobuf from 'protobufjs';
 import type { Api } from '@millrace/protocol/kafka/api';
 import type { Fields, Type } from '@millrace/protocol/kafka/field';
 import type { encodeRequest } from '@millrace/protocol/kafka/frames';
+import protobuf from 'protobufjs';
 import { type Inflation, type Scene, type Shape, variantsOf } from './inflate.js';
 
 export interface HostileRequest {

@@ -2,7 +2,10 @@ import { connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import type { Api } from '@millrace/protocol/kafka/api';
 import type { Decoded, Encodable, Fields } from '@millrace/protocol/kafka/field';
-import { encodeRequest, Reader, responseHeaderVersion, saslAuthenticate, saslHandshake } from '../../harness/product.js';
+import { encodeRequest, responseHeaderVersion } from '@millrace/protocol/kafka/frames';
+import { Reader } from '@millrace/protocol/kafka/reader';
+import { saslHandshake } from '@millrace/protocol/kafka/schema/17-sasl-handshake';
+import { saslAuthenticate } from '@millrace/protocol/kafka/schema/36-sasl-authenticate';
 
 const responseSecondsMax = 60;
 const prefixSize = 4;

@@ -1,4 +1,4 @@
-import { produce } from '../../harness/product.js';
+import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { sleep } from '../../harness/scenario.js';
 import type { KafkaBroker } from '../../peers/kafka.js';
 import { batchOf } from '../batches.js';

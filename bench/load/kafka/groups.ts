@@ -1,4 +1,7 @@
-import { findCoordinator, joinGroup, offsetCommit, syncGroup } from '../../harness/product.js';
+import { offsetCommit } from '@millrace/protocol/kafka/schema/08-offset-commit';
+import { findCoordinator } from '@millrace/protocol/kafka/schema/10-find-coordinator';
+import { joinGroup } from '@millrace/protocol/kafka/schema/11-join-group';
+import { syncGroup } from '@millrace/protocol/kafka/schema/14-sync-group';
 import { sleep } from '../../harness/scenario.js';
 import { KafkaConnection } from './connection.js';
 

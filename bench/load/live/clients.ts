@@ -1,12 +1,12 @@
 // Writers and subscribers for the live data scenarios, built on each system's official JavaScript client. Every subscriber has
 // a connection of its own, as a browser tab does.
 
+import * as sdk from '@millrace/client';
 import { DeliverPolicy, jetstream, jetstreamManager } from '@nats-io/jetstream';
 import { Kvm } from '@nats-io/kv';
 import { connect as connectToNats, deferred } from '@nats-io/transport-node';
 import { Centrifuge } from 'centrifuge/build/protobuf';
 import { WebSocket } from 'ws';
-import { sdk } from '../../harness/product.js';
 
 export const topic = 'live';
 

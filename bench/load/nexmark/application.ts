@@ -2,12 +2,8 @@
 // ```
 // node dist/bench/load/nexmark/application.js GATEWAY QUERY GUARANTEE APPLICATION_ID STATE_DIRECTORY COUNT
 // ```
+import * as streams from '@millrace/streams';
 import { nexmarkTopology } from './queries.js';
-
-// Not through harness/product.ts, whose other modules would count as this application's memory and start time.
-const streams = (await import(
-  new URL('../../../streams/index.js', import.meta.url).href
-)) as typeof import('@millrace/streams');
 
 const [bootstrap = '', query = '', guarantee, applicationId = '', stateDirectory = '', count] = process.argv.slice(2);
 let remaining = Number(count);

@@ -1,5 +1,5 @@
-import { expect, test } from 'vitest';
 import * as streams from '@millrace/streams';
+import { expect, test } from 'vitest';
 import { nexmarkEvents } from './events.js';
 import { modelOf, Outcome } from './model.js';
 import { type Best, nexmarkTopology } from './queries.js';

@@ -1,6 +1,6 @@
 import { type Browser, chromium } from 'playwright-core';
+import { chromiumPath } from '../../../tools/stages/chromium.js';
 import { ofNode } from '../../harness/cluster.js';
-import { chromiumPath } from '../../harness/product.js';
 import { originOf } from '../cluster.js';
 import { patienceMs, roundMs } from '../plan.js';
 import type { Load } from './load.js';

@@ -1,5 +1,5 @@
 import type { Client } from '@millrace/client';
-import { sdk } from '../../harness/product.js';
+import * as sdk from '@millrace/client';
 import { sleep } from '../../harness/scenario.js';
 import type { Report } from '../checks/history.js';
 import { churnMs, roundMs, topics } from '../plan.js';

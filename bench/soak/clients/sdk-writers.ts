@@ -1,4 +1,4 @@
-import { sdk } from '../../harness/product.js';
+import * as sdk from '@millrace/client';
 import type { Outcome } from '../checks/ledger.js';
 import { isPlannedAbort, patienceMs, recordSize, type Writer } from '../plan.js';
 import { inRounds, type Load } from './load.js';

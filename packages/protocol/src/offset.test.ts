@@ -1,5 +1,5 @@
-import { expect, test } from 'vitest';
 import { BrokenInvariant } from '@millrace/common/assert';
+import { expect, test } from 'vitest';
 import { isOffset, offset, offsetMax } from './offset.js';
 
 test('an offset is an integer from 0 to 2^53-1', () => {

@@ -1,7 +1,7 @@
 // Selects records by key and by header. Subscriptions, REST reads and key-limited tokens all use these rules.
 
-import type { Failure } from './errors.js';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from './errors.js';
 
 /** Bytes as a string with one character per byte (Latin-1), so that they can be map keys and be compared with `startsWith`. */
 export type ByteString = string & { readonly brand: 'ByteString' };

@@ -1,5 +1,5 @@
-import type { SchemaIdRule } from './produce-rules.js';
 import type { Result } from '@millrace/common/result';
+import type { SchemaIdRule } from './produce-rules.js';
 
 /** The first record of a batch whose key, or value, has this schema ID. */
 export interface SchemaUse {

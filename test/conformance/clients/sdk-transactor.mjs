@@ -1,11 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { loadBuilt } from '../../support/built.mjs';
+import { connect, text } from '@millrace/client';
 import { respondToAll } from './lines.mjs';
 
 // The driver of Millrace's SDK for test/support/transactions/transactors.mjs.
-
-/** @type {typeof import('@millrace/client')} */
-const { connect, text } = await loadBuilt('sdk/node/index.js');
 
 const waitMs = 20_000;
 const client = await connect(process.argv[2], {

@@ -1,4 +1,3 @@
-import { vi } from 'vitest';
 import type { Encodable } from '@millrace/protocol/kafka/field';
 import { offsetCommit } from '@millrace/protocol/kafka/schema/08-offset-commit';
 import { offsetFetch } from '@millrace/protocol/kafka/schema/09-offset-fetch';
@@ -12,6 +11,7 @@ import { listGroups } from '@millrace/protocol/kafka/schema/16-list-groups';
 import { deleteTopics } from '@millrace/protocol/kafka/schema/20-delete-topics';
 import { deleteGroups } from '@millrace/protocol/kafka/schema/42-delete-groups';
 import { offsetDelete } from '@millrace/protocol/kafka/schema/47-offset-delete';
+import { vi } from 'vitest';
 import { type BrokerProbe, pollOptions } from './probe.js';
 import { unknownTopicId } from './producing.js';
 

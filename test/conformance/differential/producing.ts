@@ -1,4 +1,3 @@
-import { vi } from 'vitest';
 import type { TopicId } from '@millrace/protocol/ids';
 import { noTopicId } from '@millrace/protocol/kafka/field';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
@@ -6,6 +5,7 @@ import { initProducerId } from '@millrace/protocol/kafka/schema/22-init-producer
 import { describeProducers } from '@millrace/protocol/kafka/schema/61-describe-producers';
 import { attributeBits } from '@millrace/protocol/records/header';
 import { layout } from '@millrace/protocol/records/layout';
+import { vi } from 'vitest';
 import { baseTimestamp, batchAt, batchOf, gzipped, patched, threeRecords } from './batches.js';
 import { type BrokerProbe, type Configs, pollOptions } from './probe.js';
 

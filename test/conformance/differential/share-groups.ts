@@ -1,4 +1,3 @@
-import { vi } from 'vitest';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Encodable } from '@millrace/protocol/kafka/field';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
@@ -12,6 +11,7 @@ import { shareAcknowledge } from '@millrace/protocol/kafka/schema/79-share-ackno
 import { describeShareGroupOffsets } from '@millrace/protocol/kafka/schema/90-describe-share-group-offsets';
 import { alterShareGroupOffsets } from '@millrace/protocol/kafka/schema/91-alter-share-group-offsets';
 import { deleteShareGroupOffsets } from '@millrace/protocol/kafka/schema/92-delete-share-group-offsets';
+import { vi } from 'vitest';
 import { acknowledging } from '../../support/kafka/share-member.js';
 import { threeRecords } from './batches.js';
 import { probeOtherGroupApis } from './consumer-groups.js';

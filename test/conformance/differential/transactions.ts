@@ -1,4 +1,3 @@
-import { vi } from 'vitest';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';
 import { listOffsets } from '@millrace/protocol/kafka/schema/02-list-offsets';
@@ -14,6 +13,7 @@ import { describeProducers } from '@millrace/protocol/kafka/schema/61-describe-p
 import { describeTransactions } from '@millrace/protocol/kafka/schema/65-describe-transactions';
 import { listTransactions } from '@millrace/protocol/kafka/schema/66-list-transactions';
 import { attributeBits } from '@millrace/protocol/records/header';
+import { vi } from 'vitest';
 import { baseTimestamp, threeRecords } from './batches.js';
 import { type BrokerProbe, type Configs, pollOptions } from './probe.js';
 import { lastVersionWithNames, producing } from './producing.js';

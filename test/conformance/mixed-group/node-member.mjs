@@ -1,5 +1,5 @@
 import { subscribe } from 'node:diagnostics_channel';
-import { loadBuilt } from '../../support/built.mjs';
+import * as sdk from '@millrace/client';
 import { runMember } from './sdk-member.mjs';
 
 // Prints one JSON line per event. Its argument is the gateway addresses. Writes to a pipe are synchronous.
@@ -9,4 +9,4 @@ const report = (/** @type {object} */ event) => process.stdout.write(`${JSON.str
 subscribe('millrace:group.commit', (/** @type {any} */ { offsets }) => {
   for (const { partition, offset } of offsets) report({ type: 'committed', partition, offset, at: Date.now() });
 });
-await runMember(await loadBuilt('sdk/node/index.js'), process.argv[2]?.split(',') ?? [], 4, report);
+await runMember(sdk, process.argv[2]?.split(',') ?? [], 4, report);

@@ -1,6 +1,6 @@
 import { readdirSync } from 'node:fs';
-import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '@millrace/client';
+import { expect, onTestFinished, test } from 'vitest';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { startExample } from '../../support/example.js';
 import { launch } from './chromium.js';

@@ -1,6 +1,6 @@
+import { connect } from '@millrace/client';
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { connect } from '@millrace/client';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Client } from '../../support/gateway/client.js';
 import { batchAround, encodedRecord, headersBomb, zerosBomb } from '../../support/hostile-batches.js';

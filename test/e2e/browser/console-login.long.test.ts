@@ -1,8 +1,8 @@
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { schemaRegistry } from '@millrace/client/registry';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { schemaRegistry } from '@millrace/client/registry';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, type RunningNode } from '../../support/node-process.mjs';
 import { password, startSecuredNode } from '../../support/security/secured-node.js';

@@ -1,7 +1,7 @@
 // The scene in the README's screenshot. Set SCREENSHOT_FILE to save it.
 
-import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '@millrace/client';
+import { expect, onTestFinished, test } from 'vitest';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll } from '../../support/node-process.mjs';

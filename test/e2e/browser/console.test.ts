@@ -1,12 +1,12 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Browser, Page } from 'playwright-core';
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest';
 import { type Client, connect } from '@millrace/client';
 import { produce as produceApi } from '@millrace/protocol/kafka/schema/00-produce';
 import { fetch as fetchApi } from '@millrace/protocol/kafka/schema/01-fetch';
 import { findCoordinator } from '@millrace/protocol/kafka/schema/10-find-coordinator';
+import type { Browser, Page } from 'playwright-core';
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest';
 import { batchOf } from '../../support/gateway/test-gateway.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
 import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';

@@ -1,9 +1,9 @@
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { connect } from '@millrace/client';
 import { afterAll, expect, test } from 'vitest';
 import { registry } from '../../../ts/cli/registry.js';
-import { connect } from '@millrace/client';
 import { freePort, installCommandWrapper } from '../../support/cli/command-wrapper.js';
 import { runHelpExample } from '../../support/cli/help-example.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';

@@ -4,9 +4,9 @@ import { existsSync, readdirSync, readFileSync, renameSync, statSync } from 'nod
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { connect, createServer } from 'node:tls';
+import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { readAuthority } from '../../../ts/cli/init/directory.js';
-import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
 import { reserveHost } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll } from '../../support/node-process.mjs';

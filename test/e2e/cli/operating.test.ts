@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { expect, onTestFinished, test } from 'vitest';
-import { exitCodes } from '../../../ts/model/exit-codes.js';
 import { writeProgramTree } from '../../../tools/release/program-tree.js';
+import { exitCodes } from '../../../ts/model/exit-codes.js';
 import { root } from '../../support/cli/command-wrapper.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 

@@ -1,4 +1,4 @@
-import { readlinkSync, symlinkSync, writeFileSync } from 'node:fs';
+import { readlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { freePort, installCommandWrapper, root } from '../../support/cli/command-wrapper.js';
@@ -9,7 +9,6 @@ removeDirectoriesAfterwards();
 
 test('every command in the README quick start works as described', { timeout: 150_000 }, async () => {
   const directory = await newDirectory();
-  symlinkSync(join(root, 'dist'), join(directory, 'dist'));
   const port = await freePort();
   // Install the wrapper at the path that the README uses.
   installCommandWrapper(join(directory, 'node_modules', '.bin'), port);

@@ -1,9 +1,9 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { NodeUsage } from '@millrace/protocol/admin/node-usage';
 import type { ReassignmentList } from '@millrace/protocol/admin/reassignment';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { commandsAt } from '../../support/cli/command.js';
 import type { ProcessCluster } from '../../support/cluster-process.mjs';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';

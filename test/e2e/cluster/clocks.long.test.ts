@@ -1,6 +1,6 @@
 import { join } from 'node:path';
-import { afterEach, expect, test } from 'vitest';
 import { type Client, connect } from '@millrace/client';
+import { afterEach, expect, test } from 'vitest';
 import { ProcessCluster, reserveHost } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { FaultyClock } from '../../support/faulty-clock.mjs';

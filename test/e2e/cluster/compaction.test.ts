@@ -1,5 +1,5 @@
-import { afterAll, expect, test } from 'vitest';
 import { connect } from '@millrace/client';
+import { afterAll, expect, test } from 'vitest';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { CompactedPartition, eagerCleaner, eagerCompaction, patience, updates } from '../../support/compacted-topic.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';

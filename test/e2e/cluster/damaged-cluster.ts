@@ -1,9 +1,9 @@
 import { closeSync, openSync, readdirSync, readFileSync, statSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect } from 'vitest';
 import { type Client, connect, text } from '@millrace/client';
 import { fetch as kafkaFetch } from '@millrace/protocol/kafka/schema/01-fetch';
 import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
+import { expect } from 'vitest';
 import { commandsAt } from '../../support/cli/command.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory } from '../../support/directory.js';

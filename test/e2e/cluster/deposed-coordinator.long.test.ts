@@ -1,6 +1,6 @@
-import { afterAll, expect, test } from 'vitest';
 import { offsetCommit } from '@millrace/protocol/kafka/schema/08-offset-commit';
 import { offsetFetch } from '@millrace/protocol/kafka/schema/09-offset-fetch';
+import { afterAll, expect, test } from 'vitest';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { freeze } from '../../support/freeze.js';
 import { eventually, KafkaCluster } from '../../support/kafka/cluster.js';

@@ -1,6 +1,5 @@
-import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
-import type { TopicId } from '@millrace/protocol/ids';
 import { connect, type Client as Sdk } from '@millrace/client';
+import type { TopicId } from '@millrace/protocol/ids';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { fetch as kafkaFetch } from '@millrace/protocol/kafka/schema/01-fetch';
@@ -8,6 +7,7 @@ import { describeLogDirs } from '@millrace/protocol/kafka/schema/35-describe-log
 import { isolations } from '@millrace/protocol/proto/enums';
 import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { commandsAt } from '../../support/cli/command.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Client } from '../../support/gateway/client.js';

@@ -1,8 +1,8 @@
-import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Client, connect } from '@millrace/client';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { attributeBits } from '@millrace/protocol/records/header';
 import { abortMarkerAt } from '@millrace/protocol/records/import-batches';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { commandsAt, runCommand } from '../../support/cli/command.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { batchAt, comparable, ImportedLog, produceByKafka } from '../../support/imports.js';

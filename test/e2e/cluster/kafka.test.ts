@@ -1,4 +1,3 @@
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { TopicId } from '@millrace/protocol/ids';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { encodeRequest } from '@millrace/protocol/kafka/frames';
@@ -22,6 +21,7 @@ import { describeTopicPartitions } from '@millrace/protocol/kafka/schema/75-desc
 import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { BatchHeader } from '@millrace/protocol/records/header';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { eagerCleaner } from '../../support/compacted-topic.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { freeze } from '../../support/freeze.js';

@@ -1,6 +1,6 @@
+import { type Client, type Table, type TransactionalProducer, text } from '@millrace/client';
 import { expect } from 'vitest';
 import { partitionOfGroup } from '../../../ts/model/groups/partition-of-group.js';
-import { type Client, type Table, type TransactionalProducer, text } from '@millrace/client';
 
 const partitions = [0, 1, 2];
 

@@ -1,10 +1,10 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
 import { describeUserScramCredentials } from '@millrace/protocol/kafka/schema/50-describe-user-scram-credentials';
 import { alterUserScramCredentials } from '@millrace/protocol/kafka/schema/51-alter-user-scram-credentials';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { TestAuthority } from '../../support/certificates.js';
 import { ProcessCluster, reserveHost } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { cpSync, renameSync } from 'node:fs';
-import { afterEach, expect, test, vi } from 'vitest';
 import { batchesOf } from '@millrace/protocol/records/batches';
+import { afterEach, expect, test, vi } from 'vitest';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { endSites, eventually, Site, writeAborted } from '../../support/mirror.js';
 import { Load, sdkTransactions } from '../../support/mirror-load.js';

@@ -1,6 +1,6 @@
 import { setTimeout } from 'node:timers/promises';
-import { expect } from 'vitest';
 import { type Client, connect, text } from '@millrace/client';
+import { expect } from 'vitest';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory } from '../../support/directory.js';
 import { library } from '../../support/gateway/transports.js';

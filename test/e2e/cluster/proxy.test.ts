@@ -1,5 +1,5 @@
-import { afterAll, beforeAll, expect, test } from 'vitest';
 import { connect, text } from '@millrace/client';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { ProcessCluster } from '../../support/cluster-process.mjs';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { currentMetricsOf, totalOf } from '../../support/metrics.js';

@@ -1,9 +1,9 @@
-import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Client, connect, json, type QueueOptions, type QueueRecord, text } from '@millrace/client';
 import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/44-incremental-alter-configs';
 import { errorNameOf } from '@millrace/protocol/proto/enums';
 import type { AcknowledgedRange, ClientMessage } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { commandsAt } from '../../support/cli/command.js';
 import type { ProcessCluster } from '../../support/cluster-process.mjs';
 import { CompactedPartition, eagerCleaner, eagerCompaction, updates } from '../../support/compacted-topic.js';

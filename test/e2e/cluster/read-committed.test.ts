@@ -1,6 +1,5 @@
-import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { TopicId } from '@millrace/protocol/ids';
 import { connect as connectSdk } from '@millrace/client';
+import type { TopicId } from '@millrace/protocol/ids';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { fetch as kafkaFetch } from '@millrace/protocol/kafka/schema/01-fetch';
@@ -15,6 +14,7 @@ import { isolations } from '@millrace/protocol/proto/enums';
 import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { attributeBits } from '@millrace/protocol/records/header';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Client } from '../../support/gateway/client.js';
 import { recordsIn } from '../../support/gateway/transactional-batches.js';

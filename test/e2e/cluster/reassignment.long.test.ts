@@ -1,9 +1,9 @@
 import { randomBytes } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterEach, expect, test } from 'vitest';
-import type { ReassignmentList } from '@millrace/protocol/admin/reassignment';
 import { type Client, connect } from '@millrace/client';
+import type { ReassignmentList } from '@millrace/protocol/admin/reassignment';
+import { afterEach, expect, test } from 'vitest';
 import { commandsAt } from '../../support/cli/command.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';

@@ -1,6 +1,6 @@
-import { afterAll, expect, test } from 'vitest';
-import type { NodeUsage } from '@millrace/protocol/admin/node-usage';
 import { connect } from '@millrace/client';
+import type { NodeUsage } from '@millrace/protocol/admin/node-usage';
+import { afterAll, expect, test } from 'vitest';
 import { commandsAt } from '../../support/cli/command.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';

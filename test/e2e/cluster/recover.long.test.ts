@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { cpSync } from 'node:fs';
+import { type Client, connect, text } from '@millrace/client';
 import { afterEach, expect, test } from 'vitest';
 import type { ClusterRecoveryReport } from '../../../ts/broker/cluster-recovery.js';
-import { type Client, connect, text } from '@millrace/client';
 import { runCommand } from '../../support/cli/command.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';

@@ -2,9 +2,9 @@
 
 import { readdirSync, renameSync, rmSync, statSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, describe, expect, test } from 'vitest';
 import { connect } from '@millrace/client';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import { afterEach, describe, expect, test } from 'vitest';
 import { CompactedPartition, eagerCleaner, eagerCompaction, updates } from '../../support/compacted-topic.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll } from '../../support/node-process.mjs';

@@ -1,9 +1,9 @@
-import { afterAll, beforeAll, expect, test } from 'vitest';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { listOffsets } from '@millrace/protocol/kafka/schema/02-list-offsets';
 import { deleteRecords } from '@millrace/protocol/kafka/schema/21-delete-records';
 import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { eventually, KafkaCluster } from '../../support/kafka/cluster.js';
 import { metricsOf, totalOf } from '../../support/metrics.js';

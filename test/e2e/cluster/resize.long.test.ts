@@ -1,7 +1,7 @@
 // test/conformance/cluster-resize.test.ts grows and shrinks a larger cluster.
 
-import { afterAll, expect, test } from 'vitest';
 import { connect } from '@millrace/client';
+import { afterAll, expect, test } from 'vitest';
 import { commandsAt } from '../../support/cli/command.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';

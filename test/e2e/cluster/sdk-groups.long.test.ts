@@ -1,5 +1,5 @@
-import { afterAll, expect, test } from 'vitest';
 import { type Client, connect } from '@millrace/client';
+import { afterAll, expect, test } from 'vitest';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll } from '../../support/node-process.mjs';

@@ -1,6 +1,6 @@
+import { type Client, connect, type GroupConsumer, type GroupConsumerOptions, text } from '@millrace/client';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { partitionOfGroup } from '../../../ts/model/groups/partition-of-group.js';
-import { type Client, connect, type GroupConsumer, type GroupConsumerOptions, text } from '@millrace/client';
 import { commandsAt, linesOf } from '../../support/cli/command.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';

@@ -1,5 +1,5 @@
-import { expect, vi } from 'vitest';
 import { type Client, text } from '@millrace/client';
+import { expect, vi } from 'vitest';
 
 const recordsMax = 1_000_000;
 const patience = { timeout: 30_000, interval: 10 };

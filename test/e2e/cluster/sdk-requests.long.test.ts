@@ -1,8 +1,8 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { type Client, connect, TimeoutError, text } from '@millrace/client';
+import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll } from '../../support/node-process.mjs';
@@ -19,7 +19,7 @@ const roundsCount = 8;
 /** Starts a server in its own process. Its handler takes up to 100 ms, so that a kill always finds requests in progress. */
 function startServer(gateways: readonly string[]): ChildProcess {
   const program = `
-    const { connect, text } = await import('${new URL('../../../dist/sdk/node/index.js', import.meta.url)}');
+    const { connect, text } = await import('@millrace/client');
     const client = await connect(${JSON.stringify(gateways)}, { auth: ${JSON.stringify(auth)}, connectTimeoutMs: 60_000 });
     await client.serve({ topic: 'echo', group: 'echo', valueDeserializer: text.deserialize, onError() {} }, async ({ value }) => {
       await new Promise((resolve) => setTimeout(resolve, 100 * Math.random()));

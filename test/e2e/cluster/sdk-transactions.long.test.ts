@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
-import { afterEach, expect, test } from 'vitest';
 import { connect, TransactionAbortedError, text } from '@millrace/client';
+import { afterEach, expect, test } from 'vitest';
 import { commandsAt } from '../../support/cli/command.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';

@@ -1,5 +1,5 @@
-import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Client, connect, type Isolation, ProducerFencedError, text } from '@millrace/client';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { commandsAt, jsonLinesOf } from '../../support/cli/command.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';

@@ -1,6 +1,6 @@
-import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { connect } from '@millrace/client';
 import { schemaRegistry } from '@millrace/client/registry';
+import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll } from '../../support/node-process.mjs';

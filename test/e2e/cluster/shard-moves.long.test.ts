@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { connect } from '@millrace/client';
 import { afterEach, expect, test } from 'vitest';
 import type { ShardMove } from '../../../ts/model/shard-moves.js';
-import { connect } from '@millrace/client';
 import { commandsAt } from '../../support/cli/command.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { CompactedPartition, eagerCleaner, eagerCompaction, updates } from '../../support/compacted-topic.js';

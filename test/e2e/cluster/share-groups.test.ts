@@ -1,4 +1,3 @@
-import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { TopicId } from '@millrace/protocol/ids';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
@@ -6,6 +5,7 @@ import { shareGroupDescribe } from '@millrace/protocol/kafka/schema/77-share-gro
 import { describeShareGroupOffsets } from '@millrace/protocol/kafka/schema/90-describe-share-group-offsets';
 import { alterShareGroupOffsets } from '@millrace/protocol/kafka/schema/91-alter-share-group-offsets';
 import { deleteShareGroupOffsets } from '@millrace/protocol/kafka/schema/92-delete-share-group-offsets';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { batchOf } from '../../support/gateway/test-gateway.js';
 import { eventually, KafkaCluster } from '../../support/kafka/cluster.js';

@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
-import { afterEach, expect, test, vi } from 'vitest';
-import type { ClusterStatus } from '@millrace/protocol/admin/cluster-status';
 import { connect } from '@millrace/client';
+import type { ClusterStatus } from '@millrace/protocol/admin/cluster-status';
+import { afterEach, expect, test, vi } from 'vitest';
 import { commandsAt } from '../../support/cli/command.js';
 import { ProcessCluster, reserveHost } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';

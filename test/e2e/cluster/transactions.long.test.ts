@@ -1,5 +1,5 @@
-import { afterAll, expect, test } from 'vitest';
 import { writeTxnMarkers } from '@millrace/protocol/kafka/schema/27-write-txn-markers';
+import { afterAll, expect, test } from 'vitest';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { eventually, KafkaCluster } from '../../support/kafka/cluster.js';
 import { errorName, RawProducer, readCommitted } from '../../support/kafka/transactions.js';

@@ -1,4 +1,3 @@
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { apiVersions } from '@millrace/protocol/kafka/schema/18-api-versions';
 import { deleteTopics } from '@millrace/protocol/kafka/schema/20-delete-topics';
@@ -10,6 +9,7 @@ import { describeProducers } from '@millrace/protocol/kafka/schema/61-describe-p
 import { listTransactions } from '@millrace/protocol/kafka/schema/66-list-transactions';
 import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { eventually, KafkaCluster } from '../../support/kafka/cluster.js';
 import { errorName, type Flow, RawProducer, readCommitted, type Target } from '../../support/kafka/transactions.js';

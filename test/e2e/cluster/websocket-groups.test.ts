@@ -1,9 +1,9 @@
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { encodeAssignment } from '../../../ts/coordinator/groups/records/consumer-protocol.js';
 import { type Client, connect, type GroupReset } from '@millrace/client';
 import { syncGroup } from '@millrace/protocol/kafka/schema/14-sync-group';
 import type { ClientMessage, JoinGroupRequest } from '@millrace/protocol/proto/generated/messages';
 import { type Draft, encodeClientMessage } from '@millrace/protocol/proto/messages';
+import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { encodeAssignment } from '../../../ts/coordinator/groups/records/consumer-protocol.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Consumer, newest } from '../../support/groups/consumer.js';

@@ -1,6 +1,6 @@
 import { readdirSync } from 'node:fs';
-import { expect, test, vi } from 'vitest';
 import { connect } from '@millrace/client';
+import { expect, test, vi } from 'vitest';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { startExample } from '../../support/example.js';
 

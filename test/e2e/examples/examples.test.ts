@@ -1,12 +1,12 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
+import { type Client, connect, text } from '@millrace/client';
 import { transformSync } from 'esbuild';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type Client, connect, text } from '@millrace/client';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';
 import { smallInternalTopics } from '../../support/transactions.js';
@@ -32,7 +32,6 @@ let folder: string;
 beforeAll(async () => {
   folder = join(await newDirectory(), 'examples');
   for (const name of shipped()) cpSync(join(examples, name), join(folder, name), { recursive: true });
-  installClient();
   node = await startNode(join(folder, 'data'), ['--num-partitions', '2', ...smallInternalTopics]);
   await produceQuickStartRecords();
 });
@@ -44,14 +43,6 @@ async function produceQuickStartRecords(): Promise<void> {
   const [, topic = ''] = /echo 'ann:three apples' \| millrace produce (\S+)/.exec(readme) ?? [];
   await client.producer().send({ topic, key: 'ann', value: 'three apples' });
   await client.close();
-}
-
-/** Installs a stub package that re-exports the built SDK. test/integration/sdk/package.test.ts tests the real package. */
-function installClient(): void {
-  const client = join(folder, 'node_modules/@millrace/client');
-  mkdirSync(client, { recursive: true });
-  writeFileSync(join(client, 'package.json'), '{"type":"module","exports":"./index.js"}');
-  writeFileSync(join(client, 'index.js'), `export * from '${join(root, 'dist/sdk/node/index.js')}';`);
 }
 
 function start(command: string, ...args: readonly string[]) {

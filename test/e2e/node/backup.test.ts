@@ -1,3 +1,7 @@
+import { type Client, connect } from '@millrace/client';
+import { errorForName } from '@millrace/client/internal/core/errors';
+import { deferred } from '@millrace/common/deferred';
+import { isInternalTopic } from '@millrace/protocol/internal-topics';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
 import { keys } from '../../../ts/services/backup/bucket/layout.js';
 import { type Manifest, writeIndex } from '../../../ts/services/backup/bucket/manifest.js';
@@ -8,10 +12,6 @@ import { createBackup } from '../../../ts/services/backup/create/create.js';
 import { totalSize } from '../../../ts/services/backup/job.js';
 import type { RestoreOptions } from '../../../ts/services/backup/restore/plan.js';
 import { restoreBackup } from '../../../ts/services/backup/restore/restore.js';
-import { isInternalTopic } from '@millrace/protocol/internal-topics';
-import { deferred } from '@millrace/common/deferred';
-import { errorForName } from '@millrace/client/internal/core/errors';
-import { type Client, connect } from '@millrace/client';
 import { clusterOf, expectNoOrphans, fewCoordinators, jobOn, readRecords } from '../../support/backup/engine.js';
 import { createLedger, readLedger, type Teller } from '../../support/backup/ledger.js';
 import { MemoryStore } from '../../support/backup/memory-store.js';

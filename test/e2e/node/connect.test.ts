@@ -1,9 +1,9 @@
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { get } from 'node:http';
 import { join } from 'node:path';
-import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { type Client, connect } from '@millrace/client';
 import { schemaRegistry } from '@millrace/client/registry';
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { commandsAt } from '../../support/cli/command.js';
 import { committedRecords, killWorkers, type RunningWorker, startWorker, testPlugin } from '../../support/connect.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';

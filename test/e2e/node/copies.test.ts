@@ -1,10 +1,10 @@
 import { join } from 'node:path';
-import { afterEach, expect, test } from 'vitest';
 import { connect } from '@millrace/client';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { fetch as fetchApi } from '@millrace/protocol/kafka/schema/01-fetch';
 import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
+import { afterEach, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { library } from '../../support/gateway/transports.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';

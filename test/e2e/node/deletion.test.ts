@@ -1,7 +1,7 @@
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, expect, test } from 'vitest';
 import { connect } from '@millrace/client';
+import { afterEach, expect, test } from 'vitest';
 import { commandsAt } from '../../support/cli/command.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { metricsOf, totalOf } from '../../support/metrics.js';

@@ -1,7 +1,5 @@
 import { once } from 'node:events';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
-import { decompressRecords, recordWork } from '../../../ts/native/codec.js';
 import type { Api } from '@millrace/protocol/kafka/api';
 import type { Encodable, Fields } from '@millrace/protocol/kafka/field';
 import { encodeRequest } from '@millrace/protocol/kafka/frames';
@@ -13,6 +11,8 @@ import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
 import { deleteRecords } from '@millrace/protocol/kafka/schema/21-delete-records';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { layout } from '@millrace/protocol/records/layout';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { decompressRecords, recordWork } from '../../../ts/native/codec.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { toWireBytes } from '../../support/kafka/messages.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';

@@ -1,6 +1,6 @@
-import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Client, connect, text } from '@millrace/client';
 import { putVarint } from '@millrace/protocol/records/varint';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Client as RawClient } from '../../support/gateway/client.js';
 import { batchAround, headersBomb, zerosBomb } from '../../support/hostile-batches.js';

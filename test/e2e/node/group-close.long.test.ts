@@ -1,5 +1,5 @@
-import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { connect } from '@millrace/client';
+import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { freePort } from '../../support/cli/command-wrapper.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, startNode } from '../../support/node-process.mjs';

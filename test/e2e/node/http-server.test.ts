@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
-import { afterEach, expect, test, vi } from 'vitest';
 import { connect } from '@millrace/client';
+import { afterEach, expect, test, vi } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { library } from '../../support/gateway/transports.js';
 import { killAll, type RunningNode, startFailingNode, startNode } from '../../support/node-process.mjs';

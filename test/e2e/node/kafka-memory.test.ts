@@ -1,6 +1,6 @@
-import { afterEach, expect, test } from 'vitest';
 import { encodeRequest } from '@millrace/protocol/kafka/frames';
 import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
+import { afterEach, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
 import { metricsOf, totalOf, valuesBy } from '../../support/metrics.js';

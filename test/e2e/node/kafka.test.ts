@@ -1,7 +1,6 @@
 import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
-import { afterEach, expect, test } from 'vitest';
 import { encodeRequest } from '@millrace/protocol/kafka/frames';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';
@@ -10,6 +9,7 @@ import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
 import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { layout } from '@millrace/protocol/records/layout';
+import { afterEach, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
 import { currentMetricsOf, metricsOf, totalOf, valuesBy } from '../../support/metrics.js';

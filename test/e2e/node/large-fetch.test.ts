@@ -1,5 +1,5 @@
-import { afterEach, expect, test } from 'vitest';
 import { connect } from '@millrace/client';
+import { afterEach, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Client } from '../../support/gateway/client.js';
 import { killAll, startNode } from '../../support/node-process.mjs';

@@ -1,15 +1,15 @@
+import { assert } from '@millrace/common/assert';
+import { offset } from '@millrace/protocol/offset';
+import { BatchPlan } from '@millrace/protocol/records/build';
 import { expect, test } from 'vitest';
 import { Fetch } from '../../../ts/gateway/operations/fetch.js';
 import type { FetchPorts } from '../../../ts/gateway/operations/fetch-types.js';
 import type { RoutedPartition } from '../../../ts/gateway/routing.js';
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
-import { assert } from '@millrace/common/assert';
-import { offset } from '@millrace/protocol/offset';
 import type { Batches, HeldRead, LargerBatch, ReadResult } from '../../../ts/model/ports.js';
 import { runCleaning } from '../../../ts/native/cleaner.js';
 import { crc32c } from '../../../ts/native/codec.js';
 import { MemoryBudget } from '../../../ts/rpc/ring/memory-budget.js';
-import { BatchPlan } from '@millrace/protocol/records/build';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { append, request, settings, startLink } from '../../support/shard-link.js';
 

@@ -1,12 +1,23 @@
-import { expect, test, vi } from 'vitest';
-import type { LogMarker, LogRecord } from '../../../ts/model/groups/group-ports.js';
-import { type Offset, offset, type Isolation } from '@millrace/protocol/offset';
-import type { Appended, FoundOffset, HeldRead, KnownProducer, LargerBatch, OpenTransaction, PartitionDescription, PartitionOffsets, ReadResult, Tail } from '../../../ts/model/ports.js';
-import type { ProducerIdentity, TransactionMarker } from '@millrace/protocol/records/marker';
 import type { Result } from '@millrace/common/result';
+import { type Isolation, type Offset, offset } from '@millrace/protocol/offset';
 import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { attributeBits } from '@millrace/protocol/records/header';
+import type { ProducerIdentity, TransactionMarker } from '@millrace/protocol/records/marker';
+import { expect, test, vi } from 'vitest';
+import type { LogMarker, LogRecord } from '../../../ts/model/groups/group-ports.js';
+import type {
+  Appended,
+  FoundOffset,
+  HeldRead,
+  KnownProducer,
+  LargerBatch,
+  OpenTransaction,
+  PartitionDescription,
+  PartitionOffsets,
+  ReadResult,
+  Tail,
+} from '../../../ts/model/ports.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { append, request, startLink } from '../../support/shard-link.js';
 

@@ -1,18 +1,28 @@
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { ok, type Result } from '@millrace/common/result';
+import { runToEnd } from '@millrace/common/stepwise';
+import type { Failure } from '@millrace/protocol/errors';
+import { type Offset, offset } from '@millrace/protocol/offset';
+import { crc32c } from '@millrace/protocol/records/crc32c';
+import { layout } from '@millrace/protocol/records/layout';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
 import type { ShardAssignment } from '../../../ts/model/assignment.js';
-import { type Offset, offset } from '@millrace/protocol/offset';
-import type { Appended, HeldRead, KnownProducer, LargerBatch, PartitionOffsets, ReadResult, ShardPort, SubmitStatus, Tail } from '../../../ts/model/ports.js';
-import type { Failure } from '@millrace/protocol/errors';
+import type {
+  Appended,
+  HeldRead,
+  KnownProducer,
+  LargerBatch,
+  PartitionOffsets,
+  ReadResult,
+  ShardPort,
+  SubmitStatus,
+  Tail,
+} from '../../../ts/model/ports.js';
 import type { PartitionRole } from '../../../ts/model/replication.js';
-import { ok, type Result } from '@millrace/common/result';
-import { runToEnd } from '@millrace/common/stepwise';
 import { ShardEnd } from '../../../ts/rpc/ring/link/shard-end.js';
-import { crc32c } from '@millrace/protocol/records/crc32c';
-import { layout } from '@millrace/protocol/records/layout';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { append, largeReadSizeMax, request, settings, startLink } from '../../support/shard-link.js';
 import { batchOf } from '../../support/store.js';

@@ -1,8 +1,8 @@
 import { once } from 'node:events';
-import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { ConnectionUsage } from '../../../ts/model/ports.js';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { findCoordinator } from '@millrace/protocol/kafka/schema/10-find-coordinator';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import type { ConnectionUsage } from '../../../ts/model/ports.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Client } from '../../support/gateway/client.js';
 import { RawWebSocket } from '../../support/gateway/raw-websocket.js';

@@ -1,8 +1,8 @@
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { errorRow } from '@millrace/protocol/errors';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { layout } from '@millrace/protocol/records/layout';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Client } from '../../support/gateway/client.js';
 import { batchAround, type CodecName, codecIds, encodedRecord, sealed } from '../../support/hostile-batches.js';

@@ -1,5 +1,5 @@
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { auditTopic } from '@millrace/protocol/internal-topics';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { RegisteredSchema } from '../../../ts/model/schema-registry.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { metricsOf, totalOf } from '../../support/metrics.js';

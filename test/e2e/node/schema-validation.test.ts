@@ -1,5 +1,5 @@
-import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { connect } from '@millrace/client';
+import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
 import { metricsOf, totalOf } from '../../support/metrics.js';

@@ -1,6 +1,6 @@
+import { type Client, type Consumer, type ConsumerOptions, connect, json, text } from '@millrace/client';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { startSlowLink } from '../../../bench/load/slow-link.js';
-import { type Client, type Consumer, type ConsumerOptions, connect, json, text } from '@millrace/client';
 import { commandsAt, jsonLinesOf } from '../../support/cli/command.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, startNode } from '../../support/node-process.mjs';

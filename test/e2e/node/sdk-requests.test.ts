@@ -1,6 +1,4 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import { afterAll, beforeAll, expect, expectTypeOf, onTestFinished, test, vi } from 'vitest';
-import { deferred } from '@millrace/common/deferred';
 import {
   type Bytes,
   type Client,
@@ -12,6 +10,8 @@ import {
   type ServeOptions,
   text,
 } from '@millrace/client';
+import { deferred } from '@millrace/common/deferred';
+import { afterAll, beforeAll, expect, expectTypeOf, onTestFinished, test, vi } from 'vitest';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll } from '../../support/node-process.mjs';
 import { password, startSecuredNode } from '../../support/security/secured-node.js';

@@ -1,11 +1,11 @@
 import { once } from 'node:events';
 import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { type Client, connect } from '@millrace/client';
-import { type SchemaRegistry, schemaRegistry } from '@millrace/client/registry';
 import { schemaTypes } from '@millrace/client/internal/registry/schema';
+import { type SchemaRegistry, schemaRegistry } from '@millrace/client/registry';
 import { start, Topology } from '@millrace/streams';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { commandsAt, jsonLinesOf } from '../../support/cli/command.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';

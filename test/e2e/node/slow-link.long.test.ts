@@ -1,8 +1,8 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { type Client, connect, type Table, type TableStatus } from '@millrace/client';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { startSlowLink } from '../../../bench/load/slow-link.js';
-import { type Client, connect, type Table, type TableStatus } from '@millrace/client';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
 

@@ -2,8 +2,8 @@ import { execFile } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { expect, test } from 'vitest';
 import { startBroker } from '@millrace/client/testing';
+import { expect, test } from 'vitest';
 import { root } from '../../support/cli/command-wrapper.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 

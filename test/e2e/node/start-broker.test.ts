@@ -2,10 +2,10 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readdirSync } from 'node:fs';
 import { connect as connectSocket } from 'node:net';
-import { afterEach, expect, test, vi } from 'vitest';
 import { connect } from '@millrace/client';
 import { firstLine } from '@millrace/client/internal/testing/first-line';
 import { startBroker } from '@millrace/client/testing';
+import { afterEach, expect, test, vi } from 'vitest';
 import { root } from '../../support/cli/command-wrapper.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 

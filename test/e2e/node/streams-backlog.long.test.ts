@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { expect, test } from 'vitest';
 import { type Application, type Stream, session, sliding, Topology, tumbling } from '@millrace/streams';
+import { expect, test } from 'vitest';
 import { runCommand } from '../../support/cli/command.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { patience, StreamsFixture } from '../../support/streams.js';

@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto';
-import { expect, onTestFinished, test, vi } from 'vitest';
-import { recordLimitConfigs } from '@millrace/protocol/produce-rules';
 import { connect, text } from '@millrace/client';
+import { recordLimitConfigs } from '@millrace/protocol/produce-rules';
 import { type Stream, serdes, session, Topology, type TopologyOptions, tumbling } from '@millrace/streams';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { avroRecord, RegistryRest } from '../../support/registry/rest.js';
 import { validatedConfigs, withSchemaId } from '../../support/registry/schema-validation.js';

@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { expect, onTestFinished, test } from 'vitest';
 import { type Application, ProcessingError, serdes, Topology, tumbling } from '@millrace/streams';
+import { expect, onTestFinished, test } from 'vitest';
 import { runCommand } from '../../support/cli/command.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { password } from '../../support/security/secured-node.js';
@@ -353,7 +353,7 @@ test('the program in running.md keeps its state through kill -9, ends on SIGTERM
     console.log(row?.value, 'restored', app.status().restoredRecords);
   }, 100).unref();`;
   const program = `${/```js\n([^`]*)```/.exec(page)?.[1]}${report}`
-    .replace('@millrace/streams', new URL('../../../dist/streams/index.js', import.meta.url).href)
+    .replace('@millrace/streams', new URL('../../../packages/streams/lib/index.js', import.meta.url).href)
     .replace('127.0.0.1:9080', fixture.gateway);
   mkdirSync(fixture.stateDirectory);
   const launch = () => {

@@ -1,5 +1,5 @@
-import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { type Client, connect } from '@millrace/client';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { commandsAt } from '../../support/cli/command.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { eventually } from '../../support/kafka/cluster.js';

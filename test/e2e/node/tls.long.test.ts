@@ -1,13 +1,13 @@
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterEach, expect, test } from 'vitest';
 import { connect } from '@millrace/client';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { fetch as fetchApi } from '@millrace/protocol/kafka/schema/01-fetch';
 import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
 import { findCoordinator } from '@millrace/protocol/kafka/schema/10-find-coordinator';
 import { layout } from '@millrace/protocol/records/layout';
+import { afterEach, expect, test } from 'vitest';
 import { TestAuthority } from '../../support/certificates.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';

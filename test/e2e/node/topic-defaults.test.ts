@@ -1,9 +1,9 @@
 import { join } from 'node:path';
-import { afterEach, expect, test } from 'vitest';
 import { connect } from '@millrace/client';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { findCoordinator } from '@millrace/protocol/kafka/schema/10-find-coordinator';
+import { afterEach, expect, test } from 'vitest';
 import { commandsAt } from '../../support/cli/command.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';

@@ -11,7 +11,6 @@ import {
   writeSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, expect, test } from 'vitest';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { fetch as fetchApi } from '@millrace/protocol/kafka/schema/01-fetch';
@@ -20,6 +19,7 @@ import { deleteRecords } from '@millrace/protocol/kafka/schema/21-delete-records
 import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { layout } from '@millrace/protocol/records/layout';
+import { afterEach, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
 import { currentMetricsOf, totalOf } from '../../support/metrics.js';

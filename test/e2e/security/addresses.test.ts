@@ -2,8 +2,8 @@
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { connect } from '@millrace/client';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { reserveHost } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { authenticate } from '../../support/kafka/sasl.js';

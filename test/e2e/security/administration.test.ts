@@ -1,5 +1,5 @@
-import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Admin, type Client, connect } from '@millrace/client';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { eventually } from '../../support/kafka/cluster.js';

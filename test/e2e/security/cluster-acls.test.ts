@@ -1,8 +1,8 @@
-import { afterAll, expect, test } from 'vitest';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';
 import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
 import { describeAcls } from '@millrace/protocol/kafka/schema/29-describe-acls';
+import { afterAll, expect, test } from 'vitest';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { eventually } from '../../support/kafka/cluster.js';

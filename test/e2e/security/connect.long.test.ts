@@ -1,8 +1,8 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { request } from 'node:https';
 import { join } from 'node:path';
-import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { connect, type NewAcl } from '@millrace/client';
+import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { TestAuthority } from '../../support/certificates.js';
 import { commandsAt } from '../../support/cli/command.js';
 import { killWorkers, startWorker } from '../../support/connect.js';

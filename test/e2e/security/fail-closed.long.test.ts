@@ -1,8 +1,8 @@
 import { once } from 'node:events';
 import { createConnection } from 'node:net';
-import { afterEach, expect, test } from 'vitest';
 import { connect } from '@millrace/client';
 import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
+import { afterEach, expect, test } from 'vitest';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { freeze } from '../../support/freeze.js';

@@ -1,12 +1,12 @@
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
+import { apis } from '@millrace/protocol/kafka/apis';
+import { encodeRequest } from '@millrace/protocol/kafka/frames';
+import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Attacker, type Credentials } from '../../../bench/load/hostile/attacker.js';
 import type { Scene } from '../../../bench/load/hostile/inflate.js';
 import * as hostile from '../../../bench/load/hostile/requests.js';
-import { apis } from '@millrace/protocol/kafka/apis';
-import { encodeRequest } from '@millrace/protocol/kafka/frames';
-import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
 import { metricsOf, totalOf } from '../../support/metrics.js';
 import type { RunningNode } from '../../support/node-process.mjs';
 import { aclOf } from '../../support/security/kafka-acls.js';

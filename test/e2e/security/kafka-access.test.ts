@@ -1,5 +1,3 @@
-import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
-import { encodeAssignment } from '../../../ts/coordinator/groups/records/consumer-protocol.js';
 import { noTopicId } from '@millrace/protocol/kafka/field';
 import { encodeRequest } from '@millrace/protocol/kafka/frames';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
@@ -19,6 +17,8 @@ import { describeTransactions } from '@millrace/protocol/kafka/schema/65-describ
 import { consumerGroupHeartbeat } from '@millrace/protocol/kafka/schema/68-consumer-group-heartbeat';
 import { consumerGroupDescribe } from '@millrace/protocol/kafka/schema/69-consumer-group-describe';
 import { shareFetch } from '@millrace/protocol/kafka/schema/78-share-fetch';
+import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
+import { encodeAssignment } from '../../../ts/coordinator/groups/records/consumer-protocol.js';
 import { encodeSubscription } from '../../integration/groups/coordinator/model-classic.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { eventually } from '../../support/kafka/cluster.js';

@@ -1,6 +1,6 @@
-import { afterAll, expect, test } from 'vitest';
 import { apis } from '@millrace/protocol/kafka/apis';
 import { noTopicId } from '@millrace/protocol/kafka/field';
+import { afterAll, expect, test } from 'vitest';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll } from '../../support/node-process.mjs';
 import { kafkaCases } from '../../support/security/kafka-cases.js';

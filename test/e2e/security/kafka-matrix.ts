@@ -1,6 +1,6 @@
-import { beforeAll, expect, test } from 'vitest';
-import type { Acl, ResourceType } from '@millrace/protocol/security/acl';
 import { listOffsets } from '@millrace/protocol/kafka/schema/02-list-offsets';
+import type { Acl, ResourceType } from '@millrace/protocol/security/acl';
+import { beforeAll, expect, test } from 'vitest';
 import { connectWith } from '../../support/kafka/sasl.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
 import { aclOf, denialsIn, keyLimitedScope, recordsNeedOf, setAcls } from '../../support/security/kafka-acls.js';

@@ -1,5 +1,5 @@
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { QuotaName } from '@millrace/protocol/security/quotas';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { eventually } from '../../support/kafka/cluster.js';
 import { metricsOf, totalOf } from '../../support/metrics.js';

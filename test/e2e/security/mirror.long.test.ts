@@ -1,10 +1,10 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { connect } from '@millrace/client';
+import { systemClock } from '@millrace/common/clock';
+import { sourceMechanisms } from '@millrace/protocol/admin/mirror';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { SourceCluster } from '../../../ts/services/mirror/source/cluster.js';
-import { sourceMechanisms } from '@millrace/protocol/admin/mirror';
-import { systemClock } from '@millrace/common/clock';
-import { connect } from '@millrace/client';
 import { TestAuthority } from '../../support/certificates.js';
 import { commandsAt } from '../../support/cli/command.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';

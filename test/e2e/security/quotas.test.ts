@@ -1,6 +1,4 @@
 import { once } from 'node:events';
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import type { QuotaEntity } from '@millrace/protocol/security/quotas';
 import { type Client, connect } from '@millrace/client';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { fetch as fetchApi } from '@millrace/protocol/kafka/schema/01-fetch';
@@ -9,6 +7,8 @@ import { deleteTopics } from '@millrace/protocol/kafka/schema/20-delete-topics';
 import { deleteRecords } from '@millrace/protocol/kafka/schema/21-delete-records';
 import { describeClientQuotas } from '@millrace/protocol/kafka/schema/48-describe-client-quotas';
 import { alterClientQuotas } from '@millrace/protocol/kafka/schema/49-alter-client-quotas';
+import type { QuotaEntity } from '@millrace/protocol/security/quotas';
+import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { eventually } from '../../support/kafka/cluster.js';
 import { connectWith } from '../../support/kafka/sasl.js';

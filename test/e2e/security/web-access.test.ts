@@ -1,8 +1,8 @@
 import { request as httpRequest } from 'node:http';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { connect, type Client as SdkClient } from '@millrace/client';
 import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/44-incremental-alter-configs';
 import { alterUserScramCredentials } from '@millrace/protocol/kafka/schema/51-alter-user-scram-credentials';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { TestAuthority } from '../../support/certificates.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { eventually } from '../../support/kafka/cluster.js';

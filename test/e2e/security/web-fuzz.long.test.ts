@@ -1,6 +1,6 @@
+import { encodeClientMessage } from '@millrace/protocol/proto/messages';
 import * as fc from 'fast-check';
 import { afterAll, expect, test } from 'vitest';
-import { encodeClientMessage } from '@millrace/protocol/proto/messages';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll } from '../../support/node-process.mjs';
 import { startSecuredNode } from '../../support/security/secured-node.js';

@@ -1,6 +1,6 @@
+import type { Acl } from '@millrace/protocol/security/acl';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { requestNames } from '../../../ts/gateway/websocket/messages/names.js';
-import type { Acl } from '@millrace/protocol/security/acl';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import type { Client } from '../../support/gateway/client.js';
 import type { KafkaSocket } from '../../support/kafka/socket.js';

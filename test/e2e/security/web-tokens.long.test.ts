@@ -1,7 +1,7 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { connect, text } from '@millrace/client';
 import { deleteAcls } from '@millrace/protocol/kafka/schema/31-delete-acls';
+import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { eventually } from '../../support/kafka/cluster.js';

@@ -2,18 +2,16 @@
 import { fileURLToPath } from 'node:url';
 import { loadBuilt as load } from '../../support/built.mjs';
 
+export * as sdk from '@millrace/client';
+export { BatchHeader, recordsOf } from '@millrace/protocol/records/header';
+export { iterateRecords } from '@millrace/protocol/records/iterate';
+
 export const millrace = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url));
 
-/** @type {typeof import('@millrace/client')} */
-export const sdk = await load('sdk/node/index.js');
 /** @type {typeof import('../../../ts/cli/client/rest.js')} */
 export const { requestNode } = await load('cli/client/rest.js');
 /** @type {typeof import('../../../ts/cli/cluster/scrub-page.js')} */
 export const { requestScrub } = await load('cli/cluster/scrub-page.js');
-/** @type {typeof import('@millrace/protocol/records/header')} */
-export const { BatchHeader, recordsOf } = await load('wire/records/header.js');
-/** @type {typeof import('@millrace/protocol/records/iterate')} */
-export const { iterateRecords } = await load('wire/records/iterate.js');
 /** @type {typeof import('../../../bench/load/cluster/admin.js')} */
 export const admin = await load('bench/load/cluster/admin.js');
 /** @type {typeof import('../../../bench/load/cluster/ack-gaps.js')} */

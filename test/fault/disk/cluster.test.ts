@@ -1,6 +1,6 @@
 import { symlinkSync } from 'node:fs';
-import { afterEach, beforeEach, expect, test } from 'vitest';
 import { type Client, connect } from '@millrace/client';
+import { afterEach, beforeEach, expect, test } from 'vitest';
 import { SdkLoad } from '../../e2e/cluster/sdk-load.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';

@@ -1,11 +1,11 @@
 import { cpSync, readdirSync, rmSync, statSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterEach, beforeEach, expect, test } from 'vitest';
 import { connect, type Client as Sdk } from '@millrace/client';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { fetch as fetchApi } from '@millrace/protocol/kafka/schema/01-fetch';
+import { afterEach, beforeEach, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { FaultyDisk } from '../../support/faulty-disk.mjs';
 import { Client } from '../../support/gateway/client.js';

@@ -2,8 +2,8 @@ import { closeSync, existsSync, fsyncSync, openSync, readFileSync, writeFileSync
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterEach, beforeEach, expect, test } from 'vitest';
 import { connect } from '@millrace/client';
+import { afterEach, beforeEach, expect, test } from 'vitest';
 import { flipBit, journalWrites, metadataFrames, segmentBatches, segmentFiles } from '../../support/bit-rot.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { FaultyClock } from '../../support/faulty-clock.mjs';

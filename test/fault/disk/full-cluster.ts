@@ -1,6 +1,6 @@
 import { symlinkSync } from 'node:fs';
-import { expect, onTestFinished } from 'vitest';
 import { type Client, connect, text } from '@millrace/client';
+import { expect, onTestFinished } from 'vitest';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory } from '../../support/directory.js';
 import { FaultyDisk } from '../../support/faulty-disk.mjs';

@@ -1,8 +1,8 @@
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterEach, beforeEach, expect, test } from 'vitest';
 import { connect } from '@millrace/client';
+import { afterEach, beforeEach, expect, test } from 'vitest';
 import { FaultyDisk } from '../../support/faulty-disk.mjs';
 import { Client } from '../../support/gateway/client.js';
 import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';

@@ -1,7 +1,7 @@
 import { symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, onTestFinished } from 'vitest';
 import { connect } from '@millrace/client';
+import { expect, onTestFinished } from 'vitest';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory } from '../../support/directory.js';
 import { FaultyDisk } from '../../support/faulty-disk.mjs';

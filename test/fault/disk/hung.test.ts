@@ -1,5 +1,5 @@
-import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '@millrace/client';
+import { expect, onTestFinished, test } from 'vitest';
 import { SdkLoad } from '../../e2e/cluster/sdk-load.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { metricsOf, totalOf } from '../../support/metrics.js';

@@ -1,13 +1,13 @@
 import { join } from 'node:path';
+import type { Clock } from '@millrace/common/clock';
+import type { Result } from '@millrace/common/result';
+import { isTopicId, type TopicId } from '@millrace/protocol/ids';
 import { afterEach, expect, test } from 'vitest';
 import { shardOf } from '../../../ts/cluster/assignments/shard-of.js';
 import { ControlPlane } from '../../../ts/cluster/control-plane.js';
 import { singleNodeEvents, singleNodeOptions } from '../../../ts/cluster/single-node.fixture.js';
 import { View, type ViewChange } from '../../../ts/cluster/view.js';
 import type { ShardAssignment } from '../../../ts/model/assignment.js';
-import { isTopicId, type TopicId } from '@millrace/protocol/ids';
-import type { Clock } from '@millrace/common/clock';
-import type { Result } from '@millrace/common/result';
 import { DataDirectory, type DataDirectoryOptions, LogStore } from '../../../ts/native/log.js';
 import type { Consensus } from '../../../ts/native/raft.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';

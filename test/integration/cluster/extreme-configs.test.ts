@@ -1,6 +1,6 @@
 import { join } from 'node:path';
-import { expect, test } from 'vitest';
 import { checkTopicConfigs, longMax } from '@millrace/protocol/topic-config';
+import { expect, test } from 'vitest';
 import { settingsOf } from '../../../ts/model/config/topic-settings.js';
 import { DataDirectory, LogStore } from '../../../ts/native/log.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';

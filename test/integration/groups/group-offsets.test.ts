@@ -1,11 +1,11 @@
+import type { Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import { offset } from '@millrace/protocol/offset';
+import type { ProducerIdentity } from '@millrace/protocol/records/marker';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Operations } from '../../../ts/gateway/operations/operations.js';
 import { SerialTasks } from '../../../ts/gateway/operations/serial-tasks.js';
-import type { Failure } from '@millrace/protocol/errors';
 import type { CommitGroupOffsets, GroupOffset } from '../../../ts/model/groups/group-offsets.js';
-import { offset } from '@millrace/protocol/offset';
-import type { ProducerIdentity } from '@millrace/protocol/records/marker';
-import type { Result } from '@millrace/common/result';
 import type { TransactionalProducer } from '../../../ts/model/transactions.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Broker } from '../../support/groups/broker.mjs';

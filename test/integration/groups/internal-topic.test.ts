@@ -1,8 +1,8 @@
-import { afterEach, expect, test } from 'vitest';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
 import { offsetCommit } from '@millrace/protocol/kafka/schema/08-offset-commit';
 import { findCoordinator } from '@millrace/protocol/kafka/schema/10-find-coordinator';
+import { afterEach, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Broker } from '../../support/groups/broker.mjs';
 import { Consumer, newest } from '../../support/groups/consumer.js';

@@ -1,9 +1,9 @@
-import { afterEach, expect, test } from 'vitest';
 import { findCoordinator } from '@millrace/protocol/kafka/schema/10-find-coordinator';
 import { joinGroup } from '@millrace/protocol/kafka/schema/11-join-group';
 import { describeGroups } from '@millrace/protocol/kafka/schema/15-describe-groups';
 import { listGroups } from '@millrace/protocol/kafka/schema/16-list-groups';
 import { deleteGroups } from '@millrace/protocol/kafka/schema/42-delete-groups';
+import { afterEach, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Broker, type BrokerOptions } from '../../support/groups/broker.mjs';
 import { bytes, Consumer, newest, oldest, text, whenLoaded } from '../../support/groups/consumer.js';

@@ -1,6 +1,6 @@
-import { afterEach, expect, test } from 'vitest';
 import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
 import { findCoordinator } from '@millrace/protocol/kafka/schema/10-find-coordinator';
+import { afterEach, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Consumer, newest, text } from '../../support/groups/consumer.js';
 import { sendRequest } from '../../support/kafka/send-request.js';

@@ -1,8 +1,8 @@
-import { afterEach, expect, test } from 'vitest';
 import type { TopicId } from '@millrace/protocol/ids';
 import { offsetCommit } from '@millrace/protocol/kafka/schema/08-offset-commit';
 import { offsetFetch } from '@millrace/protocol/kafka/schema/09-offset-fetch';
 import { offsetDelete } from '@millrace/protocol/kafka/schema/47-offset-delete';
+import { afterEach, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Broker, type BrokerOptions } from '../../support/groups/broker.mjs';
 import { Consumer, newest, oldest, topicIdOf, whenLoaded } from '../../support/groups/consumer.js';

@@ -1,14 +1,14 @@
+import { createMetricsBuffer } from '@millrace/common/metrics/buffer';
+import { ok } from '@millrace/common/result';
+import { offset } from '@millrace/protocol/offset';
 import { expect, test } from 'vitest';
 import { CoordinatorCounters } from '../../../ts/coordinator/groups/counters.js';
 import { coordinatorMetrics } from '../../../ts/coordinator/groups/metrics.js';
 import { Replay } from '../../../ts/coordinator/groups/replay.js';
 import { Serving } from '../../../ts/coordinator/groups/serving.js';
 import { coordinatorDefaults } from '../../../ts/coordinator/groups/settings.js';
-import { createMetricsBuffer } from '@millrace/common/metrics/buffer';
 import type { CoordinatorLog } from '../../../ts/model/groups/group-ports.js';
 import type { GroupRequest, GroupResponse } from '../../../ts/model/groups/group-requests.js';
-import { offset } from '@millrace/protocol/offset';
-import { ok } from '@millrace/common/result';
 import { FakeGroupCluster } from '../../support/fake-group-cluster.js';
 import { ManualClock } from '../../support/gateway/memory-cluster.js';
 

@@ -1,6 +1,6 @@
+import { listGroups } from '@millrace/protocol/kafka/schema/16-list-groups';
 import { afterEach, expect, test } from 'vitest';
 import { partitionOfGroup } from '../../../ts/model/groups/partition-of-group.js';
-import { listGroups } from '@millrace/protocol/kafka/schema/16-list-groups';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Broker } from '../../support/groups/broker.mjs';
 import { Consumer, newest, text, whenLoaded } from '../../support/groups/consumer.js';

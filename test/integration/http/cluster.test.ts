@@ -1,11 +1,11 @@
+import { type Client, connect } from '@millrace/client';
+import { fullName } from '@millrace/common/metrics/definitions';
+import { failed, ok } from '@millrace/common/result';
+import { offset } from '@millrace/protocol/offset';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { clusterMetrics } from '../../../ts/broker/health/cluster-metrics.js';
-import { fullName } from '@millrace/common/metrics/definitions';
 import type { ClusterNode } from '../../../ts/model/cluster.js';
-import { offset } from '@millrace/protocol/offset';
 import type { ClusterView, PartitionRoute } from '../../../ts/model/ports.js';
-import { failed, ok } from '@millrace/common/result';
-import { type Client, connect } from '@millrace/client';
 import { TestGateway } from '../../support/gateway/test-gateway.js';
 
 // How REST, the SDK and the metrics describe a degraded cluster. The gateway is that of node 1, and node 3 is down.

@@ -1,6 +1,4 @@
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { longMax } from '@millrace/protocol/topic-config';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
 import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
@@ -8,6 +6,8 @@ import { describeConfigs } from '@millrace/protocol/kafka/schema/32-describe-con
 import { alterConfigs } from '@millrace/protocol/kafka/schema/33-alter-configs';
 import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/44-incremental-alter-configs';
 import { listConfigResources } from '@millrace/protocol/kafka/schema/74-list-config-resources';
+import { longMax } from '@millrace/protocol/topic-config';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { KafkaHarness, versionsOf } from '../../support/kafka/harness.js';
 

@@ -1,7 +1,6 @@
 // People and scripts search broker errors for the phrases that Apache Kafka uses, so the common errors must contain them.
 
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { noTopicId } from '@millrace/protocol/kafka/field';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
@@ -11,6 +10,7 @@ import { describeConfigs } from '@millrace/protocol/kafka/schema/32-describe-con
 import { createPartitions } from '@millrace/protocol/kafka/schema/37-create-partitions';
 import { BatchWriter, stampBatch } from '@millrace/protocol/records/batch-writer';
 import { crc32c } from '@millrace/protocol/records/crc32c';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { KafkaHarness } from '../../support/kafka/harness.js';
 

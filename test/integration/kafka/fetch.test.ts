@@ -1,10 +1,10 @@
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';
 import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
 import { deleteRecords } from '@millrace/protocol/kafka/schema/21-delete-records';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { KafkaHarness, versionsOf } from '../../support/kafka/harness.js';
 import { batchOf } from '../../support/store.js';

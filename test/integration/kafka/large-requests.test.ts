@@ -1,10 +1,10 @@
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { Offset } from '@millrace/protocol/offset';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { listOffsets } from '@millrace/protocol/kafka/schema/02-list-offsets';
 import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
+import type { Offset } from '@millrace/protocol/offset';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { KafkaHarness } from '../../support/kafka/harness.js';
 import { batchOf } from '../../support/store.js';

@@ -1,3 +1,8 @@
+import { failed, ok } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import { BatchPlan } from '@millrace/protocol/records/build';
+import { crc32c } from '@millrace/protocol/records/crc32c';
 import { expect, test } from 'vitest';
 import { Deadlines } from '../../../ts/gateway/deadlines.js';
 import { produceHandler } from '../../../ts/gateway/kafka/apis/00-produce.js';
@@ -8,12 +13,7 @@ import { ProducerSequenceGuard } from '../../../ts/gateway/operations/sequence-g
 import { watchRequest } from '../../../ts/gateway/requests/queue.js';
 import type { Routing } from '../../../ts/gateway/routing.js';
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
-import type { Failure } from '@millrace/protocol/errors';
-import { failed, ok } from '@millrace/common/result';
 import { failureOfRejection } from '../../../ts/shard/failures.js';
-import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
-import { BatchPlan } from '@millrace/protocol/records/build';
-import { crc32c } from '@millrace/protocol/records/crc32c';
 import { MemoryShard } from '../../support/gateway/memory-shard.js';
 import { newProduce } from '../../support/gateway/produce-operation.js';
 import { routedTopic } from '../websocket/routed-topic.js';

@@ -1,7 +1,5 @@
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { TopicId } from '@millrace/protocol/ids';
-import { longMax } from '@millrace/protocol/topic-config';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';
@@ -11,6 +9,8 @@ import { crc32c } from '@millrace/protocol/records/crc32c';
 import { BatchHeader, hasValidCrc, recordsOf } from '@millrace/protocol/records/header';
 import { layout } from '@millrace/protocol/records/layout';
 import { RecordScan } from '@millrace/protocol/records/scan';
+import { longMax } from '@millrace/protocol/topic-config';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { batchAround, type CodecName, encodedRecord } from '../../support/hostile-batches.js';
 import { KafkaHarness, versionsOf } from '../../support/kafka/harness.js';

@@ -1,5 +1,4 @@
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { listOffsets } from '@millrace/protocol/kafka/schema/02-list-offsets';
 import { saslHandshake } from '@millrace/protocol/kafka/schema/17-sasl-handshake';
@@ -17,6 +16,7 @@ import { describeCluster } from '@millrace/protocol/kafka/schema/60-describe-clu
 import { describeProducers } from '@millrace/protocol/kafka/schema/61-describe-producers';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { layout } from '@millrace/protocol/records/layout';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { KafkaHarness, versionsOf } from '../../support/kafka/harness.js';
 import { batchOf } from '../../support/store.js';

@@ -1,5 +1,4 @@
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { TopicId } from '@millrace/protocol/ids';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { noTopicId } from '@millrace/protocol/kafka/field';
@@ -10,6 +9,7 @@ import { describeConfigs } from '@millrace/protocol/kafka/schema/32-describe-con
 import { createPartitions } from '@millrace/protocol/kafka/schema/37-create-partitions';
 import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/44-incremental-alter-configs';
 import { describeTopicPartitions } from '@millrace/protocol/kafka/schema/75-describe-topic-partitions';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { KafkaHarness, versionsOf } from '../../support/kafka/harness.js';
 

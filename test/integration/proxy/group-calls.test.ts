@@ -1,3 +1,5 @@
+import type { Failure } from '@millrace/protocol/errors';
+import type { TopicId } from '@millrace/protocol/ids';
 import { expect, test } from 'vitest';
 import { Deadlines } from '../../../ts/gateway/deadlines.js';
 import { LeaderWaits } from '../../../ts/gateway/leader-waits.js';
@@ -5,9 +7,7 @@ import type { Leaders } from '../../../ts/gateway/leaders.js';
 import { GroupRouting } from '../../../ts/gateway/operations/group-routing.js';
 import type { Groups } from '../../../ts/gateway/operations/groups.js';
 import { RemoteShard } from '../../../ts/gateway/proxy/remote-shard.js';
-import type { Failure } from '@millrace/protocol/errors';
 import type { OperationCall } from '../../../ts/model/groups/group-calls.js';
-import type { TopicId } from '@millrace/protocol/ids';
 import { ManualClock } from '../../support/gateway/memory-cluster.js';
 
 // The limits on a gateway's calls to group coordinators. connections.test.ts has the malformed calls.

@@ -1,11 +1,11 @@
 import { setImmediate } from 'node:timers/promises';
+import { topicIdBytes } from '@millrace/protocol/ids';
+import { BatchHeader } from '@millrace/protocol/records/header';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { leaderWaitMs } from '../../../ts/gateway/leader-waits.js';
 import { viewLagMsMax } from '../../../ts/gateway/leaders.js';
 import { formerLeaderWaitMs } from '../../../ts/gateway/proxy/remote-shard.js';
 import { noNode } from '../../../ts/model/cluster.js';
-import { topicIdBytes } from '@millrace/protocol/ids';
-import { BatchHeader } from '@millrace/protocol/records/header';
 import type { Client } from '../../support/gateway/client.js';
 import { MemoryNodes } from '../../support/gateway/memory-nodes.js';
 import { webSocketTransports } from '../../support/gateway/transports.js';

@@ -1,5 +1,5 @@
-import { expect, test } from 'vitest';
 import { gatewayUrl } from '@millrace/client/internal/core/connection/gateway-url';
+import { expect, test } from 'vitest';
 import { connectToModel, until } from './model-client.js';
 import { ModelServer } from './model-server.js';
 

@@ -1,5 +1,5 @@
-import { expect, expectTypeOf, test } from 'vitest';
 import { connect, InvalidArgumentError, json } from '@millrace/client';
+import { expect, expectTypeOf, test } from 'vitest';
 import { connectToModel } from './model-client.js';
 import { ModelServer } from './model-server.js';
 

@@ -1,8 +1,8 @@
-import { expect, test } from 'vitest';
 import type { StartPosition } from '@millrace/client/internal/core/consumer/start';
 import type { BatchMetadata } from '@millrace/client/internal/core/producer/open-batch';
 import { BatchWriter } from '@millrace/protocol/records/batch-writer';
 import type { CompressionName } from '@millrace/protocol/records/header';
+import { expect, test } from 'vitest';
 import { connectToModel } from './model-client.js';
 import { ModelServer } from './model-server.js';
 

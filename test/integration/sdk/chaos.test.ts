@@ -1,5 +1,5 @@
-import { expect, test } from 'vitest';
 import { text } from '@millrace/client/internal/core/serde';
+import { expect, test } from 'vitest';
 import { connectToModel } from './model-client.js';
 import { ModelServer, type ProduceFault } from './model-server.js';
 

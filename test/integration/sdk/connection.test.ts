@@ -1,9 +1,9 @@
-import { expect, test } from 'vitest';
-import { systemClock } from '@millrace/common/clock';
 import { Connection } from '@millrace/client/internal/core/connection/connection';
 import type { Transport, TransportEvents } from '@millrace/client/internal/core/connection/transport';
+import { systemClock } from '@millrace/common/clock';
 import type { ServerMessage } from '@millrace/protocol/proto/generated/messages';
 import { type Draft, decodeClientMessage, encodeServerMessage } from '@millrace/protocol/proto/messages';
+import { expect, test } from 'vitest';
 import { until } from './model-client.js';
 import { wireError } from './model-session.js';
 

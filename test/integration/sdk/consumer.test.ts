@@ -1,6 +1,4 @@
 import { getEventListeners } from 'node:events';
-import { expect, test } from 'vitest';
-import { systemClock } from '@millrace/common/clock';
 import { codecLoaders } from '@millrace/client/internal/core/compression/loaders';
 import type { Consumer } from '@millrace/client/internal/core/consumer/consumer';
 import type { ConsumerEvent } from '@millrace/client/internal/core/consumer/events';
@@ -9,8 +7,10 @@ import type { Position } from '@millrace/client/internal/core/consumer/positions
 import type { StartPosition } from '@millrace/client/internal/core/consumer/start';
 import type { RecordError } from '@millrace/client/internal/core/errors';
 import { json, text } from '@millrace/client/internal/core/serde';
+import { systemClock } from '@millrace/common/clock';
 import { BatchWriter, stampBatch } from '@millrace/protocol/records/batch-writer';
 import { crc32c } from '@millrace/protocol/records/crc32c';
+import { expect, test } from 'vitest';
 import { connectToModel, sleep, until } from './model-client.js';
 import { ModelServer } from './model-server.js';
 

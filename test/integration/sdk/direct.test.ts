@@ -1,6 +1,6 @@
-import { expect, test } from 'vitest';
 import type { ConnectOptions } from '@millrace/client/internal/core/client';
 import { text } from '@millrace/client/internal/core/serde';
+import { expect, test } from 'vitest';
 import { SeededRandom } from '../../support/control-plane/scheduler.js';
 import { ModelNodes } from './model-nodes.js';
 

@@ -1,5 +1,5 @@
-import { describe, expect, test } from 'vitest';
 import { type Client, text } from '@millrace/client';
+import { describe, expect, test } from 'vitest';
 import { ModelNodes } from './model-nodes.js';
 import { wireError } from './model-session.js';
 

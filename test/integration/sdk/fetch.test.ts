@@ -1,9 +1,9 @@
-import { expect, test } from 'vitest';
 import type { ConsumerEvent } from '@millrace/client/internal/core/consumer/events';
 import type { FetchResult } from '@millrace/client/internal/core/consumer/fetch';
 import type { Position } from '@millrace/client/internal/core/consumer/positions';
 import { json, text } from '@millrace/client/internal/core/serde';
 import type { CompressionName } from '@millrace/protocol/records/header';
+import { expect, test } from 'vitest';
 import { connectToModel, sleep } from './model-client.js';
 import { ModelServer } from './model-server.js';
 

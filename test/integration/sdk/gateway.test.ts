@@ -1,6 +1,6 @@
-import { afterEach, expect, test } from 'vitest';
-import { text } from '@millrace/client/internal/core/serde';
 import { type Client, connect } from '@millrace/client';
+import { text } from '@millrace/client/internal/core/serde';
+import { afterEach, expect, test } from 'vitest';
 import { TestGateway } from '../../support/gateway/test-gateway.js';
 import { until } from './model-client.js';
 

@@ -1,6 +1,6 @@
-import { describe, expect, test, vi } from 'vitest';
-import { deferred } from '@millrace/common/deferred';
 import { CommitFailedError, TransactionAbortedError } from '@millrace/client/internal/core/index';
+import { deferred } from '@millrace/common/deferred';
+import { describe, expect, test, vi } from 'vitest';
 import { until } from './model-client.js';
 import { joinModelGroup } from './model-group.js';
 

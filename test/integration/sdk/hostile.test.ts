@@ -1,9 +1,9 @@
-import * as fc from 'fast-check';
-import { expect, test } from 'vitest';
 import type { TransportEvents } from '@millrace/client/internal/core/connection/transport';
 import { MillraceError } from '@millrace/client/internal/core/errors';
 import type { ServerMessage, SubscriptionEvent } from '@millrace/protocol/proto/generated/messages';
 import { type Draft, encodeServerMessage } from '@millrace/protocol/proto/messages';
+import * as fc from 'fast-check';
+import { expect, test } from 'vitest';
 import { connectToModel } from './model-client.js';
 import { ModelServer } from './model-server.js';
 

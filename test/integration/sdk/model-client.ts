@@ -1,8 +1,8 @@
-import { afterEach } from 'vitest';
-import { type Clock, systemClock } from '@millrace/common/clock';
 import { Client, type ConnectOptions, type Runtime } from '@millrace/client/internal/core/client';
 import { codecLoaders } from '@millrace/client/internal/core/compression/loaders';
 import type { InstrumentationEvents } from '@millrace/client/internal/core/observer';
+import { type Clock, systemClock } from '@millrace/common/clock';
+import { afterEach } from 'vitest';
 import type { ModelServer } from './model-server.js';
 
 const clients: Client[] = [];

@@ -1,6 +1,6 @@
-import type { ErrorName } from '@millrace/protocol/errors';
-import { systemClock } from '@millrace/common/clock';
 import { type ConnectOptions, type GroupConsumerOptions, text } from '@millrace/client/internal/core/index';
+import { systemClock } from '@millrace/common/clock';
+import type { ErrorName } from '@millrace/protocol/errors';
 import type { ClientMessage, GroupOffset, JoinGroupRequest, ServerMessage } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
 import { connectToModel, until } from './model-client.js';

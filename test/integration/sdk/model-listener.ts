@@ -1,6 +1,6 @@
 import type { AddressInfo } from 'node:net';
-import { WebSocketServer } from 'ws';
 import { subprotocol, type TransportEvents } from '@millrace/client/internal/core/connection/transport';
+import { WebSocketServer } from 'ws';
 import type { ModelServer } from './model-server.js';
 
 /** Serves a model server on a real WebSocket. */

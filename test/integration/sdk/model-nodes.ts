@@ -1,9 +1,9 @@
-import { afterEach } from 'vitest';
 import { Client, type ConnectOptions } from '@millrace/client/internal/core/client';
 import { codecLoaders } from '@millrace/client/internal/core/compression/loaders';
 import type { Dial, TransportEvents } from '@millrace/client/internal/core/connection/transport';
 import { DirectConnection } from '@millrace/client/internal/core/direct/direct-connection';
 import { decodeClientMessage, decodeServerMessage, encodeServerMessage } from '@millrace/protocol/proto/messages';
+import { afterEach } from 'vitest';
 import { ManualClock } from '../../support/gateway/memory-cluster.js';
 import { ModelServer } from './model-server.js';
 import { wireError } from './model-session.js';

@@ -1,5 +1,5 @@
-import type { ErrorName } from '@millrace/protocol/errors';
 import type { Dial, TransportEvents } from '@millrace/client/internal/core/connection/transport';
+import type { ErrorName } from '@millrace/protocol/errors';
 import { durabilities } from '@millrace/protocol/proto/enums';
 import type { ClientMessage, ServerMessage } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';

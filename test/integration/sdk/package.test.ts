@@ -1,10 +1,10 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterAll, beforeAll, expect, test } from 'vitest';
 import { version } from '@millrace/client/internal/core/version';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 const folder = mkdtempSync(join(tmpdir(), 'millrace-client-'));
@@ -13,6 +13,7 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 interface Manifest {
   readonly version: string;
   readonly dependencies: Readonly<Record<string, string>>;
+  readonly devDependencies?: Readonly<Record<string, string>>;
   readonly scripts?: unknown;
 }
 
@@ -83,10 +84,10 @@ test('npm installs the package by folder path outside the clone, and the SDK and
   run('npm', ['install', '--offline', '--no-audit', '--no-fund', packageDirectory], project);
   const script = `
     import { connect } from '@millrace/client';
-    const { codecLoaders } = await import('./node_modules/@millrace/client/lib/sdk/core/compression/loaders.js');
+    const { codecLoaders } = await import('./node_modules/@millrace/client/lib/core/compression/loaders.js');
     for (const load of Object.values(codecLoaders)) await (await load()).compress(new Uint8Array(8));
     const { schemaRegistry } = await import('@millrace/client/registry');
-    const { loadFormat } = await import('./node_modules/@millrace/client/lib/sdk/registry/load.js');
+    const { loadFormat } = await import('./node_modules/@millrace/client/lib/registry/load.js');
     for (const type of ['AVRO', 'PROTOBUF', 'JSON']) await loadFormat(type);
     schemaRegistry().deserializer();
     console.log(await connect('127.0.0.1:1', { connectTimeoutMs: 1 }).catch(({ code }) => code));`;
@@ -118,14 +119,15 @@ test('the packed SDK is small, contains only JavaScript and types, and imports a
   if (packed === undefined) throw new Error('npm pack produced no tarball');
   expect(statSync(join(folder, packed.filename)).size).toBeLessThanOrEqual(1_000_000);
   const names = packed.files.map(({ path }) => path);
-  expect(names).toEqual(expect.arrayContaining(['README.md', 'LICENSE', 'lib/sdk/node/index.js', 'lib/sdk/browser/index.d.ts']));
-  expect(names.filter((name) => !/^(package\.json|README\.md|LICENSE)$|\.(js|d\.ts)$/.test(name))).toEqual([]);
+  expect(names).toEqual(expect.arrayContaining(['README.md', 'LICENSE', 'lib/node/index.js', 'lib/browser/index.d.ts']));
+  expect(names.filter((name) => !/(^|\/)package\.json$|^(README\.md|LICENSE)$|\.(js|d\.ts)$/.test(name))).toEqual([]);
 
   const project = join(folder, 'project');
   const installed = join(project, 'node_modules/@millrace/client');
   mkdirSync(installed, { recursive: true });
   run('tar', ['-xzf', join(folder, packed.filename), '-C', installed, '--strip-components=1'], folder);
   for (const name of [...Object.keys(read(join(installed, 'package.json')).dependencies), 'long']) {
+    if (name.startsWith('@millrace/')) continue;
     mkdirSync(dirname(join(project, 'node_modules', name)), { recursive: true });
     symlinkSync(join(root, 'node_modules', name), join(project, 'node_modules', name));
   }
@@ -154,10 +156,11 @@ test('the packed SDK is small, contains only JavaScript and types, and imports a
   expect(compiled.stdout + compiled.stderr).toBe('');
 });
 
-test("the SDK's manifest pins the dependency versions that this repository tests, and has no install scripts", () => {
-  const own = read(join(root, 'packages/client/package.json'));
-  const whole = read(join(root, 'package.json'));
-  expect(own.version).toBe(version);
-  for (const [name, pinned] of Object.entries(own.dependencies)) expect([name, whole.dependencies[name]]).toEqual([name, pinned]);
-  expect(own.scripts).toBeUndefined();
+test('every package has the version of the SDK and no install scripts, and all pin the same version of a dependency', () => {
+  const packages = readdirSync(join(root, 'packages')).map((name) => read(join(root, 'packages', name, 'package.json')));
+  for (const own of packages) expect([own.version, own.scripts]).toEqual([version, undefined]);
+  const manifests = [read(join(root, 'package.json')), ...packages];
+  const pins = manifests.flatMap((own) => Object.entries({ ...own.dependencies, ...own.devDependencies }));
+  const lastPins = new Map(pins);
+  expect(pins.filter(([name, pinned]) => !/^(npm:\w+@)?\d/.test(pinned) || lastPins.get(name) !== pinned)).toEqual([]);
 });

@@ -1,9 +1,9 @@
-import { expect, test, vi } from 'vitest';
 import { codecLoaders } from '@millrace/client/internal/core/compression/loaders';
-import { deferred } from '@millrace/common/deferred';
 import type { Producer } from '@millrace/client/internal/core/producer/producer';
 import { json, text } from '@millrace/client/internal/core/serde';
+import { deferred } from '@millrace/common/deferred';
 import { decodeClientMessage, decodeServerMessage } from '@millrace/protocol/proto/messages';
+import { expect, test, vi } from 'vitest';
 import { connectToModel, sleep, until } from './model-client.js';
 import { ModelServer } from './model-server.js';
 

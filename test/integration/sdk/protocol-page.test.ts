@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs';
-import { expect, test } from 'vitest';
-import { errors } from '@millrace/protocol/errors';
 import { closeCodeBase } from '@millrace/client/internal/core/connection/transport';
+import { errors } from '@millrace/protocol/errors';
 import { decodeClientMessage, encodeClientMessage } from '@millrace/protocol/proto/messages';
 import { BatchWriter, stampBatch } from '@millrace/protocol/records/batch-writer';
 import { crc32c } from '@millrace/protocol/records/crc32c';
+import { expect, test } from 'vitest';
 
 const page = readFileSync(new URL('../../../docs/reference/websocket-protocol.md', import.meta.url), 'utf8');
 

@@ -1,9 +1,9 @@
-import { expect, test } from 'vitest';
-import { acknowledgeTypes } from '@millrace/protocol/shares';
-import { systemClock } from '@millrace/common/clock';
 import type { QueueOptions } from '@millrace/client/internal/core/index';
+import { systemClock } from '@millrace/common/clock';
 import type { AcquiredPartition, AcquireResponse } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
+import { acknowledgeTypes } from '@millrace/protocol/shares';
+import { expect, test } from 'vitest';
 import { connectToModel, until } from './model-client.js';
 import { ModelServer } from './model-server.js';
 import { wireError } from './model-session.js';

@@ -1,9 +1,9 @@
 import { channel } from 'node:diagnostics_channel';
 import { readdirSync, readFileSync } from 'node:fs';
 import { gzipSync } from 'node:zlib';
+import * as node from '@millrace/client';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
-import * as node from '@millrace/client';
 import { listenAs } from './model-listener.js';
 import { ModelServer } from './model-server.js';
 

@@ -1,14 +1,14 @@
-import fc from 'fast-check';
-import { expect, test } from 'vitest';
-import type { Result } from '@millrace/common/result';
 import { decode, encode, type Field, unpackSchema } from '@millrace/client/internal/browser/schema-codec';
-import { clientSchema, packSchema } from '../../../tools/bootstrap/client-schema.mjs';
+import type { Result } from '@millrace/common/result';
 import {
   decodeClientMessage,
   decodeServerMessage,
   encodeClientMessage,
   encodeServerMessage,
 } from '@millrace/protocol/proto/messages';
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { clientSchema, packSchema } from '../../../tools/bootstrap/client-schema.mjs';
 
 // Compares the codec of sdk.js with the generated one, on random messages of every type.
 

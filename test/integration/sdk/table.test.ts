@@ -1,9 +1,9 @@
 import { setImmediate } from 'node:timers/promises';
-import { expect, test } from 'vitest';
-import { errors } from '@millrace/protocol/errors';
-import { systemClock } from '@millrace/common/clock';
 import { json, type Skip, type TableChange, type TableStatus, text } from '@millrace/client/internal/core/index';
+import { systemClock } from '@millrace/common/clock';
+import { errors } from '@millrace/protocol/errors';
 import { attributeBits } from '@millrace/protocol/records/header';
+import { expect, test } from 'vitest';
 import { type KeptRecord, storeBatch, storeMarker } from './compacted-batches.js';
 import { connectToModel, until } from './model-client.js';
 import type { ModelPartition } from './model-log.js';

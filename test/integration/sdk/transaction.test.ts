@@ -1,5 +1,3 @@
-import { expect, test } from 'vitest';
-import type { ErrorName } from '@millrace/protocol/errors';
 import {
   ProducerFencedError,
   type Transaction,
@@ -7,7 +5,9 @@ import {
   type TransactionalProducerOptions,
   TransactionOutcomeUnknownError,
 } from '@millrace/client/internal/core/index';
+import type { ErrorName } from '@millrace/protocol/errors';
 import { BatchHeader } from '@millrace/protocol/records/header';
+import { expect, test } from 'vitest';
 import { connectToModel, until } from './model-client.js';
 import { ModelServer } from './model-server.js';
 import { wireError } from './model-session.js';

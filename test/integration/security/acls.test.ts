@@ -1,10 +1,10 @@
+import type { TopicId } from '@millrace/protocol/ids';
+import { actions } from '@millrace/protocol/security/actions';
 import { expect, test } from 'vitest';
 import { Access } from '../../../ts/gateway/authorization/access.js';
 import { auditedCommands } from '../../../ts/gateway/authorization/audited-commands.js';
 import { createAuthorization } from '../../../ts/gateway/authorization/authorization.js';
 import { VisibleAssignment } from '../../../ts/gateway/authorization/visible-assignment.js';
-import type { TopicId } from '@millrace/protocol/ids';
-import { actions } from '@millrace/protocol/security/actions';
 import type { AuditEvent } from '../../../ts/model/security/audit.js';
 import { MemoryCluster } from '../../support/gateway/memory-cluster.js';
 import { aclOf } from '../../support/security/kafka-acls.js';

@@ -1,7 +1,7 @@
-import { expect, test } from 'vitest';
-import { AuditWriter, auditLimits } from '../../../ts/gateway/audit/audit-writer.js';
 import type { Failure } from '@millrace/protocol/errors';
 import { actions } from '@millrace/protocol/security/actions';
+import { expect, test } from 'vitest';
+import { AuditWriter, auditLimits } from '../../../ts/gateway/audit/audit-writer.js';
 import type { AuditEvent } from '../../../ts/model/security/audit.js';
 import { ManualClock } from '../../support/gateway/memory-cluster.js';
 

@@ -1,4 +1,10 @@
 import { setImmediate } from 'node:timers/promises';
+import { filterLimits, type KeyList, matchAll, parseFilter } from '@millrace/protocol/record-filter';
+import { BatchWriter, stampBatch } from '@millrace/protocol/records/batch-writer';
+import { crc32c } from '@millrace/protocol/records/crc32c';
+import { BatchHeader } from '@millrace/protocol/records/header';
+import { actions } from '@millrace/protocol/security/actions';
+import { parseTokenLimits } from '@millrace/protocol/security/token-limits';
 import { decodeProtectedHeader } from 'jose';
 import { expect, test, vi } from 'vitest';
 import { auditRecord } from '../../../ts/gateway/audit/audit-record.js';
@@ -7,14 +13,8 @@ import { AclAuthorizer } from '../../../ts/gateway/authorization/acl-authorizer.
 import { keyCheckOf } from '../../../ts/gateway/authorization/key-limited-writes.js';
 import { RequestScheduler, type SchedulerPorts, senderOf } from '../../../ts/gateway/requests/scheduler.js';
 import { defaultSettings } from '../../../ts/gateway/settings.js';
-import { filterLimits, type KeyList, matchAll, parseFilter } from '@millrace/protocol/record-filter';
-import { actions } from '@millrace/protocol/security/actions';
 import { noAuditLog } from '../../../ts/model/security/audit.js';
 import { revocationKey, revocationsMax } from '../../../ts/model/security/revocations.js';
-import { parseTokenLimits } from '@millrace/protocol/security/token-limits';
-import { BatchWriter, stampBatch } from '@millrace/protocol/records/batch-writer';
-import { crc32c } from '@millrace/protocol/records/crc32c';
-import { BatchHeader } from '@millrace/protocol/records/header';
 import { admin, client, errorIn, LoginFixture, origin, valueIn } from './login-fixture.js';
 
 const browser = { ...client, protocol: 'websocket' } as const;

@@ -1,4 +1,6 @@
 import { randomBytes } from 'node:crypto';
+import { ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
 import { expect } from 'vitest';
 import type { Decision } from '../../../ts/cluster/commands/decision.js';
 import { revokeSubject } from '../../../ts/cluster/commands/revocations.js';
@@ -6,9 +8,7 @@ import { alterUsers, createTokenKey, storeInitialUsers } from '../../../ts/clust
 import { emptyImage, type Image } from '../../../ts/cluster/metadata/image.js';
 import { reduce } from '../../../ts/cluster/metadata/reducer.js';
 import { loginOperations } from '../../../ts/gateway/login.js';
-import type { Failure } from '@millrace/protocol/errors';
 import type { ClusterCommands } from '../../../ts/model/ports.js';
-import { ok, type Result } from '@millrace/common/result';
 import type { AuditEvent } from '../../../ts/model/security/audit.js';
 import type { LoginClient } from '../../../ts/model/security/login.js';
 import { SecurityReplica, securityChanges } from '../../../ts/model/security/tables.js';

@@ -1,6 +1,6 @@
 import { pbkdf2Sync } from 'node:crypto';
-import { describe, expect, test } from 'vitest';
 import { type ScramMechanism, scramMechanisms } from '@millrace/protocol/security/credentials';
+import { describe, expect, test } from 'vitest';
 import { createFailureMemory } from '../../../ts/security/failure-limiter.js';
 import { credentialOf, deriveCredentials, matchesProof, serverSignature } from '../../../ts/security/scram-keys.js';
 import { ScramClient } from '../../support/scram-client.js';

@@ -1,10 +1,10 @@
+import { type QuotaValues, quotaKey } from '@millrace/protocol/security/quotas';
 import { expect, test } from 'vitest';
 import { KafkaThrottle } from '../../../ts/gateway/kafka/throttle.js';
 import { ConnectionQuota } from '../../../ts/gateway/quotas/connection-quota.js';
 import { QuotaEnforcer } from '../../../ts/gateway/quotas/quota-enforcer.js';
 import { Budget } from '../../../ts/gateway/websocket/message-assembler.js';
 import { MessageThrottle } from '../../../ts/gateway/websocket/throttle.js';
-import { type QuotaValues, quotaKey } from '@millrace/protocol/security/quotas';
 import { SecurityReplica } from '../../../ts/model/security/tables.js';
 import { createSharedTable } from '../../../ts/rpc/ring/shared-table.js';
 import { ManualClock } from '../../support/gateway/memory-cluster.js';

@@ -1,15 +1,15 @@
+import { BrokenInvariant, StorageFault } from '@millrace/common/assert';
+import { ok } from '@millrace/common/result';
+import type { TopicId } from '@millrace/protocol/ids';
 import { expect, test } from 'vitest';
 import type { Deadlines } from '../../../ts/gateway/deadlines.js';
 import { gatherBounded, mapBounded, mapBoundedAsync, mapInSteps } from '../../../ts/gateway/operations/map-bounded.js';
 import { inRequest, onPartitions, RequestQueue, watchRequest } from '../../../ts/gateway/requests/queue.js';
 import type { RequestSettings } from '../../../ts/gateway/requests/scheduler.js';
 import { ShareFetch } from '../../../ts/gateway/share/share-fetch.js';
-import { BrokenInvariant, StorageFault } from '@millrace/common/assert';
-import type { TopicId } from '@millrace/protocol/ids';
-import type { ClusterView } from '../../../ts/model/ports.js';
-import { ok } from '@millrace/common/result';
-import type { Authorizer } from '../../../ts/model/security/authorizer.js';
 import type { ShareHost } from '../../../ts/model/groups/share-records.js';
+import type { ClusterView } from '../../../ts/model/ports.js';
+import type { Authorizer } from '../../../ts/model/security/authorizer.js';
 import { ManualClock } from '../../support/gateway/memory-cluster.js';
 import { quietScheduler } from '../../support/gateway/quiet-scheduler.js';
 

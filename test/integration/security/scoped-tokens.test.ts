@@ -1,8 +1,8 @@
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
-import type { ScopeEntry } from '@millrace/protocol/security/principal';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';
+import type { ScopeEntry } from '@millrace/protocol/security/principal';
+import { expect, onTestFinished, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { SecuredListener } from '../../support/kafka/listener.js';
 import { connectWith } from '../../support/kafka/sasl.js';

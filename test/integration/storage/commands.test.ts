@@ -1,10 +1,10 @@
 import { once } from 'node:events';
 import { cpSync, existsSync, readdirSync, readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
-import { expect, test } from 'vitest';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { layout } from '@millrace/protocol/records/layout';
 import { encodeMarker } from '@millrace/protocol/records/marker';
+import { expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { millrace, numbered, parseAcks, parseDump, startMillrace } from '../../support/log-command.js';
 import { openDirectory, opened } from '../../support/store.js';

@@ -1,11 +1,11 @@
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, test, vi } from 'vitest';
-import { systemClock } from '../../../ts/broker/clock.js';
-import { DroppedFiles } from '../../../ts/broker/repair/dropped-files.js';
 import type { DroppedFile } from '@millrace/protocol/admin/dropped-records';
 import type { Offset } from '@millrace/protocol/offset';
 import { batchOf } from '@millrace/protocol/records/build';
+import { expect, test, vi } from 'vitest';
+import { systemClock } from '../../../ts/broker/clock.js';
+import { DroppedFiles } from '../../../ts/broker/repair/dropped-files.js';
 import { jsonLinesOf, runCommand } from '../../support/cli/command.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 

@@ -1,10 +1,10 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { BatchPlan } from '@millrace/protocol/records/build';
 import { expect, test } from 'vitest';
 import { crc32c } from '../../../ts/native/codec.js';
 import { diskSpace } from '../../../ts/native/disk-space.js';
 import type { Tail } from '../../../ts/native/log.js';
-import { BatchPlan } from '@millrace/protocol/records/build';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { attachRing, batchOf, opened, openLog, publish, tickUntil } from '../../support/store.js';
 

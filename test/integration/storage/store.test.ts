@@ -1,9 +1,9 @@
+import { BatchHeader, hasValidCrc } from '@millrace/protocol/records/header';
 import { expect, test } from 'vitest';
 import { crc32c } from '../../../ts/native/codec.js';
 import { loadAddon } from '../../../ts/native/load.js';
 import { DataDirectory, LogStore } from '../../../ts/native/log.js';
 import { rejectionCodes, storeCodes } from '../../../ts/native/log-events.js';
-import { BatchHeader, hasValidCrc } from '@millrace/protocol/records/header';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import {
   attachRing,

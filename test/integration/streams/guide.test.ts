@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 
 const guide = readFileSync(new URL('../../../docs/streams/guide.md', import.meta.url), 'utf8');
 const programs = [...guide.matchAll(/^## (.*)\n\n```ts\n([\s\S]*?)^```/gm)].map(([, title = '', code = '']) => ({ title, code }));
-const library = new URL('../../../dist/streams/index.js', import.meta.url).href;
+const library = new URL('../../../packages/streams/lib/index.js', import.meta.url).href;
 
 test('every program in the guide is found, and word count has at most fifteen lines', () => {
   expect(programs).toHaveLength(guide.split('```ts').length - 1);

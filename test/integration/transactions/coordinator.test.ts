@@ -1,17 +1,17 @@
 import { setImmediate } from 'node:timers/promises';
-import { describe, expect, test } from 'vitest';
 import { createMetricsBuffer, valuesIn } from '@millrace/common/metrics/buffer';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { ErrorName, Failure } from '@millrace/protocol/errors';
-import type { CoordinatorLog, LogRecord } from '../../../ts/model/groups/group-ports.js';
 import { offset } from '@millrace/protocol/offset';
 import type { TransactionMarker } from '@millrace/protocol/records/marker';
-import { failed, ok, type Result } from '@millrace/common/result';
-import type { TransactionCall, TransactionOperation, TransactionRequest } from '../../../ts/model/transactions.js';
+import { describe, expect, test } from 'vitest';
 import { producerEpochMax } from '../../../ts/coordinator/transactions/machine/transaction.js';
 import { transactionMetrics } from '../../../ts/coordinator/transactions/metrics.js';
 import { encodeRecord, Replay } from '../../../ts/coordinator/transactions/records.js';
 import { type TransactionSettings, transactionDefaults } from '../../../ts/coordinator/transactions/settings.js';
 import { ShardTransactions } from '../../../ts/coordinator/transactions/shard-transactions.js';
+import type { CoordinatorLog, LogRecord } from '../../../ts/model/groups/group-ports.js';
+import type { TransactionCall, TransactionOperation, TransactionRequest } from '../../../ts/model/transactions.js';
 import { Process, Scheduler } from '../../support/control-plane/scheduler.js';
 
 type Response = Result<unknown, Failure>;

@@ -1,9 +1,9 @@
 import { setImmediate } from 'node:timers/promises';
+import { failed, ok } from '@millrace/common/result';
 import { expect, test } from 'vitest';
 import { ProducerOwners } from '../../../ts/gateway/operations/producer-owners.js';
 import { Verifier } from '../../../ts/gateway/operations/verifier.js';
 import type { TransactionVersion } from '../../../ts/model/ports.js';
-import { failed, ok } from '@millrace/common/result';
 import type { TransactionCall } from '../../../ts/model/transactions.js';
 import { ModelPartition, routeTo } from '../../support/transactions/model-partition.js';
 import type { Done } from '../../support/transactions/world.js';

@@ -1,3 +1,6 @@
+import type { Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Offset } from '@millrace/protocol/offset';
 import { expect, test } from 'vitest';
 import { Deadlines } from '../../../ts/gateway/deadlines.js';
 import { Fetch } from '../../../ts/gateway/operations/fetch.js';
@@ -6,10 +9,7 @@ import { type Fetched, fetchPartition } from '../../../ts/gateway/operations/par
 import { Routing } from '../../../ts/gateway/routing.js';
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
 import { Tails } from '../../../ts/gateway/tails.js';
-import type { Offset } from '@millrace/protocol/offset';
-import type { Failure } from '@millrace/protocol/errors';
 import type { ReadResult, SubmitStatus } from '../../../ts/model/ports.js';
-import type { Result } from '@millrace/common/result';
 import { MemoryBudget } from '../../../ts/rpc/ring/memory-budget.js';
 import { localLeaders } from '../../support/gateway/local-leaders.js';
 import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';

@@ -1,3 +1,5 @@
+import type { Clock } from '@millrace/common/clock';
+import type { Offset } from '@millrace/protocol/offset';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Deadlines } from '../../../ts/gateway/deadlines.js';
@@ -5,8 +7,6 @@ import { Fetch } from '../../../ts/gateway/operations/fetch.js';
 import type { FetchResult } from '../../../ts/gateway/operations/fetch-types.js';
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
 import { Tails } from '../../../ts/gateway/tails.js';
-import type { Offset } from '@millrace/protocol/offset';
-import type { Clock } from '@millrace/common/clock';
 import { MemoryBudget } from '../../../ts/rpc/ring/memory-budget.js';
 import { MemoryShard } from '../../support/gateway/memory-shard.js';
 import { routedTopic } from './routed-topic.js';

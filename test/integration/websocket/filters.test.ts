@@ -1,10 +1,10 @@
+import { ok } from '@millrace/common/result';
 import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import type { Access } from '../../../ts/gateway/authorization/access.js';
 import { nodeQueue } from '../../../ts/gateway/requests/queue.js';
 import { SelectedRecords } from '../../../ts/gateway/subscriptions/filtered/selection.js';
 import { type LookupRequest, lookUpKey, RequestFlow } from '../../../ts/gateway/subscriptions/lookup.js';
-import { ok } from '@millrace/common/result';
 import { MemoryCluster } from '../../support/gateway/memory-cluster.js';
 import { quietScheduler } from '../../support/gateway/quiet-scheduler.js';
 import { FilterHarness, type Wanted, type Written } from './filter-harness.js';

@@ -1,3 +1,6 @@
+import { failed, ok } from '@millrace/common/result';
+import type { ClientMessage } from '@millrace/protocol/proto/generated/messages';
+import { type Draft, decodeClientMessage, decodeServerMessage, encodeClientMessage } from '@millrace/protocol/proto/messages';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Deadlines } from '../../../ts/gateway/deadlines.js';
@@ -20,11 +23,8 @@ import { Tails } from '../../../ts/gateway/tails.js';
 import { Connection, type Socket } from '../../../ts/gateway/websocket/connection.js';
 import { Budget } from '../../../ts/gateway/websocket/message-assembler.js';
 import { ResponseBatcher } from '../../../ts/gateway/websocket/response-batcher.js';
-import { failed, ok } from '@millrace/common/result';
 import { noServices } from '../../../ts/model/services.js';
 import { MemoryBudget } from '../../../ts/rpc/ring/memory-budget.js';
-import type { ClientMessage } from '@millrace/protocol/proto/generated/messages';
-import { type Draft, decodeClientMessage, decodeServerMessage, encodeClientMessage } from '@millrace/protocol/proto/messages';
 import { quietAuthorization } from '../../support/gateway/authorization.js';
 import { filterOptions } from '../../support/gateway/filter-options.js';
 import { localLeaders, quietFollowerReads } from '../../support/gateway/local-leaders.js';

@@ -1,3 +1,5 @@
+import { concatBytes } from '@millrace/common/concat';
+import { type Isolation, type Offset, offset } from '@millrace/protocol/offset';
 import { Deadlines } from '../../../ts/gateway/deadlines.js';
 import { type Frame, frameOf } from '../../../ts/gateway/frame.js';
 import type { Leaders } from '../../../ts/gateway/leaders.js';
@@ -10,9 +12,7 @@ import { Flow, SendBudget, type SocketWriter } from '../../../ts/gateway/subscri
 import type { DelegationProgress, FeedDelegate } from '../../../ts/gateway/subscriptions/feed.js';
 import { ConnectionSubscriptions, Subscriptions } from '../../../ts/gateway/subscriptions/subscriptions.js';
 import { Tails } from '../../../ts/gateway/tails.js';
-import { type Offset, offset, type Isolation } from '@millrace/protocol/offset';
 import { MemoryBudget } from '../../../ts/rpc/ring/memory-budget.js';
-import { concatBytes } from '@millrace/common/concat';
 import { filterOptions } from '../../support/gateway/filter-options.js';
 import { localLeaders, quietFollowerReads } from '../../support/gateway/local-leaders.js';
 import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';

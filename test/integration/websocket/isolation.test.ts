@@ -1,7 +1,7 @@
+import { type Isolation, offset } from '@millrace/protocol/offset';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Start } from '../../../ts/gateway/operations/start.js';
-import { offset, type Isolation } from '@millrace/protocol/offset';
 import { type Consumer, Fetcher, IsolationHarness } from './isolation-harness.js';
 
 test('an open transaction holds committed readers back, and its marker releases them without its aborted records', async () => {

@@ -1,12 +1,12 @@
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { TopicId } from '@millrace/protocol/ids';
 import { beforeEach, expect, test } from 'vitest';
 import { Deadlines } from '../../../ts/gateway/deadlines.js';
 import type { Join, MemberEvent } from '../../../ts/gateway/members/member.js';
 import { ConnectionMembers, Members } from '../../../ts/gateway/members/members.js';
 import type { GroupError } from '../../../ts/model/groups/group-errors.js';
 import type { ConsumerHeartbeat } from '../../../ts/model/groups/group-members.js';
-import type { TopicId } from '@millrace/protocol/ids';
-import type { Failure } from '@millrace/protocol/errors';
-import { failed, ok, type Result } from '@millrace/common/result';
 import { ManualClock } from '../../support/gateway/memory-cluster.js';
 
 // The gateway's side of a WebSocket group member. The test plays both the client and the coordinator.

@@ -1,10 +1,10 @@
 import { randomBytes } from 'node:crypto';
 import { gunzipSync } from 'node:zlib';
+import { runToEnd } from '@millrace/common/stepwise';
+import { layout } from '@millrace/protocol/records/layout';
 import { expect, test, vi } from 'vitest';
 import { Recompressor } from '../../../ts/gateway/operations/recompressor.js';
-import { runToEnd } from '@millrace/common/stepwise';
 import { recordWork } from '../../../ts/native/codec.js';
-import { layout } from '@millrace/protocol/records/layout';
 import { Client } from '../../support/gateway/client.js';
 import { batchOf, TestGateway } from '../../support/gateway/test-gateway.js';
 import { batchAround, encodedRecord } from '../../support/hostile-batches.js';

@@ -1,5 +1,5 @@
-import { afterEach, describe, expect, test } from 'vitest';
 import { decodeServerMessage, encodeClientMessage } from '@millrace/protocol/proto/messages';
+import { afterEach, describe, expect, test } from 'vitest';
 import { frame, RawWebSocket } from '../../support/gateway/raw-websocket.js';
 import { TestGateway } from '../../support/gateway/test-gateway.js';
 import { type Transport, webSocketTransports } from '../../support/gateway/transports.js';

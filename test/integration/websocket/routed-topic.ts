@@ -1,6 +1,6 @@
 import type { TopicId } from '@millrace/protocol/ids';
-import type { PartitionRoute, TopicRoute } from '../../../ts/model/ports.js';
 import { produceRulesOf } from '@millrace/protocol/produce-rules';
+import type { PartitionRoute, TopicRoute } from '../../../ts/model/ports.js';
 
 /** Returns a single-partition topic with default settings, whose partition has the given shard handle. */
 export function routedTopic(handle: number): { readonly topic: TopicRoute; readonly route: PartitionRoute } {

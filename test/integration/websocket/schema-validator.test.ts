@@ -1,15 +1,15 @@
 import { setImmediate } from 'node:timers/promises';
+import { failed, ok } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import { produceRulesOf } from '@millrace/protocol/produce-rules';
+import { BatchPlan, type NewRecord } from '@millrace/protocol/records/build';
+import { crc32c } from '@millrace/protocol/records/crc32c';
 import { expect, test } from 'vitest';
 import { Deadlines } from '../../../ts/gateway/deadlines.js';
 import { expiryMs, type LookupResult, refreshMs } from '../../../ts/gateway/operations/schema-id-cache.js';
 import { SchemaValidator } from '../../../ts/gateway/operations/schema-validator.js';
-import type { Failure } from '@millrace/protocol/errors';
-import { produceRulesOf } from '@millrace/protocol/produce-rules';
-import { failed, ok } from '@millrace/common/result';
 import type { ServiceCaller } from '../../../ts/model/services.js';
 import { recordWork } from '../../../ts/native/codec.js';
-import { BatchPlan, type NewRecord } from '@millrace/protocol/records/build';
-import { crc32c } from '@millrace/protocol/records/crc32c';
 import { ManualClock } from '../../support/gateway/memory-cluster.js';
 
 const withId = (id: number) => Uint8Array.of(0, 0, 0, id >> 8, id, 42);

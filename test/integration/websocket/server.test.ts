@@ -1,10 +1,10 @@
-import { afterEach, describe, expect, test } from 'vitest';
-import type { GatewaySettings } from '../../../ts/gateway/settings.js';
 import { errors } from '@millrace/protocol/errors';
-import { createConnectionLimiter } from '../../../ts/native/connection-limiter.js';
 import { errorNameOf, retries } from '@millrace/protocol/proto/enums';
 import type { ServerMessage } from '@millrace/protocol/proto/generated/messages';
 import { encodeClientMessage } from '@millrace/protocol/proto/messages';
+import { afterEach, describe, expect, test } from 'vitest';
+import type { GatewaySettings } from '../../../ts/gateway/settings.js';
+import { createConnectionLimiter } from '../../../ts/native/connection-limiter.js';
 import { Client } from '../../support/gateway/client.js';
 import { batchOf, TestGateway } from '../../support/gateway/test-gateway.js';
 import { webSocketTransports } from '../../support/gateway/transports.js';

@@ -1,11 +1,11 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
+import { failed } from '@millrace/common/result';
+import type { Offset } from '@millrace/protocol/offset';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
-import type { Offset } from '@millrace/protocol/offset';
 import type { AppendSubmitStatus, ShardPort } from '../../../ts/model/ports.js';
-import { failed } from '@millrace/common/result';
 import { MemoryShard } from '../../support/gateway/memory-shard.js';
 import { batchOf, TestGateway } from '../../support/gateway/test-gateway.js';
 

@@ -1,3 +1,4 @@
+import type { Offset } from '@millrace/protocol/offset';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Deadlines } from '../../../ts/gateway/deadlines.js';
@@ -10,7 +11,6 @@ import type { DelegationProgress, FeedDelegate } from '../../../ts/gateway/subsc
 import type { SubscriberEvent } from '../../../ts/gateway/subscriptions/ports.js';
 import { ConnectionSubscriptions, Subscriptions } from '../../../ts/gateway/subscriptions/subscriptions.js';
 import { Tails } from '../../../ts/gateway/tails.js';
-import type { Offset } from '@millrace/protocol/offset';
 import type { PartitionRoute, TopicRoute } from '../../../ts/model/ports.js';
 import { filterOptions } from '../../support/gateway/filter-options.js';
 import { localLeaders, quietFollowerReads } from '../../support/gateway/local-leaders.js';

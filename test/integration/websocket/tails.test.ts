@@ -1,10 +1,10 @@
+import { ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Offset } from '@millrace/protocol/offset';
 import { expect, test } from 'vitest';
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
 import { Tails } from '../../../ts/gateway/tails.js';
-import type { Offset } from '@millrace/protocol/offset';
-import type { Failure } from '@millrace/protocol/errors';
 import type { PartitionOffsets, SubmitStatus, Tail } from '../../../ts/model/ports.js';
-import { ok, type Result } from '@millrace/common/result';
 import { MemoryShard } from '../../support/gateway/memory-shard.js';
 import { routedTopic } from './routed-topic.js';
 

@@ -1,11 +1,11 @@
-import { expect, test } from 'vitest';
-import { ExpansionBudget, validateRecords } from '../../../ts/gateway/operations/topic-record-rules.js';
-import type { RecordProcessor } from '../../../ts/model/ports.js';
 import { type ProduceRules, produceRulesOf } from '@millrace/protocol/produce-rules';
-import { recordWork } from '../../../ts/native/codec.js';
 import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { layout } from '@millrace/protocol/records/layout';
+import { expect, test } from 'vitest';
+import { ExpansionBudget, validateRecords } from '../../../ts/gateway/operations/topic-record-rules.js';
+import type { RecordProcessor } from '../../../ts/model/ports.js';
+import { recordWork } from '../../../ts/native/codec.js';
 import { batchAround, encodedRecord } from '../../support/hostile-batches.js';
 import { routedTopic } from './routed-topic.js';
 

@@ -1,10 +1,10 @@
 import { setMaxListeners } from 'node:events';
+import { type Client, text } from '@millrace/client';
+import type { ObjectStore } from '@millrace/common/s3/client';
 import { expect } from 'vitest';
 import { chunksOf, readManifest } from '../../../ts/services/backup/bucket/manifest.js';
 import { ClusterClient } from '../../../ts/services/backup/cluster-client.js';
 import { type Job, JobProgress } from '../../../ts/services/backup/job.js';
-import type { ObjectStore } from '@millrace/common/s3/client';
-import { type Client, text } from '@millrace/client';
 import { keysOf } from '../s3/server.js';
 import { rest } from '../security/web-clients.js';
 

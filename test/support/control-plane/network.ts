@@ -1,9 +1,9 @@
 // An in-memory network that behaves like TCP: each connection delivers its frames in order, after a random delay, and holds
 // them while its path is blocked.
 
+import { failed, ok } from '@millrace/common/result';
 import type { ControlPlane } from '../../../ts/cluster/control-plane.js';
 import type { ControlNetwork, OpenChannel } from '../../../ts/cluster/quorum/network.js';
-import { failed, ok } from '@millrace/common/result';
 import type { FrameStreamEvents } from '../../../ts/rpc/peer/frame-stream.js';
 import { failureOfRejection } from '../../../ts/rpc/peer/handshake.js';
 import { type Hello, isRejection, peerVersions } from '../../../ts/rpc/peer/hello.js';

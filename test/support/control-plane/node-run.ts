@@ -1,17 +1,17 @@
 // One run of a node: the shipped control plane and Raft on a real directory, with stand-ins for shards and gateways.
 
+import { failed, ok } from '@millrace/common/result';
+import type { PartitionName } from '@millrace/protocol/ids';
 import { shardOf } from '../../../ts/cluster/assignments/shard-of.js';
 import type { BalanceSettings } from '../../../ts/cluster/balance/settings.js';
 import { ControlPlane, type ControlPlaneEvents, type ControlPlaneOptions } from '../../../ts/cluster/control-plane.js';
 import type { RecoveryRequest } from '../../../ts/cluster/quorum/recovery.js';
 import { View } from '../../../ts/cluster/view.js';
-import type { PartitionName } from '@millrace/protocol/ids';
 import type { ShardAssignment } from '../../../ts/model/assignment.js';
 import { metadataVersions } from '../../../ts/model/cluster.js';
 import type { FailureTimeouts } from '../../../ts/model/config/failure-timeouts.js';
 import { defaultGroupConfigSettings } from '../../../ts/model/config/group-config.js';
 import type { LinkThrottle, PartitionRole, RoleUpdate } from '../../../ts/model/replication.js';
-import { failed, ok } from '@millrace/common/result';
 import type { HandoverCall, HandoverResult } from '../../../ts/model/shard-moves.js';
 import type { DataDirectory } from '../../../ts/native/log.js';
 import type { Consensus } from '../../../ts/native/raft.js';

@@ -2,13 +2,13 @@
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import type { Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
 import { type BalanceSettings, manualBalancing } from '../../../ts/cluster/balance/settings.js';
 import { nodeOf } from '../../../ts/cluster/quorum/members.js';
-import type { Failure } from '@millrace/protocol/errors';
 import type { FailureTimeouts } from '../../../ts/model/config/failure-timeouts.js';
 import type { ClusterCommands } from '../../../ts/model/ports.js';
 import type { PartitionRole } from '../../../ts/model/replication.js';
-import type { Result } from '@millrace/common/result';
 import { describeMembers, healthProblem, SafetyChecker } from './invariants.js';
 import { Network } from './network.js';
 import { type Disk, NodeRun, type World } from './node-run.js';

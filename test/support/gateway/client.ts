@@ -1,9 +1,9 @@
-import { type ClientOptions, WebSocket } from 'ws';
 import { offset } from '@millrace/protocol/offset';
 import type { ClientMessage, ServerMessage } from '@millrace/protocol/proto/generated/messages';
 import { type Draft, decodeServerMessage, encodeClientMessage } from '@millrace/protocol/proto/messages';
 import { BatchHeader, recordsOf } from '@millrace/protocol/records/header';
 import { iterateRecords } from '@millrace/protocol/records/iterate';
+import { type ClientOptions, WebSocket } from 'ws';
 
 type Body = Draft<ClientMessage>;
 

@@ -1,14 +1,22 @@
-import { GroupConfigTable } from '../../../ts/model/config/group-config-table.js';
-import type { TopicId } from '@millrace/protocol/ids';
-import type { ClusterCommands, ClusterView, ClusterWatch, NewTopic, PartitionRoute, SystemClock, TopicRoute } from '../../../ts/model/ports.js';
-import type { ConfigChange } from '../../../ts/model/config/topic-changes.js';
-import type { Failure } from '@millrace/protocol/errors';
-import { produceRulesOf } from '@millrace/protocol/produce-rules';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { TopicId } from '@millrace/protocol/ids';
+import { produceRulesOf } from '@millrace/protocol/produce-rules';
 import type { Acl, AclFilter } from '@millrace/protocol/security/acl';
+import type { TopicConfigs } from '@millrace/protocol/topic-config';
+import { GroupConfigTable } from '../../../ts/model/config/group-config-table.js';
+import type { ConfigChange } from '../../../ts/model/config/topic-changes.js';
+import type {
+  ClusterCommands,
+  ClusterView,
+  ClusterWatch,
+  NewTopic,
+  PartitionRoute,
+  SystemClock,
+  TopicRoute,
+} from '../../../ts/model/ports.js';
 import { aclKey, aclOfKey, matchesFilter } from '../../../ts/model/security/acl-table.js';
 import { SecurityReplica } from '../../../ts/model/security/tables.js';
-import type { TopicConfigs } from '@millrace/protocol/topic-config';
 
 // An in-memory single-node cluster for tests.
 

@@ -1,9 +1,24 @@
-import type { Offset, Isolation } from '@millrace/protocol/offset';
-import type { AbortedTransaction, Appended, AppendSubmitStatus, Batches, HeldRange, HeldRead, KnownProducer, LargerBatch, PartitionDescription, PartitionOffsets, ReadResult, ShardPort, SubmitStatus, Tail } from '../../../ts/model/ports.js';
-import type { Durability } from '../../../ts/model/config/topic-settings.js';
-import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Isolation, Offset } from '@millrace/protocol/offset';
 import { layout } from '@millrace/protocol/records/layout';
+import type { Durability } from '../../../ts/model/config/topic-settings.js';
+import type {
+  AbortedTransaction,
+  Appended,
+  AppendSubmitStatus,
+  Batches,
+  HeldRange,
+  HeldRead,
+  KnownProducer,
+  LargerBatch,
+  PartitionDescription,
+  PartitionOffsets,
+  ReadResult,
+  ShardPort,
+  SubmitStatus,
+  Tail,
+} from '../../../ts/model/ports.js';
 
 // An in-memory shard for tests. Calls complete only when the test runs them, in any order.
 

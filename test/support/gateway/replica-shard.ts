@@ -1,7 +1,7 @@
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
 import type { Offset } from '@millrace/protocol/offset';
 import type { Appended, AppendSubmitStatus, ShardPort, SubmitStatus } from '../../../ts/model/ports.js';
-import type { Failure } from '@millrace/protocol/errors';
-import { failed, ok, type Result } from '@millrace/common/result';
 import { MemoryShard, type StoredBatch } from './memory-shard.js';
 
 type Done<T> = (result: Result<T, Failure>) => void;

@@ -18,10 +18,10 @@ const { VisibleAssignment } = await import(`${dist}gateway/authorization/visible
 const { decodeFrame, dispatch } = await import(`${dist}gateway/kafka/dispatch.js`);
 const { handlers } = await import(`${dist}gateway/kafka/apis/index.js`);
 const { ProducerSequenceGuard } = await import(`${dist}gateway/operations/sequence-guard.js`);
-const { layoutOf } = await import(`${dist}metrics/definitions.js`);
-const { readBrokerConfig } = await import(`${dist}model/broker-config-reader.js`);
-const { groupConfigSettingsOf } = await import(`${dist}model/group-config.js`);
-const { topicDefaultsOf } = await import(`${dist}model/topic-defaults.js`);
+const { layoutOf } = await import('@millrace/common/metrics/definitions');
+const { readBrokerConfig } = await import(`${dist}model/config/broker-config-reader.js`);
+const { groupConfigSettingsOf } = await import(`${dist}model/config/group-config.js`);
+const { topicDefaultsOf } = await import(`${dist}model/config/topic-defaults.js`);
 const { createConnectionLimiter } = await import(`${dist}native/connection-limiter.js`);
 const { DataDirectory } = await import(`${dist}native/log.js`);
 
@@ -191,7 +191,7 @@ export class Broker {
   counterTotal(name) {
     let sum = 0;
     for (const { definitions, memory } of this.#metricsBuffers) {
-      const at = layoutOf(definitions).starts[name];
+      const at = layoutOf(definitions).starts[name] ?? -1;
       if ('rebalances' in definitions) sum += new Float64Array(memory)[at] ?? 0;
     }
     return sum;

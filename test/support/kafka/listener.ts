@@ -1,10 +1,10 @@
+import { parseAddress } from '@millrace/common/quantities';
+import { anonymous } from '@millrace/protocol/security/principal';
 import { gatewaySettings } from '../../../ts/broker/config/gateway-settings.js';
 import { KafkaListener } from '../../../ts/broker/kafka-listener.js';
 import { KafkaFastPath } from '../../../ts/gateway/kafka/fast-path.js';
 import { KafkaServer as Server } from '../../../ts/gateway/kafka/server.js';
 import type { Operations } from '../../../ts/gateway/operations/operations.js';
-import { parseAddress } from '@millrace/common/quantities';
-import { anonymous } from '@millrace/protocol/security/principal';
 import { createConnectionLimiter } from '../../../ts/native/connection-limiter.js';
 import { MemoryBudget } from '../../../ts/rpc/ring/memory-budget.js';
 import { quietScheduler } from '../gateway/quiet-scheduler.js';

@@ -1,5 +1,5 @@
-import * as fc from 'fast-check';
 import type { Field, Fields, Scalar } from '@millrace/protocol/kafka/field';
+import * as fc from 'fast-check';
 
 const text = fc.oneof(
   fc.string(),

@@ -1,9 +1,9 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { SaslMechanism } from '../../../ts/model/config/login-config.js';
-import { formatInitialUsers } from '../../../ts/security/initial-users.js';
 import { saslHandshake } from '@millrace/protocol/kafka/schema/17-sasl-handshake';
 import { saslAuthenticate } from '@millrace/protocol/kafka/schema/36-sasl-authenticate';
+import type { SaslMechanism } from '../../../ts/model/config/login-config.js';
+import { formatInitialUsers } from '../../../ts/security/initial-users.js';
 import { ScramClient } from '../scram-client.js';
 import { KafkaSocket } from './socket.js';
 

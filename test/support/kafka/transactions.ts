@@ -1,4 +1,3 @@
-import { expect } from 'vitest';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';
@@ -10,6 +9,7 @@ import { describeTransactions } from '@millrace/protocol/kafka/schema/65-describ
 import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { attributeBits, BatchHeader } from '@millrace/protocol/records/header';
+import { expect } from 'vitest';
 import { eventually, type KafkaCluster } from './cluster.js';
 
 export type Flow = 'classic' | 'KIP-890';

@@ -1,10 +1,10 @@
-import { onTestFinished } from 'vitest';
 import type { RawConfig } from '@millrace/connect/internal/api/config';
 import type { SourceRecord } from '@millrace/connect/internal/api/records';
 import { postgresSource } from '@millrace/connect/internal/connectors/postgres/source/connector';
 import { stringifyJson } from '@millrace/connect/internal/data/json';
 import { validateSettings } from '@millrace/connect/internal/testing/context';
 import { SourceTestDriver } from '@millrace/connect/internal/testing/source-driver';
+import { onTestFinished } from 'vitest';
 import type { TestDatabase } from './database.js';
 import { type ChangeEvent, RebuiltTable } from './rebuilt-table.js';
 

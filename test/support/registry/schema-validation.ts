@@ -1,6 +1,6 @@
-import { expect } from 'vitest';
 import type { Client } from '@millrace/client';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import { expect } from 'vitest';
 import { batchAt, ImportedLog, produceByKafka } from '../imports.js';
 import type { KafkaSocket } from '../kafka/socket.js';
 import { rest } from '../security/web-clients.js';

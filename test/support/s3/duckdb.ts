@@ -3,8 +3,8 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { installed, installPython } from '../../../bench/peers/installed.js';
 import type { ObjectStore } from '@millrace/common/s3/client';
+import { installed, installPython } from '../../../bench/peers/installed.js';
 import { newDirectory } from '../directory.js';
 import { keysOf } from './server.js';
 

@@ -1,6 +1,6 @@
-import { type S3Server, startSeaweedFs } from '../../../bench/peers/seaweedfs.js';
 import { type ObjectStore, S3Client, type S3Options } from '@millrace/common/s3/client';
 import { s3SettingsOf } from '@millrace/common/s3/settings';
+import { type S3Server, startSeaweedFs } from '../../../bench/peers/seaweedfs.js';
 import { newDirectory } from '../directory.js';
 import { FaultProxy, withFlippedBit } from './fault-proxy.js';
 

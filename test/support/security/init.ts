@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { runCommandLine } from '../../../ts/cli/run.js';
 import { connect } from '@millrace/client';
 import { schemaRegistry } from '@millrace/client/registry';
+import { runCommandLine } from '../../../ts/cli/run.js';
 import { reserveHost } from '../cluster-process.mjs';
 import { newDirectory } from '../directory.js';
 import { authenticate } from '../kafka/sasl.js';

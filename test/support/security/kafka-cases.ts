@@ -2,7 +2,6 @@
 // list, and the differential test sends the same requests to Kafka. It does not use packages/protocol/src/security/actions.ts.
 
 import type { TopicId } from '@millrace/protocol/ids';
-import type { Acl, Operation } from '@millrace/protocol/security/acl';
 import type { Api } from '@millrace/protocol/kafka/api';
 import { type Encodable, type Fields, noTopicId } from '@millrace/protocol/kafka/field';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
@@ -66,6 +65,7 @@ import { deleteShareGroupOffsets } from '@millrace/protocol/kafka/schema/92-dele
 import { type BatchOptions, BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { attributeBits } from '@millrace/protocol/records/header';
+import type { Acl, Operation } from '@millrace/protocol/security/acl';
 import type { KafkaSocket } from '../kafka/socket.js';
 import { aclOf, anyAcl, creationOf } from './kafka-acls.js';
 

@@ -1,9 +1,9 @@
 // What each WebSocket request and HTTP route needs, written independently of the gateway's own rules.
 
 import { topicIdBytes } from '@millrace/protocol/ids';
-import type { Acl, AclOperation } from '@millrace/protocol/security/acl';
 import type { ClientMessage } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
+import type { Acl, AclOperation } from '@millrace/protocol/security/acl';
 import { aclOf } from './kafka-acls.js';
 import type { Resources } from './kafka-cases.js';
 import { batchWith } from './web-clients.js';

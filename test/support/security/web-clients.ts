@@ -1,8 +1,8 @@
-import type { ClientOptions } from 'ws';
 import type { AuthOptions } from '@millrace/client';
 import { errorNameOf } from '@millrace/protocol/proto/enums';
 import { BatchWriter, stampBatch } from '@millrace/protocol/records/batch-writer';
 import { crc32c } from '@millrace/protocol/records/crc32c';
+import type { ClientOptions } from 'ws';
 import { Client } from '../gateway/client.js';
 import { fieldsIn } from './kafka-acls.js';
 import { password } from './secured-node.js';

@@ -1,8 +1,8 @@
-import type { RoutedPartition } from '../../../ts/gateway/routing.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { ProducerIdentity, TransactionMarker } from '@millrace/protocol/records/marker';
+import type { RoutedPartition } from '../../../ts/gateway/routing.js';
 import type { TransactionPort } from '../../../ts/model/ports.js';
-import { failed, ok, type Result } from '@millrace/common/result';
 
 export interface ModelRecord {
   readonly value: string;

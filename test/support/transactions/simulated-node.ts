@@ -1,12 +1,12 @@
-import { type Claim, Verifier } from '../../../ts/gateway/operations/verifier.js';
 import { createMetricsBuffer } from '@millrace/common/metrics/buffer';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TransactionMarker } from '@millrace/protocol/records/marker';
-import { failed, ok, type Result } from '@millrace/common/result';
-import { partitionOfCall, type TransactionCall } from '../../../ts/model/transactions.js';
 import { transactionMetrics } from '../../../ts/coordinator/transactions/metrics.js';
 import { transactionDefaults } from '../../../ts/coordinator/transactions/settings.js';
 import { ShardTransactions } from '../../../ts/coordinator/transactions/shard-transactions.js';
+import { type Claim, Verifier } from '../../../ts/gateway/operations/verifier.js';
+import { partitionOfCall, type TransactionCall } from '../../../ts/model/transactions.js';
 import type { Process } from '../control-plane/scheduler.js';
 import { failOnInternalError } from '../internal-errors.js';
 import { type ModelPartition, routeTo } from './model-partition.js';

@@ -1,7 +1,7 @@
+import type { Result } from '@millrace/common/result';
 import type { ErrorName, Failure } from '@millrace/protocol/errors';
 import type { ProducerIdentity } from '@millrace/protocol/records/marker';
 import type { TransactionVersion } from '../../../ts/model/ports.js';
-import type { Result } from '@millrace/common/result';
 import { partitionOfCall, type TransactionCall } from '../../../ts/model/transactions.js';
 import { topic } from './model-partition.js';
 import type { SimulatedNode } from './simulated-node.js';

@@ -1,6 +1,6 @@
-import { partitionOfGroup } from '../../../ts/model/groups/partition-of-group.js';
 import { none, noPartitions, producerEpochMax } from '../../../ts/coordinator/transactions/machine/transaction.js';
 import { encodeRecord } from '../../../ts/coordinator/transactions/records.js';
+import { partitionOfGroup } from '../../../ts/model/groups/partition-of-group.js';
 import { SimulatedNode } from './simulated-node.js';
 import {
   type Attempt,

@@ -1,8 +1,8 @@
 import { setImmediate } from 'node:timers/promises';
-import type { Failure } from '@millrace/protocol/errors';
-import type { CoordinatorLog, LogRecord } from '../../../ts/model/groups/group-ports.js';
-import { offset } from '@millrace/protocol/offset';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import { offset } from '@millrace/protocol/offset';
+import type { CoordinatorLog, LogRecord } from '../../../ts/model/groups/group-ports.js';
 import { Process, Scheduler, SeededRandom } from '../control-plane/scheduler.js';
 import { ModelPartition } from './model-partition.js';
 

@@ -1,6 +1,6 @@
+import type { Clock } from '@millrace/common/clock';
 import type { PartitionName, TopicId } from '@millrace/protocol/ids';
 import type { BrokerConfig } from '../../model/config/broker-config.js';
-import type { Clock } from '@millrace/common/clock';
 import { cancelCleaning, type PassLimits } from '../../native/cleaner.js';
 import { diskSpace } from '../../native/disk-space.js';
 import { CleanerPool } from './pool.js';

@@ -1,6 +1,6 @@
-import type { Logger } from 'pino';
 import { type MetricsBuffer, MetricsWriter } from '@millrace/common/metrics/buffer';
 import type { TopicId } from '@millrace/protocol/ids';
+import type { Logger } from 'pino';
 import type { CompactedLog } from '../../shard/cleaning.js';
 import type { FinishedPass } from './scheduler.js';
 

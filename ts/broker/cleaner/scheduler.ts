@@ -1,5 +1,5 @@
-import type { TopicId } from '@millrace/protocol/ids';
 import type { Clock } from '@millrace/common/clock';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { PassReport } from '../../native/cleaner.js';
 import type { CleaningPlan } from '../../native/cleaning.js';
 import type { CompactedLog, PlanEnd } from '../../shard/cleaning.js';

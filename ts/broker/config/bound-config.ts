@@ -1,9 +1,9 @@
 import { networkInterfaces } from 'node:os';
 import { assert } from '@millrace/common/assert';
+import { type Address, isWildcard } from '@millrace/common/quantities';
 import type { BrokerConfig } from '../../model/config/broker-config.js';
 import { adminListenersOf } from '../../model/config/connection-config.js';
 import type { GatewayProtocol, ListenerAddress, ListenerProtocol } from '../../model/config/listeners.js';
-import { type Address, isWildcard } from '@millrace/common/quantities';
 import type { PortClaim } from '../port-claim.js';
 
 /** The addresses to claim, in the order in which `boundConfig` expects the claims. */

@@ -1,11 +1,11 @@
+import { formatAddress, isWildcard } from '@millrace/common/quantities';
 import type { ControlPlaneOptions } from '../../cluster/control-plane.js';
-import type { BrokerConfig } from '../../model/config/broker-config.js';
 import { metadataVersions } from '../../model/cluster.js';
+import type { BrokerConfig } from '../../model/config/broker-config.js';
 import { adminListenersOf } from '../../model/config/connection-config.js';
 import { failureTimeoutsOf } from '../../model/config/failure-timeouts.js';
 import { groupConfigSettingsOf } from '../../model/config/group-config.js';
 import { adminMark, formatListener } from '../../model/config/listeners.js';
-import { formatAddress, isWildcard } from '@millrace/common/quantities';
 import { topicDefaultsOf } from '../../model/config/topic-defaults.js';
 import type { DataDirectory } from '../../native/log.js';
 import type { PeerTls } from '../../rpc/peer/transport.js';

@@ -1,9 +1,9 @@
+import { formatAddress } from '@millrace/common/quantities';
 import { defaultSettings, type GatewaySettings } from '../../gateway/settings.js';
 import type { BrokerConfig } from '../../model/config/broker-config.js';
 import { adminListenersOf } from '../../model/config/connection-config.js';
 import { failureTimeoutsOf } from '../../model/config/failure-timeouts.js';
 import { type ListenerAddress, usesTls } from '../../model/config/listeners.js';
-import { formatAddress } from '@millrace/common/quantities';
 import { clientAuthOf } from '../../model/config/tls-config.js';
 import { createSharedTable } from '../../rpc/ring/shared-table.js';
 import { createFailureMemory } from '../../security/failure-limiter.js';

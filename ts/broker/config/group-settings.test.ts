@@ -1,9 +1,9 @@
+import type { TopicId } from '@millrace/protocol/ids';
+import { offsetsTopic } from '@millrace/protocol/internal-topics';
 import { expect, test } from 'vitest';
 import { TestCluster } from '../../cluster/commands/cluster.fixture.js';
 import { createInternalTopic } from '../../cluster/commands/create-topic.js';
 import { readBrokerConfig } from '../../model/config/broker-config-reader.js';
-import type { TopicId } from '@millrace/protocol/ids';
-import { offsetsTopic } from '@millrace/protocol/internal-topics';
 import { offsetsTopicSettings } from './group-settings.js';
 
 test('creates the offsets topic even when default.replication.factor exceeds the number of nodes', () => {

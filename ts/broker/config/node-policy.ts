@@ -1,6 +1,6 @@
+import { parseSuperUsers } from '@millrace/protocol/security/principal';
 import type { BrokerConfig } from '../../model/config/broker-config.js';
 import type { NodePolicy } from '../../model/security/node-policies.js';
-import { parseSuperUsers } from '@millrace/protocol/security/principal';
 
 /** Returns `undefined` if security is off. */
 export function nodePolicyOf(config: BrokerConfig): NodePolicy | undefined {

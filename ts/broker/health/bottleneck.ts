@@ -1,9 +1,9 @@
 // Identifies the resource that currently limits the node's throughput, and reports it as a metric.
 
-import { gatewayMetricDefinitions } from '../../gateway/metric-definitions.js';
 import { type MetricsBuffer, valuesIn } from '@millrace/common/metrics/buffer';
 import { gauge, valuesOf } from '@millrace/common/metrics/definitions';
 import type { Collected } from '@millrace/common/metrics/registry';
+import { gatewayMetricDefinitions } from '../../gateway/metric-definitions.js';
 import { shardMetrics } from '../../shard/metrics.js';
 import { threadMetrics } from '../threads/thread-metrics.js';
 import { machineMetrics } from './machine-metrics.js';

@@ -1,5 +1,5 @@
-import { expect, test } from 'vitest';
 import type { Failure } from '@millrace/protocol/errors';
+import { expect, test } from 'vitest';
 import { DiskWatch } from './disk-watch.js';
 
 /** Monitors a fake 100 MiB disk. Each call to `at` sets its usage and runs the next poll, one second later. */

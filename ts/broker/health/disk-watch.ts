@@ -1,6 +1,6 @@
 import type { Clock } from '@millrace/common/clock';
-import type { Failure } from '@millrace/protocol/errors';
 import type { Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
 import type { DiskSpace } from '../../native/disk-space.js';
 
 export interface DiskHeadroom extends DiskSpace {

@@ -1,5 +1,5 @@
-import { expect, test } from 'vitest';
 import type { TopicId } from '@millrace/protocol/ids';
+import { expect, test } from 'vitest';
 import { GroupLags } from './group-lags.js';
 
 const [orders, bills] = ['1', '2'] as unknown as readonly [TopicId, TopicId];

@@ -1,6 +1,6 @@
+import type { TopicId } from '@millrace/protocol/ids';
 import { type GroupCommits, groupCommitsMax } from '../../coordinator/groups/group-commits.js';
 import { type GroupTopic, SeriesSelector } from '../../coordinator/groups/series-selector.js';
-import type { TopicId } from '@millrace/protocol/ids';
 import type { TopicEnds } from '../../shard/topic-ends.js';
 
 /** One data thread's input to the lag computation. */

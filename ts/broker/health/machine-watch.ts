@@ -1,5 +1,5 @@
-import { type Gauge, type MetricsBuffer, MetricsWriter } from '@millrace/common/metrics/buffer';
 import type { Clock } from '@millrace/common/clock';
+import { type Gauge, type MetricsBuffer, MetricsWriter } from '@millrace/common/metrics/buffer';
 import { type BusyTime, coresAllowed, coresTime, quotaTime } from '../../native/cores.js';
 import { type CardTraffic, trafficOfCards } from '../../native/network.js';
 import type { machineMetrics } from './machine-metrics.js';

@@ -1,8 +1,8 @@
-import type { Logger } from 'pino';
 import { type ClockStatus, clockProblems } from '@millrace/protocol/admin/cluster-status';
-import { isLevelEnabled, type LogLevel } from '../../model/config/log-level.js';
 import type { DiskUsage } from '@millrace/protocol/admin/node-usage';
 import type { Failure } from '@millrace/protocol/errors';
+import type { Logger } from 'pino';
+import { isLevelEnabled, type LogLevel } from '../../model/config/log-level.js';
 import type { NodeHealth, ThreadUsage } from '../threads/messages.js';
 import type { DiskState } from './disk-stall.js';
 import type { DiskHeadroom } from './disk-watch.js';

@@ -1,8 +1,8 @@
-import { type SkippedTotal, skippedKeyOf } from '../../gateway/share/queue-events.js';
 import { counter, gauge, valuesOf } from '@millrace/common/metrics/definitions';
 import type { Collected, Sample } from '@millrace/common/metrics/registry';
 import type { ClockStatus } from '@millrace/protocol/admin/cluster-status';
 import type { TopicId } from '@millrace/protocol/ids';
+import { type SkippedTotal, skippedKeyOf } from '../../gateway/share/queue-events.js';
 import type { ClusterView } from '../../model/ports.js';
 import type { TopicUsage } from '../../native/log.js';
 import type { NodeHealth } from '../threads/messages.js';

@@ -1,7 +1,7 @@
-import { expect, test } from 'vitest';
-import type { HostResult } from '../../model/assignment.js';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
+import { expect, test } from 'vitest';
+import type { HostResult } from '../../model/assignment.js';
 import { ShardFailures } from './shard-failures.js';
 
 const orders = '1'.repeat(32) as TopicId;

@@ -1,10 +1,10 @@
+import type { Clock } from '@millrace/common/clock';
+import { groupBy } from '@millrace/common/group-by';
+import { retryOf } from '@millrace/protocol/errors';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { Logger } from 'pino';
 import type { HostResult } from '../../model/assignment.js';
-import { retryOf } from '@millrace/protocol/errors';
-import { groupBy } from '@millrace/common/group-by';
-import type { TopicId } from '@millrace/protocol/ids';
 import { LogDeduplicator } from '../../model/log-dedup.js';
-import type { Clock } from '@millrace/common/clock';
 
 /** Maximum number of partitions listed in one log line. */
 const loggedPartitionsMax = 20;

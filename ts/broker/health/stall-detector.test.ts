@@ -1,5 +1,5 @@
-import { expect, test } from 'vitest';
 import { createMetricsBuffer, MetricsWriter } from '@millrace/common/metrics/buffer';
+import { expect, test } from 'vitest';
 import { shardMetrics } from '../../shard/metrics.js';
 import { threadMetrics } from '../threads/thread-metrics.js';
 import { StallDetector } from './stall-detector.js';

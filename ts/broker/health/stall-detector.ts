@@ -1,6 +1,6 @@
-import type { Logger } from 'pino';
-import { type MetricsBuffer, valuesIn } from '@millrace/common/metrics/buffer';
 import type { Clock } from '@millrace/common/clock';
+import { type MetricsBuffer, valuesIn } from '@millrace/common/metrics/buffer';
+import type { Logger } from 'pino';
 import { shardMetrics } from '../../shard/metrics.js';
 import { threadMetrics } from '../threads/thread-metrics.js';
 

@@ -1,12 +1,12 @@
+import type { Clock } from '@millrace/common/clock';
+import type { ReplicaUsage } from '@millrace/protocol/admin/node-usage';
+import type { NodeScrubStatus, ScrubStatus } from '@millrace/protocol/admin/scrub';
+import type { PartitionName } from '@millrace/protocol/ids';
+import { minInSyncReplicasOf } from '@millrace/protocol/topic-config';
 import { isNeededInIsr } from '../../cluster/commands/partition-rules.js';
 import type { ControlPlane } from '../../cluster/control-plane.js';
-import type { PartitionName } from '@millrace/protocol/ids';
-import type { BrokerConfig } from '../../model/config/broker-config.js';
 import { noNode } from '../../model/cluster.js';
-import type { ReplicaUsage } from '@millrace/protocol/admin/node-usage';
-import type { Clock } from '@millrace/common/clock';
-import type { NodeScrubStatus, ScrubStatus } from '@millrace/protocol/admin/scrub';
-import { minInSyncReplicasOf } from '@millrace/protocol/topic-config';
+import type { BrokerConfig } from '../../model/config/broker-config.js';
 import { type Suspect, unavailable } from '../../shard/repair.js';
 import { DroppedFiles } from './dropped-files.js';
 import { Limiter } from './limiter.js';

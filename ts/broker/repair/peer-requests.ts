@@ -1,7 +1,7 @@
 // The requests about repair that one node sends to another over their control link, as JSON.
 
-import { type PartitionName, isTopicId } from '@millrace/protocol/ids';
 import type { ScrubStatus } from '@millrace/protocol/admin/scrub';
+import { isTopicId, type PartitionName } from '@millrace/protocol/ids';
 import { isCount, isRecord, isText, listOf, optional, shape } from '../../rpc/peer/json.js';
 
 export type PeerRequest =

@@ -1,6 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
-import type { TopicId } from '@millrace/protocol/ids';
 import type { Clock } from '@millrace/common/clock';
+import type { TopicId } from '@millrace/protocol/ids';
 
 export const topicId = '1'.repeat(32) as TopicId;
 

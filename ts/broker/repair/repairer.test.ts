@@ -1,5 +1,5 @@
-import { expect, test } from 'vitest';
 import type { Failure } from '@millrace/protocol/errors';
+import { expect, test } from 'vitest';
 import type { RepairCall, StepOutcome } from '../../shard/repair.js';
 import { SteppedClock, topicId } from './repair.fixture.js';
 import { type OtherReplicas, Repairer } from './repairer.js';

@@ -6,9 +6,9 @@
 //
 // Nothing is deleted in any other case, so a sole replica, or one of several damaged ones, keeps every record that it has.
 
-import type { PartitionName } from '@millrace/protocol/ids';
-import type { Failure } from '@millrace/protocol/errors';
 import type { Clock } from '@millrace/common/clock';
+import type { Failure } from '@millrace/protocol/errors';
+import type { PartitionName } from '@millrace/protocol/ids';
 import type { SegmentDamage } from '../../native/repair.js';
 import { keyOf } from '../../shard/partition.js';
 import type { Suspect } from '../../shard/repair.js';

@@ -1,7 +1,7 @@
-import type { PartitionName } from '@millrace/protocol/ids';
-import type { ReplicaUsage } from '@millrace/protocol/admin/node-usage';
 import type { Clock } from '@millrace/common/clock';
+import type { ReplicaUsage } from '@millrace/protocol/admin/node-usage';
 import type { ScrubProgress } from '@millrace/protocol/admin/scrub';
+import type { PartitionName } from '@millrace/protocol/ids';
 import { keyOf } from '../../shard/partition.js';
 import type { Suspect } from '../../shard/repair.js';
 import { checkSizeMax, checksOf, type RunStep } from './replica-checks.js';

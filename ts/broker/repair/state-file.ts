@@ -4,8 +4,8 @@
 import { readFileSync } from 'node:fs';
 import { rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { isTopicId } from '@millrace/protocol/ids';
 import type { Clock } from '@millrace/common/clock';
+import { isTopicId } from '@millrace/protocol/ids';
 import { isCount, isText, listOf, optional, parseJson, shape } from '../../rpc/peer/json.js';
 import type { Suspect } from '../../shard/repair.js';
 import type { ScrubPosition } from './scrubber.js';

@@ -1,11 +1,11 @@
 import { randomInt } from 'node:crypto';
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
-import type { HttpResponse } from '../../gateway/http/message.js';
-import type { Collected } from '@millrace/common/metrics/registry';
-import { errors, type Failure, retryOf } from '@millrace/protocol/errors';
-import type { Result } from '@millrace/common/result';
+import { MillraceError } from '@millrace/client';
 import type { CloseInfo, Transport, TransportEvents } from '@millrace/client/internal/core/connection/transport';
-import { MillraceError } from '@millrace/client/internal/core/errors';
+import type { Collected } from '@millrace/common/metrics/registry';
+import type { Result } from '@millrace/common/result';
+import { errors, type Failure, retryOf } from '@millrace/protocol/errors';
+import type { HttpResponse } from '../../gateway/http/message.js';
 import { PendingRequests } from '../threads/requests.js';
 import type { GatewayToService, ServiceToGateway } from './messages.js';
 

@@ -1,14 +1,14 @@
 // The messages of a service's thread. It has one port to the cluster thread, and one to each gateway.
 
 import type { MessagePort } from 'node:worker_threads';
-import type { StaticViewInfo, ViewChange } from '../../cluster/view.js';
-import type { HttpResponse } from '../../gateway/http/message.js';
 import type { MetricsBuffer } from '@millrace/common/metrics/buffer';
 import type { Collected } from '@millrace/common/metrics/registry';
-import type { BrokerConfig } from '../../model/config/broker-config.js';
+import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
-import type { Result } from '@millrace/common/result';
+import type { StaticViewInfo, ViewChange } from '../../cluster/view.js';
+import type { HttpResponse } from '../../gateway/http/message.js';
+import type { BrokerConfig } from '../../model/config/broker-config.js';
 import type { ServiceName } from '../../model/services.js';
 import type { ServiceLogLevel } from '../../services/service.js';
 import type { SharedTime } from '../clock.js';

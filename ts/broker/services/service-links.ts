@@ -1,10 +1,10 @@
 import type { MessagePort } from 'node:worker_threads';
-import type { HttpRequest, HttpResponse } from '../../gateway/http/message.js';
 import type { Collected } from '@millrace/common/metrics/registry';
+import { failed, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
+import type { HttpRequest, HttpResponse } from '../../gateway/http/message.js';
 import { inProcessTransport } from '../../model/config/listeners.js';
 import type { ClusterCommands } from '../../model/ports.js';
-import { failed, type Result } from '@millrace/common/result';
 import type { ServiceCaller, ServiceName } from '../../model/services.js';
 import { PendingRequests } from '../threads/requests.js';
 import type { GatewayToService, RestRequest, ServiceToGateway } from './messages.js';

@@ -1,13 +1,13 @@
 // Entry point of a service's thread. An uncaught error ends the thread, and the supervisor then starts it again.
 
 import { parentPort, workerData } from 'node:worker_threads';
-import { MetricsWriter } from '@millrace/common/metrics/buffer';
-import { type ErrorName, errors, type Failure } from '@millrace/protocol/errors';
-import { failed, ok, type Result } from '@millrace/common/result';
-import type { ServiceName } from '../../model/services.js';
+import { MillraceError } from '@millrace/client';
 import { Client } from '@millrace/client/internal/core/client';
-import { MillraceError } from '@millrace/client/internal/core/errors';
 import { nodeRuntime } from '@millrace/client/internal/node/runtime';
+import { MetricsWriter } from '@millrace/common/metrics/buffer';
+import { failed, ok, type Result } from '@millrace/common/result';
+import { type ErrorName, errors, type Failure } from '@millrace/protocol/errors';
+import type { ServiceName } from '../../model/services.js';
 import type { ServiceLog, ServiceLogLevel, StartService } from '../../services/service.js';
 import { systemClock } from '../clock.js';
 import { ViewWatch } from '../cluster-watch.js';

@@ -1,9 +1,9 @@
 import { MessageChannel, type MessagePort, type Worker } from 'node:worker_threads';
-import type { StaticViewInfo, ViewChange, ViewedCluster, ViewedTopic } from '../../cluster/view.js';
-import { createMetricsBuffer, type MetricsBuffer, MetricsWriter } from '@millrace/common/metrics/buffer';
-import type { BrokerConfig } from '../../model/config/broker-config.js';
-import type { TopicId } from '@millrace/protocol/ids';
 import type { Clock } from '@millrace/common/clock';
+import { createMetricsBuffer, type MetricsBuffer, MetricsWriter } from '@millrace/common/metrics/buffer';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { StaticViewInfo, ViewChange, ViewedCluster, ViewedTopic } from '../../cluster/view.js';
+import type { BrokerConfig } from '../../model/config/broker-config.js';
 import type { ServiceName } from '../../model/services.js';
 import type { ServiceLog } from '../../services/service.js';
 import type { SharedTime } from '../clock.js';

@@ -1,14 +1,14 @@
-import { backupMetrics } from '../../services/backup/service/metrics.js';
-import { tierMetrics } from '../../services/tiering/metrics.js';
-import type { ViewedTopic } from '../../cluster/view.js';
 import type { MetricDefinitions } from '@millrace/common/metrics/definitions';
-import { mirrorMetrics } from '../../services/mirror/metrics.js';
 import { backupsTopic } from '@millrace/protocol/admin/backup';
-import { remoteSegmentsTopic } from '@millrace/protocol/internal-topics';
 import { mirrorsTopic } from '@millrace/protocol/admin/mirror';
+import { remoteSegmentsTopic } from '@millrace/protocol/internal-topics';
+import type { ViewedTopic } from '../../cluster/view.js';
 import { schemasTopic } from '../../model/schema-registry.js';
 import type { ServiceName } from '../../model/services.js';
+import { backupMetrics } from '../../services/backup/service/metrics.js';
+import { mirrorMetrics } from '../../services/mirror/metrics.js';
 import { registryMetrics } from '../../services/registry/metrics.js';
+import { tierMetrics } from '../../services/tiering/metrics.js';
 
 /** What the cluster thread knows about a service. Its code is named in service-worker.ts, and only its own thread loads it. */
 export interface ServiceDefinition {

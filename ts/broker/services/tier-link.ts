@@ -1,6 +1,6 @@
 import type { MessagePort } from 'node:worker_threads';
-import type { Failure } from '@millrace/protocol/errors';
 import { failed, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
 import { PendingRequests } from '../threads/requests.js';
 
 type Outcome = Result<{ readonly bytes?: Uint8Array } | undefined, Failure>;

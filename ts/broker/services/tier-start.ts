@@ -1,9 +1,9 @@
-import { TierService } from '../../services/tiering/service.js';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { LocalLogs } from '../../model/tiering.js';
 import { decompressRecords } from '../../native/codec.js';
 import { copierOf } from '../../native/copy.js';
 import type { StartService } from '../../services/service.js';
+import { TierService } from '../../services/tiering/service.js';
 import type { ServiceStart } from './messages.js';
 import { openTierLink } from './tier-link.js';
 

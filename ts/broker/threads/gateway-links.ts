@@ -1,6 +1,6 @@
 import type { Clock } from '@millrace/common/clock';
+import { encodeMarker, type TransactionMarker } from '@millrace/protocol/records/marker';
 import type { CopyInto } from '../../model/ports.js';
-import { type TransactionMarker, encodeMarker } from '@millrace/protocol/records/marker';
 import { crc32c } from '../../native/codec.js';
 import { openDoorbell } from '../../native/wakeup.js';
 import { Lease } from '../../rpc/ring/lease.js';

@@ -1,7 +1,7 @@
+import type { Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
 import type { RecordViews } from '../../gateway/http/ports.js';
 import type { ClusterCommands, NodeCommands } from '../../model/ports.js';
-import type { Failure } from '@millrace/protocol/errors';
-import type { Result } from '@millrace/common/result';
 import type { ServiceName } from '../../model/services.js';
 import type { CommandCall, CommandName } from './messages.js';
 import { PendingRequests } from './requests.js';

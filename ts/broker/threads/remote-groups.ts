@@ -1,4 +1,5 @@
 import type { MessagePort } from 'node:worker_threads';
+import type { Result } from '@millrace/common/result';
 import type { GroupCoordinator } from '../../model/groups/group-ports.js';
 import type {
   GroupOperation,
@@ -8,7 +9,6 @@ import type {
   ListedGroup,
   ListRequest,
 } from '../../model/groups/group-requests.js';
-import type { Result } from '@millrace/common/result';
 import { PendingRequests } from './requests.js';
 
 // Forwards group requests from a gateway to a coordinator on another thread. These requests are few and small compared with

@@ -1,6 +1,6 @@
 import type { MessagePort } from 'node:worker_threads';
-import type { Failure } from '@millrace/protocol/errors';
 import type { Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
 import type { TransactionCall, TransactionCoordinator } from '../../model/transactions.js';
 import { PendingRequests } from './requests.js';
 

@@ -1,5 +1,5 @@
-import { expect, test } from 'vitest';
 import type { Clock } from '@millrace/common/clock';
+import { expect, test } from 'vitest';
 import { type LogLine, ThreadLog } from './thread-log.js';
 
 function setUp() {

@@ -1,5 +1,5 @@
-import { isLevelEnabled, type LogLevel } from '../../model/config/log-level.js';
 import type { Clock } from '@millrace/common/clock';
+import { isLevelEnabled, type LogLevel } from '../../model/config/log-level.js';
 import type { DebugLog } from '../../model/ports.js';
 
 export interface LogLine {

@@ -1,14 +1,14 @@
 import type { MessagePort } from 'node:worker_threads';
 import { MessageChannel } from 'node:worker_threads';
-import { coordinatorMetrics } from '../../coordinator/groups/metrics.js';
-import { gatewayMetricDefinitions } from '../../gateway/metric-definitions.js';
 import { createMetricsBuffer, type MetricsBuffer } from '@millrace/common/metrics/buffer';
+import { coordinatorMetrics } from '../../coordinator/groups/metrics.js';
+import { transactionMetrics } from '../../coordinator/transactions/metrics.js';
+import { gatewayMetricDefinitions } from '../../gateway/metric-definitions.js';
 import type { BindingDoorbell } from '../../native/generated/addon.js';
 import { initialiseRing } from '../../native/ring.js';
 import { createDoorbell } from '../../native/wakeup.js';
 import { allocateRing, type RingMemory } from '../../rpc/ring/memory.js';
 import { shardMetrics } from '../../shard/metrics.js';
-import { transactionMetrics } from '../../coordinator/transactions/metrics.js';
 import { cleanerMetrics } from '../cleaner/metrics.js';
 import type { MemoryPlan } from '../config/memory.js';
 import { machineMetrics } from '../health/machine-metrics.js';

@@ -1,6 +1,6 @@
-import type { PruneResult } from '../../services/backup/bucket/prune.js';
-import type { BackupRun, BackupStatus } from '@millrace/protocol/admin/backup';
 import { durationText } from '@millrace/common/quantities';
+import type { BackupRun, BackupStatus } from '@millrace/protocol/admin/backup';
+import type { PruneResult } from '../../services/backup/bucket/prune.js';
 import { columns, counted, printable, sizeText } from '../client/columns.js';
 
 const runsShownMax = 10;

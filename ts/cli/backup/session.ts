@@ -1,13 +1,13 @@
 // Connects a backup command to its bucket and its cluster.
 
 import { setMaxListeners } from 'node:events';
-import { ClusterClient, type SendRequest } from '../../services/backup/cluster-client.js';
-import { BackupError, type Job, JobProgress } from '../../services/backup/job.js';
+import { MillraceError } from '@millrace/client';
 import { S3Client } from '@millrace/common/s3/client';
 import { isLostObject, S3Error } from '@millrace/common/s3/errors';
 import { type S3Address, s3SettingsOf } from '@millrace/common/s3/settings';
 import type { ExitReason } from '../../model/exit-codes.js';
-import { MillraceError } from '@millrace/client';
+import { ClusterClient, type SendRequest } from '../../services/backup/cluster-client.js';
+import { BackupError, type Job, JobProgress } from '../../services/backup/job.js';
 import type { ClientOptions, GatewayAddress } from '../client/bootstrap.js';
 import { withClientOf, withGateway } from '../client/client-session.js';
 import { printable } from '../client/columns.js';

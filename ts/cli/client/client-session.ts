@@ -1,6 +1,6 @@
-import type { ExitReason } from '../../model/exit-codes.js';
-import { formatAddress, isLoopback } from '@millrace/common/quantities';
 import { type Client, connect, MillraceError } from '@millrace/client';
+import { formatAddress, isLoopback } from '@millrace/common/quantities';
+import type { ExitReason } from '../../model/exit-codes.js';
 import type { Terminal } from '../command.js';
 import { bootstrapAddresses, type ClientOptions, type GatewayAddress } from './bootstrap.js';
 import { reportConnectionChanges } from './connection-status.js';

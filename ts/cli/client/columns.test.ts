@@ -1,5 +1,5 @@
-import { expect, test } from 'vitest';
 import { durationText } from '@millrace/common/quantities';
+import { expect, test } from 'vitest';
 import { columns, plainRows, sizeText } from './columns.js';
 
 test('fits columns to their content and right-aligns numbers', () => {

@@ -1,8 +1,8 @@
 import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { expect, onTestFinished, test, vi } from 'vitest';
 import type { Address } from '@millrace/common/quantities';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { findGateway } from './find-gateway.js';
 
 const dead = { host: '127.0.0.1', port: 1 };

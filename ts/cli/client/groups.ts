@@ -1,5 +1,5 @@
-import { suggestion } from '@millrace/common/nearest';
 import { type Client, GroupError, MillraceError } from '@millrace/client';
+import { suggestion } from '@millrace/common/nearest';
 
 /** Runs a request, and adds the closest group id to a group-id-not-found error. */
 export async function withGroupSuggestion<T>(client: Client, groupId: string, request: () => Promise<T>): Promise<T> {

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { formatAddress, parseAddress } from '@millrace/common/quantities';
 import { apacheKafkaHint, findGatewayViaKafka } from '@millrace/client/internal/node/kafka-port';
+import { formatAddress, parseAddress } from '@millrace/common/quantities';
 import { dataDirectory } from '../settings.js';
 import { defaultGateway, type GatewayAddress } from './bootstrap.js';
 import { type ProbeResult, probe } from './probe.js';

@@ -1,7 +1,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { connect } from 'node:tls';
-import { rejectedHeader } from '@millrace/protocol/rejected-header';
 import { speaksKafka } from '@millrace/client/internal/node/kafka-port';
+import { rejectedHeader } from '@millrace/protocol/rejected-header';
 import type { GatewayAddress } from './bootstrap.js';
 import { requestGateway } from './http-request.js';
 import { accessErrorIn, parseJsonObject } from './rest.js';

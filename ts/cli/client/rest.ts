@@ -1,5 +1,5 @@
-import { formatAddress } from '@millrace/common/quantities';
 import { AuthenticationError, AuthorizationError, MillraceError, ServerError } from '@millrace/client';
+import { formatAddress } from '@millrace/common/quantities';
 import type { GatewayAddress } from './bootstrap.js';
 import { requestGateway } from './http-request.js';
 

@@ -1,5 +1,5 @@
-import { suggestion } from '@millrace/common/nearest';
 import { type Client, MillraceError, type TopicDescription, UnknownTopicError } from '@millrace/client';
+import { suggestion } from '@millrace/common/nearest';
 
 /** Describes an existing topic. If it does not exist, throws an error that suggests the closest name. */
 export async function existingTopic(client: Client, name: string): Promise<TopicDescription> {

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { noNode } from '../../model/cluster.js';
 import type { ClusterStatus } from '@millrace/protocol/admin/cluster-status';
+import { noNode } from '../../model/cluster.js';
 import { requestAnyNode } from '../client/any-node.js';
 import type { GatewayAddress } from '../client/bootstrap.js';
 import { counted } from '../client/columns.js';

@@ -1,10 +1,10 @@
 // What `cluster drain` and `cluster remove` share: the NODE argument, and following the node's progress.
 
 import { setTimeout as sleep } from 'node:timers/promises';
+import { MillraceError } from '@millrace/client';
+import { parseAddress } from '@millrace/common/quantities';
 import type { ClusterStatus, NodeStatus } from '@millrace/protocol/admin/cluster-status';
 import type { ExitReason } from '../../model/exit-codes.js';
-import { parseAddress } from '@millrace/common/quantities';
-import { MillraceError } from '@millrace/client';
 import type { GatewayAddress } from '../client/bootstrap.js';
 import { counted } from '../client/columns.js';
 import { Progress } from '../client/progress.js';

@@ -1,8 +1,8 @@
 // What the commands that start, change and follow reassignments share.
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { ExitReason } from '../../model/exit-codes.js';
 import type { ReassignmentList } from '@millrace/protocol/admin/reassignment';
+import type { ExitReason } from '../../model/exit-codes.js';
 import { requestAnyNode } from '../client/any-node.js';
 import type { GatewayAddress } from '../client/bootstrap.js';
 import { withClientOf } from '../client/client-session.js';

@@ -1,7 +1,7 @@
-import { clockProblems, type ClusterStatus, type NodeStatus } from '@millrace/protocol/admin/cluster-status';
-import { durationText } from '@millrace/common/quantities';
-import type { NodeScrubStatus } from '@millrace/protocol/admin/scrub';
 import type { NodeDescription } from '@millrace/client';
+import { durationText } from '@millrace/common/quantities';
+import { type ClusterStatus, clockProblems, type NodeStatus } from '@millrace/protocol/admin/cluster-status';
+import type { NodeScrubStatus } from '@millrace/protocol/admin/scrub';
 import { columns, counted, nodeIdText, sizeText } from '../client/columns.js';
 import { damageTable, droppedTable } from './scrub-page.js';
 

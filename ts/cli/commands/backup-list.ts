@@ -1,6 +1,6 @@
+import { isLostObject } from '@millrace/common/s3/errors';
 import { listFolders } from '../../services/backup/bucket/layout.js';
 import { type BackupSummary, readManifest, summaryOf } from '../../services/backup/bucket/manifest.js';
-import { isLostObject } from '@millrace/common/s3/errors';
 import { timeText } from '../backup/pages.js';
 import { bucketAddressOf, bucketOnlyOptions, withJob } from '../backup/session.js';
 import { jsonOption } from '../client/bootstrap.js';

@@ -1,5 +1,5 @@
-import type { ConnectionUsage } from '../../model/ports.js';
 import { durationText } from '@millrace/common/quantities';
+import type { ConnectionUsage } from '../../model/ports.js';
 import { checkTableOptions, clientOptions, tableOptions } from '../client/bootstrap.js';
 import { withNode } from '../client/client-session.js';
 import { columns, plainRows, sizeText } from '../client/columns.js';

@@ -1,5 +1,4 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { ExitReason } from '../../model/exit-codes.js';
 import { durationText } from '@millrace/common/quantities';
 import {
   movesPerNodeLimit,
@@ -8,6 +7,7 @@ import {
   type RebalanceProgress,
   type RebalanceStatus,
 } from '@millrace/protocol/admin/rebalance';
+import type { ExitReason } from '../../model/exit-codes.js';
 import { requestAnyNode } from '../client/any-node.js';
 import { clientOptions, type GatewayAddress, jsonOption } from '../client/bootstrap.js';
 import { withGateway } from '../client/client-session.js';

@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
-import { type ClusterRecoveryReport, type RecoveredPartition, recoverDirectory } from '../../broker/cluster-recovery.js';
 import { remoteSegmentsTopic } from '@millrace/protocol/internal-topics';
+import { type ClusterRecoveryReport, type RecoveredPartition, recoverDirectory } from '../../broker/cluster-recovery.js';
 import { columns, counted } from '../client/columns.js';
 import { defineCommand } from '../command.js';
 import { UsageError } from '../usage-error.js';

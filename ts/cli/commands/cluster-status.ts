@@ -1,6 +1,6 @@
-import { noNode } from '../../model/cluster.js';
-import type { ClusterStatus, NodeStatus } from '@millrace/protocol/admin/cluster-status';
 import { parseAddress } from '@millrace/common/quantities';
+import type { ClusterStatus, NodeStatus } from '@millrace/protocol/admin/cluster-status';
+import { noNode } from '../../model/cluster.js';
 import { checkTableOptions, clientOptions, type GatewayAddress, tableOptions } from '../client/bootstrap.js';
 import { withGateway } from '../client/client-session.js';
 import { plainRows } from '../client/columns.js';

@@ -1,4 +1,5 @@
 import { existsSync, statSync } from 'node:fs';
+import { formatAddress, isLoopback, parseAddress } from '@millrace/common/quantities';
 import type { Logger } from '@millrace/connect/internal/api/connector';
 import { defaultGroup } from '@millrace/connect/internal/control/status';
 import { messageOf } from '@millrace/connect/internal/errors';
@@ -6,7 +7,6 @@ import type { ListenOptions } from '@millrace/connect/internal/rest/server';
 import { checkLimits } from '@millrace/connect/internal/security/access';
 import type { WorkerOptions } from '@millrace/connect/internal/worker/worker';
 import type { ExitReason } from '../../model/exit-codes.js';
-import { formatAddress, isLoopback, parseAddress } from '@millrace/common/quantities';
 import { clientOptions } from '../client/bootstrap.js';
 import { withGateway } from '../client/client-session.js';
 import { printable } from '../client/columns.js';

@@ -1,5 +1,10 @@
-import { activityOf, type ConnectorOverview, describeAuthor, overallState } from '@millrace/connect/internal/control/control-client';
 import { ServerError } from '@millrace/client';
+import {
+  activityOf,
+  type ConnectorOverview,
+  describeAuthor,
+  overallState,
+} from '@millrace/connect/internal/control/control-client';
 import { jsonOption } from '../client/bootstrap.js';
 import { columns, printable } from '../client/columns.js';
 import { defineCommand } from '../command.js';

@@ -1,6 +1,6 @@
-import type { ExitReason } from '../../model/exit-codes.js';
 import type { Client, ConsumerEvent, Isolation, RecordFilter, TopicDescription } from '@millrace/client';
 import { Inspector } from '@millrace/client/internal/registry/inspector';
+import type { ExitReason } from '../../model/exit-codes.js';
 import { clientOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { parseRecord } from '../client/pairs.js';

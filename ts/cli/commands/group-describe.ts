@@ -1,5 +1,5 @@
-import { assignmentText, ownersIn, totalLagOf } from '@millrace/protocol/admin/group-lag';
 import { AuthorizationError, type Client, type GroupConfigStatus, GroupError, type GroupStatus } from '@millrace/client';
+import { assignmentText, ownersIn, totalLagOf } from '@millrace/protocol/admin/group-lag';
 import { checkTableOptions, clientOptions, tableOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { columns, counted, plainRows, printable } from '../client/columns.js';

@@ -1,5 +1,5 @@
-import { totalLagOf } from '@millrace/protocol/admin/group-lag';
 import type { Client, GroupSummary } from '@millrace/client';
+import { totalLagOf } from '@millrace/protocol/admin/group-lag';
 import { checkTableOptions, clientOptions, tableOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { columns, plainRows } from '../client/columns.js';

@@ -1,6 +1,6 @@
-import type { PartitionSelection } from '@millrace/protocol/admin/group-status';
-import { parseCount } from '@millrace/common/quantities';
 import type { OffsetChange, ResetTarget } from '@millrace/client';
+import { parseCount } from '@millrace/common/quantities';
+import type { PartitionSelection } from '@millrace/protocol/admin/group-status';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { columns, counted } from '../client/columns.js';

@@ -1,6 +1,6 @@
 import type { Readable } from 'node:stream';
-import type { ExitReason } from '../../model/exit-codes.js';
 import type { Durability } from '../../model/config/topic-settings.js';
+import type { ExitReason } from '../../model/exit-codes.js';
 import { DataDirectory, type IoName, type LogClock, type Topic } from '../../native/log.js';
 import { IoTrace } from '../../native/trace.js';
 import { Progress } from '../client/progress.js';

@@ -1,8 +1,8 @@
 import { statSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
+import { ok } from '@millrace/common/result';
 import { droppedFolder, parseDroppedName } from '@millrace/protocol/admin/dropped-records';
 import type { ExitReason } from '../../model/exit-codes.js';
-import { ok } from '@millrace/common/result';
 import { type InspectedBatch, Inspection } from '../../native/inspection.js';
 import { Progress } from '../client/progress.js';
 import { defineCommand, type Terminal } from '../command.js';

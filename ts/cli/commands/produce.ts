@@ -1,6 +1,6 @@
 import type { Readable } from 'node:stream';
-import type { ExitReason } from '../../model/exit-codes.js';
 import type { Acks, Client } from '@millrace/client';
+import type { ExitReason } from '../../model/exit-codes.js';
 import { clientOptions } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { parsePair } from '../client/pairs.js';

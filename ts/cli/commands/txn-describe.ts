@@ -1,5 +1,5 @@
-import { durationText } from '@millrace/common/quantities';
 import type { TransactionStatus } from '@millrace/client';
+import { durationText } from '@millrace/common/quantities';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { columns } from '../client/columns.js';

@@ -1,3 +1,4 @@
+import { UnknownTopicError } from '@millrace/client';
 import {
   type ConnectorAction,
   ConnectorRequestError,
@@ -7,7 +8,6 @@ import {
 } from '@millrace/connect/internal/control/control-client';
 import { defaultGroup } from '@millrace/connect/internal/control/status';
 import type { ExitReason } from '../../model/exit-codes.js';
-import { UnknownTopicError } from '@millrace/client';
 import { clientOptions, type GatewayAddress } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { printable } from '../client/columns.js';

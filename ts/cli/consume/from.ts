@@ -1,5 +1,5 @@
-import { parseCount } from '@millrace/common/quantities';
 import type { Client, Isolation, StartPosition } from '@millrace/client';
+import { parseCount } from '@millrace/common/quantities';
 import { UsageError } from '../usage-error.js';
 
 const forms = 'beginning, end, an offset, -N, @MILLISECONDS or @ISO8601';

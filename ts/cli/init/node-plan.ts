@@ -1,8 +1,8 @@
 // Decides a new node's addresses and settings from the options of `millrace init`.
 
 import { isIPv6 } from 'node:net';
-import type { BrokerConfig } from '../../model/config/broker-config.js';
 import { type Address, formatAddress, isLoopback } from '@millrace/common/quantities';
+import type { BrokerConfig } from '../../model/config/broker-config.js';
 import { configDirectoryVariable } from '../settings.js';
 import { UsageError } from '../usage-error.js';
 import { fileNames } from './directory.js';

@@ -1,10 +1,10 @@
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
-import type { DroppedRange } from '@millrace/protocol/admin/dropped-records';
 import { ok } from '@millrace/common/result';
-import { crc32c } from '../../native/codec.js';
-import type { InspectedBatch, Inspection } from '../../native/inspection.js';
+import type { DroppedRange } from '@millrace/protocol/admin/dropped-records';
 import { BatchHeader, hasValidCrc } from '@millrace/protocol/records/header';
 import { layout, magic } from '@millrace/protocol/records/layout';
+import { crc32c } from '../../native/codec.js';
+import type { InspectedBatch, Inspection } from '../../native/inspection.js';
 
 /** What `log dump` prints. */
 export interface BatchSource extends Pick<Inspection, 'outcome' | 'batches' | 'bytes' | 'close'> {

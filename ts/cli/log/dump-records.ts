@@ -1,7 +1,7 @@
 import { failed, ok, type Result } from '@millrace/common/result';
-import { decompressRecords } from '../../native/codec.js';
 import { BatchHeader } from '@millrace/protocol/records/header';
 import { type BatchRecord, iterateRecords } from '@millrace/protocol/records/iterate';
+import { decompressRecords } from '../../native/codec.js';
 
 /** Maximum decompressed size of one batch's records. */
 const recordsSizeMax = 1 << 30;

@@ -1,6 +1,6 @@
-import type { InspectedBatch } from '../../native/inspection.js';
 import { BatchHeader } from '@millrace/protocol/records/header';
 import { decodeMarker } from '@millrace/protocol/records/marker';
+import type { InspectedBatch } from '../../native/inspection.js';
 
 /** A batch as printed by `log dump`. */
 export interface DumpRow {

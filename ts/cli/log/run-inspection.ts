@@ -1,5 +1,5 @@
-import type { ExitReason } from '../../model/exit-codes.js';
 import type { Result } from '@millrace/common/result';
+import type { ExitReason } from '../../model/exit-codes.js';
 import type { Failure, Inspection, InspectionWatch } from '../../native/inspection.js';
 import { Progress } from '../client/progress.js';
 import type { Terminal } from '../command.js';

@@ -1,6 +1,7 @@
 import { assert } from '@millrace/common/assert';
-import type { ExitReason } from '../../model/exit-codes.js';
 import { ok, type Result } from '@millrace/common/result';
+import { BatchPlan } from '@millrace/protocol/records/build';
+import type { ExitReason } from '../../model/exit-codes.js';
 import { crc32c } from '../../native/codec.js';
 import type { Failure } from '../../native/failure.js';
 import {
@@ -17,7 +18,6 @@ import { initialiseRing } from '../../native/ring.js';
 import { allocateRing, ringBytes } from '../../rpc/ring/memory.js';
 import { noDoorbell } from '../../rpc/ring/wakeup.js';
 import { claimError, RingWriter } from '../../rpc/ring/writer.js';
-import { BatchPlan } from '@millrace/protocol/records/build';
 
 /** Maximum total size of unacknowledged oversize batches, which bypass the ring in their own buffers. */
 const largeSizeMax = 64 << 20;

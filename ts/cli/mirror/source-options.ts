@@ -1,8 +1,8 @@
 // The options that say how to reach a mirror's source. The CLI reads their files, and sends the contents to the node.
 
-import { kafkaProtocols, parsePrefixedAddress, usesTls } from '../../model/config/listeners.js';
-import { type MirrorSource, type SourceLogin, sourceMechanisms } from '@millrace/protocol/admin/mirror';
 import { formatAddress } from '@millrace/common/quantities';
+import { type MirrorSource, type SourceLogin, sourceMechanisms } from '@millrace/protocol/admin/mirror';
+import { kafkaProtocols, parsePrefixedAddress, usesTls } from '../../model/config/listeners.js';
 import { promptForSecrets, readFileOfOption, readSecretFile } from '../client/secrets.js';
 import type { Terminal } from '../command.js';
 import type { OptionTable, OptionValues } from '../options.js';

@@ -1,6 +1,6 @@
-import { exactJson } from '@millrace/common/exact-json';
 import type { RecordPart } from '@millrace/client';
 import type { SchemaSerializer } from '@millrace/client/registry';
+import { exactJson } from '@millrace/common/exact-json';
 import { InputError } from '../input.js';
 
 /** The serializers of `--key-subject` and `--subject`. */

@@ -1,7 +1,7 @@
+import { schemaIdHeaders } from '@millrace/client';
 import { decodeBase64 } from '@millrace/common/base64';
 import { exactJson } from '@millrace/common/exact-json';
 import { suggestion } from '@millrace/common/nearest';
-import { schemaIdHeaders } from '@millrace/client';
 import { InputError } from '../input.js';
 import { encodeValue, type Serializers } from './encoding.js';
 import type { OutgoingHeaders } from './record-batcher.js';

@@ -1,6 +1,6 @@
-import type { ExitReason } from '../../model/exit-codes.js';
-import { formatAddress } from '@millrace/common/quantities';
 import { type SchemaRegistry, schemaRegistry } from '@millrace/client/registry';
+import { formatAddress } from '@millrace/common/quantities';
+import type { ExitReason } from '../../model/exit-codes.js';
 import type { ClientOptions, GatewayAddress } from '../client/bootstrap.js';
 import { withGateway } from '../client/client-session.js';
 import type { Terminal } from '../command.js';

@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import type { Transport } from '@millrace/client/internal/core/connection/transport';
 import { BatchWriter } from '@millrace/client';
+import type { Transport } from '@millrace/client/internal/core/connection/transport';
 import { dial } from '@millrace/client/internal/node/websocket';
 import { firstLine } from '@millrace/client/internal/testing/first-line';
 import { programFile } from '../program.js';

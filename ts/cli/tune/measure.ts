@@ -1,11 +1,11 @@
 import { totalmem } from 'node:os';
 import { setImmediate as nextTick, setTimeout as sleep } from 'node:timers/promises';
+import { codecLoaders } from '@millrace/client/internal/core/compression/loaders';
 import { brokerSettings } from '../../model/config/broker-config.js';
 import { crc32c } from '../../native/codec.js';
 import { copierOf } from '../../native/copy.js';
 import { coresAllowed, coresTime } from '../../native/cores.js';
 import { measureDisk, measureRoundTrip, measureSend, probeDirectory, probeUring } from '../../native/doctor.js';
-import { codecLoaders } from '@millrace/client/internal/core/compression/loaders';
 import { directAppendSizes } from './choose-segments.js';
 import { measureClient, measureEcho } from './client-pace.js';
 import { toDistribution } from './distribution.js';

@@ -1,8 +1,8 @@
 import { mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { HardwareProfile } from '../../model/config/hardware-profile.js';
 import { startTemporaryNode, type TemporaryNode } from '@millrace/client/internal/testing/temporary-node';
+import type { HardwareProfile } from '../../model/config/hardware-profile.js';
 import { commandFile } from '../program.js';
 
 /** The clock tick of /proc (USER_HZ), which is 10 ms on Linux. */

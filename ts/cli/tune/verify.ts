@@ -1,6 +1,6 @@
+import { type Client, connect } from '@millrace/client';
 import type { HardwareProfile } from '../../model/config/hardware-profile.js';
 import { coresAllowed, coresTime } from '../../native/cores.js';
-import { type Client, connect } from '@millrace/client';
 import { type Bottleneck, findBottleneck, type Load } from './limits.js';
 import type { Prediction } from './predict.js';
 import { TrialNode } from './trial-node.js';

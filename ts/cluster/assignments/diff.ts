@@ -1,8 +1,8 @@
 // Computes the partition assignments of one node's shards from the metadata image. Pure: the same deltas always produce the
 // same assignments.
 
-import type { HostedPartition, ShardAssignment } from '../../model/assignment.js';
 import type { PartitionName, TopicId } from '@millrace/protocol/ids';
+import type { HostedPartition, ShardAssignment } from '../../model/assignment.js';
 import { areSameSettings, compactionOf, tieringOf } from '../../model/config/topic-settings.js';
 import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
 import { localShards, type NodeLayout } from './layout.js';

@@ -1,10 +1,10 @@
 // Computes the roles of one node's replicas from the metadata image.
 
-import { noNode } from '../../model/cluster.js';
-import type { TopicId } from '@millrace/protocol/ids';
 import { requiredIsrCount } from '@millrace/protocol/admin/reassignment';
-import type { PartitionRole, RoleUpdate } from '../../model/replication.js';
+import type { TopicId } from '@millrace/protocol/ids';
 import { minInSyncReplicasOf } from '@millrace/protocol/topic-config';
+import { noNode } from '../../model/cluster.js';
+import type { PartitionRole, RoleUpdate } from '../../model/replication.js';
 import { whenFull } from '../metadata/full-disks.js';
 import { clusterNodesOf, type Image } from '../metadata/image.js';
 import { localShards, type NodeLayout } from './layout.js';

@@ -1,6 +1,6 @@
 import { type TopicId, topicIdBytes } from '@millrace/protocol/ids';
-import type { ReplicaShards } from '../../model/shard-moves.js';
 import { crc32c } from '@millrace/protocol/records/crc32c';
+import type { ReplicaShards } from '../../model/shard-moves.js';
 
 /** Maps a partition of one topic to its shard on a node with this many shards. */
 export type TopicShards = (partition: number, shardsCount: number) => number;

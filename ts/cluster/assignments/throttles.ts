@@ -5,12 +5,12 @@
 // copies, or its follower's limit divided by that follower's, whichever is lower. A copy that ends changes the ISR, and its
 // share goes to the others.
 
+import { addingReplicas } from '@millrace/protocol/admin/reassignment';
 import type { PartitionName } from '@millrace/protocol/ids';
+import { listOf } from '@millrace/protocol/topic-config';
 import { noNode } from '../../model/cluster.js';
 import type { NodeConfigName } from '../../model/config/node-configs.js';
-import { addingReplicas } from '@millrace/protocol/admin/reassignment';
 import type { LinkThrottle } from '../../model/replication.js';
-import { listOf } from '@millrace/protocol/topic-config';
 import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
 import type { NodeLayout } from './layout.js';
 import { replicaShard, shardsOfTopic } from './shard-of.js';

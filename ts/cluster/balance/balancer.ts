@@ -1,5 +1,5 @@
-import { hasFeature } from '../../model/metadata-features.js';
 import type { BalanceCounts, RebalanceStatus } from '@millrace/protocol/admin/rebalance';
+import { hasFeature } from '../../model/metadata-features.js';
 import { replicasOn } from '../commands/place.js';
 import { startRebalance } from '../commands/rebalance.js';
 import { restoredLeadersMax, restoreLeaders } from '../commands/restore-leaders.js';

@@ -1,8 +1,8 @@
-import { noNode } from '../../model/cluster.js';
-import type { Failure } from '@millrace/protocol/errors';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { NodeUsage, ReplicaSize } from '@millrace/protocol/admin/node-usage';
 import type { BalanceCounts, RebalancePreview, RebalanceStatus } from '@millrace/protocol/admin/rebalance';
-import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import { noNode } from '../../model/cluster.js';
 import { isCount, isRecord, optional, shape } from '../../rpc/peer/json.js';
 import { withDeadline } from '../node/with-deadline.js';
 import { BackgroundPlanner } from './background-planner.js';

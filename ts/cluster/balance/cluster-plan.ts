@@ -1,8 +1,8 @@
 // Plans a rebalance of the running cluster, from its metadata and the nodes' usage reports.
 
-import { noNode } from '../../model/cluster.js';
 import { targetReplicas } from '@millrace/protocol/admin/reassignment';
 import type { RebalancePreview } from '@millrace/protocol/admin/rebalance';
+import { noNode } from '../../model/cluster.js';
 import { leavingNodes } from '../commands/departures.js';
 import type { Image, NodeImage } from '../metadata/image.js';
 import type { PartitionDescription, Steps } from './layout.js';

@@ -1,6 +1,6 @@
+import { ok } from '@millrace/common/result';
 import type { PartitionTarget } from '@millrace/protocol/admin/reassignment';
 import type { PlannedMove, RebalancePreview } from '@millrace/protocol/admin/rebalance';
-import { ok } from '@millrace/common/result';
 import type { Decision } from '../commands/decision.js';
 import { completeRemoval, drainThrottleOf, hasUnmovedReplicas, leavingNodes, removableNode } from '../commands/departures.js';
 import { reassignPartitions } from '../commands/reassign-partitions.js';

@@ -1,6 +1,6 @@
+import type { NodeShare, RebalancePlan } from '@millrace/protocol/admin/rebalance';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { NodeShare, RebalancePlan } from '@millrace/protocol/admin/rebalance';
 import type { ClusterDescription, NodeDescription } from './layout.js';
 import { type PlanOptions, planningSteps } from './planner.js';
 

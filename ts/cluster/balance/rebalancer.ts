@@ -1,6 +1,6 @@
 import type { Clock } from '@millrace/common/clock';
-import type { RebalanceLimits, RebalanceProgress } from '@millrace/protocol/admin/rebalance';
 import { ok } from '@millrace/common/result';
+import type { RebalanceLimits, RebalanceProgress } from '@millrace/protocol/admin/rebalance';
 import type { ClusterDefaults, Decision } from '../commands/decision.js';
 import { reassignPartitions } from '../commands/reassign-partitions.js';
 import { stopRebalance } from '../commands/rebalance.js';

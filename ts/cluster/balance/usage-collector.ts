@@ -1,6 +1,6 @@
-import type { PartitionName, TopicId } from '@millrace/protocol/ids';
-import type { DiskUsage, NodeUsage, ReplicaSize, ReplicaUsage } from '@millrace/protocol/admin/node-usage';
 import type { Clock } from '@millrace/common/clock';
+import type { DiskUsage, NodeUsage, ReplicaSize, ReplicaUsage } from '@millrace/protocol/admin/node-usage';
+import type { PartitionName, TopicId } from '@millrace/protocol/ids';
 import { type Check, isCount, listOf, recordOf, shape } from '../../rpc/peer/json.js';
 import type { Image } from '../metadata/image.js';
 import { withDeadline } from '../node/with-deadline.js';

@@ -1,5 +1,5 @@
-import { expect, test } from 'vitest';
 import type { Acl } from '@millrace/protocol/security/acl';
+import { expect, test } from 'vitest';
 import { aclKey, aclLimits } from '../../model/security/acl-table.js';
 import { securityChanges } from '../../model/security/tables.js';
 import { emptyImage, type Image } from '../metadata/image.js';

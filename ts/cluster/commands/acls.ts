@@ -1,7 +1,7 @@
 import { groupBy } from '@millrace/common/group-by';
-import { checkFeature } from '../../model/metadata-features.js';
 import { failed, ok } from '@millrace/common/result';
 import type { Acl, AclFilter } from '@millrace/protocol/security/acl';
+import { checkFeature } from '../../model/metadata-features.js';
 import {
   aclFilterProblem,
   aclKey,

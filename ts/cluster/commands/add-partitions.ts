@@ -1,6 +1,6 @@
-import type { TopicId } from '@millrace/protocol/ids';
-import { targetReplicas } from '@millrace/protocol/admin/reassignment';
 import { ok } from '@millrace/common/result';
+import { targetReplicas } from '@millrace/protocol/admin/reassignment';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { Assignments } from '../../model/config/topic-changes.js';
 import type { Image } from '../metadata/image.js';
 import type { ClusterDefaults, Decision } from './decision.js';

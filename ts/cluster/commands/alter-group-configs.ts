@@ -1,3 +1,4 @@
+import { failed, ok, type Result } from '@millrace/common/result';
 import {
   checkGroupConfig,
   type GroupConfigSettings,
@@ -5,9 +6,8 @@ import {
   groupConfigNameError,
   groupConfigsConflict,
 } from '../../model/config/group-config.js';
-import { checkFeature } from '../../model/metadata-features.js';
-import { failed, ok, type Result } from '@millrace/common/result';
 import type { ConfigChange } from '../../model/config/topic-changes.js';
+import { checkFeature } from '../../model/metadata-features.js';
 import type { Image } from '../metadata/image.js';
 import { areSameValues, type Decision } from './decision.js';
 

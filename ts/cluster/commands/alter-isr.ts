@@ -1,5 +1,5 @@
-import type { IsrProposal } from '../../model/replication.js';
 import { ok } from '@millrace/common/result';
+import type { IsrProposal } from '../../model/replication.js';
 import type { Image, PartitionImage } from '../metadata/image.js';
 import { hasDuplicates } from '../metadata/partition-state.js';
 import { type Decision, type NodeRun, nodeOfRun } from './decision.js';

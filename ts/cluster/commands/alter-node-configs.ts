@@ -1,7 +1,7 @@
-import { checkFeature } from '../../model/metadata-features.js';
-import { isNodeConfigName, nodeConfigDocs } from '../../model/config/node-configs.js';
 import { failed, ok } from '@millrace/common/result';
+import { isNodeConfigName, nodeConfigDocs } from '../../model/config/node-configs.js';
 import type { ConfigChange } from '../../model/config/topic-changes.js';
+import { checkFeature } from '../../model/metadata-features.js';
 import type { Image } from '../metadata/image.js';
 import { areSameValues, type Decision } from './decision.js';
 

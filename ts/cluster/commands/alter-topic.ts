@@ -1,7 +1,6 @@
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { TopicId } from '@millrace/protocol/ids';
 import { auditTopic, isInternalTopic } from '@millrace/protocol/internal-topics';
-import { failed, ok, type Result } from '@millrace/common/result';
-import type { ConfigChange } from '../../model/config/topic-changes.js';
 import {
   checkTopicConfigs,
   effectiveConfig,
@@ -13,6 +12,7 @@ import {
   topicConfigsConflict,
   unknownConfig,
 } from '@millrace/protocol/topic-config';
+import type { ConfigChange } from '../../model/config/topic-changes.js';
 import { settingsOf } from '../../model/config/topic-settings.js';
 import type { Image, TopicImage } from '../metadata/image.js';
 import { areSameValues, type ClusterDefaults, type Decision } from './decision.js';

@@ -1,7 +1,7 @@
 // Drives the controller's commands against an image, for tests.
 
-import { metadataVersions } from '../../model/cluster.js';
 import type { TopicId } from '@millrace/protocol/ids';
+import { metadataVersions } from '../../model/cluster.js';
 import { topicDefaultsOf } from '../../model/config/topic-defaults.js';
 import { emptyImage, type Image, type PartitionImage, type SettingValues } from '../metadata/image.js';
 import { decodeRecords, encodeRecords } from '../metadata/records/record.js';

@@ -1,7 +1,7 @@
-import { expect, test } from 'vitest';
 import type { TopicId } from '@millrace/protocol/ids';
-import type { ConfigChange } from '../../model/config/topic-changes.js';
 import { topicNameError } from '@millrace/protocol/topic-name';
+import { expect, test } from 'vitest';
+import type { ConfigChange } from '../../model/config/topic-changes.js';
 import type { Image, SettingValues } from '../metadata/image.js';
 import { reduce } from '../metadata/reducer.js';
 import { addPartitions } from './add-partitions.js';

@@ -1,7 +1,7 @@
+import { failed } from '@millrace/common/result';
 import type { TopicId } from '@millrace/protocol/ids';
 import { isServiceTopic } from '@millrace/protocol/internal-topics';
 import { checkFeature } from '../../model/metadata-features.js';
-import { failed } from '@millrace/common/result';
 import type { Image } from '../metadata/image.js';
 import { type CreateTopic, createInternalTopic } from './create-topic.js';
 import type { ClusterDefaults, Decision } from './decision.js';

@@ -1,10 +1,10 @@
 import { assert } from '@millrace/common/assert';
+import { failed, ok } from '@millrace/common/result';
 import type { TopicId } from '@millrace/protocol/ids';
 import { isInternalTopic } from '@millrace/protocol/internal-topics';
-import { failed, ok } from '@millrace/common/result';
-import type { Assignments } from '../../model/config/topic-changes.js';
 import { checkTopicConfigs, topicConfigsConflict } from '@millrace/protocol/topic-config';
 import { topicNameError } from '@millrace/protocol/topic-name';
+import type { Assignments } from '../../model/config/topic-changes.js';
 import { settingsOf } from '../../model/config/topic-settings.js';
 import { collisionKey, type Image, stayingNodes } from '../metadata/image.js';
 import type { ClusterDefaults, Decision } from './decision.js';

@@ -1,5 +1,5 @@
-import type { Failure } from '@millrace/protocol/errors';
 import type { Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
 import type { Image, NodeImage } from '../metadata/image.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
 

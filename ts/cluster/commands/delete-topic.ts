@@ -1,5 +1,5 @@
-import type { TopicId } from '@millrace/protocol/ids';
 import { failed, ok } from '@millrace/common/result';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { Image } from '../metadata/image.js';
 import type { Decision } from './decision.js';
 import { clientTopicOfName } from './topic-of-name.js';

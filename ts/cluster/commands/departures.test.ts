@@ -1,5 +1,5 @@
-import { expect, test } from 'vitest';
 import type { Departure } from '@millrace/protocol/admin/cluster-status';
+import { expect, test } from 'vitest';
 import { planCluster } from '../balance/cluster-plan.js';
 import { emptyImage } from '../metadata/image.js';
 import { reduce } from '../metadata/reducer.js';

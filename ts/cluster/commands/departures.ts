@@ -3,12 +3,12 @@
 //
 //   marked ─► leaderships move ─► replicas are reassigned ─► its vote is given up (quorum/voters.ts) ─► removed
 
-import type { Departure } from '@millrace/protocol/admin/cluster-status';
-import { type DepartureRequest, noNode } from '../../model/cluster.js';
-import type { Failure } from '@millrace/protocol/errors';
-import { checkFeature } from '../../model/metadata-features.js';
-import { removingReplicas, targetReplicas } from '@millrace/protocol/admin/reassignment';
 import { failed, ok } from '@millrace/common/result';
+import type { Departure } from '@millrace/protocol/admin/cluster-status';
+import { removingReplicas, targetReplicas } from '@millrace/protocol/admin/reassignment';
+import type { Failure } from '@millrace/protocol/errors';
+import { type DepartureRequest, noNode } from '../../model/cluster.js';
+import { checkFeature } from '../../model/metadata-features.js';
 import { type Image, type NodeImage, type PartitionImage, stayingNodes, type TopicImage } from '../metadata/image.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
 import type { ClusterDefaults, Decision } from './decision.js';

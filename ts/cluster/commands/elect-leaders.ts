@@ -1,6 +1,6 @@
-import { type LeaderElectionRequest, type LeaderElectionResult, noNode } from '../../model/cluster.js';
-import type { Failure } from '@millrace/protocol/errors';
 import { ok } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import { type LeaderElectionRequest, type LeaderElectionResult, noNode } from '../../model/cluster.js';
 import type { Image } from '../metadata/image.js';
 import type { Decision } from './decision.js';
 import { compareLogs, type ReportsOf } from './elect-longest-logs.js';

@@ -9,11 +9,11 @@
 //   fewer                                                   long, or short if the topic allows unclean elections
 //   none                                                    until an operator asks for an unclean election
 
+import { ok } from '@millrace/common/result';
 import type { PartitionName } from '@millrace/protocol/ids';
+import { allowsUncleanElection } from '@millrace/protocol/topic-config';
 import { noNode } from '../../model/cluster.js';
 import type { ReplicaLogEnd } from '../../model/replication.js';
-import { ok } from '@millrace/common/result';
-import { allowsUncleanElection } from '@millrace/protocol/topic-config';
 import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
 import { type Decision, type NodeRun, nodeOfRun } from './decision.js';
 import { PartitionChanges } from './partition-changes.js';

@@ -1,6 +1,6 @@
+import type { TopicConfigs } from '@millrace/protocol/topic-config';
 import { describe, expect, test } from 'vitest';
 import { noNode } from '../../model/cluster.js';
-import type { TopicConfigs } from '@millrace/protocol/topic-config';
 import { alterIsr } from './alter-isr.js';
 import { alterTopic } from './alter-topic.js';
 import { TestCluster } from './cluster.fixture.js';

@@ -1,5 +1,5 @@
-import type { PartitionName } from '@millrace/protocol/ids';
 import { ok } from '@millrace/common/result';
+import type { PartitionName } from '@millrace/protocol/ids';
 import type { Image } from '../metadata/image.js';
 import { type Decision, type NodeRun, nodeOfRun } from './decision.js';
 import { PartitionChanges } from './partition-changes.js';

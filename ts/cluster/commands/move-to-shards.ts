@@ -1,8 +1,8 @@
 // Decides on which shard of its node a replica belongs. publisher/shard-mover.ts then moves it there.
 
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { checkFeature } from '../../model/metadata-features.js';
-import { failed, ok, type Result } from '@millrace/common/result';
 import type { ShardMove } from '../../model/shard-moves.js';
 import { replicaShard, shardsOfTopic } from '../assignments/shard-of.js';
 import type { Image } from '../metadata/image.js';

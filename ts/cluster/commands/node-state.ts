@@ -1,7 +1,7 @@
 // Commands that change the state of a running node. One entry changes the state, the ISRs and the leaders together.
 
-import type { NodeState } from '@millrace/protocol/admin/cluster-status';
 import { ok } from '@millrace/common/result';
+import type { NodeState } from '@millrace/protocol/admin/cluster-status';
 import type { Image } from '../metadata/image.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
 import { type Decision, type NodeRun, nodeOfRun } from './decision.js';

@@ -1,7 +1,7 @@
 import type { PartitionName, TopicId } from '@millrace/protocol/ids';
+import { allowsUncleanElection, minInSyncReplicasOf } from '@millrace/protocol/topic-config';
 import { hasFeature } from '../../model/metadata-features.js';
 import { isReadOnlyEpoch, isReadOnlyTopic } from '../../model/read-only.js';
-import { allowsUncleanElection, minInSyncReplicasOf } from '@millrace/protocol/topic-config';
 import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
 import { partitionsRecord } from '../metadata/records/partitions-reassigned.js';
 import type { MetadataRecord } from '../metadata/records/record.js';

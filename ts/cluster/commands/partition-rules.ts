@@ -23,9 +23,9 @@
 // the image, so a new controller has nothing to resume.
 
 import type { NodeState } from '@millrace/protocol/admin/cluster-status';
+import { replicationFactorOf, requiredIsrCount } from '@millrace/protocol/admin/reassignment';
 import { noNode } from '../../model/cluster.js';
 import { leaderEpochFrom } from '../../model/read-only.js';
-import { replicationFactorOf, requiredIsrCount } from '@millrace/protocol/admin/reassignment';
 import type { PartitionImage } from '../metadata/image.js';
 import { areSameNodes } from '../metadata/partition-state.js';
 

@@ -1,6 +1,6 @@
-import { describe, expect, test } from 'vitest';
 import type { TopicId } from '@millrace/protocol/ids';
 import { offsetsTopic } from '@millrace/protocol/internal-topics';
+import { describe, expect, test } from 'vitest';
 import { shardOf } from '../assignments/shard-of.js';
 import type { Image, PartitionImage } from '../metadata/image.js';
 import { encodeRecords } from '../metadata/records/record.js';

@@ -1,7 +1,7 @@
-import type { Failure } from '@millrace/protocol/errors';
-import { isReadOnlyTopic, leaderEpochFrom } from '../../model/read-only.js';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
 import type { Assignments } from '../../model/config/topic-changes.js';
+import { isReadOnlyTopic, leaderEpochFrom } from '../../model/read-only.js';
 import {
   type Image,
   type PartitionImage,

@@ -1,6 +1,6 @@
-import { checkFeature } from '../../model/metadata-features.js';
 import { failed, ok } from '@millrace/common/result';
 import { type QuotaChange, quotaChangeProblem, quotaKey, quotaLimits } from '@millrace/protocol/security/quotas';
+import { checkFeature } from '../../model/metadata-features.js';
 import type { Image } from '../metadata/image.js';
 import type { Decision } from './decision.js';
 import { securityEntry } from './security-entries.js';

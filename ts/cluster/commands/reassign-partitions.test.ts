@@ -1,5 +1,5 @@
-import { expect, test } from 'vitest';
 import type { ReassignmentRequest } from '@millrace/protocol/admin/reassignment';
+import { expect, test } from 'vitest';
 import { roleChanges } from '../assignments/roles.js';
 import { emptyImage } from '../metadata/image.js';
 import { TestCluster, testDefaults } from './cluster.fixture.js';

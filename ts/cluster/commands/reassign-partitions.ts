@@ -1,15 +1,15 @@
 // Starts and cancels reassignments. partition-rules.ts completes them, in the entry that makes that safe.
 
-import { noNode } from '../../model/cluster.js';
-import type { Failure } from '@millrace/protocol/errors';
-import { checkFeature } from '../../model/metadata-features.js';
+import { failed, ok } from '@millrace/common/result';
 import {
   type PartitionTarget,
   type ReassignmentRequest,
   type ReassignmentResult,
   replicationFactorOf,
 } from '@millrace/protocol/admin/reassignment';
-import { failed, ok } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import { noNode } from '../../model/cluster.js';
+import { checkFeature } from '../../model/metadata-features.js';
 import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
 import type { ClusterDefaults, Decision } from './decision.js';
 import { PartitionChanges } from './partition-changes.js';

@@ -1,8 +1,8 @@
 // The metadata says only that a rebalance is wanted, and within which limits. The controller plans it (../balance).
 
-import { checkFeature } from '../../model/metadata-features.js';
-import { movesPerNodeLimit, type RebalanceLimits } from '@millrace/protocol/admin/rebalance';
 import { failed, ok } from '@millrace/common/result';
+import { movesPerNodeLimit, type RebalanceLimits } from '@millrace/protocol/admin/rebalance';
+import { checkFeature } from '../../model/metadata-features.js';
 import type { Image } from '../metadata/image.js';
 import type { Decision } from './decision.js';
 

@@ -4,10 +4,10 @@
 // clients remember therefore jumps far ahead. For the same reason no partition keeps its leader: the surviving replicas
 // become its last known ELR, and the election compares their logs.
 
-import type { TopicId } from '@millrace/protocol/ids';
-import { isReadOnlyEpoch, leaderEpochFrom } from '../../model/read-only.js';
 import { replicationFactorOf, requiredIsrCount, targetReplicas } from '@millrace/protocol/admin/reassignment';
+import type { TopicId } from '@millrace/protocol/ids';
 import { minInSyncReplicasOf } from '@millrace/protocol/topic-config';
+import { isReadOnlyEpoch, leaderEpochFrom } from '../../model/read-only.js';
 import type { ConsensusMember } from '../../native/raft.js';
 import {
   type Image,

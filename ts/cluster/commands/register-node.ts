@@ -1,11 +1,11 @@
-import { nodeIdMax } from '../../model/config/broker-config.js';
-import type { ClusterNode } from '../../model/cluster.js';
-import type { Failure } from '@millrace/protocol/errors';
-import { hasFeature } from '../../model/metadata-features.js';
 import { failed, ok } from '@millrace/common/result';
-import { encodeNodePolicy, type NodePolicy } from '../../model/security/node-policies.js';
+import type { Failure } from '@millrace/protocol/errors';
 import type { TopicDefaults } from '@millrace/protocol/topic-config';
+import type { ClusterNode } from '../../model/cluster.js';
+import { nodeIdMax } from '../../model/config/broker-config.js';
 import { clusterTopicDefaults, topicDefaultsError } from '../../model/config/topic-defaults.js';
+import { hasFeature } from '../../model/metadata-features.js';
+import { encodeNodePolicy, type NodePolicy } from '../../model/security/node-policies.js';
 import { type Image, lastBrokerEpoch, type NodeImage, type SettingValues } from '../metadata/image.js';
 import { epochMax } from '../metadata/partition-state.js';
 import type { MetadataRecord } from '../metadata/records/record.js';

@@ -1,9 +1,9 @@
 // What a node asks of the controller when it cannot repair a replica in place (durability.md rule 45). `source` is a replica
 // that has just verified its whole log.
 
+import { failed, ok } from '@millrace/common/result';
 import type { PartitionName } from '@millrace/protocol/ids';
 import { checkFeature } from '../../model/metadata-features.js';
-import { failed, ok } from '@millrace/common/result';
 import type { Image } from '../metadata/image.js';
 import { type Decision, type NodeRun, nodeOfRun } from './decision.js';
 import { PartitionChanges } from './partition-changes.js';

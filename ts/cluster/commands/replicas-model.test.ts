@@ -2,11 +2,11 @@
 // requests are delayed and repeated, and they crash, lose unsynced or even synced records, and lose their disks. Meanwhile the
 // partition is reassigned, and a node that learns of its removal deletes its log.
 
+import { requiredIsrCount, targetReplicas } from '@millrace/protocol/admin/reassignment';
+import { minInSyncReplicasOf } from '@millrace/protocol/topic-config';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { noNode } from '../../model/cluster.js';
-import { requiredIsrCount, targetReplicas } from '@millrace/protocol/admin/reassignment';
-import { minInSyncReplicasOf } from '@millrace/protocol/topic-config';
 import { emptyImage, type Image, type PartitionImage, unplaced } from '../metadata/image.js';
 import { snapshotRecords } from '../metadata/snapshot.js';
 import { type AlterIsr, alterIsr } from './alter-isr.js';

@@ -1,5 +1,5 @@
-import { expect, test } from 'vitest';
 import { targetReplicas } from '@millrace/protocol/admin/reassignment';
+import { expect, test } from 'vitest';
 import { TestCluster, testDefaults } from './cluster.fixture.js';
 import { setDeparture } from './departures.js';
 import { reassignPartitions } from './reassign-partitions.js';

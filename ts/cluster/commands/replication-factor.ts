@@ -1,14 +1,14 @@
 // Changes of a topic's replication factor. Each partition keeps as many of its replicas as it can, and is then reassigned.
 
-import { noNode } from '../../model/cluster.js';
-import { hasFeature } from '../../model/metadata-features.js';
+import { failed, ok } from '@millrace/common/result';
 import {
   type PartitionTarget,
   type ReplicationFactorChange,
   replicationFactorOf,
   targetReplicas,
 } from '@millrace/protocol/admin/reassignment';
-import { failed, ok } from '@millrace/common/result';
+import { noNode } from '../../model/cluster.js';
+import { hasFeature } from '../../model/metadata-features.js';
 import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
 import type { ClusterDefaults, Decision } from './decision.js';
 import { replicasOn } from './place.js';

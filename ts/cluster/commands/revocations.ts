@@ -1,5 +1,5 @@
-import { checkFeature } from '../../model/metadata-features.js';
 import { failed, ok } from '@millrace/common/result';
+import { checkFeature } from '../../model/metadata-features.js';
 import {
   type Revocation,
   revocationKey,

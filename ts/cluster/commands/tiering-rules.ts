@@ -1,7 +1,7 @@
 import type { Failure } from '@millrace/protocol/errors';
-import { checkFeature } from '../../model/metadata-features.js';
 import { effectiveConfig, listOf, type TopicConfigs, type TopicDefaults } from '@millrace/protocol/topic-config';
 import { isTiered } from '../../model/config/topic-settings.js';
+import { checkFeature } from '../../model/metadata-features.js';
 import type { Image } from '../metadata/image.js';
 import type { ClusterDefaults } from './decision.js';
 

@@ -2,9 +2,14 @@
 
 import { suggestion } from '@millrace/common/nearest';
 import { failed, ok, type Result } from '@millrace/common/result';
-import type { ConfigChange } from '../../model/config/topic-changes.js';
 import { effectiveConfig, listOf, type TopicDefaults, topicConfigs, topicConfigsConflict } from '@millrace/protocol/topic-config';
-import { checkTopicDefault, clusterTopicDefaults, topicDefaultRow, topicDefaultSettings } from '../../model/config/topic-defaults.js';
+import type { ConfigChange } from '../../model/config/topic-changes.js';
+import {
+  checkTopicDefault,
+  clusterTopicDefaults,
+  topicDefaultRow,
+  topicDefaultSettings,
+} from '../../model/config/topic-defaults.js';
 import { areSameSettings, settingsOf } from '../../model/config/topic-settings.js';
 import type { Image, SettingValues } from '../metadata/image.js';
 import type { MetadataRecord } from '../metadata/records/record.js';

@@ -1,8 +1,8 @@
 import type { Failure } from '@millrace/protocol/errors';
-import { checkFeature } from '../../model/metadata-features.js';
 import { produceRulesOf } from '@millrace/protocol/produce-rules';
-import { isReadOnlyTopic, leaderEpochFrom } from '../../model/read-only.js';
 import type { TopicConfigs } from '@millrace/protocol/topic-config';
+import { checkFeature } from '../../model/metadata-features.js';
+import { isReadOnlyTopic, leaderEpochFrom } from '../../model/read-only.js';
 import type { Image, TopicImage } from '../metadata/image.js';
 import { epochMax } from '../metadata/partition-state.js';
 

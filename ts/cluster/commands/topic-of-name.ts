@@ -1,6 +1,6 @@
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { isInternalTopic } from '@millrace/protocol/internal-topics';
-import { failed, ok, type Result } from '@millrace/common/result';
 import type { Image, TopicImage } from '../metadata/image.js';
 
 /**

@@ -1,6 +1,6 @@
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { checkFeature } from '../../model/metadata-features.js';
-import { failed, ok, type Result } from '@millrace/common/result';
 import {
   encodeUser,
   findUser,

@@ -1,5 +1,5 @@
-import { errors, type Failure } from '@millrace/protocol/errors';
 import { failed } from '@millrace/common/result';
+import { errors, type Failure } from '@millrace/protocol/errors';
 import { isCount, isRecord, isText, optional, shape } from '../../rpc/peer/json.js';
 import type { ControlLinks } from '../quorum/links.js';
 import type { RaftHost } from '../raft/host.js';

@@ -1,8 +1,8 @@
-import type { PendingElection, QuorumDescription } from '../../model/cluster.js';
-import type { Failure } from '@millrace/protocol/errors';
-import { hasFeature } from '../../model/metadata-features.js';
 import type { Clock } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { PendingElection, QuorumDescription } from '../../model/cluster.js';
+import { hasFeature } from '../../model/metadata-features.js';
 import type { Failure as LogFailure } from '../../native/failure.js';
 import type { Decision, NodeRun } from '../commands/decision.js';
 import { refusal } from '../commands/departures.js';

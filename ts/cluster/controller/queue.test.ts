@@ -1,8 +1,8 @@
+import { failed, ok } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
 import { expect, test } from 'vitest';
 import { metadataVersions } from '../../model/cluster.js';
-import type { Failure } from '@millrace/protocol/errors';
 import { metadataFeatures } from '../../model/metadata-features.js';
-import { failed, ok } from '@millrace/common/result';
 import { TestCluster } from '../commands/cluster.fixture.js';
 import { decodeRecords, type MetadataRecord } from '../metadata/records/record.js';
 import { type Command, CommandQueue } from './queue.js';

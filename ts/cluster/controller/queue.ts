@@ -1,8 +1,8 @@
 import { assert } from '@millrace/common/assert';
-import type { Failure } from '@millrace/protocol/errors';
-import { checkMetadataVersion } from '../../model/metadata-features.js';
 import type { Clock } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import { checkMetadataVersion } from '../../model/metadata-features.js';
 import type { Decision } from '../commands/decision.js';
 import type { Image } from '../metadata/image.js';
 import { decodeRecords, encodeRecords, type MetadataRecord, metadataVersionOf } from '../metadata/records/record.js';

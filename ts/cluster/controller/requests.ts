@@ -1,14 +1,14 @@
 // The requests that a node sends to the controller. They cross the network as JSON, so each has a check for its shape. The
 // values are validated where the request is decided.
 
-import type { DepartureRequest, LeaderElectionRequest, QuorumDescription } from '../../model/cluster.js';
-import type { GroupConfigSettings } from '../../model/config/group-config.js';
+import { ok } from '@millrace/common/result';
+import type { RebalanceLimits } from '@millrace/protocol/admin/rebalance';
 import { isTopicId, type TopicId } from '@millrace/protocol/ids';
 import { auditTopic, offsetsTopic, transactionsTopic } from '@millrace/protocol/internal-topics';
-import type { NewTopic } from '../../model/ports.js';
-import type { RebalanceLimits } from '@millrace/protocol/admin/rebalance';
-import { ok } from '@millrace/common/result';
 import { scramMechanisms } from '@millrace/protocol/security/credentials';
+import type { DepartureRequest, LeaderElectionRequest, QuorumDescription } from '../../model/cluster.js';
+import type { GroupConfigSettings } from '../../model/config/group-config.js';
+import type { NewTopic } from '../../model/ports.js';
 import { isVersionRange } from '../../rpc/peer/hello.js';
 import { type Check, isCount, isRecord, isText, listOf, optional, recordOf, shape } from '../../rpc/peer/json.js';
 import { type BalanceSettings, manualBalancing } from '../balance/settings.js';

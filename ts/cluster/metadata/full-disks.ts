@@ -4,11 +4,11 @@
 // ISR have room. Otherwise the replica stays in sync and the partition rejects producers, so that its high watermark still
 // moves and its transactions still end. The replicas of the coordinators' topics always stay.
 
+import { requiredIsrCount } from '@millrace/protocol/admin/reassignment';
 import type { Failure } from '@millrace/protocol/errors';
 import { isCoordinatorTopic } from '@millrace/protocol/internal-topics';
-import { requiredIsrCount } from '@millrace/protocol/admin/reassignment';
-import type { WhenFull } from '../../model/replication.js';
 import { minInSyncReplicasOf } from '@millrace/protocol/topic-config';
+import type { WhenFull } from '../../model/replication.js';
 import type { Image, PartitionImage, TopicImage } from './image.js';
 
 /** What the partition's replicas do while their disks are full. */

@@ -1,13 +1,13 @@
-import { type ClusterNode, noNode } from '../../model/cluster.js';
-import type { GroupConfigs } from '../../model/config/group-config.js';
-import type { TopicId } from '@millrace/protocol/ids';
-import type { NodeConfigs } from '../../model/config/node-configs.js';
 import type { Reassignment } from '@millrace/protocol/admin/reassignment';
 import type { RebalanceLimits } from '@millrace/protocol/admin/rebalance';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { TopicConfigs, TopicDefaults } from '@millrace/protocol/topic-config';
+import { type ClusterNode, noNode } from '../../model/cluster.js';
+import type { GroupConfigs } from '../../model/config/group-config.js';
+import type { NodeConfigs } from '../../model/config/node-configs.js';
+import type { CompleteSettings } from '../../model/config/topic-settings.js';
 import { emptySecurityTables, type SecurityTables } from '../../model/security/tables.js';
 import type { ReplicaShards } from '../../model/shard-moves.js';
-import type { TopicConfigs, TopicDefaults } from '@millrace/protocol/topic-config';
-import type { CompleteSettings } from '../../model/config/topic-settings.js';
 
 /** Setting values by broker setting name, such as `log.retention.hours`. */
 export type SettingValues = Readonly<Record<string, string>>;

@@ -1,6 +1,6 @@
+import type { TopicId } from '@millrace/protocol/ids';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { TopicId } from '@millrace/protocol/ids';
 import { logDefaults, settingsOf } from '../../model/config/topic-settings.js';
 import { assignAll, assignChanges } from '../assignments/diff.js';
 import { addPartitions } from '../commands/add-partitions.js';

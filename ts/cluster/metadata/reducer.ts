@@ -1,14 +1,14 @@
 // The metadata reducer: (image, records) → image, with the same result on every node. It never throws. Records that
 // contradict the image produce an error, which during replay means that the log is corrupt.
 
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { Departure } from '@millrace/protocol/admin/cluster-status';
+import type { TopicId } from '@millrace/protocol/ids';
 import { noNode } from '../../model/cluster.js';
 import type { GroupConfigs } from '../../model/config/group-config.js';
-import type { TopicId } from '@millrace/protocol/ids';
-import { failed, ok, type Result } from '@millrace/common/result';
-import type { SecurityChange, SecurityTableName } from '../../model/security/tables.js';
 import { clusterTopicDefaults, topicDefaultsError } from '../../model/config/topic-defaults.js';
 import { configsOf } from '../../model/config/topic-settings.js';
+import type { SecurityChange, SecurityTableName } from '../../model/security/tables.js';
 import {
   collisionKey,
   type Image,

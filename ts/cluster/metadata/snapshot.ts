@@ -1,5 +1,5 @@
-import { emptySecurityTables, securityChanges } from '../../model/security/tables.js';
 import { logDefaults } from '../../model/config/topic-settings.js';
+import { emptySecurityTables, securityChanges } from '../../model/security/tables.js';
 import type { Image, NodeImage, TopicImage } from './image.js';
 import { partitionsRecord } from './records/partitions-reassigned.js';
 import type { MetadataRecord } from './records/record.js';

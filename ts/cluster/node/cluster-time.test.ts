@@ -1,5 +1,5 @@
-import { expect, test } from 'vitest';
 import { type ClockStatus, clockProblems } from '@millrace/protocol/admin/cluster-status';
+import { expect, test } from 'vitest';
 import { ClusterTime, type NodeTime, type TimeLink } from './cluster-time.js';
 
 const epochMs = 1_700_000_000_000;

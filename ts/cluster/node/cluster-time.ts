@@ -10,8 +10,8 @@
 // Otherwise the time is not confirmed: the node stamps with its own clock and expires nothing. A cluster of one node has no clock to
 // compare with, and trusts its own. All times here are offsets from the monotonic clock, so a jump of a system clock changes none of them.
 
-import type { ClockStatus } from '@millrace/protocol/admin/cluster-status';
 import type { Clock } from '@millrace/common/clock';
+import type { ClockStatus } from '@millrace/protocol/admin/cluster-status';
 import { isRecord } from '../../rpc/peer/json.js';
 import type { Link } from '../quorum/link.js';
 import { SteadyTime } from './steady-time.js';

@@ -1,5 +1,5 @@
-import type { PartitionName } from '@millrace/protocol/ids';
 import type { Failure } from '@millrace/protocol/errors';
+import type { PartitionName } from '@millrace/protocol/ids';
 import { hasFeature } from '../../model/metadata-features.js';
 import type { ControllerClient } from '../controller/client.js';
 import type { MetadataPublisher } from '../publisher/publisher.js';

@@ -1,6 +1,6 @@
-import type { HostResult } from '../../model/assignment.js';
-import type { PartitionName } from '@millrace/protocol/ids';
 import { retryOf } from '@millrace/protocol/errors';
+import type { PartitionName } from '@millrace/protocol/ids';
+import type { HostResult } from '../../model/assignment.js';
 import { replicaShard, shardsOfTopic } from '../assignments/shard-of.js';
 import { whenFull } from '../metadata/full-disks.js';
 import type { Image, NodeImage } from '../metadata/image.js';

@@ -1,9 +1,9 @@
 // The requests that any node answers, as opposed to those for the controller.
 
-import { type PartitionName, isTopicId } from '@millrace/protocol/ids';
 import type { Clock } from '@millrace/common/clock';
-import type { ReplicaLogEnd } from '../../model/replication.js';
 import { failed } from '@millrace/common/result';
+import { isTopicId, type PartitionName } from '@millrace/protocol/ids';
+import type { ReplicaLogEnd } from '../../model/replication.js';
 import { isCount, isText, listOf, optional, shape } from '../../rpc/peer/json.js';
 import type { Balancing } from '../balance/balancing.js';
 import type { ControllerClient } from '../controller/client.js';

@@ -1,5 +1,5 @@
-import { hasFeature } from '../../model/metadata-features.js';
 import type { Clock } from '@millrace/common/clock';
+import { hasFeature } from '../../model/metadata-features.js';
 import type { IsrProposal } from '../../model/replication.js';
 import type { NodeRegistration } from '../commands/register-node.js';
 import type { ControllerClient } from '../controller/client.js';

@@ -1,7 +1,7 @@
+import type { Failure } from '@millrace/protocol/errors';
+import type { PartitionName, TopicId } from '@millrace/protocol/ids';
 import { expect, test } from 'vitest';
 import type { HostResult } from '../../model/assignment.js';
-import type { PartitionName, TopicId } from '@millrace/protocol/ids';
-import type { Failure } from '@millrace/protocol/errors';
 import { OfflinePartitionRetrier } from './offline-retrier.js';
 
 const topicId = '0'.repeat(32) as TopicId;

@@ -1,7 +1,7 @@
-import type { HostResult } from '../../model/assignment.js';
-import type { PartitionName, TopicId } from '@millrace/protocol/ids';
-import { retryOf } from '@millrace/protocol/errors';
 import type { Clock } from '@millrace/common/clock';
+import { retryOf } from '@millrace/protocol/errors';
+import type { PartitionName, TopicId } from '@millrace/protocol/ids';
+import type { HostResult } from '../../model/assignment.js';
 
 /** Bounds of the retry delay, which doubles after each failed attempt. */
 const retryMinMs = 1000;

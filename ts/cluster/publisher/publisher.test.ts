@@ -1,7 +1,7 @@
+import type { Clock } from '@millrace/common/clock';
 import { expect, test } from 'vitest';
 import type { ShardAssignment } from '../../model/assignment.js';
 import { noNode } from '../../model/cluster.js';
-import type { Clock } from '@millrace/common/clock';
 import type { RoleUpdate } from '../../model/replication.js';
 import { shardOf } from '../assignments/shard-of.js';
 import { alterTopic } from '../commands/alter-topic.js';

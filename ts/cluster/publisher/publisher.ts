@@ -1,7 +1,7 @@
-import type { HostResult, ShardAssignment } from '../../model/assignment.js';
-import type { PartitionName, TopicId } from '@millrace/protocol/ids';
-import type { Failure } from '@millrace/protocol/errors';
 import type { Clock } from '@millrace/common/clock';
+import type { Failure } from '@millrace/protocol/errors';
+import type { PartitionName, TopicId } from '@millrace/protocol/ids';
+import type { HostResult, ShardAssignment } from '../../model/assignment.js';
 import type { TopicRoute } from '../../model/ports.js';
 import type { PartitionRole, RoleUpdate } from '../../model/replication.js';
 import { assignAgain, assignAll, assignChanges, regroup } from '../assignments/diff.js';

@@ -7,9 +7,9 @@
 //      shard can commit nothing that the new one would not have.
 //   3. A replica that cannot be released stays, and the metadata is changed back to say so.
 
-import type { HostResult } from '../../model/assignment.js';
-import type { PartitionName, TopicId } from '@millrace/protocol/ids';
 import type { Clock } from '@millrace/common/clock';
+import type { PartitionName, TopicId } from '@millrace/protocol/ids';
+import type { HostResult } from '../../model/assignment.js';
 import type { HandoverCall, HandoverResult, ShardMove } from '../../model/shard-moves.js';
 import { hostedPartition } from '../assignments/diff.js';
 import { type Location, localShards, type NodeLayout } from '../assignments/layout.js';

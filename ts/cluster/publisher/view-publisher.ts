@@ -1,12 +1,12 @@
-import type { HostResult } from '../../model/assignment.js';
 import type { PartitionName, TopicId } from '@millrace/protocol/ids';
+import { produceRulesOf } from '@millrace/protocol/produce-rules';
+import { minInSyncReplicasOf } from '@millrace/protocol/topic-config';
+import type { HostResult } from '../../model/assignment.js';
 import { noNode } from '../../model/cluster.js';
 import type { GroupConfigChanges } from '../../model/config/group-config-table.js';
-import type { PartitionRoute, TopicRoute } from '../../model/ports.js';
-import { produceRulesOf } from '@millrace/protocol/produce-rules';
-import { securityChanges } from '../../model/security/tables.js';
-import { minInSyncReplicasOf } from '@millrace/protocol/topic-config';
 import { areSameSettings, type CompleteSettings, isTiered } from '../../model/config/topic-settings.js';
+import type { PartitionRoute, TopicRoute } from '../../model/ports.js';
+import { securityChanges } from '../../model/security/tables.js';
 import { localShards, type NodeLayout } from '../assignments/layout.js';
 import { fullFollowerRejection } from '../metadata/full-disks.js';
 import { clusterNodesOf, emptyImage, type Image, type TopicImage } from '../metadata/image.js';

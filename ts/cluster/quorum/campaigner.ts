@@ -1,5 +1,5 @@
-import type { FailureTimeouts } from '../../model/config/failure-timeouts.js';
 import type { Clock } from '@millrace/common/clock';
+import type { FailureTimeouts } from '../../model/config/failure-timeouts.js';
 import type { RaftHost } from '../raft/host.js';
 import { ticksIn } from './network.js';
 

@@ -1,5 +1,5 @@
-import { noNode } from '../../model/cluster.js';
 import type { Clock } from '@millrace/common/clock';
+import { noNode } from '../../model/cluster.js';
 import type { HandshakeFailure } from '../../rpc/peer/handshake.js';
 import type { Hello, Rejection, Welcome } from '../../rpc/peer/hello.js';
 import type { NodeImage } from '../metadata/image.js';

@@ -1,5 +1,5 @@
-import { expect, test } from 'vitest';
 import type { Departure } from '@millrace/protocol/admin/cluster-status';
+import { expect, test } from 'vitest';
 import { TestCluster } from '../commands/cluster.fixture.js';
 import { nextVoterChange, type QuorumState, removalObstacle } from './voters.js';
 

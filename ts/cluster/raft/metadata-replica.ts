@@ -1,7 +1,7 @@
-import type { ExitReason } from '../../model/exit-codes.js';
-import type { TopicId } from '@millrace/protocol/ids';
 import type { Clock } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { ExitReason } from '../../model/exit-codes.js';
 import type { LogEntry, LogPosition } from '../../native/raft.js';
 import { emptyImage, type Image } from '../metadata/image.js';
 import { decodeRecords, encodeRecords, type MetadataRecord } from '../metadata/records/record.js';

@@ -1,5 +1,5 @@
-import type { CommittedOffset } from '../../model/groups/group-requests.js';
 import type { TopicId } from '@millrace/protocol/ids';
+import type { CommittedOffset } from '../../model/groups/group-requests.js';
 import type { GroupTopic } from './series-selector.js';
 
 /** A group's committed offsets for one topic. */

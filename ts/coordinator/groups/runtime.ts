@@ -1,3 +1,6 @@
+import type { Clock } from '@millrace/common/clock';
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { GroupCluster } from '../../model/groups/group-cluster.js';
 import type { GroupError } from '../../model/groups/group-errors.js';
 import type { CoordinatorLog, GroupCoordinator } from '../../model/groups/group-ports.js';
@@ -10,17 +13,14 @@ import type {
   ListedGroup,
   ListRequest,
 } from '../../model/groups/group-requests.js';
-import type { TopicId } from '@millrace/protocol/ids';
 import { partitionOfGroup } from '../../model/groups/partition-of-group.js';
-import type { Clock } from '@millrace/common/clock';
 import type { DebugLog, Random } from '../../model/ports.js';
-import { failed, ok, type Result } from '@millrace/common/result';
+import { type GuardedPorts, Loader } from '../log/loader.js';
+import { RequestTimeouts } from '../log/request-timeouts.js';
 import type { CoordinatorCounters, GroupCounts } from './counters.js';
 import type { RequestId } from './machine/group.js';
 import type { DeletedTopic } from './machine/offsets.js';
 import { nameLengthMax } from './machine/settings.js';
-import { type GuardedPorts, Loader } from '../log/loader.js';
-import { RequestTimeouts } from '../log/request-timeouts.js';
 import { freshMemberId } from './member-id.js';
 import { Replay } from './replay.js';
 import { type CommittedTopic, Serving } from './serving.js';

@@ -1,12 +1,16 @@
 import { expiryTimeOf } from '@millrace/common/clock';
+import { failed } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
+import type { ProducerIdentity } from '@millrace/protocol/records/marker';
 import type { GroupCluster } from '../../model/groups/group-cluster.js';
 import type { LogMarker } from '../../model/groups/group-ports.js';
 import type { GroupOperation, GroupRequest, GroupResponse, ListedGroup, ListRequest } from '../../model/groups/group-requests.js';
-import type { ProducerIdentity } from '@millrace/protocol/records/marker';
-import { failed } from '@millrace/common/result';
+import { Appender, type AppendNumber } from '../log/appender.js';
+import { ClockJumpDetector } from '../log/clock-jumps.js';
+import type { GuardedPorts } from '../log/loader.js';
 import { PacedTask, sliceMs } from './cluster/paced-task.js';
 import type { CoordinatorCounters, GroupCounts } from './counters.js';
+import { currentOffsets, type GroupCommits } from './group-commits.js';
 import { filterOf, toListedGroup } from './machine/describe.js';
 import {
   canDiscard,
@@ -24,10 +28,6 @@ import { responseForMissingGroup } from './machine/missing.js';
 import type { DeletedTopic } from './machine/offsets.js';
 import { type GroupEvent, step } from './machine/step.js';
 import type { Effects, Now } from './machine/step-context.js';
-import { currentOffsets, type GroupCommits } from './group-commits.js';
-import { Appender, type AppendNumber } from '../log/appender.js';
-import { ClockJumpDetector } from '../log/clock-jumps.js';
-import type { GuardedPorts } from '../log/loader.js';
 import { matchesOf, subscriptionsOf } from './modern/subscriptions.js';
 import { encodeRecord, type GroupRecord, noOpRecord } from './records/record.js';
 import type { Replay } from './replay.js';

@@ -1,4 +1,8 @@
+import type { Clock } from '@millrace/common/clock';
 import type { MetricsBuffer } from '@millrace/common/metrics/buffer';
+import { failed, type Result } from '@millrace/common/result';
+import type { Stepwise } from '@millrace/common/stepwise';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { GroupCluster } from '../../model/groups/group-cluster.js';
 import type { GroupCoordinator } from '../../model/groups/group-ports.js';
 import type {
@@ -9,18 +13,14 @@ import type {
   ListedGroup,
   ListRequest,
 } from '../../model/groups/group-requests.js';
-import type { TopicId } from '@millrace/protocol/ids';
 import { listGroups } from '../../model/groups/list-groups.js';
-import { PacedQueue } from '../../model/paced-queue.js';
 import { partitionOfGroup } from '../../model/groups/partition-of-group.js';
-import type { Clock } from '@millrace/common/clock';
+import { PacedQueue } from '../../model/paced-queue.js';
 import type { DebugLog, Random } from '../../model/ports.js';
-import { failed, type Result } from '@millrace/common/result';
-import type { Stepwise } from '@millrace/common/stepwise';
-import { CoordinatorCounters } from './counters.js';
-import { groupSizeMaxIn } from './machine/settings.js';
-import { type GroupCommits, groupCommitsMax } from './group-commits.js';
 import { type LedPartition, type OpenLog, Terms } from '../log/terms.js';
+import { CoordinatorCounters } from './counters.js';
+import { type GroupCommits, groupCommitsMax } from './group-commits.js';
+import { groupSizeMaxIn } from './machine/settings.js';
 import { GroupRuntime } from './runtime.js';
 import { SeriesSelector } from './series-selector.js';
 import type { CommittedTopic } from './serving.js';

@@ -1,5 +1,5 @@
-import type { GroupOperation, GroupResponse } from '../../model/groups/group-requests.js';
 import { failed, ok } from '@millrace/common/result';
+import type { GroupOperation, GroupResponse } from '../../model/groups/group-requests.js';
 
 /**
  * Returns the response to send while the log is loading. Kafka clients fail if they get a load error where they do not

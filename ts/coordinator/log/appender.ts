@@ -1,7 +1,7 @@
 import { assert } from '@millrace/common/assert';
 import type { Failure } from '@millrace/protocol/errors';
-import type { CoordinatorLog, LogRecord } from '../../model/groups/group-ports.js';
 import type { ProducerIdentity } from '@millrace/protocol/records/marker';
+import type { CoordinatorLog, LogRecord } from '../../model/groups/group-ports.js';
 
 /** The sequence number of an append. Numbers increase, so "all earlier appends" is a simple comparison. */
 export type AppendNumber = number;

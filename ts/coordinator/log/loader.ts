@@ -1,5 +1,5 @@
 import { stackOfContained } from '@millrace/common/assert';
-import { expiryTimeOf, type Clock } from '@millrace/common/clock';
+import { type Clock, expiryTimeOf } from '@millrace/common/clock';
 import type { Failure } from '@millrace/protocol/errors';
 import type { CoordinatorLog, LogMarker, LogRecord } from '../../model/groups/group-ports.js';
 

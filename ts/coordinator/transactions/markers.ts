@@ -1,7 +1,7 @@
-import type { ErrorName } from '@millrace/protocol/errors';
 import type { Clock } from '@millrace/common/clock';
-import type { TransactionMarker } from '@millrace/protocol/records/marker';
+import type { ErrorName } from '@millrace/protocol/errors';
 import type { TopicPartition } from '@millrace/protocol/ids';
+import type { TransactionMarker } from '@millrace/protocol/records/marker';
 import type { TransactionPartitions } from '../../model/transactions.js';
 
 export interface MarkerPorts {

@@ -1,12 +1,12 @@
 // The records of `__transaction_state`, in Kafka's formats so that Kafka's tools can read them.
 
-import type { LogReplay } from '../log/loader.js';
-import { VersionedCodec } from '../groups/records/stored.js';
-import type { LogRecord } from '../../model/groups/group-ports.js';
 import { transactionStates } from '@millrace/protocol/admin/transaction-status';
 import { CodecError } from '@millrace/protocol/kafka/codec-error';
 import { int8, int16, int32, int64, list, rows, string } from '@millrace/protocol/kafka/field';
 import { Reader } from '@millrace/protocol/kafka/reader';
+import type { LogRecord } from '../../model/groups/group-ports.js';
+import { VersionedCodec } from '../groups/records/stored.js';
+import type { LogReplay } from '../log/loader.js';
 import { none, type Transaction } from './machine/transaction.js';
 
 export interface TransactionRecord {

@@ -1,9 +1,9 @@
-import { Loader } from '../log/loader.js';
-import { RequestTimeouts } from '../log/request-timeouts.js';
+import { failed, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { CoordinatorLog } from '../../model/groups/group-ports.js';
-import { failed, type Result } from '@millrace/common/result';
 import type { TransactionCall, TransactionPartitions } from '../../model/transactions.js';
+import { Loader } from '../log/loader.js';
+import { RequestTimeouts } from '../log/request-timeouts.js';
 import { Replay } from './records.js';
 import { Serving, type ServingOptions } from './serving.js';
 import type { TransactionTable } from './table.js';

@@ -1,9 +1,9 @@
-import type { GuardedPorts } from '../log/loader.js';
-import { RequestTimeouts } from '../log/request-timeouts.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { ClusterCommands } from '../../model/ports.js';
-import { failed, ok, type Result } from '@millrace/common/result';
 import type { AddedPartition, TransactionCall } from '../../model/transactions.js';
+import type { GuardedPorts } from '../log/loader.js';
+import { RequestTimeouts } from '../log/request-timeouts.js';
 import { abort, add, end, init, type Outcome, type RuleContext, verify } from './machine/rules.js';
 import { isPrepared, type Transaction } from './machine/transaction.js';
 import { type TableOptions, TransactionTable } from './table.js';

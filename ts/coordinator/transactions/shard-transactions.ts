@@ -1,9 +1,9 @@
-import { type LedPartition, type OpenLog, Terms } from '../log/terms.js';
 import type { MetricsBuffer } from '@millrace/common/metrics/buffer';
+import { failed, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { PacedQueue } from '../../model/paced-queue.js';
-import { failed, type Result } from '@millrace/common/result';
 import { partitionOfCall, type TransactionCall, type TransactionCoordinator } from '../../model/transactions.js';
+import { type LedPartition, type OpenLog, Terms } from '../log/terms.js';
 import { type TransactionCounters, transactionCounters } from './metrics.js';
 import { type RuntimeOptions, TransactionRuntime } from './runtime.js';
 

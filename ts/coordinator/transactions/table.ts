@@ -1,9 +1,9 @@
-import { Appender, type AppendNumber } from '../log/appender.js';
-import { expiryTimeOf, type Clock } from '@millrace/common/clock';
+import { type Clock, expiryTimeOf } from '@millrace/common/clock';
 import type { Failure } from '@millrace/protocol/errors';
 import type { CoordinatorLog } from '../../model/groups/group-ports.js';
 import type { DebugLog } from '../../model/ports.js';
 import type { ListedTransaction, TransactionDescription, TransactionPartitions } from '../../model/transactions.js';
+import { Appender, type AppendNumber } from '../log/appender.js';
 import { complete, fence } from './machine/rules.js';
 import { isIdle, isPrepared, listPartitions, sizeOfPartitions, type Transaction } from './machine/transaction.js';
 import { MarkerDelivery } from './markers.js';

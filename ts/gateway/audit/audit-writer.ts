@@ -1,5 +1,5 @@
-import { type Failure, retryOf } from '@millrace/protocol/errors';
 import type { Clock } from '@millrace/common/clock';
+import { type Failure, retryOf } from '@millrace/protocol/errors';
 import type { DebugLog } from '../../model/ports.js';
 import { type AuditEvent, type AuditLog, type AuditStream, auditStreams } from '../../model/security/audit.js';
 import { type AuditLimits, AuditQueue } from './audit-queue.js';

@@ -1,11 +1,11 @@
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { type ByteString, firstOutside, type KeySet, type RecordFilter } from '@millrace/protocol/record-filter';
-import { failed, ok, type Result } from '@millrace/common/result';
 import { type Action, actions } from '@millrace/protocol/security/actions';
+import type { Principal } from '@millrace/protocol/security/principal';
 import type { AuditLog, Requester } from '../../model/security/audit.js';
 import type { Authorizer } from '../../model/security/authorizer.js';
 import { allowedKeys } from '../../model/security/key-limits.js';
-import type { Principal } from '@millrace/protocol/security/principal';
 
 export interface AccessPorts {
   readonly authorizer: Authorizer;

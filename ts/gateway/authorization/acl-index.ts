@@ -1,6 +1,6 @@
 import { type Acl, type ResourceType, resourceTypes, wildcard } from '@millrace/protocol/security/acl';
-import { aclOfKey } from '../../model/security/acl-table.js';
 import { canonicalHost } from '@millrace/protocol/security/host';
+import { aclOfKey } from '../../model/security/acl-table.js';
 
 export interface IndexedAcl {
   readonly acl: Acl;

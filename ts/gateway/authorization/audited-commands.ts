@@ -1,7 +1,7 @@
-import type { Failure } from '@millrace/protocol/errors';
-import type { ClusterCommands } from '../../model/ports.js';
-import type { ConfigChange } from '../../model/config/topic-changes.js';
 import type { Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { ConfigChange } from '../../model/config/topic-changes.js';
+import type { ClusterCommands } from '../../model/ports.js';
 import type { Access } from './access.js';
 
 export type AuditedCommands = Pick<

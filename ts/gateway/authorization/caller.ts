@@ -6,13 +6,13 @@
 //
 // The users and ACLs may be out of date, so callers first ask `node.clientRejection()` whether the node serves the request at all.
 
-import type { Failure } from '@millrace/protocol/errors';
-import type { ClientTransport } from '../../model/config/listeners.js';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
 import { aclOperations, resourceTypes } from '@millrace/protocol/security/acl';
+import { anonymous, nodePrincipalName, type Principal } from '@millrace/protocol/security/principal';
+import type { ClientTransport } from '../../model/config/listeners.js';
 import type { Authorizer } from '../../model/security/authorizer.js';
 import type { Authenticator, Login, LoginClient, LoginResult } from '../../model/security/login.js';
-import { anonymous, nodePrincipalName, type Principal } from '@millrace/protocol/security/principal';
 
 export type Credentials = { readonly username: string; readonly password: string } | { readonly token: string };
 

@@ -1,9 +1,9 @@
-import * as fc from 'fast-check';
-import { expect, test } from 'vitest';
 import type { Acl, Operation } from '@millrace/protocol/security/acl';
-import { aclKey } from '../../model/security/acl-table.js';
 import { type Action, actions } from '@millrace/protocol/security/actions';
 import type { Principal, ScopeEntry } from '@millrace/protocol/security/principal';
+import * as fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { aclKey } from '../../model/security/acl-table.js';
 import { AclIndex } from './acl-index.js';
 import { type AccessPolicy, evaluate } from './evaluate.js';
 import { explain } from './explain.js';

@@ -12,8 +12,8 @@
 //
 // An action with an alternative is allowed if either is. All functions here are pure.
 
-import { isServiceTopic } from '@millrace/protocol/internal-topics';
 import { mirrorIdPrefix, mirrorPositionsTopic } from '@millrace/protocol/admin/mirror';
+import { isServiceTopic } from '@millrace/protocol/internal-topics';
 import {
   type Acl,
   coversName,

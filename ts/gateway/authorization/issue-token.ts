@@ -1,8 +1,8 @@
-import type { Failure } from '@millrace/protocol/errors';
 import { failed, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
 import { actions } from '@millrace/protocol/security/actions';
-import type { Authenticator, TokenRequest } from '../../model/security/login.js';
 import type { IssuedToken } from '@millrace/protocol/security/token-limits';
+import type { Authenticator, TokenRequest } from '../../model/security/login.js';
 import type { Users } from '../operations/users.js';
 import type { Access } from './access.js';
 import type { Caller } from './caller.js';

@@ -8,15 +8,15 @@
 //   bits 0..31    the low bits of an ordinary producer ID, which make it unique
 
 import { createHmac } from 'node:crypto';
-import type { Failure } from '@millrace/protocol/errors';
-import type { ClusterCommands } from '../../model/ports.js';
-import { type ByteString, byteString, filterLimits, hasKey, type KeySet } from '@millrace/protocol/record-filter';
 import { failed, ok } from '@millrace/common/result';
-import { isKeyLimited, type Principal } from '@millrace/protocol/security/principal';
-import type { SecurityView } from '../../model/security/tables.js';
-import { secretNames } from '../../model/security/users.js';
+import type { Failure } from '@millrace/protocol/errors';
+import { type ByteString, byteString, filterLimits, hasKey, type KeySet } from '@millrace/protocol/record-filter';
 import type { BatchHeader } from '@millrace/protocol/records/header';
 import { absent, RecordScan } from '@millrace/protocol/records/scan';
+import { isKeyLimited, type Principal } from '@millrace/protocol/security/principal';
+import type { ClusterCommands } from '../../model/ports.js';
+import type { SecurityView } from '../../model/security/tables.js';
+import { secretNames } from '../../model/security/users.js';
 import type { KeyCheck } from '../operations/topic-record-rules.js';
 import type { Access } from './access.js';
 

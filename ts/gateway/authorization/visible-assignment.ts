@@ -1,5 +1,5 @@
-import type { MemberHeartbeat, NamedPartitions } from '../../model/groups/group-members.js';
 import { actions } from '@millrace/protocol/security/actions';
+import type { MemberHeartbeat, NamedPartitions } from '../../model/groups/group-members.js';
 import type { Access } from './access.js';
 
 type Assignment = readonly NamedPartitions[];

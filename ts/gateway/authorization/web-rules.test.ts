@@ -1,6 +1,6 @@
-import { expect, test, vi } from 'vitest';
 import { failed, ok } from '@millrace/common/result';
 import type { ResourceType } from '@millrace/protocol/security/acl';
+import { expect, test, vi } from 'vitest';
 import { noAuditLog } from '../../model/security/audit.js';
 import { SecurityReplica } from '../../model/security/tables.js';
 import { Access } from './access.js';

@@ -1,15 +1,15 @@
 // The rules that WebSocket messages and HTTP routes share, where a request needs more than a fixed list of actions. Listings
 // leave out what the principal may not describe, as Kafka's do.
 
-import type { ClusterStatus } from '@millrace/protocol/admin/cluster-status';
-import type { Failure } from '@millrace/protocol/errors';
-import type { GroupStatus, GroupSummary } from '@millrace/protocol/admin/group-status';
-import type { ClusterView, NodeView, TopicRoute } from '../../model/ports.js';
-import { recordLimitConfigs } from '@millrace/protocol/produce-rules';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { ClusterStatus } from '@millrace/protocol/admin/cluster-status';
+import type { GroupStatus, GroupSummary } from '@millrace/protocol/admin/group-status';
 import type { NodeScrubStatus } from '@millrace/protocol/admin/scrub';
-import { type Action, actions } from '@millrace/protocol/security/actions';
 import type { HangingTransaction, TransactionStatus } from '@millrace/protocol/admin/transaction-status';
+import type { Failure } from '@millrace/protocol/errors';
+import { recordLimitConfigs } from '@millrace/protocol/produce-rules';
+import { type Action, actions } from '@millrace/protocol/security/actions';
+import type { ClusterView, NodeView, TopicRoute } from '../../model/ports.js';
 import type { Access } from './access.js';
 
 /** Checks the automatic creation that a request for this topic would cause, if it would cause one. */

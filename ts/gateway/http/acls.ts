@@ -1,5 +1,5 @@
-import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
 import {
   type AccessQuestion,
   type Acl,

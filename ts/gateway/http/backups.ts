@@ -1,8 +1,8 @@
 // The backup schedule and its history. backup-steps.ts has the routes that a running backup or restore calls.
 
+import type { Result } from '@millrace/common/result';
 import { type BackupService, backupsPath, backupsTopic } from '@millrace/protocol/admin/backup';
 import type { Failure } from '@millrace/protocol/errors';
-import type { Result } from '@millrace/common/result';
 import { actions } from '@millrace/protocol/security/actions';
 import { remoteService } from '../../model/services.js';
 import { checkedBody, isFlag, isNonNegativeInteger, isText, optional } from './body.js';

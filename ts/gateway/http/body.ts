@@ -1,5 +1,5 @@
-import type { ConfigChange } from '../../model/config/topic-changes.js';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { ConfigChange } from '../../model/config/topic-changes.js';
 import type { HttpRequest } from './message.js';
 
 export type Fields = Readonly<Record<string, unknown>>;

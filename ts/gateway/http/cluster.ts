@@ -1,7 +1,7 @@
+import { actions } from '@millrace/protocol/security/actions';
 import type { LeaderElectionRequest } from '../../model/cluster.js';
 import { withGatewaysFor } from '../../model/config/listeners.js';
 import { clusterVersions } from '../../model/metadata-features.js';
-import { actions } from '@millrace/protocol/security/actions';
 import { visibleCluster } from '../authorization/web-rules.js';
 import { describeCluster } from '../operations/describe-cluster.js';
 import { electLeaders as electLeadersOperation } from '../operations/elect-leaders.js';

@@ -10,6 +10,7 @@
 // ask only about principals that have called it, and every audit event that it reports names the worker.
 
 import { createHmac, hash, timingSafeEqual } from 'node:crypto';
+import { failed, ok, type Result } from '@millrace/common/result';
 import {
   type CallerRejection,
   type ConnectCaller,
@@ -21,7 +22,6 @@ import {
   ticketLifetimeMs,
 } from '@millrace/protocol/admin/connect';
 import type { Failure } from '@millrace/protocol/errors';
-import { failed, ok, type Result } from '@millrace/common/result';
 import { type Action, actions } from '@millrace/protocol/security/actions';
 import { canonicalHost, networkOf } from '@millrace/protocol/security/host';
 import type { Principal } from '@millrace/protocol/security/principal';

@@ -1,5 +1,5 @@
-import type { DepartureRequest } from '../../model/cluster.js';
 import { actions } from '@millrace/protocol/security/actions';
+import type { DepartureRequest } from '../../model/cluster.js';
 import { auditedCommands } from '../authorization/audited-commands.js';
 import { jsonBody, unknownField } from './body.js';
 import type { HttpResponse } from './message.js';

@@ -1,5 +1,5 @@
-import type { GroupReset, PartitionSelection, ResetTarget } from '@millrace/protocol/admin/group-status';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { GroupReset, PartitionSelection, ResetTarget } from '@millrace/protocol/admin/group-status';
 import { actions } from '@millrace/protocol/security/actions';
 import { visibleGroup, visibleGroups, withoutTopicNames } from '../authorization/web-rules.js';
 import { alterGroupConfigs, deleteGroup, describeGroup, groupConfigsOf, listGroups } from '../operations/group-admin.js';

@@ -1,10 +1,10 @@
 import { exposition } from '@millrace/common/metrics/exposition';
 import type { MetricsRegistry } from '@millrace/common/metrics/registry';
-import type { Failure } from '@millrace/protocol/errors';
-import type { NodeView } from '../../model/ports.js';
 import { failed } from '@millrace/common/result';
-import { unsecuredStartError } from '../../model/security/node-policies.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { anonymous } from '@millrace/protocol/security/principal';
+import type { NodeView } from '../../model/ports.js';
+import { unsecuredStartError } from '../../model/security/node-policies.js';
 import { Access } from '../authorization/access.js';
 import type { Caller } from '../authorization/caller.js';
 import type { Operations } from '../operations/operations.js';

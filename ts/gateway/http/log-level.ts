@@ -1,6 +1,6 @@
-import { isLogLevel, logLevels } from '../../model/config/log-level.js';
 import { suggestion } from '@millrace/common/nearest';
 import { actions } from '@millrace/protocol/security/actions';
+import { isLogLevel, logLevels } from '../../model/config/log-level.js';
 import { jsonBody, unknownField } from './body.js';
 import { badRequest, failure, json } from './responses.js';
 import type { Route } from './route.js';

@@ -1,6 +1,6 @@
-import { isIsolated } from '../../model/cluster-health.js';
 import { aclOperations, patternTypes, resourceTypes } from '@millrace/protocol/security/acl';
 import { parseTokenLimits, tokenLimitFields } from '@millrace/protocol/security/token-limits';
+import { isIsolated } from '../../model/cluster-health.js';
 import { issueToken, revokeSubject } from '../authorization/issue-token.js';
 import { checkedBody, isFlag, isNonNegativeInteger, isText, jsonBody, optional, unknownField } from './body.js';
 import { badRequest, failure, json } from './responses.js';

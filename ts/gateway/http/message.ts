@@ -1,5 +1,5 @@
-import type { ClientTransport } from '../../model/config/listeners.js';
 import type { Result } from '@millrace/common/result';
+import type { ClientTransport } from '../../model/config/listeners.js';
 
 /** An HTTP request whose body has been fully received. */
 export interface HttpRequest {

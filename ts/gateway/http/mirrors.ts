@@ -1,4 +1,10 @@
-import { type MirrorChange, type MirrorService, mirrorModes, mirrorStates, sourceMechanisms } from '@millrace/protocol/admin/mirror';
+import {
+  type MirrorChange,
+  type MirrorService,
+  mirrorModes,
+  mirrorStates,
+  sourceMechanisms,
+} from '@millrace/protocol/admin/mirror';
 import { actions } from '@millrace/protocol/security/actions';
 import { remoteService } from '../../model/services.js';
 import { ofVisibleTopics } from '../authorization/web-rules.js';

@@ -1,7 +1,7 @@
 import { expositionType } from '@millrace/common/metrics/exposition';
+import { actions } from '@millrace/protocol/security/actions';
 import { isIsolated } from '../../model/cluster-health.js';
 import { withGatewaysFor } from '../../model/config/listeners.js';
-import { actions } from '@millrace/protocol/security/actions';
 import { json, text } from './responses.js';
 import type { Route } from './route.js';
 

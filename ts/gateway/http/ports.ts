@@ -1,7 +1,7 @@
-import type { Offset } from '@millrace/protocol/offset';
-import type { Failure } from '@millrace/protocol/errors';
-import type { RecordFilter } from '@millrace/protocol/record-filter';
 import type { Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Offset } from '@millrace/protocol/offset';
+import type { RecordFilter } from '@millrace/protocol/record-filter';
 
 /**
  * Bytes as shown in JSON. Valid UTF-8 is shown as text. Anything else is base64, with `encoding` set. A null key or value

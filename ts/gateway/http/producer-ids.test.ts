@@ -1,6 +1,6 @@
-import { expect, test } from 'vitest';
-import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import { expect, test } from 'vitest';
 import { idsMax, type ProducerIdentity, ProducerIds } from './producer-ids.js';
 
 type Allocated = Result<ProducerIdentity, Failure>;

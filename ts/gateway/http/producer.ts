@@ -1,8 +1,8 @@
 import { failed } from '@millrace/common/result';
-import type { TransactionalProducer } from '../../model/transactions.js';
 import type { NewRecord } from '@millrace/protocol/records/build';
 import { batchOf } from '@millrace/protocol/records/build';
 import { attributeBits } from '@millrace/protocol/records/header';
+import type { TransactionalProducer } from '../../model/transactions.js';
 import { leaderWaitMs } from '../leader-waits.js';
 import { mustWait } from '../leaders.js';
 import type { Operations } from '../operations/operations.js';

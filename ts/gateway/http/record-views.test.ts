@@ -1,9 +1,9 @@
-import fc from 'fast-check';
-import { expect, test } from 'vitest';
-import { offset } from '@millrace/protocol/offset';
 import { ok } from '@millrace/common/result';
+import { offset } from '@millrace/protocol/offset';
 import { BatchPlan, type NewRecord } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
 import type { RecordView } from './ports.js';
 import { decodeRecords, recordSizeMax, truncatedLimits } from './record-views.js';
 

@@ -1,8 +1,8 @@
 import { isUtf8 } from 'node:buffer';
-import type { Offset } from '@millrace/protocol/offset';
-import type { Failure } from '@millrace/protocol/errors';
-import { byteString } from '@millrace/protocol/record-filter';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Offset } from '@millrace/protocol/offset';
+import { byteString } from '@millrace/protocol/record-filter';
 import { matchesFilter } from '@millrace/protocol/records/filter';
 import { BatchHeader, recordsOf } from '@millrace/protocol/records/header';
 import { type BatchRecord, recordAt } from '@millrace/protocol/records/iterate';

@@ -1,10 +1,10 @@
-import type { Offset, Isolation } from '@millrace/protocol/offset';
-import type { Failure } from '@millrace/protocol/errors';
-import type { PartitionOffsets } from '../../model/ports.js';
-import { parseFilter, type RecordFilter } from '@millrace/protocol/record-filter';
-import { failed, ok, type Result } from '@millrace/common/result';
-import { actions } from '@millrace/protocol/security/actions';
 import { concatBytes } from '@millrace/common/concat';
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Isolation, Offset } from '@millrace/protocol/offset';
+import { parseFilter, type RecordFilter } from '@millrace/protocol/record-filter';
+import { actions } from '@millrace/protocol/security/actions';
+import type { PartitionOffsets } from '../../model/ports.js';
 import { checkRecordKeys } from '../authorization/key-limited-writes.js';
 import { checkAutoCreation } from '../authorization/web-rules.js';
 import { offsetsOf } from '../isolation.js';

@@ -1,8 +1,8 @@
-import { partitionStatus } from '../../model/cluster-health.js';
 import { worstHealth } from '@millrace/protocol/admin/cluster-status';
-import type { TopicRoute } from '../../model/ports.js';
 import { replicationFactorOf } from '@millrace/protocol/admin/reassignment';
 import { actions } from '@millrace/protocol/security/actions';
+import { partitionStatus } from '../../model/cluster-health.js';
+import type { TopicRoute } from '../../model/ports.js';
 import { auditedCommands } from '../authorization/audited-commands.js';
 import { visibleConfigs, visibleTopics } from '../authorization/web-rules.js';
 import { describeTopic } from '../operations/describe-topic.js';

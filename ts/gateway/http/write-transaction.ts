@@ -1,5 +1,5 @@
-import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
 import { actions } from '@millrace/protocol/security/actions';
 import type { TransactionalProducer } from '../../model/transactions.js';
 import { checkRecordKeys } from '../authorization/key-limited-writes.js';

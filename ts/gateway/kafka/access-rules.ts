@@ -2,10 +2,10 @@
 // it starts a handler. test/e2e/security/kafka-matrix.test.ts checks every row against a running node.
 
 import type { Failure } from '@millrace/protocol/errors';
-import { type Action, actions } from '@millrace/protocol/security/actions';
 import type { Api } from '@millrace/protocol/kafka/api';
 import type { apis } from '@millrace/protocol/kafka/apis';
 import type { Decoded, Encodable, Fields } from '@millrace/protocol/kafka/field';
+import { type Action, actions } from '@millrace/protocol/security/actions';
 import { codeOf } from './apis/handler.js';
 import { outcomeOf } from './apis/outcome.js';
 

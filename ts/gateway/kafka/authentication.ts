@@ -1,7 +1,7 @@
+import { anonymous, hasSameLimits, type Principal } from '@millrace/protocol/security/principal';
 import type { ClientTransport, KafkaProtocol } from '../../model/config/listeners.js';
 import type { SystemClock } from '../../model/ports.js';
 import type { Authenticator, Login } from '../../model/security/login.js';
-import { anonymous, hasSameLimits, type Principal } from '@millrace/protocol/security/principal';
 import type { LoginSettings } from '../../security/settings.js';
 import { SaslServer } from './sasl-server.js';
 

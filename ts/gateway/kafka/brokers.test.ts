@@ -1,7 +1,7 @@
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { expect, test } from 'vitest';
 import { type ClusterNode, noNode } from '../../model/cluster.js';
 import type { ClusterView, PartitionRoute } from '../../model/ports.js';
-import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { LeaderHints } from './apis/leadership.js';
 import { partitionMetadata } from './apis/partitions.js';
 import { Brokers } from './brokers.js';

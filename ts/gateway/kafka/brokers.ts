@@ -1,7 +1,7 @@
+import type { Address } from '@millrace/common/quantities';
 import type { ClusterNode } from '../../model/cluster.js';
 import { addressesFor, type KafkaProtocol } from '../../model/config/listeners.js';
 import type { ClusterView } from '../../model/ports.js';
-import type { Address } from '@millrace/common/quantities';
 
 /** The Kafka listener that a client connected to. */
 export interface Listener {

@@ -1,4 +1,3 @@
-import { anonymous } from '@millrace/protocol/security/principal';
 import { isWithin } from '@millrace/protocol/kafka/api';
 import { CodecError } from '@millrace/protocol/kafka/codec-error';
 import type { Decoded, Encodable, Fields } from '@millrace/protocol/kafka/field';
@@ -8,6 +7,7 @@ import { saslHandshake } from '@millrace/protocol/kafka/schema/17-sasl-handshake
 import { apiVersions } from '@millrace/protocol/kafka/schema/18-api-versions';
 import { saslAuthenticate } from '@millrace/protocol/kafka/schema/36-sasl-authenticate';
 import { type Encoded, Writer } from '@millrace/protocol/kafka/writer';
+import { anonymous } from '@millrace/protocol/security/principal';
 import { Access } from '../authorization/access.js';
 import { clientName } from '../client-name.js';
 import { tooManyConnections } from '../quotas/connection-quota.js';

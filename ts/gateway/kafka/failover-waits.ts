@@ -1,5 +1,5 @@
-import { noNode } from '../../model/cluster.js';
 import type { Clock } from '@millrace/common/clock';
+import { noNode } from '../../model/cluster.js';
 import type { ClusterView, ClusterWatch, PartitionRoute } from '../../model/ports.js';
 import { inRequest } from '../requests/queue.js';
 

@@ -1,11 +1,11 @@
-import type { ErrorName } from '@millrace/protocol/errors';
-import type { ClusterWatch, TopicRoute } from '../../model/ports.js';
-import type { Authorizer } from '../../model/security/authorizer.js';
 import { runToEnd } from '@millrace/common/stepwise';
-import type { FastPathConnection, FastPathCounters, FastPathRejection } from '../../native/fast-path.js';
+import type { ErrorName } from '@millrace/protocol/errors';
 import { encodeResponse, readRequestHeader } from '@millrace/protocol/kafka/frames';
 import { Reader } from '@millrace/protocol/kafka/reader';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
+import type { ClusterWatch, TopicRoute } from '../../model/ports.js';
+import type { Authorizer } from '../../model/security/authorizer.js';
+import type { FastPathConnection, FastPathCounters, FastPathRejection } from '../../native/fast-path.js';
 import type { FollowerReads } from '../follower-reads.js';
 import type { ReplaceAllowance } from '../quotas/connection-quota.js';
 import type { QuotaEnforcer } from '../quotas/quota-enforcer.js';

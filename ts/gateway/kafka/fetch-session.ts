@@ -1,11 +1,11 @@
 import { failed, ok, type Result } from '@millrace/common/result';
-import { topicNameLengthMax } from '@millrace/protocol/topic-name';
-import type { FastPath, SessionFetch } from '../../native/fast-path.js';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import type { Decoded, Encodable } from '@millrace/protocol/kafka/field';
 import { encodeRequest, readRequestHeader } from '@millrace/protocol/kafka/frames';
 import { Reader } from '@millrace/protocol/kafka/reader';
 import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';
+import { topicNameLengthMax } from '@millrace/protocol/topic-name';
+import type { FastPath, SessionFetch } from '../../native/fast-path.js';
 
 type FetchRequest = Decoded<typeof fetch.request.fields>;
 type FetchResponse = Encodable<typeof fetch.response.fields>;

@@ -1,6 +1,6 @@
+import { Writer } from '@millrace/protocol/kafka/writer';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { Writer } from '@millrace/protocol/kafka/writer';
 import { Outbox } from './outbox.js';
 
 /** A span of two parts. */

@@ -1,6 +1,6 @@
+import type { Encoded } from '@millrace/protocol/kafka/writer';
 import type { HeldBatches } from '../../model/ports.js';
 import type { Net } from '../../native/net.js';
-import type { Encoded } from '@millrace/protocol/kafka/writer';
 import type { FinishedResponse } from './pipeline.js';
 
 interface Part {

@@ -7,11 +7,11 @@
 // During a re-authentication, other requests are served under the previous login.
 
 import { isUtf8 } from 'node:buffer';
-import { errorRow, type Failure } from '@millrace/protocol/errors';
-import type { SystemClock } from '../../model/ports.js';
 import type { Result } from '@millrace/common/result';
-import type { Authenticator, Login, LoginClient, LoginResult, ScramChallenge } from '../../model/security/login.js';
+import { errorRow, type Failure } from '@millrace/protocol/errors';
 import type { SaslMechanism } from '../../model/config/login-config.js';
+import type { SystemClock } from '../../model/ports.js';
+import type { Authenticator, Login, LoginClient, LoginResult, ScramChallenge } from '../../model/security/login.js';
 import { parseBearer, parsePlain } from '../../security/sasl-messages.js';
 import type { LoginSettings } from '../../security/settings.js';
 import { clientName } from '../client-name.js';

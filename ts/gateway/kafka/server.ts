@@ -1,7 +1,7 @@
 import { assert } from '@millrace/common/assert';
+import type { Address } from '@millrace/common/quantities';
 import { type ClientTransport, type KafkaProtocol, usesTls } from '../../model/config/listeners.js';
 import type { ClusterWatch, ConnectionUsage, DebugLog, SystemClock } from '../../model/ports.js';
-import type { Address } from '@millrace/common/quantities';
 import type { Net, NetCounters, NetEvents } from '../../native/net.js';
 import type { RejectCode } from '../../native/net-abi.js';
 import type { MemoryBudget } from '../../rpc/ring/memory-budget.js';

@@ -13,11 +13,16 @@
 //   leaving  The client has left or closed its connection, or its lease has run out. Only now is the coordinator asked to
 //            give the partitions to other members.
 
-import type { Failure } from '@millrace/protocol/errors';
-import { type ConsumerHeartbeat, type HeartbeatResult, memberEpochs, type NamedPartitions } from '../../model/groups/group-members.js';
-import type { GroupResponse } from '../../model/groups/group-requests.js';
 import type { Clock } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import {
+  type ConsumerHeartbeat,
+  type HeartbeatResult,
+  memberEpochs,
+  type NamedPartitions,
+} from '../../model/groups/group-members.js';
+import type { GroupResponse } from '../../model/groups/group-requests.js';
 import type { Deadline, Deadlines } from '../deadlines.js';
 import { groupFailure } from '../operations/group-failures.js';
 import type { GroupRouting } from '../operations/group-routing.js';

@@ -1,5 +1,5 @@
-import type { Failure } from '@millrace/protocol/errors';
 import { failed, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
 import { type Leave, leaveGroup } from '../operations/leave-group.js';
 import { type Join, Member, type MemberEvent, type MemberPorts, notMember, type OnConfirmed } from './member.js';
 

@@ -1,5 +1,5 @@
-import type { NamedPartitions, TopicPartitions } from '../../model/groups/group-members.js';
 import type { TopicId } from '@millrace/protocol/ids';
+import type { NamedPartitions, TopicPartitions } from '../../model/groups/group-members.js';
 
 /** The update that is pushed to a client when its member's partitions or epoch change. */
 export interface MemberAssignment {

@@ -3,11 +3,11 @@
 // so a client's position advances over it without any rule of its own.
 
 import { assert } from '@millrace/common/assert';
-import type { Failure } from '@millrace/protocol/errors';
-import type { ReadResult } from '../../model/ports.js';
-import { failed, ok, type Result } from '@millrace/common/result';
 import { concatBytes } from '@millrace/common/concat';
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
 import { emptyAborted } from '@millrace/protocol/records/aborted';
+import type { ReadResult } from '../../model/ports.js';
 
 export function hasAborted({ aborted }: Pick<ReadResult, 'aborted'>): boolean {
   return aborted !== undefined && aborted.length > 0;

@@ -1,8 +1,8 @@
 // The ACL requests that WebSocket and REST share. Unlike Kafka's APIs they have defaults, and succeed or fail as a whole.
 // `Acls` authorizes, validates and audits them. No field can be trusted to have its declared type.
 
-import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
 import {
   type AccessQuestion,
   type Acl,
@@ -12,9 +12,9 @@ import {
   type NewAcl,
   wildcard,
 } from '@millrace/protocol/security/acl';
-import { aclProblem } from '../../model/security/acl-table.js';
 import { type Action, actions } from '@millrace/protocol/security/actions';
 import { canonicalHost } from '@millrace/protocol/security/host';
+import { aclProblem } from '../../model/security/acl-table.js';
 import type { Access } from '../authorization/access.js';
 import type { Acls } from './acls.js';
 

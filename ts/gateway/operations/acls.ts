@@ -1,7 +1,9 @@
-import type { Failure } from '@millrace/protocol/errors';
-import type { ClusterCommands } from '../../model/ports.js';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
 import { type Acl, type AclFilter, aclOperations, type Explanation, resourceTypes } from '@millrace/protocol/security/acl';
+import { type Action, actions } from '@millrace/protocol/security/actions';
+import type { Principal } from '@millrace/protocol/security/principal';
+import type { ClusterCommands } from '../../model/ports.js';
 import {
   aclFilterProblem,
   aclKey,
@@ -11,8 +13,6 @@ import {
   changeSizeProblem,
   matchesFilter,
 } from '../../model/security/acl-table.js';
-import { type Action, actions } from '@millrace/protocol/security/actions';
-import type { Principal } from '@millrace/protocol/security/principal';
 import type { Access } from '../authorization/access.js';
 import type { AccessPolicy } from '../authorization/evaluate.js';
 import { explain } from '../authorization/explain.js';

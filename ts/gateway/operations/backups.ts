@@ -1,9 +1,9 @@
 // What a backup reads and a restore writes beyond the admin API. The caller must have checked that the client is a super user.
 
-import type { ExportedMetadata, ExportedUser, RestoredGroup } from '@millrace/protocol/admin/backup';
-import { checkFeature } from '../../model/metadata-features.js';
 import { failed, ok } from '@millrace/common/result';
+import type { ExportedMetadata, ExportedUser, RestoredGroup } from '@millrace/protocol/admin/backup';
 import { effectiveConfig } from '@millrace/protocol/topic-config';
+import { checkFeature } from '../../model/metadata-features.js';
 import type { Access } from '../authorization/access.js';
 import { groupConfigsOf, keyOf, type Outcome, progressOf } from './group-admin.js';
 import { storeOffsets } from './group-reset.js';

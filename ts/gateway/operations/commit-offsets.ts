@@ -1,9 +1,9 @@
-import type { ErrorName, Failure } from '@millrace/protocol/errors';
-import type { CommitRequest, PartitionCommit } from '../../model/groups/group-requests.js';
-import { offsetsTopic } from '@millrace/protocol/internal-topics';
-import { offsetMax } from '@millrace/protocol/offset';
 import type { Result } from '@millrace/common/result';
 import type { Stepwise } from '@millrace/common/stepwise';
+import type { ErrorName, Failure } from '@millrace/protocol/errors';
+import { offsetsTopic } from '@millrace/protocol/internal-topics';
+import { offsetMax } from '@millrace/protocol/offset';
+import type { CommitRequest, PartitionCommit } from '../../model/groups/group-requests.js';
 import { producerIdentityProblem } from '../../model/transactions.js';
 import type { Routing } from '../routing.js';
 import { type Groups, partitionsPerRequestMax } from './groups.js';

@@ -1,7 +1,7 @@
-import type { Offset } from '@millrace/protocol/offset';
-import type { Failure } from '@millrace/protocol/errors';
-import type { HeldRead, LargerBatch, PartitionDescription, PartitionOffsets, Tail } from '../../model/ports.js';
 import { ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Offset } from '@millrace/protocol/offset';
+import type { HeldRead, LargerBatch, PartitionDescription, PartitionOffsets, Tail } from '../../model/ports.js';
 import type { Deadline } from '../deadlines.js';
 import { offsetsOf, visibleEndOf } from '../isolation.js';
 import { EntryFollower, type OnArrived } from './entry-follower.js';

@@ -1,6 +1,6 @@
-import type { GroupRejection } from '../../model/groups/group-requests.js';
 import { ok, type Result } from '@millrace/common/result';
 import type { Stepwise } from '@millrace/common/stepwise';
+import type { GroupRejection } from '../../model/groups/group-requests.js';
 import type { Routing } from '../routing.js';
 import type { Groups } from './groups.js';
 import type { NamedTopic } from './named-topic.js';

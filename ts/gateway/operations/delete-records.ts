@@ -1,7 +1,7 @@
+import { failed, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
 import { isInternalTopic } from '@millrace/protocol/internal-topics';
 import type { Offset } from '@millrace/protocol/offset';
-import type { Failure } from '@millrace/protocol/errors';
-import { failed, type Result } from '@millrace/common/result';
 import { effectiveConfig, listOf } from '@millrace/protocol/topic-config';
 import type { Leaders } from '../leaders.js';
 import type { Routing } from '../routing.js';

@@ -1,5 +1,5 @@
-import { noNode, type QuorumDescription } from '../../model/cluster.js';
 import type { ClusterStatus } from '@millrace/protocol/admin/cluster-status';
+import { noNode, type QuorumDescription } from '../../model/cluster.js';
 import { clusterStatus } from '../../model/cluster-health.js';
 import type { Operations } from './operations.js';
 

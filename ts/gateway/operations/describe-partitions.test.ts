@@ -1,7 +1,7 @@
-import { expect, test } from 'vitest';
-import type { Failure } from '@millrace/protocol/errors';
-import type { PartitionDescription } from '../../model/ports.js';
 import { ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import { expect, test } from 'vitest';
+import type { PartitionDescription } from '../../model/ports.js';
 import type { RoutedPartition } from '../routing.js';
 import { describePartitions } from './describe-partitions.js';
 

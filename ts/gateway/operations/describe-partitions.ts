@@ -1,6 +1,6 @@
+import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { PartitionDescription } from '../../model/ports.js';
-import type { Result } from '@millrace/common/result';
 import type { RoutedPartition } from '../routing.js';
 import { mapBounded } from './map-bounded.js';
 

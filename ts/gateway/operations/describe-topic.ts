@@ -1,7 +1,7 @@
-import { noNode } from '../../model/cluster.js';
-import type { ErrorName, Failure } from '@millrace/protocol/errors';
-import type { PartitionDescription, PartitionRoute, TieringState, TopicRoute } from '../../model/ports.js';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { ErrorName, Failure } from '@millrace/protocol/errors';
+import { noNode } from '../../model/cluster.js';
+import type { PartitionDescription, PartitionRoute, TieringState, TopicRoute } from '../../model/ports.js';
 import { remoteReadPending } from '../../model/tiering.js';
 import { onPartitions } from '../requests/queue.js';
 import type { RoutedPartition } from '../routing.js';

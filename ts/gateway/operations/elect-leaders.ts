@@ -1,6 +1,6 @@
+import { failed } from '@millrace/common/result';
 import type { LeaderElectionRequest } from '../../model/cluster.js';
 import type { ClusterCommands } from '../../model/ports.js';
-import { failed } from '@millrace/common/result';
 import type { Access } from '../authorization/access.js';
 import { auditedCommands } from '../authorization/audited-commands.js';
 import type { Operations } from './operations.js';

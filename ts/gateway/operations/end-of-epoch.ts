@@ -1,6 +1,6 @@
-import type { Offset } from '@millrace/protocol/offset';
-import type { Failure } from '@millrace/protocol/errors';
 import { ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Offset } from '@millrace/protocol/offset';
 import type { RoutedPartition } from '../routing.js';
 
 export interface EpochEnd {

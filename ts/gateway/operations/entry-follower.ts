@@ -1,7 +1,7 @@
-import type { Offset, Isolation } from '@millrace/protocol/offset';
-import type { Failure } from '@millrace/protocol/errors';
-import type { PartitionOffsets, Tail } from '../../model/ports.js';
 import type { Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Isolation, Offset } from '@millrace/protocol/offset';
+import type { PartitionOffsets, Tail } from '../../model/ports.js';
 import { offsetsOf, visibleEndOf } from '../isolation.js';
 import type { TailFollower } from '../tails.js';
 

@@ -1,8 +1,8 @@
 // Checks a Kafka consumer's last fetched epoch against the log before a fetch (KIP-320, KIP-595).
 
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { PartitionDescription } from '../../model/ports.js';
-import { failed, ok, type Result } from '@millrace/common/result';
 import { endOfEpoch } from './end-of-epoch.js';
 import type { FetchEntry, FetchedPartition } from './fetch-types.js';
 import { mapBounded } from './map-bounded.js';

@@ -1,6 +1,6 @@
-import type { CommittedOffset, FetchedOffsets, FetchOffsetsRequest, GroupRejection } from '../../model/groups/group-requests.js';
-import type { TopicId } from '@millrace/protocol/ids';
 import { ok, type Result } from '@millrace/common/result';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { CommittedOffset, FetchedOffsets, FetchOffsetsRequest, GroupRejection } from '../../model/groups/group-requests.js';
 import type { Routing } from '../routing.js';
 import type { Groups } from './groups.js';
 import { type NamedTopic, notFoundError, resolveTopic } from './named-topic.js';

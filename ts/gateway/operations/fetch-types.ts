@@ -1,7 +1,7 @@
-import type { Offset, Isolation } from '@millrace/protocol/offset';
-import type { Failure } from '@millrace/protocol/errors';
-import type { HeldRead } from '../../model/ports.js';
 import type { Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Isolation, Offset } from '@millrace/protocol/offset';
+import type { HeldRead } from '../../model/ports.js';
 import type { MemoryBudget } from '../../rpc/ring/memory-budget.js';
 import type { Deadlines } from '../deadlines.js';
 import type { RoutedPartition } from '../routing.js';

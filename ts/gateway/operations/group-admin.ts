@@ -1,8 +1,4 @@
-import type { Failure } from '@millrace/protocol/errors';
-import type { ForwardedOperation } from '../../model/groups/group-calls.js';
-import { groupConfigNameError } from '../../model/config/group-config.js';
-import type { GroupOverview } from '../../model/groups/group-members.js';
-import type { GroupOperations } from '../../model/groups/group-requests.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type {
   GroupConfigStatus,
   GroupMemberStatus,
@@ -10,9 +6,13 @@ import type {
   GroupStatus,
   GroupSummary,
 } from '@millrace/protocol/admin/group-status';
-import type { ConfigChange } from '../../model/config/topic-changes.js';
-import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
 import { toSetGroupConfigs } from '@millrace/protocol/security/actions';
+import { groupConfigNameError } from '../../model/config/group-config.js';
+import type { ConfigChange } from '../../model/config/topic-changes.js';
+import type { ForwardedOperation } from '../../model/groups/group-calls.js';
+import type { GroupOverview } from '../../model/groups/group-members.js';
+import type { GroupOperations } from '../../model/groups/group-requests.js';
 import type { Access } from '../authorization/access.js';
 import { auditedCommands } from '../authorization/audited-commands.js';
 import { onWholeGroup } from '../requests/queue.js';

@@ -1,9 +1,9 @@
+import { failed, ok, type Result } from '@millrace/common/result';
+import { runToEnd } from '@millrace/common/stepwise';
+import type { PartitionSelection } from '@millrace/protocol/admin/group-status';
 import type { Failure } from '@millrace/protocol/errors';
 import type { GroupOffsetsCall } from '../../model/groups/group-calls.js';
 import type { CommitGroupOffsets, FetchGroupOffsets, GroupOffset } from '../../model/groups/group-offsets.js';
-import type { PartitionSelection } from '@millrace/protocol/admin/group-status';
-import { failed, ok, type Result } from '@millrace/common/result';
-import { runToEnd } from '@millrace/common/stepwise';
 import { abbreviate } from '../abbreviate.js';
 import { type CommitPorts, commitOffsets } from './commit-offsets.js';
 import { type FetchOffsets, fetchOffsets } from './fetch-offsets.js';

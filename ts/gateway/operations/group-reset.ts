@@ -1,7 +1,13 @@
-import { errors, type Failure } from '@millrace/protocol/errors';
-import type { GroupReset, GroupSummary, OffsetChange, PartitionSelection, ResetTarget } from '@millrace/protocol/admin/group-status';
-import type { Offset } from '@millrace/protocol/offset';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type {
+  GroupReset,
+  GroupSummary,
+  OffsetChange,
+  PartitionSelection,
+  ResetTarget,
+} from '@millrace/protocol/admin/group-status';
+import { errors, type Failure } from '@millrace/protocol/errors';
+import type { Offset } from '@millrace/protocol/offset';
 import { actions } from '@millrace/protocol/security/actions';
 import type { Access } from '../authorization/access.js';
 import { ofVisibleTopics, withoutTopicNames } from '../authorization/web-rules.js';

@@ -1,9 +1,9 @@
-import { isIsolated } from '../../model/cluster-health.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
+import { offsetsTopic } from '@millrace/protocol/internal-topics';
+import { isIsolated } from '../../model/cluster-health.js';
 import type { ForwardedOperation, GroupCall, ListGroupsCall, OperationCall } from '../../model/groups/group-calls.js';
 import type { GroupOperations, GroupRejection, GroupResponse, ListedGroup } from '../../model/groups/group-requests.js';
-import { offsetsTopic } from '@millrace/protocol/internal-topics';
-import { failed, ok, type Result } from '@millrace/common/result';
 import { isLeaderFailure, leaderWaitMs } from '../leader-waits.js';
 import { type Leaders, remoteShard } from '../leaders.js';
 import { callRemote } from '../remote-calls.js';

@@ -1,4 +1,6 @@
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
+import { offsetsTopic } from '@millrace/protocol/internal-topics';
 import type { GroupCoordinator } from '../../model/groups/group-ports.js';
 import type {
   GroupOperation,
@@ -8,11 +10,9 @@ import type {
   ListedGroup,
   ListRequest,
 } from '../../model/groups/group-requests.js';
-import { offsetsTopic } from '@millrace/protocol/internal-topics';
 import { listGroups } from '../../model/groups/list-groups.js';
 import { partitionOfGroup } from '../../model/groups/partition-of-group.js';
 import type { ClusterCommands, PartitionRoute } from '../../model/ports.js';
-import { failed, ok, type Result } from '@millrace/common/result';
 import { inRequest } from '../requests/queue.js';
 import type { Routing } from '../routing.js';
 import { InternalTopic } from './internal-topic.js';

@@ -1,7 +1,7 @@
 // Decides whether a partition takes producers' batches or imports. The store enforces the same, but cannot explain it.
 
-import type { TopicId } from '@millrace/protocol/ids';
 import type { Failure } from '@millrace/protocol/errors';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { ImportContext } from '../../model/ports.js';
 import { isReadOnlyEpoch } from '../../model/read-only.js';
 import type { RoutedPartition } from '../routing.js';

@@ -1,6 +1,6 @@
+import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicRoute } from '../../model/ports.js';
-import type { Result } from '@millrace/common/result';
 import type { Routing } from '../routing.js';
 
 /** A coordinators' topic, which is created when a request first needs it. */

@@ -1,7 +1,7 @@
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { GroupError } from '../../model/groups/group-errors.js';
 import { memberEpochs } from '../../model/groups/group-members.js';
-import { failed, ok, type Result } from '@millrace/common/result';
 import { groupFailure } from './group-failures.js';
 import type { GroupRouting } from './group-routing.js';
 

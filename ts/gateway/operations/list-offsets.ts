@@ -1,8 +1,8 @@
-import type { TopicId } from '@millrace/protocol/ids';
-import type { Offset, Isolation } from '@millrace/protocol/offset';
-import type { Failure } from '@millrace/protocol/errors';
-import type { PartitionDescription } from '../../model/ports.js';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { Isolation, Offset } from '@millrace/protocol/offset';
+import type { PartitionDescription } from '../../model/ports.js';
 import type { Leaders } from '../leaders.js';
 import { onPartitions } from '../requests/queue.js';
 import { leaderCallsMax, mapBounded } from './map-bounded.js';

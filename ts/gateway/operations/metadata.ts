@@ -1,6 +1,6 @@
+import { ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicRoute } from '../../model/ports.js';
-import { ok, type Result } from '@millrace/common/result';
 import type { Routing } from '../routing.js';
 import type { MissingTopics } from './missing-topics.js';
 

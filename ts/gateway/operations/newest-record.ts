@@ -1,7 +1,7 @@
-import type { Failure } from '@millrace/protocol/errors';
-import type { FoundOffset } from '../../model/ports.js';
-import type { Isolation } from '@millrace/protocol/offset';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Isolation } from '@millrace/protocol/offset';
+import type { FoundOffset } from '../../model/ports.js';
 import type { RoutedPartition } from '../routing.js';
 
 type Done = (result: Result<FoundOffset | undefined, Failure>) => void;

@@ -2,10 +2,10 @@
 // position is not in the log.
 
 import { assert } from '@millrace/common/assert';
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
 import type { Offset } from '@millrace/protocol/offset';
 import type { Batches, PartitionDescription, PartitionOffsets } from '../../model/ports.js';
-import type { Failure } from '@millrace/protocol/errors';
-import { failed, ok, type Result } from '@millrace/common/result';
 import { offsetsOf } from '../isolation.js';
 import { leaderWaitMs } from '../leader-waits.js';
 import type { RoutedPartition } from '../routing.js';

@@ -1,8 +1,8 @@
+import { mapNested, mapStepwise, type Stepwise } from '@millrace/common/stepwise';
 import type { ErrorName } from '@millrace/protocol/errors';
 import type { GroupError } from '../../model/groups/group-errors.js';
 import type { PartitionOutcomes } from '../../model/groups/group-requests.js';
 import type { TopicRoute } from '../../model/ports.js';
-import { mapNested, mapStepwise, type Stepwise } from '@millrace/common/stepwise';
 import type { Routing } from '../routing.js';
 import { type NamedTopic, notFoundError, resolveTopic } from './named-topic.js';
 

@@ -1,12 +1,12 @@
 // A gateway's calls to the transaction state of partitions. Callbacks may be called synchronously.
 
 import { assert } from '@millrace/common/assert';
-import type { Failure } from '@millrace/protocol/errors';
-import type { OpenTransaction, SubmitStatus, TransactionPort } from '../../model/ports.js';
-import type { TransactionMarker } from '@millrace/protocol/records/marker';
 import { failed, ok, type Result } from '@millrace/common/result';
-import type { OpenPartitionTransaction, TransactionPartitions } from '../../model/transactions.js';
+import type { Failure } from '@millrace/protocol/errors';
 import type { TopicPartition } from '@millrace/protocol/ids';
+import type { TransactionMarker } from '@millrace/protocol/records/marker';
+import type { OpenTransaction, SubmitStatus, TransactionPort } from '../../model/ports.js';
+import type { OpenPartitionTransaction, TransactionPartitions } from '../../model/transactions.js';
 import { type Leaders, remoteShard } from '../leaders.js';
 import { callRemote } from '../remote-calls.js';
 import type { RoutedPartition, Routing } from '../routing.js';

@@ -1,12 +1,12 @@
-import type { ErrorName, Failure } from '@millrace/protocol/errors';
-import { auditTopic, isInternalTopic } from '@millrace/protocol/internal-topics';
-import type { Appended, NodeView, RecordProcessor, SystemClock, TransactionContext } from '../../model/ports.js';
-import type { Durability } from '../../model/config/topic-settings.js';
-import type { TopicCompression } from '@millrace/protocol/produce-rules';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { runToEnd, type Stepwise } from '@millrace/common/stepwise';
+import type { ErrorName, Failure } from '@millrace/protocol/errors';
+import { auditTopic, isInternalTopic } from '@millrace/protocol/internal-topics';
+import type { TopicCompression } from '@millrace/protocol/produce-rules';
 import { attributeBits, isTransactionalBatch } from '@millrace/protocol/records/header';
 import { layout } from '@millrace/protocol/records/layout';
+import type { Durability } from '../../model/config/topic-settings.js';
+import type { Appended, NodeView, RecordProcessor, SystemClock, TransactionContext } from '../../model/ports.js';
 import type { CancelHandle } from '../call-queue.js';
 import type { Deadline, Deadlines } from '../deadlines.js';
 import { leaderWaitMs } from '../leader-waits.js';

@@ -1,6 +1,5 @@
-import type { Failure } from '@millrace/protocol/errors';
-import type { ClusterCommands } from '../../model/ports.js';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
 import { actions } from '@millrace/protocol/security/actions';
 import {
   type DefaultQuotas,
@@ -12,6 +11,7 @@ import {
   quotaLimits,
   quotaNames,
 } from '@millrace/protocol/security/quotas';
+import type { ClusterCommands } from '../../model/ports.js';
 import type { SecurityView } from '../../model/security/tables.js';
 import type { Access } from '../authorization/access.js';
 

@@ -1,5 +1,4 @@
-import type { Failure } from '@millrace/protocol/errors';
-import type { ClusterView, PartitionRoute } from '../../model/ports.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import {
   addingReplicas,
   type PartitionTarget,
@@ -9,7 +8,8 @@ import {
   type ReassignmentResult,
   removingReplicas,
 } from '@millrace/protocol/admin/reassignment';
-import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { ClusterView, PartitionRoute } from '../../model/ports.js';
 import type { Access } from '../authorization/access.js';
 import { auditedCommands } from '../authorization/audited-commands.js';
 import type { Operations } from './operations.js';

@@ -1,12 +1,12 @@
 import { constants, crc32, deflateRawSync } from 'node:zlib';
-import type { Failure } from '@millrace/protocol/errors';
-import type { RecordProcessor } from '../../model/ports.js';
-import { compressionNames, type TopicCompression } from '@millrace/protocol/produce-rules';
+import { concatBytes } from '@millrace/common/concat';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Stepwise } from '@millrace/common/stepwise';
-import { concatBytes } from '@millrace/common/concat';
+import type { Failure } from '@millrace/protocol/errors';
+import { compressionNames, type TopicCompression } from '@millrace/protocol/produce-rules';
 import { compressionIdOf } from '@millrace/protocol/records/header';
 import { layout } from '@millrace/protocol/records/layout';
+import type { RecordProcessor } from '../../model/ports.js';
 import { isIntact } from './intact-batch.js';
 
 const gzipId = compressionNames.indexOf('gzip');

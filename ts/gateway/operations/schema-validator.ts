@@ -5,10 +5,10 @@
 // 3. While the registry cannot say, a batch is rejected with a retriable error. It is never accepted unchecked.
 
 import type { Clock } from '@millrace/common/clock';
-import type { RecordProcessor, TopicRoute } from '../../model/ports.js';
-import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
 import type { SchemaUse } from '@millrace/protocol/schema-ids';
+import type { RecordProcessor, TopicRoute } from '../../model/ports.js';
 import type { ServiceCaller } from '../../model/services.js';
 import type { CancelHandle } from '../call-queue.js';
 import type { Deadlines } from '../deadlines.js';

@@ -1,7 +1,7 @@
-import { expect, test } from 'vitest';
 import { prematureSequence } from '@millrace/protocol/errors';
 import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
+import { expect, test } from 'vitest';
 import { ProducerSequenceGuard } from './sequence-guard.js';
 
 const overloaded = { error: 'overloaded' } as const;

@@ -1,5 +1,5 @@
-import { type ErrorName, type Failure, prematureSequence } from '@millrace/protocol/errors';
 import type { Clock } from '@millrace/common/clock';
+import { type ErrorName, type Failure, prematureSequence } from '@millrace/protocol/errors';
 import { BatchHeader, noProducerId } from '@millrace/protocol/records/header';
 
 /** The sequence check for one batch of an idempotent producer. */

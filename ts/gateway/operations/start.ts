@@ -1,8 +1,8 @@
-import type { TopicId } from '@millrace/protocol/ids';
-import type { Offset, Isolation } from '@millrace/protocol/offset';
-import type { Failure } from '@millrace/protocol/errors';
-import type { PartitionDescription, PartitionOffsets } from '../../model/ports.js';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { Isolation, Offset } from '@millrace/protocol/offset';
+import type { PartitionDescription, PartitionOffsets } from '../../model/ports.js';
 import { remoteReadPending } from '../../model/tiering.js';
 import { offsetsOf, visibleEndOf } from '../isolation.js';
 import type { Leaders } from '../leaders.js';

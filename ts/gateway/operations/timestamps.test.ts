@@ -1,9 +1,9 @@
-import { expect, test } from 'vitest';
 import { produceRulesOf } from '@millrace/protocol/produce-rules';
-import { longMax } from '@millrace/protocol/topic-config';
 import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { layout } from '@millrace/protocol/records/layout';
+import { longMax } from '@millrace/protocol/topic-config';
+import { expect, test } from 'vitest';
 import { validateTimestamp } from './timestamps.js';
 
 const now = 1_700_000_000_000;

@@ -1,8 +1,8 @@
 import type { Failure } from '@millrace/protocol/errors';
-import type { SystemClock } from '../../model/ports.js';
 import type { ProduceRules } from '@millrace/protocol/produce-rules';
 import { noTimestamp } from '@millrace/protocol/records/header';
 import { layout } from '@millrace/protocol/records/layout';
+import type { SystemClock } from '../../model/ports.js';
 import { isIntact } from './intact-batch.js';
 
 /**

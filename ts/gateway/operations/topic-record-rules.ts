@@ -1,8 +1,8 @@
-import type { Failure } from '@millrace/protocol/errors';
-import type { FoundRecord, RecordProcessor, SystemClock, TopicRoute } from '../../model/ports.js';
-import type { ProduceRules } from '@millrace/protocol/produce-rules';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { ProduceRules } from '@millrace/protocol/produce-rules';
 import { BatchHeader, compressionIdOf, recordsOf } from '@millrace/protocol/records/header';
+import type { FoundRecord, RecordProcessor, SystemClock, TopicRoute } from '../../model/ports.js';
 import { isIntact } from './intact-batch.js';
 
 // Record-level validation on the produce path. Only topics whose configs require it, and tokens that are limited to keys, pay the

@@ -1,6 +1,6 @@
-import { expect, test } from 'vitest';
-import type { Offset } from '@millrace/protocol/offset';
 import { failed, ok } from '@millrace/common/result';
+import type { Offset } from '@millrace/protocol/offset';
+import { expect, test } from 'vitest';
 import type { OpenPartitionTransaction, TransactionDescription, TransactionFilter } from '../../model/transactions.js';
 import { abortTransaction, listTransactions } from './transaction-admin.js';
 

@@ -1,7 +1,7 @@
-import type { Failure } from '@millrace/protocol/errors';
-import type { Offset } from '@millrace/protocol/offset';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { HangingTransaction, TransactionStatus } from '@millrace/protocol/admin/transaction-status';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Offset } from '@millrace/protocol/offset';
 import type {
   ListedTransaction,
   OpenPartitionTransaction,

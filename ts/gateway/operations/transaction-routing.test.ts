@@ -1,6 +1,6 @@
-import { expect, test } from 'vitest';
-import type { ErrorName } from '@millrace/protocol/errors';
 import { failed } from '@millrace/common/result';
+import type { ErrorName } from '@millrace/protocol/errors';
+import { expect, test } from 'vitest';
 import { TransactionRouting, type TransactionRoutingOptions } from './transaction-routing.js';
 
 /** Forwards the end of a transaction to a coordinator that responds with `errors` in turn, and returns the result. */

@@ -1,8 +1,8 @@
+import { failed, type Result } from '@millrace/common/result';
 import type { ErrorName, Failure } from '@millrace/protocol/errors';
 import { transactionsTopic } from '@millrace/protocol/internal-topics';
 import { partitionOfGroup } from '../../model/groups/partition-of-group.js';
 import type { ClusterCommands, PartitionRoute } from '../../model/ports.js';
-import { failed, type Result } from '@millrace/common/result';
 import {
   partitionOfCall,
   producerIdentityProblem,

@@ -1,6 +1,6 @@
-import type { TransactionPartition, TransactionStatus, TransactionState } from '@millrace/protocol/admin/transaction-status';
-import type { ListedTransaction, OpenPartitionTransaction, TransactionDescription } from '../../model/transactions.js';
+import type { TransactionPartition, TransactionState, TransactionStatus } from '@millrace/protocol/admin/transaction-status';
 import type { TopicPartition } from '@millrace/protocol/ids';
+import type { ListedTransaction, OpenPartitionTransaction, TransactionDescription } from '../../model/transactions.js';
 
 // Joins what coordinators know about transactions with what partitions know.
 

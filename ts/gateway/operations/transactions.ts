@@ -1,10 +1,18 @@
-import type { Failure } from '@millrace/protocol/errors';
-import type { Offset } from '@millrace/protocol/offset';
-import type { KnownProducer } from '../../model/ports.js';
-import type { ProducerIdentity } from '@millrace/protocol/records/marker';
 import { failed, ok, type Result } from '@millrace/common/result';
-import type { ListedTransaction, OpenPartitionTransaction, TransactionCall, TransactionFilter, TransactionOperation, TransactionRequest, TransactionResponse } from '../../model/transactions.js';
+import type { Failure } from '@millrace/protocol/errors';
 import type { TopicPartition } from '@millrace/protocol/ids';
+import type { Offset } from '@millrace/protocol/offset';
+import type { ProducerIdentity } from '@millrace/protocol/records/marker';
+import type { KnownProducer } from '../../model/ports.js';
+import type {
+  ListedTransaction,
+  OpenPartitionTransaction,
+  TransactionCall,
+  TransactionFilter,
+  TransactionOperation,
+  TransactionRequest,
+  TransactionResponse,
+} from '../../model/transactions.js';
 import type { Leaders } from '../leaders.js';
 import { inRequest } from '../requests/queue.js';
 import type { RoutedPartition } from '../routing.js';

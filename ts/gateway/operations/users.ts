@@ -1,13 +1,19 @@
-import type { ExportedUser } from '@millrace/protocol/admin/backup';
-import type { ClusterCommands, SystemClock } from '../../model/ports.js';
-import type { Failure } from '@millrace/protocol/errors';
 import { failed, type Result } from '@millrace/common/result';
-import type { AuditLog, Requester } from '../../model/security/audit.js';
-import { networkOf } from '@millrace/protocol/security/host';
-import type { SecurityView } from '../../model/security/tables.js';
-import { subjectProblem } from '@millrace/protocol/security/token-limits';
-import { certificateNameLengthMax, findUser, principalNameError, type UserChange, userChangesMax } from '../../model/security/users.js';
+import type { ExportedUser } from '@millrace/protocol/admin/backup';
+import type { Failure } from '@millrace/protocol/errors';
 import { scramMechanisms, type UserDescription } from '@millrace/protocol/security/credentials';
+import { networkOf } from '@millrace/protocol/security/host';
+import { subjectProblem } from '@millrace/protocol/security/token-limits';
+import type { ClusterCommands, SystemClock } from '../../model/ports.js';
+import type { AuditLog, Requester } from '../../model/security/audit.js';
+import type { SecurityView } from '../../model/security/tables.js';
+import {
+  certificateNameLengthMax,
+  findUser,
+  principalNameError,
+  type UserChange,
+  userChangesMax,
+} from '../../model/security/users.js';
 import type { FairQueue } from '../../security/fair-queue.js';
 import { deriveCredentials, passwordError } from '../../security/scram-keys.js';
 import type { Sessions } from '../../security/sessions.js';

@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
-import { expect, test } from 'vitest';
-import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import { expect, test } from 'vitest';
 import type { RoutedPartition } from '../routing.js';
 import { VerificationQueues } from './verification-queues.js';
 

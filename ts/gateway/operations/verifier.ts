@@ -1,7 +1,7 @@
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { ProducerIdentity } from '@millrace/protocol/records/marker';
 import type { TransactionContext } from '../../model/ports.js';
-import { failed, ok, type Result } from '@millrace/common/result';
 import type { AddedPartition, TransactionCall } from '../../model/transactions.js';
 import type { RoutedPartition } from '../routing.js';
 import { callLocal } from './partition-transactions.js';

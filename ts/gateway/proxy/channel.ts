@@ -1,5 +1,5 @@
-import type { FailureTimeouts } from '../../model/config/failure-timeouts.js';
 import type { Clock } from '@millrace/common/clock';
+import type { FailureTimeouts } from '../../model/config/failure-timeouts.js';
 import type { CopyInto, DebugLog } from '../../model/ports.js';
 import { FrameStream, type FrameStreamLimits } from '../../rpc/peer/frame-stream.js';
 import { isRecord, parseJson } from '../../rpc/peer/json.js';

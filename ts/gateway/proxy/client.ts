@@ -1,8 +1,8 @@
-import type { ClusterNode } from '../../model/cluster.js';
-import type { TopicId } from '@millrace/protocol/ids';
-import type { Failure } from '@millrace/protocol/errors';
-import type { PartitionRoute, TopicRoute } from '../../model/ports.js';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { ClusterNode } from '../../model/cluster.js';
+import type { PartitionRoute, TopicRoute } from '../../model/ports.js';
 import { type RemoteRouting, remoteShard } from '../leaders.js';
 import type { RoutedPartition } from '../routing.js';
 import { type ProxySettings, queueLimitsOf } from './budgets.js';

@@ -1,9 +1,9 @@
 // Checks the calls of a proxy connection that go to a group coordinator, and their results.
 
-import type { ForwardedOperation, GroupCall } from '../../model/groups/group-calls.js';
-import { groupErrors } from '../../model/groups/group-errors.js';
 import { isTopicId } from '@millrace/protocol/ids';
 import { parseScope } from '@millrace/protocol/security/token-limits';
+import type { ForwardedOperation, GroupCall } from '../../model/groups/group-calls.js';
+import { groupErrors } from '../../model/groups/group-errors.js';
 import { archiveCauses, type UnfinishedRange } from '../../model/groups/share-requests.js';
 import { type Check, isCount, isRecord, isText, listOf, optional, shape } from '../../rpc/peer/json.js';
 import { isDeliveredRanges } from './share-calls.js';

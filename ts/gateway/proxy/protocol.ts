@@ -14,7 +14,7 @@
 
 import { errors, type Failure } from '@millrace/protocol/errors';
 import { isTopicId, type TopicId } from '@millrace/protocol/ids';
-import type { Offset, Isolation } from '@millrace/protocol/offset';
+import type { Isolation, Offset } from '@millrace/protocol/offset';
 import type { Batches, ReadResult, Tail, TransactionContext } from '../../model/ports.js';
 import { isCount, isRecord, isText } from '../../rpc/peer/json.js';
 import type { RemoteTransactionCall } from '../remote-calls.js';

@@ -1,12 +1,37 @@
-import type { Offset, Isolation } from '@millrace/protocol/offset';
-import type { Acks, AppendContext, Appended, FoundOffset, HeldRange, HeldRead, KnownProducer, LargerBatch, PartitionDescription, PartitionOffsets, ReadResult, SubmitStatus, Tail } from '../../model/ports.js';
-import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Isolation, Offset } from '@millrace/protocol/offset';
+import type {
+  Acks,
+  AppendContext,
+  Appended,
+  FoundOffset,
+  HeldRange,
+  HeldRead,
+  KnownProducer,
+  LargerBatch,
+  PartitionDescription,
+  PartitionOffsets,
+  ReadResult,
+  SubmitStatus,
+  Tail,
+} from '../../model/ports.js';
 import type { Deadlines } from '../deadlines.js';
 import { offsetsOf } from '../isolation.js';
 import type { EpochEnd } from '../operations/end-of-epoch.js';
 import type { RemoteShardPort, RemoteTransactionCall } from '../remote-calls.js';
-import { headerSizeMax, isMethod, isResultOf, type Method, type ReadHeader, readSizeMax, type Target, type ToGateway, type ToLeader, type Window } from './protocol.js';
+import {
+  headerSizeMax,
+  isMethod,
+  isResultOf,
+  type Method,
+  type ReadHeader,
+  readSizeMax,
+  type Target,
+  type ToGateway,
+  type ToLeader,
+  type Window,
+} from './protocol.js';
 import { joinFetched } from './share-calls.js';
 
 type Done<T> = (result: Result<T, Failure>) => void;

@@ -1,7 +1,7 @@
-import type { Failure } from '@millrace/protocol/errors';
-import type { ReadResult, ShardPort, SubmitStatus } from '../../model/ports.js';
 import { failed, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
 import type { FetchedShare, ShareCall, ShareHost } from '../../model/groups/share-records.js';
+import type { ReadResult, ShardPort, SubmitStatus } from '../../model/ports.js';
 import type { PeerSocket } from '../../rpc/peer/transport.js';
 import type { LeaderWaits } from '../leader-waits.js';
 import type { GroupOffsets } from '../operations/group-offsets.js';

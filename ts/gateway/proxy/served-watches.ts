@@ -1,6 +1,6 @@
+import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { PartitionOffsets, ReadResult, Tail } from '../../model/ports.js';
-import type { Result } from '@millrace/common/result';
 import { hasAdvanced, offsetsOf } from '../isolation.js';
 import type { RoutedPartition } from '../routing.js';
 import type { TailFollower, Tails } from '../tails.js';

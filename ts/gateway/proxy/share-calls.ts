@@ -1,11 +1,18 @@
 // Checks the calls of a proxy connection that go to share partitions, and their results. The batches of an acquisition follow
 // the header, which has their sizes in their place.
 
+import { ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { isTopicId } from '@millrace/protocol/ids';
-import { ok, type Result } from '@millrace/common/result';
-import type { Acknowledgement, DeliveredRange, FetchedShare, ShareCall, SharedPartition, ShareMember } from '../../model/groups/share-records.js';
 import { acknowledgeTypes, shareLimits } from '@millrace/protocol/shares';
+import type {
+  Acknowledgement,
+  DeliveredRange,
+  FetchedShare,
+  ShareCall,
+  SharedPartition,
+  ShareMember,
+} from '../../model/groups/share-records.js';
 import { type Check, isCount, isRecord, isText, listOf, shape } from '../../rpc/peer/json.js';
 import { acknowledgementsProblem, memberProblem } from '../share/checks.js';
 

@@ -1,8 +1,8 @@
 // Checks the transaction calls of a proxy connection, and their results.
 
+import { transactionStates } from '@millrace/protocol/admin/transaction-status';
 import { isTopicId } from '@millrace/protocol/ids';
 import type { TransactionOperation } from '../../model/transactions.js';
-import { transactionStates } from '@millrace/protocol/admin/transaction-status';
 import { type Check, isCount, isRecord, isText, listOf, optional, shape } from '../../rpc/peer/json.js';
 import type { RemoteTransactionCall } from '../remote-calls.js';
 

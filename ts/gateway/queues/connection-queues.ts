@@ -1,5 +1,5 @@
-import type { Failure } from '@millrace/protocol/errors';
 import { failed } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
 import type { ShareMember } from '../../model/groups/share-records.js';
 import type { Members } from '../members/members.js';
 import {

@@ -1,8 +1,8 @@
-import { errorRow, type Failure } from '@millrace/protocol/errors';
-import type { ClientTransport } from '../../model/config/listeners.js';
 import type { Result } from '@millrace/common/result';
+import { errorRow, type Failure } from '@millrace/protocol/errors';
 import { type Action, actions, toSetGroupConfigs } from '@millrace/protocol/security/actions';
 import { topicNameError } from '@millrace/protocol/topic-name';
+import type { ClientTransport } from '../../model/config/listeners.js';
 import type { Access } from '../authorization/access.js';
 import { auditedCommands } from '../authorization/audited-commands.js';
 import type { Operations } from '../operations/operations.js';

@@ -1,8 +1,13 @@
 import { isDeepStrictEqual } from 'node:util';
-import type { Failure } from '@millrace/protocol/errors';
-import { type HeartbeatResult, type MemberHeartbeat, memberEpochs, type NamedPartitions } from '../../model/groups/group-members.js';
-import type { GroupOperations, GroupResponse } from '../../model/groups/group-requests.js';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import {
+  type HeartbeatResult,
+  type MemberHeartbeat,
+  memberEpochs,
+  type NamedPartitions,
+} from '../../model/groups/group-members.js';
+import type { GroupOperations, GroupResponse } from '../../model/groups/group-requests.js';
 import { type FetchedShare, partitionKeyOf, type SharedPartition, type ShareMember } from '../../model/groups/share-records.js';
 import { groupFailure } from '../operations/group-failures.js';
 import type { Operations } from '../operations/operations.js';

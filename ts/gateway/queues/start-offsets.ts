@@ -1,6 +1,6 @@
+import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { NamedPartitions } from '../../model/groups/group-members.js';
-import type { Result } from '@millrace/common/result';
 import type { SharedPartition } from '../../model/groups/share-records.js';
 import { groupFailure } from '../operations/group-failures.js';
 import { partitionsPerRequestMax } from '../operations/groups.js';

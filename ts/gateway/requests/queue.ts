@@ -1,7 +1,7 @@
-import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
-import { nodePrincipalName, type Principal } from '@millrace/protocol/security/principal';
 import { advance, isStepwise, runToEnd, type Stepwise } from '@millrace/common/stepwise';
+import type { Failure } from '@millrace/protocol/errors';
+import { nodePrincipalName, type Principal } from '@millrace/protocol/security/principal';
 import type { ClientMeter } from '../quotas/client-meter.js';
 import { type RequestScheduler, type RequestSettings, senderOf, smallElementsMax, turnMs } from './scheduler.js';
 

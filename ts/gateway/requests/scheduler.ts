@@ -12,11 +12,11 @@
 
 import { StorageFault } from '@millrace/common/assert';
 import type { Clock } from '@millrace/common/clock';
-import type { ClusterWatch, DebugLog } from '../../model/ports.js';
 import { actions } from '@millrace/protocol/security/actions';
-import type { Authorizer } from '../../model/security/authorizer.js';
 import { networkOf } from '@millrace/protocol/security/host';
 import { anonymousName, type Principal } from '@millrace/protocol/security/principal';
+import type { ClusterWatch, DebugLog } from '../../model/ports.js';
+import type { Authorizer } from '../../model/security/authorizer.js';
 import { createSharedTable, SharedTable, type SharedTableMemory } from '../../rpc/ring/shared-table.js';
 import { SerialTasks } from '../operations/serial-tasks.js';
 import { TokenBucket } from '../quotas/token-bucket.js';

@@ -1,7 +1,7 @@
 // Checks on what clients and other nodes send to share partitions. Each returns why the input is invalid, if it is.
 
-import type { Acknowledgement, ShareMember } from '../../model/groups/share-records.js';
 import { shareLimits } from '@millrace/protocol/shares';
+import type { Acknowledgement, ShareMember } from '../../model/groups/share-records.js';
 
 /** An unpaired surrogate would not survive the round trip through the coordinator's log. */
 export function memberProblem({ groupId, memberId }: ShareMember): string | undefined {

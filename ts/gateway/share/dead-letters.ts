@@ -1,15 +1,15 @@
 // Dead-letter topics of share groups. The rules for the topic and the format of a dead letter are those of Kafka 4.4 (KIP-1191).
 
-import type { GroupConfig } from '../../model/config/group-config.js';
-import type { Offset } from '@millrace/protocol/offset';
-import type { ClusterCommands, ClusterView, PartitionDescription, SystemClock, TopicRoute } from '../../model/ports.js';
-import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
-import type { ArchiveCause } from '../../model/groups/share-requests.js';
-import { effectiveConfig } from '@millrace/protocol/topic-config';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Offset } from '@millrace/protocol/offset';
 import { BatchPlan, batchOf, type NewRecord } from '@millrace/protocol/records/build';
 import { recordAt } from '@millrace/protocol/records/iterate';
 import { layout } from '@millrace/protocol/records/layout';
+import { effectiveConfig } from '@millrace/protocol/topic-config';
+import type { GroupConfig } from '../../model/config/group-config.js';
+import type { ArchiveCause } from '../../model/groups/share-requests.js';
+import type { ClusterCommands, ClusterView, PartitionDescription, SystemClock, TopicRoute } from '../../model/ports.js';
 import type { Produce, ProduceResult } from '../operations/produce.js';
 import { SerialTasks } from '../operations/serial-tasks.js';
 import type { RoutedPartition, Routing } from '../routing.js';

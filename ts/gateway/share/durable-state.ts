@@ -1,11 +1,11 @@
+import type { Clock } from '@millrace/common/clock';
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Offset } from '@millrace/protocol/offset';
 import type { GroupConfig } from '../../model/config/group-config.js';
 import type { GroupRejection } from '../../model/groups/group-requests.js';
-import type { Offset } from '@millrace/protocol/offset';
-import type { Clock } from '@millrace/common/clock';
-import type { PartitionDescription } from '../../model/ports.js';
-import type { Failure } from '@millrace/protocol/errors';
-import { failed, ok, type Result } from '@millrace/common/result';
 import type { SharePartitionKey, ShareState } from '../../model/groups/share-requests.js';
+import type { PartitionDescription } from '../../model/ports.js';
 import type { GroupRouting } from '../operations/group-routing.js';
 import { findCommonOffset, findStartWithin, type Start } from '../operations/start.js';
 import type { RoutedPartition } from '../routing.js';

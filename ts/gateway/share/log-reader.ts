@@ -1,9 +1,9 @@
-import type { Offset, Isolation } from '@millrace/protocol/offset';
-import type { CopyInto, PartitionDescription, ReadResult } from '../../model/ports.js';
-import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
-import type { AcquiredRecords, DeliveredRange } from '../../model/groups/share-records.js';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Isolation, Offset } from '@millrace/protocol/offset';
 import { BatchHeader } from '@millrace/protocol/records/header';
+import type { AcquiredRecords, DeliveredRange } from '../../model/groups/share-records.js';
+import type { CopyInto, PartitionDescription, ReadResult } from '../../model/ports.js';
 import { visibleEndOf } from '../isolation.js';
 import { withoutAborted } from '../operations/aborted-batches.js';
 import type { RoutedPartition } from '../routing.js';

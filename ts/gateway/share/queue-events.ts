@@ -1,6 +1,6 @@
 import type { Clock } from '@millrace/common/clock';
-import type { DebugLog } from '../../model/ports.js';
 import type { Failure } from '@millrace/protocol/errors';
+import type { DebugLog } from '../../model/ports.js';
 import type { RoutedPartition } from '../routing.js';
 import { type Skipped, unfinishedMax } from './window.js';
 

@@ -1,7 +1,14 @@
-import type { ErrorName, Failure } from '@millrace/protocol/errors';
 import type { Clock } from '@millrace/common/clock';
 import { failed, type Result } from '@millrace/common/result';
-import { type FetchedShare, type ShareCall, type SharedPartition, type ShareFetchRequest, type ShareHost, partitionKeyOf } from '../../model/groups/share-records.js';
+import type { ErrorName, Failure } from '@millrace/protocol/errors';
+import {
+  type FetchedShare,
+  partitionKeyOf,
+  type ShareCall,
+  type SharedPartition,
+  type ShareFetchRequest,
+  type ShareHost,
+} from '../../model/groups/share-records.js';
 import type { Deadlines } from '../deadlines.js';
 import { isLeaderFailure } from '../leader-waits.js';
 import { runningQueue } from '../requests/queue.js';

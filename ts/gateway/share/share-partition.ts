@@ -1,10 +1,10 @@
-import type { GroupConfig } from '../../model/config/group-config.js';
-import type { Offset } from '@millrace/protocol/offset';
 import type { Clock } from '@millrace/common/clock';
-import type { CopyInto, PartitionOffsets } from '../../model/ports.js';
-import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Offset } from '@millrace/protocol/offset';
+import type { GroupConfig } from '../../model/config/group-config.js';
 import type { Acknowledgement, AcquiredRecords, AcquireLimits } from '../../model/groups/share-records.js';
+import type { CopyInto, PartitionOffsets } from '../../model/ports.js';
 import type { Deadlines } from '../deadlines.js';
 import { visibleEndOf } from '../isolation.js';
 import type { RoutedPartition } from '../routing.js';

@@ -1,9 +1,18 @@
-import type { DebugLog } from '../../model/ports.js';
-import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
-import { countOf, type FetchedShare, partitionKeyOf, type ShareCall, type ShareCalls, type SharedPartition, type ShareHost, type ShareMember } from '../../model/groups/share-records.js';
-import { shareLimits } from '@millrace/protocol/shares';
 import { isEndOfStep, runToEnd, type Stepwise } from '@millrace/common/stepwise';
+import type { Failure } from '@millrace/protocol/errors';
+import { shareLimits } from '@millrace/protocol/shares';
+import {
+  countOf,
+  type FetchedShare,
+  partitionKeyOf,
+  type ShareCall,
+  type ShareCalls,
+  type SharedPartition,
+  type ShareHost,
+  type ShareMember,
+} from '../../model/groups/share-records.js';
+import type { DebugLog } from '../../model/ports.js';
 import { SerialTasks } from '../operations/serial-tasks.js';
 import { type RequestQueue, runInSteps, runningQueue } from '../requests/queue.js';
 import type { RoutedPartition, Routing } from '../routing.js';

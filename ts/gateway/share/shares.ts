@@ -1,8 +1,16 @@
-import type { Failure } from '@millrace/protocol/errors';
-import type { TopicRoute } from '../../model/ports.js';
 import { failed, type Result } from '@millrace/common/result';
-import type { FetchedShare, PartitionAcknowledgements, ShareCall, SharedPartition, ShareFetchRequest, ShareHost, ShareMember } from '../../model/groups/share-records.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { shareLimits } from '@millrace/protocol/shares';
+import type {
+  FetchedShare,
+  PartitionAcknowledgements,
+  ShareCall,
+  SharedPartition,
+  ShareFetchRequest,
+  ShareHost,
+  ShareMember,
+} from '../../model/groups/share-records.js';
+import type { TopicRoute } from '../../model/ports.js';
 import type { Deadlines } from '../deadlines.js';
 import { type Leaders, remoteShard } from '../leaders.js';
 import { mapBounded } from '../operations/map-bounded.js';

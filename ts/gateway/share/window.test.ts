@@ -1,8 +1,8 @@
+import type { Offset } from '@millrace/protocol/offset';
+import { acknowledgeTypes } from '@millrace/protocol/shares';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { Offset } from '@millrace/protocol/offset';
 import type { Acknowledgement, DeliveredRange } from '../../model/groups/share-records.js';
-import { acknowledgeTypes } from '@millrace/protocol/shares';
 import type { ArchiveCause, ShareState } from '../../model/groups/share-requests.js';
 import {
   type BatchSpan,

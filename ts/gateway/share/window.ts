@@ -1,6 +1,6 @@
 import { assert } from '@millrace/common/assert';
-import type { Offset } from '@millrace/protocol/offset';
 import type { Clock } from '@millrace/common/clock';
+import type { Offset } from '@millrace/protocol/offset';
 import { type Acknowledgement, type AcquireLimits, countOf, type DeliveredRange } from '../../model/groups/share-records.js';
 import { type ArchiveCause, remainingDelayMs, type ShareState, type UnfinishedRange } from '../../model/groups/share-requests.js';
 

@@ -1,8 +1,8 @@
 // Limits per client address, and finding a client's address behind a proxy (decision 0085).
 
+import { canonicalHost, networkOf } from '@millrace/protocol/security/host';
 import type { ClientTransport } from '../../model/config/listeners.js';
 import type { ConnectionLimiter } from '../../model/ports.js';
-import { canonicalHost, networkOf } from '@millrace/protocol/security/host';
 
 /** Only this many X-Forwarded-For entries are examined, from the right, which bounds the work for one header. */
 const hopsMax = 16;

@@ -1,7 +1,7 @@
-import type { TopicRoute } from '../../model/ports.js';
 import { actions } from '@millrace/protocol/security/actions';
-import type { Authorizer } from '../../model/security/authorizer.js';
 import type { Principal } from '@millrace/protocol/security/principal';
+import type { TopicRoute } from '../../model/ports.js';
+import type { Authorizer } from '../../model/security/authorizer.js';
 import type { FastPath, FastPathConnection } from '../../native/fast-path.js';
 
 export type TopicAccess = 'read' | 'write';

@@ -1,6 +1,6 @@
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { ErrorName, Failure } from '@millrace/protocol/errors';
 import { offset } from '@millrace/protocol/offset';
-import { failed, ok, type Result } from '@millrace/common/result';
 import type { FastPath, FastPathOutcome } from '../../native/fast-path.js';
 import type { RejectionReason } from '../../native/log.js';
 import type { StoredBatch } from '../operations/produce.js';

@@ -1,7 +1,7 @@
-import type { Offset, Isolation } from '@millrace/protocol/offset';
-import type { Batches, PartitionOffsets, ReadResult, Tail } from '../../model/ports.js';
-import type { Failure } from '@millrace/protocol/errors';
 import { ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Isolation, Offset } from '@millrace/protocol/offset';
+import type { Batches, PartitionOffsets, ReadResult, Tail } from '../../model/ports.js';
 import type { Frame } from '../frame.js';
 import { hasAdvanced, offsetsOf, visibleEndOf } from '../isolation.js';
 import { remoteShard } from '../leaders.js';

@@ -1,6 +1,6 @@
 import { topicIdBytes } from '@millrace/protocol/ids';
-import type { Batches, PartitionOffsets, TopicRoute } from '../../model/ports.js';
 import { pushFrame } from '@millrace/protocol/proto/messages';
+import type { Batches, PartitionOffsets, TopicRoute } from '../../model/ports.js';
 import type { Frame } from '../frame.js';
 import type { RoutedPartition } from '../routing.js';
 

@@ -1,15 +1,15 @@
 // Looks up the latest record of one key. A lookup is a short subscription to the latest values of that key, so it shares their
 // memory, and survives a change of leader as a subscription does.
 
-import type { Offset } from '@millrace/protocol/offset';
-import type { Batches } from '../../model/ports.js';
-import type { Failure } from '@millrace/protocol/errors';
-import { parseFilter, type RecordFilter } from '@millrace/protocol/record-filter';
 import { failed, ok, type Result } from '@millrace/common/result';
-import { effectiveConfig } from '@millrace/protocol/topic-config';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Offset } from '@millrace/protocol/offset';
+import { parseFilter, type RecordFilter } from '@millrace/protocol/record-filter';
 import { BatchHeader, recordsOf } from '@millrace/protocol/records/header';
 import { absent } from '@millrace/protocol/records/scan';
 import { type SparseRecord, sparseBatch } from '@millrace/protocol/records/sparse';
+import { effectiveConfig } from '@millrace/protocol/topic-config';
+import type { Batches } from '../../model/ports.js';
 import type { Access } from '../authorization/access.js';
 import type { Deadline } from '../deadlines.js';
 import { runningQueue } from '../requests/queue.js';

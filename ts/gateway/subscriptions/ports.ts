@@ -1,7 +1,7 @@
-import type { TopicId } from '@millrace/protocol/ids';
-import type { Offset, Isolation } from '@millrace/protocol/offset';
-import type { Batches, PartitionOffsets } from '../../model/ports.js';
 import type { Failure } from '@millrace/protocol/errors';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { Isolation, Offset } from '@millrace/protocol/offset';
+import type { Batches, PartitionOffsets } from '../../model/ports.js';
 import type { Deadlines } from '../deadlines.js';
 import type { FollowerReads } from '../follower-reads.js';
 import type { Leaders } from '../leaders.js';

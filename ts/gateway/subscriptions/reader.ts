@@ -1,9 +1,9 @@
 import { assert } from '@millrace/common/assert';
+import { ok, type Result } from '@millrace/common/result';
 import { errorRow, type Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
-import type { Offset, Isolation } from '@millrace/protocol/offset';
+import type { Isolation, Offset } from '@millrace/protocol/offset';
 import type { Batches, PartitionDescription, PartitionOffsets, TopicRoute } from '../../model/ports.js';
-import { ok, type Result } from '@millrace/common/result';
 import type { CancelHandle } from '../call-queue.js';
 import type { Deadline } from '../deadlines.js';
 import { isAtFollower } from '../follower-reads.js';
@@ -11,7 +11,15 @@ import type { Frame } from '../frame.js';
 import { hasAdvanced, offsetsOf, visibleEndOf } from '../isolation.js';
 import { isLeaderFailure, leaderWaitMs } from '../leader-waits.js';
 import { mustWait, waitKeyOf } from '../leaders.js';
-import { type Divergence, type ResolvedStart, type Start, findStart, findStartAtLeader, isStartWithin, readableEndOf } from '../operations/start.js';
+import {
+  type Divergence,
+  findStart,
+  findStartAtLeader,
+  isStartWithin,
+  type ResolvedStart,
+  readableEndOf,
+  type Start,
+} from '../operations/start.js';
 import type { RoutedPartition } from '../routing.js';
 import type { CatchUpReader, Flow, ReaderKind } from './backpressure.js';
 import type { CatchUpRead, FeedMember, ReaderFeed } from './feed.js';

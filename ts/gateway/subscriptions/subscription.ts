@@ -1,8 +1,8 @@
-import { retryOf, type Failure } from '@millrace/protocol/errors';
-import type { TopicId } from '@millrace/protocol/ids';
-import type { Offset, Isolation } from '@millrace/protocol/offset';
-import type { PartitionOffsets, TopicRoute } from '../../model/ports.js';
 import { failed, ok, type Result } from '@millrace/common/result';
+import { type Failure, retryOf } from '@millrace/protocol/errors';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { Isolation, Offset } from '@millrace/protocol/offset';
+import type { PartitionOffsets, TopicRoute } from '../../model/ports.js';
 import type { Deadline } from '../deadlines.js';
 import { isLeaderFailure, leaderWaitMs } from '../leader-waits.js';
 import { mapInSteps } from '../operations/map-bounded.js';

@@ -1,7 +1,7 @@
+import { failed, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Isolation } from '@millrace/protocol/offset';
 import { matchAll, type RecordFilter } from '@millrace/protocol/record-filter';
-import { failed, type Result } from '@millrace/common/result';
 import type { Deadlines } from '../deadlines.js';
 import { type FollowerReads, isAtFollower } from '../follower-reads.js';
 import type { Frame } from '../frame.js';

@@ -1,8 +1,4 @@
-import { isIsolated } from '../../model/cluster-health.js';
-import type { ClientTransport } from '../../model/config/listeners.js';
-import type { Batches, DebugLog } from '../../model/ports.js';
 import type { Failure } from '@millrace/protocol/errors';
-import { anonymous, type Principal } from '@millrace/protocol/security/principal';
 import type { ClientMessage, FetchResponse, Hello, ServerMessage } from '@millrace/protocol/proto/generated/messages';
 import {
   type Draft,
@@ -12,7 +8,10 @@ import {
   fetchReplyFrame,
   longStrings,
 } from '@millrace/protocol/proto/messages';
-import { closeCodes } from './frames.js';
+import { anonymous, type Principal } from '@millrace/protocol/security/principal';
+import { isIsolated } from '../../model/cluster-health.js';
+import type { ClientTransport } from '../../model/config/listeners.js';
+import type { Batches, DebugLog } from '../../model/ports.js';
 import { Access } from '../authorization/access.js';
 import { clientName } from '../client-name.js';
 import { type Frame, frameOf } from '../frame.js';
@@ -35,6 +34,7 @@ import { Flow, type FlowOwner, type SocketWriter } from '../subscriptions/backpr
 import { withBatches } from '../subscriptions/framer.js';
 import type { SubscriberEvent } from '../subscriptions/ports.js';
 import { ConnectionSubscriptions, type Subscriber, type Subscriptions } from '../subscriptions/subscriptions.js';
+import { closeCodes } from './frames.js';
 import { ConnectionIdentity, type IdentityEvents } from './identity.js';
 import type { Budget } from './message-assembler.js';
 import { toJoinGroup, toJoinQueue } from './messages/access-rules.js';

@@ -1,9 +1,9 @@
 import { hash } from 'node:crypto';
 import type { Failure } from '@millrace/protocol/errors';
-import type { ClientTransport } from '../../model/config/listeners.js';
-import { anonymous, hasSameLimits, isKeyLimited } from '@millrace/protocol/security/principal';
 import type { Identity, Credentials as WireCredentials } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
+import { anonymous, hasSameLimits, isKeyLimited } from '@millrace/protocol/security/principal';
+import type { ClientTransport } from '../../model/config/listeners.js';
 import {
   type Caller,
   type CallerResult,

@@ -1,5 +1,5 @@
-import type { ClientTransport } from '../../model/config/listeners.js';
 import { formatAddress } from '@millrace/common/quantities';
+import type { ClientTransport } from '../../model/config/listeners.js';
 import type { Frame } from '../frame.js';
 import type { AdmissionResult } from '../http/admission.js';
 import type { HttpRequest, HttpResponse, HttpServer } from '../http/message.js';

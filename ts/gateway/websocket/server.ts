@@ -1,8 +1,8 @@
 import type uws from 'uWebSockets.js';
 import { assert } from '@millrace/common/assert';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { ClientTransport } from '../../model/config/listeners.js';
 import type { CopyInto } from '../../model/ports.js';
-import { failed, ok, type Result } from '@millrace/common/result';
 import { type Frame, frameOf } from '../frame.js';
 import type { RelayedClients } from '../http/relayed-clients.js';
 import { HttpDispatcher, socketErrorMessage } from '../http/server.js';

@@ -1,6 +1,6 @@
-import type { Failure } from '@millrace/protocol/errors';
 import type { Clock } from '@millrace/common/clock';
 import { isStepwise, runToEnd, type Stepwise } from '@millrace/common/stepwise';
+import type { Failure } from '@millrace/protocol/errors';
 import type { ByteQuota, QuotaCounts, Throttle } from '../quotas/client-meter.js';
 import type { ConnectionQuota } from '../quotas/connection-quota.js';
 import { runInSteps, watchRequest } from '../requests/queue.js';

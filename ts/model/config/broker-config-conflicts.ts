@@ -1,15 +1,15 @@
 // Checks that individually valid broker settings are consistent with each other.
 
+import { type Address, formatAddress, isWildcard } from '@millrace/common/quantities';
+import { parseSuperUsers } from '@millrace/protocol/security/principal';
 import type { BrokerConfig, BrokerSettingName } from './broker-config.js';
 import { adminListenersOf, connectionConflict } from './connection-config.js';
 import { exposures } from './exposure.js';
 import { failureTimeoutsConflict } from './failure-timeouts.js';
 import { groupConfigSettingsConflict } from './group-config.js';
 import { formatListener } from './listeners.js';
-import { peerTlsConflict } from './peer-tls-config.js';
-import { type Address, formatAddress, isWildcard } from '@millrace/common/quantities';
 import { loginConflict } from './login-config.js';
-import { parseSuperUsers } from '@millrace/protocol/security/principal';
+import { peerTlsConflict } from './peer-tls-config.js';
 import { tlsConflict } from './tls-config.js';
 import { topicDefaultsConflict } from './topic-defaults.js';
 

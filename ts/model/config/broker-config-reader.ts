@@ -1,5 +1,8 @@
 // Parses broker settings from a hardware profile, the config file, the environment and the command line.
 
+import { nearest, suggestion } from '@millrace/common/nearest';
+import { type Address, parseAddress, parseCount, parseSize } from '@millrace/common/quantities';
+import { failed, ok, type Result } from '@millrace/common/result';
 import {
   type BrokerConfig,
   type BrokerSettingName,
@@ -13,10 +16,7 @@ import {
 } from './broker-config.js';
 import { parseCores } from './core-list.js';
 import { type ListenerProtocol, type PrefixedAddress, parsePrefixedAddress } from './listeners.js';
-import { nearest, suggestion } from '@millrace/common/nearest';
-import { type Address, parseAddress, parseCount, parseSize } from '@millrace/common/quantities';
 import { renamedSettings } from './renamed-settings.js';
-import { failed, ok, type Result } from '@millrace/common/result';
 import { checkTopicDefault } from './topic-defaults.js';
 
 export interface SettingSources {

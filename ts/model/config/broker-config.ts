@@ -2,6 +2,8 @@
 // in the environment, or by name in millrace.config.json. Later sources override earlier ones: hardware profile, file,
 // environment, options. docs/generated/broker-configs.md is generated from this table.
 
+import type { Address } from '@millrace/common/quantities';
+import { authorizationSettings } from './authorization-config.js';
 import { balanceSettings } from './balance-config.js';
 import { connectionSettings } from './connection-config.js';
 import { failureTimeoutSettings } from './failure-timeouts.js';
@@ -14,11 +16,9 @@ import {
   type PrefixedAddress,
 } from './listeners.js';
 import { logLevels } from './log-level.js';
+import { loginSettings } from './login-config.js';
 import { memberSettings } from './member-config.js';
 import { peerTlsSettings } from './peer-tls-config.js';
-import type { Address } from '@millrace/common/quantities';
-import { authorizationSettings } from './authorization-config.js';
-import { loginSettings } from './login-config.js';
 import { auditSettings, quotaSettings } from './quota-config.js';
 import { tieringSettings } from './tiering-config.js';
 import { tlsSettings } from './tls-config.js';

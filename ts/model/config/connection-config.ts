@@ -1,7 +1,7 @@
 // The broker settings that decide which connections a node accepts, and where it serves administration.
 
-import { type GatewayProtocol, gatewayProtocols, type ListenerAddress, type PrefixedAddress } from './listeners.js';
 import { canonicalHost } from '@millrace/protocol/security/host';
+import { type GatewayProtocol, gatewayProtocols, type ListenerAddress, type PrefixedAddress } from './listeners.js';
 
 export const connectionSettings = {
   'connections-max': {

@@ -1,11 +1,11 @@
 // Decides which listeners need `--insecure`: those that other machines can reach, unless they are encrypted and keep
 // unauthenticated clients out.
 
+import { formatAddress, isLoopback } from '@millrace/common/quantities';
+import { parseSuperUsers } from '@millrace/protocol/security/principal';
 import type { BrokerConfig } from './broker-config.js';
 import { adminListenersOf } from './connection-config.js';
 import { formatListener, type ListenerAddress, usesTls } from './listeners.js';
-import { formatAddress, isLoopback } from '@millrace/common/quantities';
-import { parseSuperUsers } from '@millrace/protocol/security/principal';
 import { clientAuthOf } from './tls-config.js';
 
 /** Describes each listener that is open to the network without full protection. */

@@ -1,11 +1,11 @@
 // Hardware profiles: recommended broker settings for a class of machine or for one measured machine.
 // hardware-profiles/schema.json is generated from this file.
 
+import { nearest } from '@millrace/common/nearest';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { BrokerSettingName } from './broker-config.js';
 import { readBrokerConfig } from './broker-config-reader.js';
-import { nearest } from '@millrace/common/nearest';
 import { renamedSettings } from './renamed-settings.js';
-import { failed, ok, type Result } from '@millrace/common/result';
 
 /** The settings that depend only on the hardware. The broker treats them the same whichever source they come from. */
 export const profileSettings = [

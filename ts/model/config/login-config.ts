@@ -1,7 +1,7 @@
 // The broker settings for logging in. They have Kafka's names where Kafka has the setting.
 
-import { parsePrincipalMapping } from './principal-mapping.js';
 import { scramMechanisms } from '@millrace/protocol/security/credentials';
+import { parsePrincipalMapping } from './principal-mapping.js';
 
 export const saslMechanisms = ['PLAIN', ...scramMechanisms, 'OAUTHBEARER'] as const;
 export type SaslMechanism = (typeof saslMechanisms)[number];

@@ -1,7 +1,7 @@
-import { type BrokerConfig, type BrokerSettingName, brokerSettings, type SettingRow, type Voter } from './broker-config.js';
-import { formatListener } from './listeners.js';
 import { type Address, formatAddress } from '@millrace/common/quantities';
 import { effectiveConfig, type TopicConfigRow, type TopicDefaults, topicConfigs } from '@millrace/protocol/topic-config';
+import { type BrokerConfig, type BrokerSettingName, brokerSettings, type SettingRow, type Voter } from './broker-config.js';
+import { formatListener } from './listeners.js';
 import { type TopicDefaultRow, topicDefaultsOf } from './topic-defaults.js';
 
 type PlainRow = Exclude<SettingRow, TopicDefaultRow>;

@@ -1,7 +1,7 @@
+import { checkTopicConfigs } from '@millrace/protocol/topic-config';
 import { expect, test } from 'vitest';
 import { readBrokerConfig } from './broker-config-reader.js';
 import { readProfile } from './hardware-profile.js';
-import { checkTopicConfigs } from '@millrace/protocol/topic-config';
 
 test.each([
   [{ options: { 'express-requests': 'false' } }, '--express-requests was renamed to --fast-path'],

@@ -1,8 +1,8 @@
+import { effectiveConfig, type TopicConfigKey, type TopicConfigRow, topicConfigs } from '@millrace/protocol/topic-config';
 import { expect, test } from 'vitest';
 import { describeSettings } from './broker-config.js';
 import { settingsConflict } from './broker-config-conflicts.js';
 import { readBrokerConfig } from './broker-config-reader.js';
-import { effectiveConfig, type TopicConfigKey, type TopicConfigRow, topicConfigs } from '@millrace/protocol/topic-config';
 import { type TopicDefaultName, topicDefaultSettings, topicDefaultsOf } from './topic-defaults.js';
 
 function defaultsOf(options: Readonly<Record<string, string>>) {

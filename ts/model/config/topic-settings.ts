@@ -1,4 +1,11 @@
-import { effectiveConfig, listOf, longMax, type TopicConfigKey, type TopicConfigs, type TopicDefaults } from '@millrace/protocol/topic-config';
+import {
+  effectiveConfig,
+  listOf,
+  longMax,
+  type TopicConfigKey,
+  type TopicConfigs,
+  type TopicDefaults,
+} from '@millrace/protocol/topic-config';
 
 export type Durability = 'fsync' | 'buffered';
 

@@ -1,7 +1,7 @@
-import type { GroupConfig } from '../config/group-config.js';
 import type { TopicId } from '@millrace/protocol/ids';
-import type { TopicView } from '../security/authorizer.js';
 import type { Principal } from '@millrace/protocol/security/principal';
+import type { GroupConfig } from '../config/group-config.js';
+import type { TopicView } from '../security/authorizer.js';
 
 export interface TopicSummary {
   readonly name: string;

@@ -1,4 +1,7 @@
+import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
+import type { Offset } from '@millrace/protocol/offset';
+import type { ProducerIdentity } from '@millrace/protocol/records/marker';
 import type {
   GroupOperation,
   GroupOperations,
@@ -7,9 +10,6 @@ import type {
   ListedGroup,
   ListRequest,
 } from './group-requests.js';
-import type { Offset } from '@millrace/protocol/offset';
-import type { ProducerIdentity } from '@millrace/protocol/records/marker';
-import type { Result } from '@millrace/common/result';
 
 // Callbacks follow the rules in ports.ts: each is called exactly once, on the caller's thread, and never before the call
 // that received it has returned.

@@ -1,3 +1,8 @@
+import type { Result } from '@millrace/common/result';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { Offset } from '@millrace/protocol/offset';
+import type { ProducerIdentity } from '@millrace/protocol/records/marker';
+import type { Principal } from '@millrace/protocol/security/principal';
 import type { GroupError } from './group-errors.js';
 import type {
   AwaitChangeRequest,
@@ -9,11 +14,6 @@ import type {
   ModernGroupState,
   ModernGroupType,
 } from './group-members.js';
-import type { TopicId } from '@millrace/protocol/ids';
-import type { Offset } from '@millrace/protocol/offset';
-import type { ProducerIdentity } from '@millrace/protocol/records/marker';
-import type { Result } from '@millrace/common/result';
-import type { Principal } from '@millrace/protocol/security/principal';
 import type { ShareOperations } from './share-requests.js';
 
 // Protocol-independent requests and responses of the group coordinator. Differences between Kafka API versions are expressed

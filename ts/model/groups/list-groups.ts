@@ -1,6 +1,6 @@
+import { ok, type Result } from '@millrace/common/result';
 import type { GroupCoordinator } from './group-ports.js';
 import type { GroupRejection, ListedGroup, ListRequest } from './group-requests.js';
-import { ok, type Result } from '@millrace/common/result';
 
 type ListResult = Result<readonly ListedGroup[], GroupRejection>;
 

@@ -1,9 +1,9 @@
 // Protocol-independent requests and responses that acquire and acknowledge the records of share partitions.
 
+import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
-import type { Result } from '@millrace/common/result';
 import type { AcknowledgeType } from '@millrace/protocol/shares';
 
 export interface ShareMember {

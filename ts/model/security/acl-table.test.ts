@@ -1,7 +1,7 @@
-import { expect, test } from 'vitest';
 import type { Acl, AclFilter } from '@millrace/protocol/security/acl';
-import { aclFilterProblem, aclKey, aclOfKey, aclProblem, matchesFilter } from './acl-table.js';
 import { canonicalHost } from '@millrace/protocol/security/host';
+import { expect, test } from 'vitest';
+import { aclFilterProblem, aclKey, aclOfKey, aclProblem, matchesFilter } from './acl-table.js';
 
 const acl: Acl = {
   resourceType: 'topic',

@@ -1,7 +1,7 @@
 import type { Failure } from '@millrace/protocol/errors';
 import type { Action } from '@millrace/protocol/security/actions';
-import type { Requester } from './audit.js';
 import type { Principal } from '@millrace/protocol/security/principal';
+import type { Requester } from './audit.js';
 
 /** The topics that a principal may describe. */
 export interface TopicView {

@@ -1,10 +1,10 @@
-import type { Failure } from '@millrace/protocol/errors';
-import type { ClientCertificate } from '../config/listeners.js';
 import type { Result } from '@millrace/common/result';
-import type { Requester } from './audit.js';
-import type { Principal, ScopeEntry } from '@millrace/protocol/security/principal';
+import type { Failure } from '@millrace/protocol/errors';
 import type { ScramMechanism } from '@millrace/protocol/security/credentials';
+import type { Principal, ScopeEntry } from '@millrace/protocol/security/principal';
 import type { IssuedToken } from '@millrace/protocol/security/token-limits';
+import type { ClientCertificate } from '../config/listeners.js';
+import type { Requester } from './audit.js';
 
 /** `password` is SASL PLAIN or its equivalent in another protocol, and `token` is a JWT, as in SASL OAUTHBEARER. */
 export const loginMechanisms = ['password', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'token', 'certificate'] as const;

@@ -7,8 +7,15 @@
 //             initial-user:ID      the name of an initial user that has been stored once
 
 import type { Failure } from '@millrace/protocol/errors';
+import {
+  type ScramCredential,
+  type ScramCredentials,
+  type ScramMechanism,
+  scramIterations,
+  scramKeySizes,
+  scramMechanisms,
+} from '@millrace/protocol/security/credentials';
 import type { SecurityTables } from './tables.js';
-import { scramMechanisms, type ScramMechanism, scramKeySizes, scramIterations, type ScramCredential, type ScramCredentials } from '@millrace/protocol/security/credentials';
 
 export interface User {
   /**

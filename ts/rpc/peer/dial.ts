@@ -1,7 +1,7 @@
 import { connect } from 'node:net';
-import { defaultFailureTimeouts } from '../../model/config/failure-timeouts.js';
 import { parseAddress } from '@millrace/common/quantities';
 import { failed, ok, type Result } from '@millrace/common/result';
+import { defaultFailureTimeouts } from '../../model/config/failure-timeouts.js';
 import { failureOfRejection, type HandshakeFailure, readHandshake } from './handshake.js';
 import { encodeHandshake, type Hello, isRejection, isWelcome, peerVersions, type Welcome } from './hello.js';
 import { type PeerSocket, type PeerTls, secure } from './transport.js';

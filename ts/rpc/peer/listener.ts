@@ -1,7 +1,7 @@
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
-import { defaultFailureTimeouts } from '../../model/config/failure-timeouts.js';
 import { type Address, formatAddress } from '@millrace/common/quantities';
 import { failed, ok, type Result } from '@millrace/common/result';
+import { defaultFailureTimeouts } from '../../model/config/failure-timeouts.js';
 import { readHandshake } from './handshake.js';
 import { commonVersion, encodeHandshake, type Hello, isHello, peerVersions, type Rejection, type Welcome } from './hello.js';
 import { type PeerSocket, type PeerTls, secure } from './transport.js';

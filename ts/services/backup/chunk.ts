@@ -5,10 +5,10 @@
 // and never changes. The descriptor is kept outside the object, in a manifest or an index.
 
 import { crc32 } from 'node:zlib';
-import type { StoredBatch } from '@millrace/protocol/records/batches';
-import { noTimestamp } from '@millrace/protocol/records/header';
 import type { DownloadOptions, ObjectStore } from '@millrace/common/s3/client';
 import { S3Error } from '@millrace/common/s3/errors';
+import type { StoredBatch } from '@millrace/protocol/records/batches';
+import { noTimestamp } from '@millrace/protocol/records/header';
 
 /** A chunk is closed once it has reached this size, so it can be somewhat larger. */
 export const chunkSizeTarget = 8 * 2 ** 20;

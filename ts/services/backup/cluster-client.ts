@@ -1,10 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { type Admin, type FetchBatchesOptions, MillraceError, type StoredBatches } from '@millrace/client';
+import { errorForName } from '@millrace/client/internal/core/errors';
+import { backoffMs } from '@millrace/common/backoff';
 import { backupsPath } from '@millrace/protocol/admin/backup';
 import { type ErrorName, errors } from '@millrace/protocol/errors';
-import type { Admin } from '@millrace/client/internal/core/admin';
-import { backoffMs } from '@millrace/common/backoff';
-import { errorForName, MillraceError } from '@millrace/client/internal/core/errors';
-import type { FetchBatchesOptions, StoredBatches } from '@millrace/client/internal/core/stored-batches';
 import { BackupError } from './job.js';
 
 type Method = 'GET' | 'POST' | 'PUT' | 'DELETE';

@@ -1,6 +1,6 @@
+import { S3Error } from '@millrace/common/s3/errors';
 import type { BackupRun } from '@millrace/protocol/admin/backup';
 import { type Manifest, summaryOf } from './bucket/manifest.js';
-import { S3Error } from '@millrace/common/s3/errors';
 
 /** Describes a run that has just ended, for the cluster's history. */
 export function runRecordOf(url: string, startedMs: number, outcome: Manifest | Error, endedMs = Date.now()): BackupRun {

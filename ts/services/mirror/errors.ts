@@ -1,4 +1,4 @@
-import { MillraceError } from '@millrace/client/internal/core/errors';
+import { MillraceError } from '@millrace/client';
 
 const messageLengthMax = 500;
 

@@ -1,6 +1,6 @@
 // Operations on the partitions of this cluster.
 
-import type { Admin } from '@millrace/client/internal/core/admin';
+import type { Admin } from '@millrace/client';
 import { concatBytes } from '@millrace/common/concat';
 import { abortMarkerAt } from '@millrace/protocol/records/import-batches';
 import { keyOf, type TopicPartition } from './partitions.js';

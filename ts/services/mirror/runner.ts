@@ -1,5 +1,5 @@
-import type { Sample } from '@millrace/common/metrics/registry';
 import { groupBy } from '@millrace/common/group-by';
+import type { Sample } from '@millrace/common/metrics/registry';
 import { type MirrorProblem, type MirrorState, problemText } from '@millrace/protocol/admin/mirror';
 import { Coordinator } from './control/coordinator.js';
 import { condensed } from './control/status.js';

@@ -1,9 +1,9 @@
 // The mirror service. Every node follows the definitions in `__mirrors`, copies the partitions that it leads, and serves any request.
 
 import { randomUUID } from 'node:crypto';
-import { checkFeature } from '../../model/metadata-features.js';
-import type { MirrorChange, MirrorService, MirrorStatus, MirrorSummary, NewMirror } from '@millrace/protocol/admin/mirror';
 import { errorForName } from '@millrace/client/internal/core/errors';
+import type { MirrorChange, MirrorService, MirrorStatus, MirrorSummary, NewMirror } from '@millrace/protocol/admin/mirror';
+import { checkFeature } from '../../model/metadata-features.js';
 import type { ServiceContext, StartService } from '../service.js';
 import { checkNewMirror, clusterIdOf, invalidRequest, stateAfter } from './control/definitions.js';
 import { acceptLoss } from './control/recovery.js';

@@ -9,8 +9,14 @@
 //
 // Positions are not here. That of a link is its log end, and that of an aggregate is committed with its records.
 
+import {
+  type MirrorMode,
+  type MirrorProblem,
+  type MirrorState,
+  mirrorsTopic,
+  type NewMirror,
+} from '@millrace/protocol/admin/mirror';
 import type { TopicId } from '@millrace/protocol/ids';
-import { type MirrorMode, type MirrorProblem, type MirrorState, mirrorsTopic, type NewMirror } from '@millrace/protocol/admin/mirror';
 import { StateTopic, type StateTopicPorts } from '../state-topic.js';
 import type { Stop } from './errors.js';
 import type { TopicPartition } from './partitions.js';

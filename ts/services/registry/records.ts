@@ -1,6 +1,12 @@
 // The values in the topic __schemas, as JSON. Each record stands alone, so compaction may leave them in any order.
 
-import type { IdentifiedSchema, RegistryConfig, RegistryMode, SettingScope, SubjectVersion } from '../../model/schema-registry.js';
+import type {
+  IdentifiedSchema,
+  RegistryConfig,
+  RegistryMode,
+  SettingScope,
+  SubjectVersion,
+} from '../../model/schema-registry.js';
 import type { StateUpdate } from '../state-topic.js';
 
 /** Hashes of a schema's type, references and canonical text. They are stored, so that a node parses no schema when it starts. */

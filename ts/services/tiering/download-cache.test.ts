@@ -1,9 +1,9 @@
-import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import type { Failure } from '@millrace/protocol/errors';
-import { failed, ok, type Result } from '@millrace/common/result';
-import { remoteReadPending } from '../../model/tiering.js';
-import { systemClock } from '@millrace/common/clock';
 import { sleep } from '@millrace/client/internal/core/context';
+import { systemClock } from '@millrace/common/clock';
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { remoteReadPending } from '../../model/tiering.js';
 import { DownloadCache } from './download-cache.js';
 
 const pending = failed(remoteReadPending);

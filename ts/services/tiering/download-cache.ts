@@ -1,6 +1,6 @@
 import type { Clock } from '@millrace/common/clock';
-import type { Failure } from '@millrace/protocol/errors';
 import { failed, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
 import { remoteReadPending } from '../../model/tiering.js';
 
 export interface Download<T> {

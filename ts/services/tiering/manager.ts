@@ -1,6 +1,6 @@
-import type { PartitionName, TopicId } from '@millrace/protocol/ids';
-import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { PartitionName, TopicId } from '@millrace/protocol/ids';
 import type { LocalLog, LocalLogs, RemoteStatus } from '../../model/tiering.js';
 import { Collector } from './collector.js';
 import { type LedLog, type TierPorts, write, writeAll } from './ports.js';

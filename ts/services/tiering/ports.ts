@@ -1,9 +1,9 @@
-import type { MetricsWriter } from '@millrace/common/metrics/buffer';
-import { errors, type Failure } from '@millrace/protocol/errors';
+import { MillraceError } from '@millrace/client';
 import type { Clock } from '@millrace/common/clock';
-import type { LocalLog, LocalLogs } from '../../model/tiering.js';
-import { MillraceError } from '@millrace/client/internal/core/errors';
+import type { MetricsWriter } from '@millrace/common/metrics/buffer';
 import type { ObjectStore } from '@millrace/common/s3/client';
+import { errors, type Failure } from '@millrace/protocol/errors';
+import type { LocalLog, LocalLogs } from '../../model/tiering.js';
 import type { Catalog, CatalogTopic, Change } from './catalog.js';
 
 export type Activity = 'upload a segment' | 'read from the bucket' | 'delete from the bucket' | 'update its metadata';

@@ -4,9 +4,9 @@
 //   tiered/SEGMENT_KEY/index.json        lists the chunks. The catalog has its checksum.
 
 import { crc32 } from 'node:zlib';
+import type { ObjectStore } from '@millrace/common/s3/client';
 import type { AbortedTransaction } from '../../model/ports.js';
 import { type ChunkDescriptor, readChunk } from '../backup/chunk.js';
-import type { ObjectStore } from '@millrace/common/s3/client';
 import type { Segment } from './catalog.js';
 import { sortable } from './rules.js';
 

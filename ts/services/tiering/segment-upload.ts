@@ -1,7 +1,7 @@
-import type { AbortedTransaction } from '../../model/ports.js';
-import { backoffMs } from '@millrace/common/backoff';
 import { sleep } from '@millrace/client/internal/core/context';
+import { backoffMs } from '@millrace/common/backoff';
 import { batchesOf } from '@millrace/protocol/records/batches';
+import type { AbortedTransaction } from '../../model/ports.js';
 import { ChunkBuilder, chunkSizeTarget } from '../backup/chunk.js';
 import type { StoredSegment } from './catalog.js';
 import { errorOf, type LedLog, type TierPorts, write } from './ports.js';

@@ -1,16 +1,16 @@
 // Assembles the tier service. docs/internals/tiered-storage.md describes its parts.
 
-import type { PartitionName } from '@millrace/protocol/ids';
-import { remoteSegmentsTopic } from '@millrace/protocol/internal-topics';
-import type { CopyInto } from '../../model/ports.js';
-import { failed, ok } from '@millrace/common/result';
-import { type RemoteLogs, remoteReadPending } from '../../model/tiering.js';
 import { sleep } from '@millrace/client/internal/core/context';
-import type { ServiceContext } from '../service.js';
-import { StateTopic } from '../state-topic.js';
+import { failed, ok } from '@millrace/common/result';
 import { type ObjectStore, S3Client } from '@millrace/common/s3/client';
 import { S3Error } from '@millrace/common/s3/errors';
 import { s3SettingsOf } from '@millrace/common/s3/settings';
+import type { PartitionName } from '@millrace/protocol/ids';
+import { remoteSegmentsTopic } from '@millrace/protocol/internal-topics';
+import type { CopyInto } from '../../model/ports.js';
+import { type RemoteLogs, remoteReadPending } from '../../model/tiering.js';
+import type { ServiceContext } from '../service.js';
+import { StateTopic } from '../state-topic.js';
 import { Catalog, type Entry, logKeyOf } from './catalog.js';
 import type { Decompress } from './loaded-chunk.js';
 import { type ManagerPorts, TierManager } from './manager.js';

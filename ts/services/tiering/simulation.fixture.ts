@@ -1,16 +1,16 @@
 // The shipped tier service between a model of its surroundings: replicas, the catalog's topic and the bucket. Needs fake timers.
 
-import { createMetricsBuffer, MetricsWriter } from '@millrace/common/metrics/buffer';
-import type { Failure } from '@millrace/protocol/errors';
-import type { TopicId } from '@millrace/protocol/ids';
-import { failed, ok } from '@millrace/common/result';
-import type { Leadership, LocalLog, LocalLogs } from '../../model/tiering.js';
-import { systemClock } from '@millrace/common/clock';
+import { MillraceError } from '@millrace/client';
 import { sleep } from '@millrace/client/internal/core/context';
-import { MillraceError } from '@millrace/client/internal/core/errors';
-import { batchOf } from '@millrace/protocol/records/build';
+import { systemClock } from '@millrace/common/clock';
+import { createMetricsBuffer, MetricsWriter } from '@millrace/common/metrics/buffer';
+import { failed, ok } from '@millrace/common/result';
 import type { ObjectStore } from '@millrace/common/s3/client';
 import { S3Error } from '@millrace/common/s3/errors';
+import type { Failure } from '@millrace/protocol/errors';
+import type { TopicId } from '@millrace/protocol/ids';
+import { batchOf } from '@millrace/protocol/records/build';
+import type { Leadership, LocalLog, LocalLogs } from '../../model/tiering.js';
 import { Catalog, type CatalogTopic, type Change, type Entry } from './catalog.js';
 import { TierManager } from './manager.js';
 import { tierMetrics } from './metrics.js';

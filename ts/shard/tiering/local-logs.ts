@@ -1,9 +1,9 @@
 import { assert } from '@millrace/common/assert';
-import { expiryTimeOf, type Clock } from '@millrace/common/clock';
-import type { Failure } from '@millrace/protocol/errors';
-import { failed, ok, type Result } from '@millrace/common/result';
-import type { Leadership, LocalLogs, RemoteStatus, StableBatches } from '../../model/tiering.js';
+import { type Clock, expiryTimeOf } from '@millrace/common/clock';
 import { concatBytes } from '@millrace/common/concat';
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Leadership, LocalLogs, RemoteStatus, StableBatches } from '../../model/tiering.js';
 import { failureOfStore } from '../failures.js';
 import type { Operations } from '../operations.js';
 import type { Partition } from '../partition.js';

@@ -1,7 +1,7 @@
-import { expiryTimeOf, type Clock } from '@millrace/common/clock';
-import type { FoundOffset } from '../../model/ports.js';
-import type { Failure } from '@millrace/protocol/errors';
+import { type Clock, expiryTimeOf } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { FoundOffset } from '../../model/ports.js';
 import { type RemoteLogs, type RemoteRange, type RemoteRead, remoteReadPending } from '../../model/tiering.js';
 import type { LogStore } from '../../native/log.js';
 import { ReplyBufferPool } from '../../rpc/ring/link/reply-buffer-pool.js';

@@ -1,5 +1,5 @@
-import type { Leadership, LocalLog, RemoteStatus } from '../../model/tiering.js';
 import type { RetentionLimits, TieringSettings } from '../../model/config/topic-settings.js';
+import type { Leadership, LocalLog, RemoteStatus } from '../../model/tiering.js';
 import type { EpochEnd, LogStore } from '../../native/log.js';
 
 /** What a shard knows about a replica of a tiered partition. */

@@ -1,7 +1,7 @@
 // Browser entry point of the SDK: binds the portable core to the page's WebSocket, timers and wake-up events.
 
-import { type Client, type ConnectOptions, connectWith, type GatewayAddresses, type Runtime } from '../core/client.js';
 import { systemClock } from '@millrace/common/clock';
+import { type Client, type ConnectOptions, connectWith, type GatewayAddresses, type Runtime } from '../core/client.js';
 import { codecLoaders } from '../core/compression/loaders.js';
 import { version } from '../core/version.js';
 import { defaultGateway, page } from './page.js';

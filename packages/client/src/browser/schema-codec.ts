@@ -1,6 +1,6 @@
 import { assert } from '@millrace/common/assert';
-import { isOffset } from '@millrace/protocol/offset';
 import { failed, ok, type Result } from '@millrace/common/result';
+import { isOffset } from '@millrace/protocol/offset';
 import type { MessageProblem } from '@millrace/protocol/proto/messages';
 
 // A protobuf codec that interprets a table of the protocol's messages. In sdk.js and the console it takes the place of protobufjs

@@ -1,12 +1,18 @@
-import type { GroupConfigStatus, GroupReset, GroupStatus, GroupSummary, OffsetChange } from '@millrace/protocol/admin/group-status';
-import type { AccessQuestion, Acl, AclFilter, Explanation, NewAcl } from '@millrace/protocol/security/acl';
-import type { IssuedToken } from '@millrace/protocol/security/token-limits';
-import type { QuotaEntity, QuotaEntry, QuotaName } from '@millrace/protocol/security/quotas';
-import type { UserDescription } from '@millrace/protocol/security/credentials';
+import type {
+  GroupConfigStatus,
+  GroupReset,
+  GroupStatus,
+  GroupSummary,
+  OffsetChange,
+} from '@millrace/protocol/admin/group-status';
 import type { HangingTransaction, TransactionStatus } from '@millrace/protocol/admin/transaction-status';
 import type { ClientMessage, ListOffsetsRequest, ListOffsetsResponse } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
 import { quotasOfWire, wireQuotas } from '@millrace/protocol/proto/quotas';
+import type { AccessQuestion, Acl, AclFilter, Explanation, NewAcl } from '@millrace/protocol/security/acl';
+import type { UserDescription } from '@millrace/protocol/security/credentials';
+import type { QuotaEntity, QuotaEntry, QuotaName } from '@millrace/protocol/security/quotas';
+import type { IssuedToken } from '@millrace/protocol/security/token-limits';
 import {
   aBoolean,
   aCount,

@@ -1,7 +1,22 @@
 import type { Clock, Random } from '@millrace/common/clock';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { Admin } from './admin.js';
-import { aBoolean, aFunction, aNumber, anObject, arrayOf, aString, checkArgument, checkOptions, checkRange, isPlainObject, requestTimeoutMsMax, rule, type Shape, timerMsMax } from './arguments.js';
+import {
+  aBoolean,
+  aFunction,
+  aNumber,
+  anObject,
+  arrayOf,
+  aString,
+  checkArgument,
+  checkOptions,
+  checkRange,
+  isPlainObject,
+  requestTimeoutMsMax,
+  rule,
+  type Shape,
+  timerMsMax,
+} from './arguments.js';
 import { invokeCallback } from './callbacks.js';
 import { type CodecLoaders, Codecs, defaultDecompressedSizeMax } from './compression/codec.js';
 import { Connection } from './connection/connection.js';
@@ -17,7 +32,15 @@ import type { ConsumerOptions } from './consumer/options.js';
 import { checkRangeOptions, type RangeOptions, readRange } from './consumer/range.js';
 import { Subscriptions } from './consumer/subscriptions.js';
 import type { Context } from './context.js';
-import { ConnectionError, closedError, invalidArgument, MillraceError, moreSevere, ProtocolError, toMillraceError } from './errors.js';
+import {
+  ConnectionError,
+  closedError,
+  invalidArgument,
+  MillraceError,
+  moreSevere,
+  ProtocolError,
+  toMillraceError,
+} from './errors.js';
 import { GroupConsumer } from './group/group-consumer.js';
 import { type GroupConsumerOptions, hasGroupOptions } from './group/options.js';
 import type { Observer } from './observer.js';

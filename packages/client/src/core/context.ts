@@ -1,6 +1,6 @@
+import { type Backoff, backoffMs } from '@millrace/common/backoff';
 import type { Clock, Random } from '@millrace/common/clock';
 import type { Crc32c } from '@millrace/protocol/records/crc32c';
-import { type Backoff, backoffMs } from '@millrace/common/backoff';
 import type { Codecs } from './compression/codec.js';
 import type { Connection } from './connection/connection.js';
 import type { Subscriptions } from './consumer/subscriptions.js';

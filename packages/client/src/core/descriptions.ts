@@ -3,10 +3,16 @@
 // Decoded messages keep the defaults of absent fields on their prototype, where JSON.stringify and spread do not see them.
 // These functions therefore copy each field explicitly.
 
-import type { ClusterStatus, NodeStatus, PartitionHealth, PartitionStatus, QuorumStatus } from '@millrace/protocol/admin/cluster-status';
+import type {
+  ClusterStatus,
+  NodeStatus,
+  PartitionHealth,
+  PartitionStatus,
+  QuorumStatus,
+} from '@millrace/protocol/admin/cluster-status';
 import { worstHealth } from '@millrace/protocol/admin/cluster-status';
-import { topicIdOf } from '@millrace/protocol/ids';
 import type { TransactionStatus } from '@millrace/protocol/admin/transaction-status';
+import { topicIdOf } from '@millrace/protocol/ids';
 import {
   type AckedDurability,
   type ConfigSourceName,

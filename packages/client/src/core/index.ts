@@ -1,7 +1,6 @@
 // The public API of the package, common to all runtimes.
 
 export type { NodeStatus, PartitionHealth, QuorumStatus } from '@millrace/protocol/admin/cluster-status';
-export type { ErrorName } from '@millrace/protocol/errors';
 export type {
   GroupConfigStatus,
   GroupMemberStatus,
@@ -12,20 +11,20 @@ export type {
   OffsetChange,
   ResetTarget,
 } from '@millrace/protocol/admin/group-status';
-export type { Isolation } from '@millrace/protocol/offset';
-export type { AccessQuestion, Acl, AclFilter, Explanation, NewAcl } from '@millrace/protocol/security/acl';
-export type { IssuedToken } from '@millrace/protocol/security/token-limits';
-export type { ScopeEntry } from '@millrace/protocol/security/principal';
-export type { QuotaEntity, QuotaEntry, QuotaName } from '@millrace/protocol/security/quotas';
-export type { TopicLimit } from '@millrace/protocol/security/token-limits';
-export type { UserDescription } from '@millrace/protocol/security/credentials';
 export type { HangingTransaction, TransactionPartition, TransactionStatus } from '@millrace/protocol/admin/transaction-status';
+export type { ErrorName } from '@millrace/protocol/errors';
+export type { Isolation } from '@millrace/protocol/offset';
 export type { AckedDurability, Acks } from '@millrace/protocol/proto/enums';
 export { BatchWriter, recordSizeMax as maxRecordSize } from '@millrace/protocol/records/batch-writer';
 export type { CompressionName } from '@millrace/protocol/records/header';
 export { headersAt as readHeaders } from '@millrace/protocol/records/iterate';
 export { partitionOfKey as partitionForKey } from '@millrace/protocol/records/murmur2';
 export { absent as nullLength, type RecordScan } from '@millrace/protocol/records/scan';
+export type { AccessQuestion, Acl, AclFilter, Explanation, NewAcl } from '@millrace/protocol/security/acl';
+export type { UserDescription } from '@millrace/protocol/security/credentials';
+export type { ScopeEntry } from '@millrace/protocol/security/principal';
+export type { QuotaEntity, QuotaEntry, QuotaName } from '@millrace/protocol/security/quotas';
+export type { IssuedToken, TopicLimit } from '@millrace/protocol/security/token-limits';
 export type { Admin, ElectionOptions, ElectionResult, ListedOffset, NewTopic } from './admin.js';
 export type { Client, ConnectionChange, ConnectOptions, GatewayAddresses } from './client.js';
 export type { AuthOptions, TokenProvider } from './connection/credentials.js';

@@ -1,6 +1,6 @@
 import { backoffMs } from '@millrace/common/backoff';
-import type { Context } from './context.js';
 import { deferred } from '@millrace/common/deferred';
+import type { Context } from './context.js';
 import { toMillraceError, type UnknownTopicError } from './errors.js';
 import { topicNotFound, topicWaitMs } from './recent-topics.js';
 

@@ -1,8 +1,8 @@
 // The arguments and results of the admin client's methods for users and ACLs. The node validates the values, which keeps sdk.js
 // small. Unknown fields are rejected here, because the request would drop them: a misspelled filter would delete too much.
 
-import { type Acl, aclFields } from '@millrace/protocol/security/acl';
 import type { AclFields } from '@millrace/protocol/proto/generated/messages';
+import { type Acl, aclFields } from '@millrace/protocol/security/acl';
 import { aString } from './arguments.js';
 import { invalidArgument } from './errors.js';
 

@@ -1,7 +1,7 @@
-import { isKeyLimited, type ScopeEntry } from '@millrace/protocol/security/principal';
-import { parseTokenLimits, type TopicLimit } from '@millrace/protocol/security/token-limits';
 import type { IssueTokenRequest } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
+import { isKeyLimited, type ScopeEntry } from '@millrace/protocol/security/principal';
+import { parseTokenLimits, type TopicLimit } from '@millrace/protocol/security/token-limits';
 import { aBoolean, aCount, anArray, aString, checkOptions, checkRange, type Shape } from './arguments.js';
 import { invalidArgument } from './errors.js';
 

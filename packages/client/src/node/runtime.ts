@@ -1,5 +1,5 @@
-import type { Runtime } from '../core/client.js';
 import { systemClock } from '@millrace/common/clock';
+import type { Runtime } from '../core/client.js';
 import { codecLoaders } from '../core/compression/loaders.js';
 import { DirectConnection } from '../core/direct/direct-connection.js';
 import { version } from '../core/version.js';

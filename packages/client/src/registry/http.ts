@@ -1,6 +1,6 @@
+import { systemClock } from '@millrace/common/clock';
 import { aBoolean, aNumber, checkOptions, checkRange, requestTimeoutMsMax } from '../core/arguments.js';
 import type { ConnectOptions, GatewayAddresses } from '../core/client.js';
-import { systemClock } from '@millrace/common/clock';
 import { anAuthOption, CredentialSource, checkAuthOptions } from '../core/connection/credentials.js';
 import { gatewayUrls } from '../core/connection/gateway-url.js';
 import { anSslOption } from '../core/connection/ssl.js';

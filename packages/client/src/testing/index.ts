@@ -31,8 +31,8 @@ const brokerShape: Shape<BrokerOptions> = {
 /** Several test files run their nodes at once, and a Kafka consumer should not wait 3 s for its first assignment. */
 const defaultSettings: BrokerSettings = { shards: 1, memory: '256MiB', 'group-initial-rebalance-delay-ms': 0 };
 
-/** The command of a clone, relative to this file in ts/ or dist/, and in the package that is assembled in dist/client. */
-const commandsInClone = ['../../../dist/cli/main.js', '../../../../cli/main.js'];
+/** The command of a clone, relative to this file in packages/client, and in the package that is assembled in dist/client. */
+const commandsInClone = ['../../../../dist/cli/main.js', '../../../cli/main.js'];
 
 /**
  * Starts a node on free ports, with an empty temporary directory. The node and its directory are removed by `stop`, or when this

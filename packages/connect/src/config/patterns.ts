@@ -1,6 +1,6 @@
-import { RE2JS } from 're2js';
 import { compileRegex } from '@millrace/common/linear-regex';
 import { topicNameError } from '@millrace/protocol/topic-name';
+import { RE2JS } from 're2js';
 import { type Field, field } from '../api/config.js';
 
 export interface NamePattern {

@@ -1,6 +1,5 @@
 // Manages connectors through the workers' topics, so that it needs only the cluster's address and login. It also runs in a browser.
 
-import { connectPath } from '@millrace/protocol/admin/connect';
 import {
   AuthorizationError,
   type Client,
@@ -12,6 +11,7 @@ import {
   TimeoutError,
   UnknownTopicError,
 } from '@millrace/client';
+import { connectPath } from '@millrace/protocol/admin/connect';
 import type { FieldError } from '../api/config.js';
 import {
   type ApiRequest,

@@ -1,7 +1,7 @@
 // The names and records that workers share with the CLI and the console. This file also runs in a browser.
 
-import { connectTopicsOf } from '@millrace/protocol/admin/connect';
 import type { GroupMemberStatus } from '@millrace/client';
+import { connectTopicsOf } from '@millrace/protocol/admin/connect';
 
 export const defaultGroup = 'millrace-connect';
 

@@ -2,8 +2,8 @@ import { request as httpRequest, type IncomingMessage, type RequestOptions } fro
 import { request as httpsRequest } from 'node:https';
 import { text } from 'node:stream/consumers';
 import { setTimeout } from 'node:timers/promises';
-import { type CallerRejection, type ConnectStep, connectPath } from '@millrace/protocol/admin/connect';
 import type { ConnectOptions } from '@millrace/client';
+import { type CallerRejection, type ConnectStep, connectPath } from '@millrace/protocol/admin/connect';
 import { messageOf, RequestError } from '../errors.js';
 
 const attemptTimeoutMs = 10_000;

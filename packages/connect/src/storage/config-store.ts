@@ -4,8 +4,8 @@
 // 2. It reads the topic to its end, decides, and commits.
 // 3. If another writer has taken the id meanwhile, the commit fails and the change starts again.
 
-import { backoffMs } from '@millrace/common/backoff';
 import { type Client, ProducerFencedError, type Transaction, TransactionAbortedError } from '@millrace/client';
+import { backoffMs } from '@millrace/common/backoff';
 import type { RawConfig } from '../api/config.js';
 import type { Authors, ConnectorSummary } from '../control/status.js';
 import { Mutex, sleep, unlessAborted } from '../waiting.js';

@@ -1,5 +1,5 @@
-import { type ProduceRules, produceRulesOf } from '@millrace/protocol/produce-rules';
 import { AuthorizationError } from '@millrace/client';
+import { type ProduceRules, produceRulesOf } from '@millrace/protocol/produce-rules';
 import type { Attempt } from './context.js';
 
 const defaultBatchSizeMax = 1024 * 1024;

@@ -1,5 +1,5 @@
-import { topicNameError } from '@millrace/protocol/topic-name';
 import { MillraceError } from '@millrace/client';
+import { topicNameError } from '@millrace/protocol/topic-name';
 import type { SourceRecord } from '../api/records.js';
 import type { SourceBatch, SourceOffset } from '../api/source.js';
 import type { SourceConfig } from '../config/connector-config.js';

@@ -1,8 +1,8 @@
 // Serves the CLI and the console through topics. It is active on the worker that owns partition 0 of the control topic.
 
 import { hash } from 'node:crypto';
-import { ticketLifetimeMs } from '@millrace/protocol/admin/connect';
 import type { ConsumerRecord } from '@millrace/client';
+import { ticketLifetimeMs } from '@millrace/protocol/admin/connect';
 import { type ApiResponse, type ConnectorSummary, requestLifetimeMs, statusKeys, ticketedText } from '../control/status.js';
 import { bufferOf } from '../data/values.js';
 import { RequestError } from '../errors.js';

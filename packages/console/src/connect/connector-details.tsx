@@ -1,4 +1,3 @@
-import { useSignal } from '@preact/signals';
 import {
   activityOf,
   type ConnectorAction,
@@ -6,6 +5,7 @@ import {
   describeAuthor,
   overallState,
 } from '@millrace/connect/internal/control/control-client';
+import { useSignal } from '@preact/signals';
 import { count } from '../format/numbers.js';
 import { messageOf } from '../live/loaded.js';
 import { Fact } from '../parts/fact.js';

@@ -1,7 +1,7 @@
-import { signal } from '@preact/signals';
+import type { Client } from '@millrace/client';
 import { ControlClient, type GroupOverview } from '@millrace/connect/internal/control/control-client';
 import { defaultGroup, topicsOf } from '@millrace/connect/internal/control/status';
-import type { Client } from '@millrace/client';
+import { signal } from '@preact/signals';
 import { jsonOf, request } from '../live/http.js';
 import { type Loaded, loadFailure, loading, ready } from '../live/loaded.js';
 import { startPolling } from '../live/polling.js';

@@ -1,5 +1,5 @@
-import { useEffect, useMemo } from 'preact/hooks';
 import { type ConnectorOverview, overallState, totalOf } from '@millrace/connect/internal/control/control-client';
+import { useEffect, useMemo } from 'preact/hooks';
 import { count } from '../format/numbers.js';
 import { Empty, Loading } from '../parts/empty.js';
 import { Headings } from '../parts/headings.js';

@@ -1,4 +1,4 @@
-import { clockProblems, type ClusterStatus } from '@millrace/protocol/admin/cluster-status';
+import { type ClusterStatus, clockProblems } from '@millrace/protocol/admin/cluster-status';
 import { counted } from './numbers.js';
 
 export interface ClusterProblem {

@@ -1,8 +1,8 @@
-import { type ReadonlySignal, signal } from '@preact/signals';
 import type { NodeUsage } from '@millrace/protocol/admin/node-usage';
 import type { ReassignmentList } from '@millrace/protocol/admin/reassignment';
 import type { RebalanceStatus } from '@millrace/protocol/admin/rebalance';
 import type { NodeScrubStatus } from '@millrace/protocol/admin/scrub';
+import { type ReadonlySignal, signal } from '@preact/signals';
 import { reassignmentsPath, rebalancePath } from './cluster-api.js';
 import { follow } from './follow.js';
 import { type Loaded, loading } from './loaded.js';

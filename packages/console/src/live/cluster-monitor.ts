@@ -1,5 +1,5 @@
-import { computed, type ReadonlySignal, signal } from '@preact/signals';
 import type { ClusterStatus } from '@millrace/protocol/admin/cluster-status';
+import { computed, type ReadonlySignal, signal } from '@preact/signals';
 import { jsonOf, poll } from './http.js';
 import { isDenial, type Loaded, loadFailure, loading, ready } from './loaded.js';
 import { startPolling } from './polling.js';

@@ -1,5 +1,5 @@
-import { type ReadonlySignal, signal } from '@preact/signals';
 import { type Client, connect } from '@millrace/client';
+import { type ReadonlySignal, signal } from '@preact/signals';
 import { storedToken } from './http.js';
 import { codeOf, messageOf } from './loaded.js';
 

@@ -1,6 +1,6 @@
-import { type ReadonlySignal, signal } from '@preact/signals';
-import { totalLagOf } from '@millrace/protocol/admin/group-lag';
 import type { Admin, GroupStatus } from '@millrace/client';
+import { totalLagOf } from '@millrace/protocol/admin/group-lag';
+import { type ReadonlySignal, signal } from '@preact/signals';
 import { History } from '../metrics/history.js';
 import { type Loaded, loadFailure, loading, ready } from './loaded.js';
 import { startPolling } from './polling.js';

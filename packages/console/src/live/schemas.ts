@@ -1,8 +1,8 @@
-import { signal } from '@preact/signals';
 import type { RecordPart } from '@millrace/client';
-import { type SchemaRegistry, schemaRegistry } from '@millrace/client/registry';
 import { type Frame, readFrame } from '@millrace/client/internal/registry/framing';
 import { type Inspected, Inspector } from '@millrace/client/internal/registry/inspector';
+import { type SchemaRegistry, schemaRegistry } from '@millrace/client/registry';
+import { signal } from '@preact/signals';
 import { type RecordRow, type SourceRecord, sourceOf } from '../tail/row.js';
 import { storedToken } from './http.js';
 

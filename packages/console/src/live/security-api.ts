@@ -1,6 +1,6 @@
 import type { Acl } from '@millrace/protocol/security/acl';
-import type { QuotaEntity, QuotaEntry } from '@millrace/protocol/security/quotas';
 import type { UserDescription } from '@millrace/protocol/security/credentials';
+import type { QuotaEntity, QuotaEntry } from '@millrace/protocol/security/quotas';
 import { jsonOf, poll, request } from './http.js';
 
 const users = '/api/v1/users';

@@ -1,5 +1,5 @@
-import { type ReadonlySignal, signal } from '@preact/signals';
 import { anonymousName } from '@millrace/protocol/security/principal';
+import { type ReadonlySignal, signal } from '@preact/signals';
 import { jsonOf, request, storedToken, storeToken } from './http.js';
 
 interface Identity {

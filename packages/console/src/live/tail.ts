@@ -1,5 +1,5 @@
-import { batch, type ReadonlySignal, signal } from '@preact/signals';
 import type { Client, Consumer, ConsumerEvent, RawBatch, Skip } from '@millrace/client';
+import { batch, type ReadonlySignal, signal } from '@preact/signals';
 import { eventText } from '../tail/event-text.js';
 import { type Filter, parseFilter } from '../tail/filter.js';
 import type { From } from '../tail/jump.js';

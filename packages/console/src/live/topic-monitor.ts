@@ -1,5 +1,5 @@
-import { type ReadonlySignal, signal } from '@preact/signals';
 import type { Admin, TopicDetails } from '@millrace/client';
+import { type ReadonlySignal, signal } from '@preact/signals';
 import { History } from '../metrics/history.js';
 import { type Usage, usageOf } from '../metrics/usage.js';
 import { type Loaded, loadFailure, loading, ready } from './loaded.js';

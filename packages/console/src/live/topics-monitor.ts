@@ -1,6 +1,6 @@
-import { type ReadonlySignal, signal } from '@preact/signals';
-import { isInternalTopic } from '@millrace/protocol/internal-topics';
 import type { Admin, TopicDescription } from '@millrace/client';
+import { isInternalTopic } from '@millrace/protocol/internal-topics';
+import { type ReadonlySignal, signal } from '@preact/signals';
 import { type Usage, usageOf } from '../metrics/usage.js';
 import { type Loaded, loadFailure, loading, ready } from './loaded.js';
 import { startPolling } from './polling.js';

@@ -1,5 +1,5 @@
-import { type ReadonlySignal, signal } from '@preact/signals';
 import type { Admin, TransactionStatus } from '@millrace/client';
+import { type ReadonlySignal, signal } from '@preact/signals';
 import { type Loaded, loadFailure, loading, ready } from './loaded.js';
 import { startPolling } from './polling.js';
 

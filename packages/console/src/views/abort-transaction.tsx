@@ -1,5 +1,5 @@
-import { hangingPartsOf, type TransactionStatus } from '@millrace/protocol/admin/transaction-status';
 import type { Client } from '@millrace/client';
+import { hangingPartsOf, type TransactionStatus } from '@millrace/protocol/admin/transaction-status';
 import { ActionDialog } from './action-dialog.js';
 import { useConsole } from './context.js';
 

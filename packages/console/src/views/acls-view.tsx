@@ -1,6 +1,6 @@
-import { useSignal } from '@preact/signals';
 import { type Acl, type AclOperation, clusterResourceName, patternTypes } from '@millrace/protocol/security/acl';
 import { aclWarnings, principalFromInput, whyAclNeverMatches } from '@millrace/protocol/security/acl-mistakes';
+import { useSignal } from '@preact/signals';
 import { createAcl, deleteAcl, listAcls, listUsers } from '../live/security-api.js';
 import { Field } from '../parts/field.js';
 import { SecurityList } from './security-list.js';

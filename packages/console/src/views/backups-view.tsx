@@ -1,6 +1,6 @@
+import { type BackupRun, type BackupStatus, backupsPath } from '@millrace/protocol/admin/backup';
 import { useSignal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
-import { type BackupRun, type BackupStatus, backupsPath } from '@millrace/protocol/admin/backup';
 import { counted, size } from '../format/numbers.js';
 import { dateTime, duration } from '../format/times.js';
 import { startBackup } from '../live/cluster-api.js';

@@ -1,5 +1,5 @@
-import { useSignal } from '@preact/signals';
 import type { Client, TopicConfig } from '@millrace/client';
+import { useSignal } from '@preact/signals';
 import { hasEffect, readableValue } from '../format/topic-settings.js';
 import { messageOf } from '../live/loaded.js';
 import { Dialog } from '../parts/dialog.js';

@@ -1,4 +1,4 @@
-import type { NodeState, ClusterStatus, NodeStatus } from '@millrace/protocol/admin/cluster-status';
+import type { ClusterStatus, NodeState, NodeStatus } from '@millrace/protocol/admin/cluster-status';
 import type { NodeUsage } from '@millrace/protocol/admin/node-usage';
 import { count, size } from '../format/numbers.js';
 import { duration } from '../format/times.js';

@@ -1,7 +1,7 @@
+import { type ClusterStatus, clockProblems, type NodeStatus } from '@millrace/protocol/admin/cluster-status';
+import type { NodeScrubStatus } from '@millrace/protocol/admin/scrub';
 import { useSignal } from '@preact/signals';
 import { useEffect, useMemo } from 'preact/hooks';
-import { clockProblems, type ClusterStatus, type NodeStatus } from '@millrace/protocol/admin/cluster-status';
-import type { NodeScrubStatus } from '@millrace/protocol/admin/scrub';
 import { clusterProblem } from '../format/cluster-problem.js';
 import { count } from '../format/numbers.js';
 import { BalanceMonitor } from '../live/balance-monitor.js';

@@ -1,5 +1,5 @@
-import { useSignal } from '@preact/signals';
 import type { Client } from '@millrace/client';
+import { useSignal } from '@preact/signals';
 import { Field } from '../parts/field.js';
 import { ActionDialog } from './action-dialog.js';
 import { useConsole } from './context.js';

@@ -1,6 +1,6 @@
-import { useEffect, useMemo } from 'preact/hooks';
-import { assignmentText, ownersIn } from '@millrace/protocol/admin/group-lag';
 import type { GroupStatus } from '@millrace/client';
+import { assignmentText, ownersIn } from '@millrace/protocol/admin/group-lag';
+import { useEffect, useMemo } from 'preact/hooks';
 import { count, short } from '../format/numbers.js';
 import { GroupMonitor } from '../live/group-monitor.js';
 import { loading } from '../live/loaded.js';

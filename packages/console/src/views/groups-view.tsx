@@ -1,7 +1,7 @@
+import type { GroupStatus, GroupSummary } from '@millrace/client';
+import { totalLagOf } from '@millrace/protocol/admin/group-lag';
 import { useSignal } from '@preact/signals';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
-import { totalLagOf } from '@millrace/protocol/admin/group-lag';
-import type { GroupStatus, GroupSummary } from '@millrace/client';
 import { count } from '../format/numbers.js';
 import { GroupsMonitor } from '../live/groups-monitor.js';
 import { loading } from '../live/loaded.js';

@@ -1,6 +1,6 @@
+import { type MirrorState, type MirrorStatus, type MirrorSummary, problemText } from '@millrace/protocol/admin/mirror';
 import { useSignal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
-import { type MirrorState, type MirrorStatus, type MirrorSummary, problemText } from '@millrace/protocol/admin/mirror';
 import { count } from '../format/numbers.js';
 import { jsonOf, poll } from '../live/http.js';
 import { type Loaded, loadFailure, loading, ready } from '../live/loaded.js';

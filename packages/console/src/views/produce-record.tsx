@@ -1,6 +1,6 @@
+import type { Client } from '@millrace/client';
 import { useSignal } from '@preact/signals';
 import { useEffect, useMemo } from 'preact/hooks';
-import type { Client } from '@millrace/client';
 import { count } from '../format/numbers.js';
 import { type Encoding, parseRecordForm, type RecordForm } from '../forms/new-record.js';
 import { messageOf } from '../live/loaded.js';

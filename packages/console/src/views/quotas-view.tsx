@@ -1,6 +1,6 @@
-import { useSignal } from '@preact/signals';
 import { parseSize } from '@millrace/common/quantities';
 import { type QuotaEntity, type QuotaName, quotaNames } from '@millrace/protocol/security/quotas';
+import { useSignal } from '@preact/signals';
 import { count, sizeRate } from '../format/numbers.js';
 import { listQuotas, setQuota } from '../live/security-api.js';
 import { Field } from '../parts/field.js';

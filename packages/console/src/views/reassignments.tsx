@@ -1,5 +1,5 @@
-import { useSignal } from '@preact/signals';
 import type { ReassignmentList, ReassignmentProgress } from '@millrace/protocol/admin/reassignment';
+import { useSignal } from '@preact/signals';
 import { count, counted, size, sizeRate } from '../format/numbers.js';
 import { cancelReassignments } from '../live/cluster-api.js';
 import type { Loaded } from '../live/loaded.js';

@@ -1,5 +1,3 @@
-import { useSignal } from '@preact/signals';
-import { useEffect } from 'preact/hooks';
 import {
   type NodeShare,
   type PlannedNode,
@@ -7,6 +5,8 @@ import {
   type RebalancePreview,
   type RebalanceStatus,
 } from '@millrace/protocol/admin/rebalance';
+import { useSignal } from '@preact/signals';
+import { useEffect } from 'preact/hooks';
 import { count, counted, size, sizeRate } from '../format/numbers.js';
 import { throttleField } from '../forms/throttle.js';
 import { planRebalance, startRebalance, stopRebalance } from '../live/cluster-api.js';

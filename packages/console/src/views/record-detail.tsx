@@ -1,8 +1,8 @@
-import { useSignal } from '@preact/signals';
-import { useEffect } from 'preact/hooks';
-import { indentJson } from '@millrace/common/indent-json';
 import { formatNames } from '@millrace/client/internal/registry/display';
 import type { Inspected } from '@millrace/client/internal/registry/inspector';
+import { indentJson } from '@millrace/common/indent-json';
+import { useSignal } from '@preact/signals';
+import { useEffect } from 'preact/hooks';
 import { hex, json, text, utf8 } from '../format/bytes.js';
 import { size } from '../format/numbers.js';
 import { dateTime, utc } from '../format/times.js';

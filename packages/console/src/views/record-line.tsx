@@ -1,8 +1,8 @@
 // biome-ignore-all lint/a11y/useSemanticElements: a table element would announce the rendered row count, not the total
 // biome-ignore-all lint/a11y/useFocusableInteractive: the grid is a single tab stop and identifies the selected row
 
-import { memo } from 'preact/compat';
 import type { RecordPart } from '@millrace/client';
+import { memo } from 'preact/compat';
 import { preview, previewSizeMax } from '../format/bytes.js';
 import { clock, dateTime } from '../format/times.js';
 import type { RecordDecoder } from '../live/schemas.js';

@@ -1,8 +1,9 @@
 // biome-ignore-all lint/a11y/useSemanticElements: a table element would announce the rendered row count, not the total
 // biome-ignore-all lint/a11y/useFocusableInteractive: the grid is a single tab stop and identifies the selected row
+
+import { isInternalTopic } from '@millrace/protocol/internal-topics';
 import { type Signal, useSignal } from '@preact/signals';
 import { useEffect, useLayoutEffect, useRef } from 'preact/hooks';
-import { isInternalTopic } from '@millrace/protocol/internal-topics';
 import type { Tail } from '../live/tail.js';
 import { Empty } from '../parts/empty.js';
 import { rangeOf, scrollToRow, type Viewport } from '../tail/range.js';

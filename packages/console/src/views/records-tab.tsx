@@ -1,6 +1,6 @@
+import type { Client } from '@millrace/client';
 import { useSignal } from '@preact/signals';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
-import type { Client } from '@millrace/client';
 import { Tail } from '../live/tail.js';
 import type { TopicMonitor } from '../live/topic-monitor.js';
 import type { SelectedRecord } from '../tail/selected-record.js';

@@ -1,5 +1,5 @@
-import { useSignal } from '@preact/signals';
 import type { Client, GroupReset, GroupStatus, OffsetChange } from '@millrace/client';
+import { useSignal } from '@preact/signals';
 import { count } from '../format/numbers.js';
 import { parseResetTarget, type ResetKind } from '../forms/reset-target.js';
 import { Field } from '../parts/field.js';

@@ -1,6 +1,6 @@
+import { formatNames } from '@millrace/client/internal/registry/display';
 import { useSignal } from '@preact/signals';
 import { useRef } from 'preact/hooks';
-import { formatNames } from '@millrace/client/internal/registry/display';
 import { count } from '../format/numbers.js';
 import { registry } from '../live/schemas.js';
 import { Empty, Loading } from '../parts/empty.js';

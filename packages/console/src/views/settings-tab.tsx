@@ -1,6 +1,6 @@
+import type { Client, TopicConfig } from '@millrace/client';
 import { useSignal } from '@preact/signals';
 import { useRef } from 'preact/hooks';
-import type { Client, TopicConfig } from '@millrace/client';
 import { byRelevance, hasEffect, readableValue } from '../format/topic-settings.js';
 import type { TopicMonitor } from '../live/topic-monitor.js';
 import { Empty, Loading } from '../parts/empty.js';

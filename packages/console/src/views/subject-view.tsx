@@ -1,7 +1,7 @@
+import { diffSchemas, formatNames, schemaText } from '@millrace/client/internal/registry/display';
+import type { SchemaVersion } from '@millrace/client/registry';
 import { useSignal } from '@preact/signals';
 import { useMemo } from 'preact/hooks';
-import type { SchemaVersion } from '@millrace/client/registry';
-import { diffSchemas, formatNames, schemaText } from '@millrace/client/internal/registry/display';
 import { count } from '../format/numbers.js';
 import { registry } from '../live/schemas.js';
 import { Empty, Loading } from '../parts/empty.js';

@@ -1,5 +1,5 @@
-import { useEffect, useMemo } from 'preact/hooks';
 import { isInternalTopic } from '@millrace/protocol/internal-topics';
+import { useEffect, useMemo } from 'preact/hooks';
 import { TopicMonitor } from '../live/topic-monitor.js';
 import { Empty, Loading } from '../parts/empty.js';
 import { hashOf, type Tab, tabs } from '../route.js';

@@ -1,7 +1,7 @@
+import type { TopicDescription } from '@millrace/client';
+import { isInternalTopic } from '@millrace/protocol/internal-topics';
 import { useSignal } from '@preact/signals';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
-import { isInternalTopic } from '@millrace/protocol/internal-topics';
-import type { TopicDescription } from '@millrace/client';
 import { count, recordRate, size, sizeRate } from '../format/numbers.js';
 import { TopicsMonitor } from '../live/topics-monitor.js';
 import type { Usage } from '../metrics/usage.js';

@@ -1,6 +1,6 @@
+import { heldBackBy, type TransactionPartition, type TransactionStatus } from '@millrace/protocol/admin/transaction-status';
 import { useSignal } from '@preact/signals';
 import { useEffect, useMemo } from 'preact/hooks';
-import { heldBackBy, type TransactionPartition, type TransactionStatus } from '@millrace/protocol/admin/transaction-status';
 import { count } from '../format/numbers.js';
 import { duration } from '../format/times.js';
 import { loading } from '../live/loaded.js';

@@ -1,8 +1,8 @@
 // What the backup routes exchange with the CLI, the console and the backup service.
 
 import type { Acl } from '../security/acl.js';
-import type { QuotaEntry } from '../security/quotas.js';
 import type { ScramCredentials } from '../security/credentials.js';
+import type { QuotaEntry } from '../security/quotas.js';
 
 export const backupsTopic = '__backups';
 export const backupsPath = '/api/v1/backups';

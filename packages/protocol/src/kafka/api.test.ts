@@ -1,5 +1,5 @@
-import { describe, expect, expectTypeOf, test } from 'vitest';
 import { BrokenInvariant } from '@millrace/common/assert';
+import { describe, expect, expectTypeOf, test } from 'vitest';
 import { api, isWithin, Message } from './api.js';
 import { CodecError } from './codec-error.js';
 import {

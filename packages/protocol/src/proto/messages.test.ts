@@ -1,7 +1,7 @@
+import { BrokenInvariant } from '@millrace/common/assert';
 import * as fc from 'fast-check';
 import protobuf from 'protobufjs/minimal.js';
 import { expect, test } from 'vitest';
-import { BrokenInvariant } from '@millrace/common/assert';
 import {
   decodeClientMessage,
   decodeServerMessage,

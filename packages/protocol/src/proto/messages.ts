@@ -1,7 +1,7 @@
-import protobuf from 'protobufjs/minimal.js';
 import { assert } from '@millrace/common/assert';
-import { isOffset } from '../offset.js';
 import { failed, ok, type Result } from '@millrace/common/result';
+import protobuf from 'protobufjs/minimal.js';
+import { isOffset } from '../offset.js';
 import { type ClientMessage, type FetchResponse, millrace, type Push, type ServerMessage } from './generated/messages.js';
 
 // The only entry point to the generated protobuf code. Decoding never throws. The protocol requires 64-bit numbers to be

@@ -1,6 +1,6 @@
+import { BrokenInvariant } from '@millrace/common/assert';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { BrokenInvariant } from '@millrace/common/assert';
 import { BatchWriter, recordSizeMax, stampBatch } from './batch-writer.js';
 import { BatchPlan, type NewRecord } from './build.js';
 import { crc32c } from './crc32c.js';

@@ -1,5 +1,5 @@
-import { isOffset, type Offset } from '../offset.js';
 import { failed, ok, type Result } from '@millrace/common/result';
+import { isOffset, type Offset } from '../offset.js';
 import type { Crc32c } from './crc32c.js';
 import { layout, magic } from './layout.js';
 

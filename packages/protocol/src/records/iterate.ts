@@ -1,5 +1,5 @@
-import type { Offset } from '../offset.js';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Offset } from '../offset.js';
 import type { BatchHeader } from './header.js';
 import { absent, type RecordProblem, RecordScan } from './scan.js';
 import { type Cursor, takeVarint } from './varint.js';

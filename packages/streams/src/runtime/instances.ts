@@ -1,5 +1,5 @@
-import { divideNumbers, type NumberOwner } from '@millrace/protocol/copartitioning';
 import type { GroupStatus } from '@millrace/client';
+import { divideNumbers, type NumberOwner } from '@millrace/protocol/copartitioning';
 
 // Instances find each other through the consumer group. Each uses the client id `APPLICATION_ID-INSTANCE_ID@HOST:PORT`.
 

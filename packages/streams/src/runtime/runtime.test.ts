@@ -1,6 +1,6 @@
-import { expect, test } from 'vitest';
-import { divideNumbers } from '@millrace/protocol/copartitioning';
 import { BatchRejectedError, type ConsumerBatch } from '@millrace/client';
+import { divideNumbers } from '@millrace/protocol/copartitioning';
+import { expect, test } from 'vitest';
 import type { DecodedRecord, InputRecord, TopicLimits } from '../contract.js';
 import { Topology } from '../dsl/topology.js';
 import { recordProblem } from '../graph/limits.js';

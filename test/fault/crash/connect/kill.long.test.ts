@@ -1,7 +1,7 @@
 import * as fs from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type Client, connect, ProducerFencedError } from '@millrace/client';
+import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { ProcessCluster } from '../../../support/cluster-process.mjs';
 import { committedRecords, killWorkers, type RunningWorker, startWorker } from '../../../support/connect.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../../support/directory.js';

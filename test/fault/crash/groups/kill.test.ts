@@ -1,7 +1,7 @@
-import { afterAll, expect, test } from 'vitest';
 import { offsetCommit } from '@millrace/protocol/kafka/schema/08-offset-commit';
 import { offsetFetch } from '@millrace/protocol/kafka/schema/09-offset-fetch';
 import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
+import { afterAll, expect, test } from 'vitest';
 import { eagerCleaner, patience } from '../../../support/compacted-topic.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../../support/directory.js';
 import { whenLoaded } from '../../../support/groups/consumer.js';

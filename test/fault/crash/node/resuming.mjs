@@ -1,5 +1,4 @@
-/** @type {typeof import('@millrace/client')} */
-const { connect } = await import(new URL('../../../../dist/sdk/node/index.js', import.meta.url).href);
+import { connect } from '@millrace/client';
 
 /** @typedef {{ partition: number, offset: number, value: Uint8Array | null }} Taken */
 

@@ -3,11 +3,9 @@
 // duplicates. One consumer runs throughout; the other stops with the node and resumes from its token. Topics created just
 // before a kill must exist, with their records.
 import { setTimeout as sleep } from 'node:timers/promises';
+import { connect } from '@millrace/client';
 import { startNode } from '../../../support/node-process.mjs';
 import { ResumingConsumer } from './resuming.mjs';
-
-/** @type {typeof import('@millrace/client')} */
-const { connect } = await import(new URL('../../../../dist/sdk/node/index.js', import.meta.url).href);
 
 /** @typedef {Awaited<ReturnType<typeof connect>>} Client */
 /** @typedef {{ offset: number, sequence: number }} Seen */

@@ -2,10 +2,7 @@
 // and a number. The worker prints one line per event: `handled`, `acknowledged` or `rejected`, and the job's value.
 
 import { writeSync } from 'node:fs';
-import { loadBuilt } from '../../../support/built.mjs';
-
-/** @type {typeof import('@millrace/client')} */
-const { connect, text } = await loadBuilt('sdk/node/index.js');
+import { connect, text } from '@millrace/client';
 
 const { gateways, ...login } = JSON.parse(process.argv[2] ?? '');
 const client = await connect(gateways, login);

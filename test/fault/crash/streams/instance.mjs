@@ -3,10 +3,7 @@
 
 import { createInterface } from 'node:readline';
 import { setTimeout } from 'node:timers/promises';
-import { loadBuilt } from '../../../support/built.mjs';
-
-/** @type {typeof import('@millrace/streams')} */
-const { serdes, start, Topology, tumbling } = await loadBuilt('streams/index.js');
+import { serdes, start, Topology, tumbling } from '@millrace/streams';
 
 const print = (/** @type {object} */ line) => console.log(JSON.stringify(line));
 /** @type {import('@millrace/streams').Serde<{ id: number, page: string, amount: number }>} */

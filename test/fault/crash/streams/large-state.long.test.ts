@@ -3,9 +3,9 @@ import { once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { expect, onTestFinished, test } from 'vitest';
 import { json, text } from '@millrace/client';
 import { type ApplicationStatus, serdes } from '@millrace/streams';
+import { expect, onTestFinished, test } from 'vitest';
 import { removeDirectoriesAfterwards } from '../../../support/directory.js';
 import { StreamsFixture } from '../../../support/streams.js';
 

@@ -1,10 +1,7 @@
 // The application of large-state.long.test.ts. Its argument is the options, as JSON. It prints its status as JSON lines.
 
 import { readFileSync } from 'node:fs';
-import { loadBuilt } from '../../../support/built.mjs';
-
-/** @type {typeof import('@millrace/streams')} */
-const { serdes, start, Topology } = await loadBuilt('streams/index.js');
+import { serdes, start, Topology } from '@millrace/streams';
 
 // Each value is the size of a text to store for its key. The output is the key's count, or -1 if the stored text was wrong.
 const topology = new Topology();

@@ -5,14 +5,14 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { serialize } from 'node:v8';
+import { ok, type Result } from '@millrace/common/result';
+import type { ReplicaUsage } from '@millrace/protocol/admin/node-usage';
+import type { Failure } from '@millrace/protocol/errors';
 import { manualBalancing } from '../../../../ts/cluster/balance/settings.js';
 import type { ControlPlaneEvents, ControlPlaneOptions } from '../../../../ts/cluster/control-plane.js';
 import type { Image } from '../../../../ts/cluster/metadata/image.js';
 import type { ControlNetwork } from '../../../../ts/cluster/quorum/network.js';
-import type { Failure } from '@millrace/protocol/errors';
-import type { ReplicaUsage } from '@millrace/protocol/admin/node-usage';
 import type { ClusterCommands } from '../../../../ts/model/ports.js';
-import { ok, type Result } from '@millrace/common/result';
 import { addressOf, Network } from '../../../support/control-plane/network.js';
 import { NodeRun, type World } from '../../../support/control-plane/node-run.js';
 import { Scheduler, SeededRandom } from '../../../support/control-plane/scheduler.js';

@@ -23,6 +23,7 @@ await build({
   bundle: true,
   platform: 'node',
   format: 'esm',
+  external: ['@millrace/*'],
   plugins: [
     {
       name: 'use-the-build',

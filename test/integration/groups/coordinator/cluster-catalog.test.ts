@@ -1,7 +1,7 @@
+import type { TopicId } from '@millrace/protocol/ids';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ClusterCatalog } from '../../../../ts/coordinator/groups/cluster/cluster-catalog.js';
-import type { TopicId } from '@millrace/protocol/ids';
 import { ManualClock } from '../../../support/gateway/memory-cluster.js';
 
 /** A clock on which work takes time: each reading advances it. */

@@ -1,8 +1,8 @@
+import { createMetricsBuffer } from '@millrace/common/metrics/buffer';
 import { CoordinatorCounters } from '../../../../ts/coordinator/groups/counters.js';
 import { coordinatorMetrics } from '../../../../ts/coordinator/groups/metrics.js';
 import { GroupRuntime } from '../../../../ts/coordinator/groups/runtime.js';
 import { type CoordinatorSettings, coordinatorDefaults } from '../../../../ts/coordinator/groups/settings.js';
-import { createMetricsBuffer } from '@millrace/common/metrics/buffer';
 import type { GroupOperation, GroupOperations, JoinRequest } from '../../../../ts/model/groups/group-requests.js';
 import { FakeGroupCluster } from '../../../support/fake-group-cluster.js';
 import { ManualClock } from '../../../support/gateway/memory-cluster.js';

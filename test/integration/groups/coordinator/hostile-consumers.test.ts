@@ -1,8 +1,8 @@
+import type { TopicId } from '@millrace/protocol/ids';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { typeOf } from '../../../../ts/coordinator/groups/machine/group.js';
 import { encodeAssignment } from '../../../../ts/coordinator/groups/records/consumer-protocol.js';
-import type { TopicId } from '@millrace/protocol/ids';
 import { LoggedGroup } from './logged-group.js';
 import { encodeSubscription } from './model-classic.js';
 import { keysOf } from './model-client.js';

@@ -1,11 +1,11 @@
+import { createMetricsBuffer } from '@millrace/common/metrics/buffer';
+import { runToEnd } from '@millrace/common/stepwise';
 import { expect, test } from 'vitest';
 import { coordinatorMetrics } from '../../../../ts/coordinator/groups/metrics.js';
 import { coordinatorDefaults } from '../../../../ts/coordinator/groups/settings.js';
 import { ShardGroups } from '../../../../ts/coordinator/groups/shard-groups.js';
-import { createMetricsBuffer } from '@millrace/common/metrics/buffer';
 import type { LogRecord } from '../../../../ts/model/groups/group-ports.js';
 import type { GroupOperation, GroupOperations } from '../../../../ts/model/groups/group-requests.js';
-import { runToEnd } from '@millrace/common/stepwise';
 import { FakeGroupCluster } from '../../../support/fake-group-cluster.js';
 import { ManualClock } from '../../../support/gateway/memory-cluster.js';
 import { flushMicrotasks, offsetIn } from './harness.js';

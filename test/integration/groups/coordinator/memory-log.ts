@@ -1,9 +1,9 @@
-import { Replay } from '../../../../ts/coordinator/groups/replay.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
-import type { CoordinatorLog, LogMarker, LogRecord } from '../../../../ts/model/groups/group-ports.js';
 import { type Offset, offset } from '@millrace/protocol/offset';
 import type { ProducerIdentity } from '@millrace/protocol/records/marker';
-import { failed, ok, type Result } from '@millrace/common/result';
+import { Replay } from '../../../../ts/coordinator/groups/replay.js';
+import type { CoordinatorLog, LogMarker, LogRecord } from '../../../../ts/model/groups/group-ports.js';
 
 interface Append {
   readonly records: readonly LogRecord[];

@@ -1,3 +1,4 @@
+import { bytes, int32, list, rows, string } from '@millrace/protocol/kafka/field';
 import type { Subscription } from '../../../../ts/coordinator/groups/modern/state.js';
 import {
   type ClassicPartitions,
@@ -7,7 +8,6 @@ import {
 } from '../../../../ts/coordinator/groups/records/consumer-protocol.js';
 import { VersionedCodec } from '../../../../ts/coordinator/groups/records/stored.js';
 import type { GroupRejection, JoinResult } from '../../../../ts/model/groups/group-requests.js';
-import { bytes, int32, list, rows, string } from '@millrace/protocol/kafka/field';
 import type { LoggedGroup } from './logged-group.js';
 import { type Key, keysOf, ModelClient, parseKey, rebalanceTimeoutMs, sessionTimeoutMs } from './model-client.js';
 

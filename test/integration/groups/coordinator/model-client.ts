@@ -1,8 +1,8 @@
+import type { TopicId } from '@millrace/protocol/ids';
 import type { Subscription } from '../../../../ts/coordinator/groups/modern/state.js';
 import type { GroupError } from '../../../../ts/model/groups/group-errors.js';
 import type { TopicPartitions } from '../../../../ts/model/groups/group-members.js';
 import type { GroupOperation, GroupOperations, GroupResponse } from '../../../../ts/model/groups/group-requests.js';
-import type { TopicId } from '@millrace/protocol/ids';
 import type { LoggedGroup } from './logged-group.js';
 
 export const sessionTimeoutMs = 10_000;

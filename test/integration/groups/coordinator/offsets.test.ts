@@ -1,5 +1,5 @@
-import { expect, test } from 'vitest';
 import type { TopicId } from '@millrace/protocol/ids';
+import { expect, test } from 'vitest';
 import { bytes, errorOf, expectOk, Scenario, subscription } from './scenario.js';
 
 const day = 24 * 3_600_000;

@@ -1,10 +1,10 @@
+import type { TopicId } from '@millrace/protocol/ids';
+import type { Acl } from '@millrace/protocol/security/acl';
+import type { Principal } from '@millrace/protocol/security/principal';
 import { expect, test } from 'vitest';
 import { ClusterCatalog } from '../../../../ts/coordinator/groups/cluster/cluster-catalog.js';
 import { AclAuthorizer } from '../../../../ts/gateway/authorization/acl-authorizer.js';
-import type { TopicId } from '@millrace/protocol/ids';
-import type { Acl } from '@millrace/protocol/security/acl';
 import { aclKey } from '../../../../ts/model/security/acl-table.js';
-import type { Principal } from '@millrace/protocol/security/principal';
 import { SecurityReplica } from '../../../../ts/model/security/tables.js';
 import { ManualClock } from '../../../support/gateway/memory-cluster.js';
 import { aclOf } from '../../../support/security/kafka-acls.js';

@@ -1,8 +1,8 @@
+import type { TopicId } from '@millrace/protocol/ids';
 import { expect, test } from 'vitest';
 import { encodeRecord } from '../../../../ts/coordinator/groups/records/record.js';
 import { GroupRuntime } from '../../../../ts/coordinator/groups/runtime.js';
 import type { GroupOperation } from '../../../../ts/model/groups/group-requests.js';
-import type { TopicId } from '@millrace/protocol/ids';
 import { FakeGroupCluster } from '../../../support/fake-group-cluster.js';
 import { flushMicrotasks, Harness, loadedHarness, newCounters, offsetIn } from './harness.js';
 import { toPlainState } from './memory-log.js';

@@ -1,12 +1,12 @@
+import { createMetricsBuffer, valuesIn } from '@millrace/common/metrics/buffer';
+import { layoutOf } from '@millrace/common/metrics/definitions';
+import { failed, type Result } from '@millrace/common/result';
+import { runToEnd } from '@millrace/common/stepwise';
 import { expect, test } from 'vitest';
 import { coordinatorMetrics } from '../../../../ts/coordinator/groups/metrics.js';
 import { coordinatorDefaults } from '../../../../ts/coordinator/groups/settings.js';
 import { ShardGroups } from '../../../../ts/coordinator/groups/shard-groups.js';
-import { createMetricsBuffer, valuesIn } from '@millrace/common/metrics/buffer';
-import { layoutOf } from '@millrace/common/metrics/definitions';
 import type { GroupRejection, GroupResponse, ListedGroup } from '../../../../ts/model/groups/group-requests.js';
-import { failed, type Result } from '@millrace/common/result';
-import { runToEnd } from '@millrace/common/stepwise';
 import { FakeGroupCluster } from '../../../support/fake-group-cluster.js';
 import { ManualClock } from '../../../support/gateway/memory-cluster.js';
 import { flushMicrotasks } from './harness.js';

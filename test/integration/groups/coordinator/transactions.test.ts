@@ -1,9 +1,9 @@
+import type { TopicId } from '@millrace/protocol/ids';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { groupDefaults } from '../../../../ts/coordinator/groups/machine/settings.js';
 import { decodeRecord } from '../../../../ts/coordinator/groups/records/record.js';
 import type { CommitRequest } from '../../../../ts/model/groups/group-requests.js';
-import type { TopicId } from '@millrace/protocol/ids';
 import { flushMicrotasks, type Harness, loadedHarness } from './harness.js';
 import type { MemoryLog } from './memory-log.js';
 import { errorOf, expectOk } from './scenario.js';

@@ -1,9 +1,9 @@
+import type { TopicId } from '@millrace/protocol/ids';
+import { offset } from '@millrace/protocol/offset';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { groupDefaults } from '../../../../ts/coordinator/groups/machine/settings.js';
 import type { GroupOperation, GroupOperations } from '../../../../ts/model/groups/group-requests.js';
-import type { TopicId } from '@millrace/protocol/ids';
-import { offset } from '@millrace/protocol/offset';
 import type { ShareState } from '../../../../ts/model/groups/share-requests.js';
 import { flushMicrotasks, Harness, loadedHarness } from '../coordinator/harness.js';
 

@@ -1,12 +1,12 @@
+import { offset } from '@millrace/protocol/offset';
+import { batchOf } from '@millrace/protocol/records/build';
+import { BatchHeader, recordsOf } from '@millrace/protocol/records/header';
+import { iterateRecords } from '@millrace/protocol/records/iterate';
 import { describe, expect, test } from 'vitest';
 import { deadLetterTopicConfigs } from '../../../../ts/gateway/share/dead-letters.js';
 import { reviewIntervalMs } from '../../../../ts/gateway/share/share-partition.js';
 import type { GroupConfig } from '../../../../ts/model/config/group-config.js';
-import { offset } from '@millrace/protocol/offset';
 import { recordWork } from '../../../../ts/native/codec.js';
-import { batchOf } from '@millrace/protocol/records/build';
-import { BatchHeader, recordsOf } from '@millrace/protocol/records/header';
-import { iterateRecords } from '@millrace/protocol/records/iterate';
 import { storeValues } from '../../../support/gateway/transactional-batches.js';
 import { groupId, World } from './world.js';
 

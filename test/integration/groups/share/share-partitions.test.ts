@@ -1,7 +1,7 @@
+import { offset } from '@millrace/protocol/offset';
 import { describe, expect, test, vi } from 'vitest';
 import { reviewIntervalMs } from '../../../../ts/gateway/share/share-partition.js';
 import { hostLimitsWithin } from '../../../../ts/gateway/share/share-partitions.js';
-import { offset } from '@millrace/protocol/offset';
 import { storeMarker, storeValues } from '../../../support/gateway/transactional-batches.js';
 import { deliveriesIn, groupId, World } from './world.js';
 

@@ -1,3 +1,7 @@
+import { failed } from '@millrace/common/result';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { Offset } from '@millrace/protocol/offset';
+import type { AcknowledgeType } from '@millrace/protocol/shares';
 import type { CoordinatorSettings } from '../../../../ts/coordinator/groups/settings.js';
 import { Deadlines } from '../../../../ts/gateway/deadlines.js';
 import { MissingTopics } from '../../../../ts/gateway/operations/missing-topics.js';
@@ -12,10 +16,6 @@ import { Scanner } from '../../../../ts/gateway/subscriptions/filtered/scanner.j
 import { Tails } from '../../../../ts/gateway/tails.js';
 import { defaultGroupConfig, type GroupConfig } from '../../../../ts/model/config/group-config.js';
 import type { GroupOperation, GroupOperations } from '../../../../ts/model/groups/group-requests.js';
-import type { TopicId } from '@millrace/protocol/ids';
-import type { Offset } from '@millrace/protocol/offset';
-import { failed } from '@millrace/common/result';
-import type { AcknowledgeType } from '@millrace/protocol/shares';
 import type { FetchedShare, ShareFetchRequest } from '../../../../ts/model/groups/share-records.js';
 import { recordWork } from '../../../../ts/native/codec.js';
 import { localLeaders } from '../../../support/gateway/local-leaders.js';

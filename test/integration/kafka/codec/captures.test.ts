@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
-import { describe, expect, test } from 'vitest';
 import { apiOf } from '@millrace/protocol/kafka/apis';
 import { encodeRequest, readRequestHeader } from '@millrace/protocol/kafka/frames';
 import { Reader } from '@millrace/protocol/kafka/reader';
+import { describe, expect, test } from 'vitest';
 import { toWireBytes } from '../../../support/kafka/messages.js';
 
 // Requests captured from real clients by test/conformance/captures.test.ts.

@@ -1,7 +1,7 @@
-import { describe, expect, test } from 'vitest';
 import type { Versions } from '@millrace/protocol/kafka/api';
 import { apis } from '@millrace/protocol/kafka/apis';
 import { type Field, type Fields, noUuid } from '@millrace/protocol/kafka/field';
+import { describe, expect, test } from 'vitest';
 import { goldenLines } from '../../../support/kafka/messages.js';
 
 // Compares each schema with Kafka's own message definition. This also covers properties that are not visible in the encoded

@@ -1,6 +1,4 @@
 import { existsSync, readFileSync } from 'node:fs';
-import * as fc from 'fast-check';
-import { expect, test } from 'vitest';
 import type { Api } from '@millrace/protocol/kafka/api';
 import type { Decoded, Encodable, Fields } from '@millrace/protocol/kafka/field';
 import { encodeRequest, encodeResponse, readRequestHeader } from '@millrace/protocol/kafka/frames';
@@ -8,6 +6,8 @@ import { Reader } from '@millrace/protocol/kafka/reader';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';
 import type { Encoded } from '@millrace/protocol/kafka/writer';
+import * as fc from 'fast-check';
+import { expect, test } from 'vitest';
 import { toWireBytes, versionsOf } from '../../../support/kafka/messages.js';
 import { randomValue } from '../../../support/kafka/random-values.js';
 

@@ -1,8 +1,8 @@
-import { describe, expect, test } from 'vitest';
 import { apis } from '@millrace/protocol/kafka/apis';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { encodeRequest, encodeResponse } from '@millrace/protocol/kafka/frames';
 import { Reader } from '@millrace/protocol/kafka/reader';
+import { describe, expect, test } from 'vitest';
 import { valueFromJson, withDefaults } from '../../../support/kafka/kafka-json.js';
 import { encoded, goldenErrors, goldenLines, toWireBytes, versionsOf } from '../../../support/kafka/messages.js';
 

@@ -1,10 +1,10 @@
-import * as fc from 'fast-check';
-import { describe, test } from 'vitest';
 import { assert } from '@millrace/common/assert';
 import { apis } from '@millrace/protocol/kafka/apis';
 import { CodecError } from '@millrace/protocol/kafka/codec-error';
 import { readRequestHeader } from '@millrace/protocol/kafka/frames';
 import { Reader } from '@millrace/protocol/kafka/reader';
+import * as fc from 'fast-check';
+import { describe, test } from 'vitest';
 import { encoded, type VersionedMessage, versionsOf } from '../../../support/kafka/messages.js';
 import { randomValue } from '../../../support/kafka/random-values.js';
 

@@ -1,7 +1,7 @@
-import * as fc from 'fast-check';
-import { describe, expect, test } from 'vitest';
 import { apis } from '@millrace/protocol/kafka/apis';
 import { Reader } from '@millrace/protocol/kafka/reader';
+import * as fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
 import { withDefaults } from '../../../support/kafka/kafka-json.js';
 import { encoded, versionsOf } from '../../../support/kafka/messages.js';
 import { randomValue } from '../../../support/kafka/random-values.js';

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
-import { expect, test } from 'vitest';
 import { checkTopicConfig, type TopicConfigKey, type TopicConfigRow, topicConfigs } from '@millrace/protocol/topic-config';
+import { expect, test } from 'vitest';
 
 interface KafkaConfig {
   readonly name: string;

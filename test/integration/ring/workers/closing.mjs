@@ -1,10 +1,9 @@
 // Closes doorbells, wake-ups and workers in every order. The process must reach its last line and exit by itself.
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
+import { createDoorbell, openDoorbell, watchDoorbell, watchEvent } from '#ts/native/wakeup';
 
 const dist = new URL('../../../../dist/', import.meta.url).href;
-/** @type {typeof import('../../../../ts/native/wakeup.js')} */
-const { createDoorbell, openDoorbell, watchDoorbell, watchEvent } = await import(new URL('native/wakeup.js', dist).href);
 
 const workerSource = `
   import { parentPort, workerData } from 'node:worker_threads';

@@ -8,13 +8,13 @@ export const native = await built('native/wakeup.js');
 /** @type {typeof import('../../../../ts/native/ring.js')} */
 export const nativeRing = await built('native/ring.js');
 /** @type {typeof import('../../../../ts/rpc/ring/writer.js')} */
-export const { RingWriter, claimError } = await built('ring/writer.js');
+export const { RingWriter, claimError } = await built('rpc/ring/writer.js');
 /** @type {typeof import('../../../../ts/rpc/ring/lease.js')} */
-export const { Lease } = await built('ring/lease.js');
+export const { Lease } = await built('rpc/ring/lease.js');
 /** @type {typeof import('../../../../ts/rpc/ring/wakeup.js')} */
-export const { Wakeup } = await built('ring/wakeup.js');
+export const { Wakeup } = await built('rpc/ring/wakeup.js');
 /** @type {typeof import('../../../../ts/rpc/ring/memory.js')} */
-export const { ringBytes } = await built('ring/memory.js');
+export const { ringBytes } = await built('rpc/ring/memory.js');
 
 /** @type {import('../../../../ts/rpc/ring/memory.js').RingMemory} */
 export const memory = workerData.memory;

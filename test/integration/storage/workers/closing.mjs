@@ -3,11 +3,10 @@
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
+import { DataDirectory, LogStore } from '#ts/native/log';
 
 const [root = '', rounds = '1'] = process.argv.slice(2);
 const dist = new URL('../../../../dist/', import.meta.url).href;
-/** @type {typeof import('../../../../ts/native/log.js')} */
-const { DataDirectory, LogStore } = await import(new URL('native/log.js', dist).href);
 
 const clock = { monotonicMs: () => performance.now(), wallMs: () => Date.now() };
 const ignoreEvents = new Proxy(/** @type {import('../../../../ts/native/log.js').LogEvents} */ ({}), {

@@ -2,17 +2,13 @@
 // Arguments: an empty directory and the way to exit.
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
+import { BatchPlan } from '@millrace/protocol/records/build';
+import { crc32c } from '#ts/native/codec';
+import { DataDirectory, LogStore } from '#ts/native/log';
+import { watchEvent } from '#ts/native/wakeup';
 
 const [data = '', how = ''] = process.argv.slice(2);
 const dist = new URL('../../../../dist/', import.meta.url).href;
-/** @type {typeof import('../../../../ts/native/log.js')} */
-const { DataDirectory, LogStore } = await import(new URL('native/log.js', dist).href);
-/** @type {typeof import('../../../../ts/native/wakeup.js')} */
-const { watchEvent } = await import(new URL('native/wakeup.js', dist).href);
-/** @type {typeof import('../../../../ts/native/codec.js')} */
-const { crc32c } = await import(new URL('native/codec.js', dist).href);
-/** @type {typeof import('@millrace/protocol/records/build')} */
-const { BatchPlan } = await import(new URL('wire/records/build.js', dist).href);
 
 const clock = { monotonicMs: () => performance.now(), wallMs: () => Date.now() };
 const directory = must(DataDirectory.open({ data, shards: 2, journalSize: 4 << 20, batchSizeMax: 1 << 20, clock }));

@@ -1,15 +1,11 @@
 // Repeatedly opens, uses and closes a directory, and prints the resident size in KiB and the descriptor count after each
 // group of rounds. Arguments: an empty directory, the number of groups, and the rounds per group.
 import { readdirSync, readFileSync } from 'node:fs';
+import { DataDirectory, LogStore } from '#ts/native/log';
+import { initialiseRing } from '#ts/native/ring';
+import { allocateRing, ringBytes } from '#ts/rpc/ring/memory';
 
 const [data = '', groups = '1', rounds = '1'] = process.argv.slice(2);
-const dist = new URL('../../../../dist/', import.meta.url).href;
-/** @type {typeof import('../../../../ts/native/log.js')} */
-const { DataDirectory, LogStore } = await import(new URL('native/log.js', dist).href);
-/** @type {typeof import('../../../../ts/native/ring.js')} */
-const { initialiseRing } = await import(new URL('native/ring.js', dist).href);
-/** @type {typeof import('../../../../ts/rpc/ring/memory.js')} */
-const { allocateRing, ringBytes } = await import(new URL('ring/memory.js', dist).href);
 
 const clock = { monotonicMs: () => performance.now(), wallMs: () => Date.now() };
 const ignoreEvents = new Proxy(/** @type {import('../../../../ts/native/log.js').LogEvents} */ ({}), {

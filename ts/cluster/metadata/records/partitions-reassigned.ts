@@ -1,5 +1,5 @@
-import type { TopicId } from '@millrace/protocol/ids';
 import type { Reassignment } from '@millrace/protocol/admin/reassignment';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { FieldReader } from './fields.js';
 import type { Kind } from './kind.js';
 import {

@@ -1,6 +1,6 @@
+import type { TopicId } from '@millrace/protocol/ids';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { TopicId } from '@millrace/protocol/ids';
 import { logDefaults } from '../../../model/config/topic-settings.js';
 import { unplaced } from '../image.js';
 import { FieldReader, FieldWriter } from './fields.js';

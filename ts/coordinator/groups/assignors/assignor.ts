@@ -1,5 +1,5 @@
-import type { TopicId } from '@millrace/protocol/ids';
 import type { Stepwise } from '@millrace/common/stepwise';
+import type { TopicId } from '@millrace/protocol/ids';
 
 /** Partition numbers by topic. Each list is ascending and not empty. */
 export type Assignment = ReadonlyMap<TopicId, readonly number[]>;

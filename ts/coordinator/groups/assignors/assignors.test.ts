@@ -1,7 +1,7 @@
+import { runToEnd } from '@millrace/common/stepwise';
+import type { TopicId } from '@millrace/protocol/ids';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import type { TopicId } from '@millrace/protocol/ids';
-import { runToEnd } from '@millrace/common/stepwise';
 import type { Assignment, Assignor, AssignorMember } from './assignor.js';
 import { assignRange } from './range.js';
 import { assignShared } from './share.js';

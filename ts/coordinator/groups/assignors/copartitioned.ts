@@ -1,5 +1,5 @@
-import { divideNumbersStepwise } from '@millrace/protocol/copartitioning';
 import { isEndOfStep, mapStepwise } from '@millrace/common/stepwise';
+import { divideNumbersStepwise } from '@millrace/protocol/copartitioning';
 import type { Assignor } from './assignor.js';
 import { poolsOf } from './pools.js';
 import { Targets } from './targets.js';

@@ -1,5 +1,5 @@
-import type { PartitionName, TopicId } from '@millrace/protocol/ids';
 import { isEndOfStep, type Stepwise } from '@millrace/common/stepwise';
+import type { PartitionName, TopicId } from '@millrace/protocol/ids';
 import type { AssignorMember } from './assignor.js';
 
 /** All topics that have the same subscribers. A group whose members subscribe alike has a single pool. */

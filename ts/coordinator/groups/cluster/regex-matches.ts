@@ -1,5 +1,5 @@
-import { compileTopicRegex } from '@millrace/common/linear-regex';
 import type { Clock } from '@millrace/common/clock';
+import { compileTopicRegex } from '@millrace/common/linear-regex';
 import type { TopicView } from '../../../model/security/authorizer.js';
 import { PacedTask, sliceMs } from './paced-task.js';
 

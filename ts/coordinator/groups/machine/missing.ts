@@ -1,7 +1,7 @@
+import { failed, ok } from '@millrace/common/result';
 import type { GroupError } from '../../../model/groups/group-errors.js';
 import { memberEpochs } from '../../../model/groups/group-members.js';
 import type { GroupRequest, GroupResponse, LeaveRequest } from '../../../model/groups/group-requests.js';
-import { failed, ok } from '@millrace/common/result';
 import { notInGroup } from '../modern/heartbeat.js';
 import { checkHeartbeat } from '../modern/heartbeat-checks.js';
 import { describeMissingGroup } from './describe.js';

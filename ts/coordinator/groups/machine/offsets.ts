@@ -1,3 +1,5 @@
+import type { TopicId } from '@millrace/protocol/ids';
+import { isOffset } from '@millrace/protocol/offset';
 import type { GroupError } from '../../../model/groups/group-errors.js';
 import type {
   CommitRequest,
@@ -7,8 +9,6 @@ import type {
   FetchOffsetsRequest,
   PartitionCommit,
 } from '../../../model/groups/group-requests.js';
-import type { TopicId } from '@millrace/protocol/ids';
-import { isOffset } from '@millrace/protocol/offset';
 import { checkCommitter } from '../modern/commits.js';
 import { type Group, type RequestId, typeOf } from './group.js';
 import { addSaturating } from './later.js';

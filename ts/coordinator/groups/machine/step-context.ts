@@ -1,8 +1,8 @@
+import { failed, ok } from '@millrace/common/result';
 import type { GroupCluster } from '../../../model/groups/group-cluster.js';
 import type { GroupError } from '../../../model/groups/group-errors.js';
 import type { HeartbeatResult, ModernGroupType } from '../../../model/groups/group-members.js';
 import type { CommitRequest, GroupOperation, GroupOperations, GroupResponse } from '../../../model/groups/group-requests.js';
-import { failed, ok } from '@millrace/common/result';
 import type { ModernChange } from '../records/modern-record.js';
 import type { GroupRecord, OffsetRecord } from '../records/record.js';
 import { type Group, metadataFor, type RequestId } from './group.js';

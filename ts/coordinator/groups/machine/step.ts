@@ -1,6 +1,6 @@
+import { failed } from '@millrace/common/result';
 import type { GroupCluster } from '../../../model/groups/group-cluster.js';
 import type { GroupRequest } from '../../../model/groups/group-requests.js';
-import { failed } from '@millrace/common/result';
 import { heartbeatAsClassic, joinAsClassic, leaveAsClassic, syncAsClassic } from '../modern/classic-members.js';
 import { checkFetcher } from '../modern/commits.js';
 import { describeModern } from '../modern/describe.js';

@@ -1,7 +1,7 @@
 import { assert } from '@millrace/common/assert';
+import type { Principal } from '@millrace/protocol/security/principal';
 import type { ModernGroupType } from '../../../model/groups/group-members.js';
 import type { GroupRejection } from '../../../model/groups/group-requests.js';
-import type { Principal } from '@millrace/protocol/security/principal';
 import { canDiscard, hasMembers, wrongType } from '../machine/group.js';
 import type { StepContext } from '../machine/step-context.js';
 import { upgrade } from './migration.js';

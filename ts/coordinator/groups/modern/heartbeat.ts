@@ -1,7 +1,12 @@
-import { type ConsumerHeartbeat, type HeartbeatResult, type ModernGroupType, memberEpochs } from '../../../model/groups/group-members.js';
-import type { GroupRejection } from '../../../model/groups/group-requests.js';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Principal } from '@millrace/protocol/security/principal';
+import {
+  type ConsumerHeartbeat,
+  type HeartbeatResult,
+  type ModernGroupType,
+  memberEpochs,
+} from '../../../model/groups/group-members.js';
+import type { GroupRejection } from '../../../model/groups/group-requests.js';
 import { wrongType } from '../machine/group.js';
 import type { StepContext } from '../machine/step-context.js';
 import type { MemberMetadata } from '../records/modern-record.js';

@@ -1,9 +1,9 @@
 import { assert } from '@millrace/common/assert';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { Principal } from '@millrace/protocol/security/principal';
 import type { GroupCluster } from '../../../model/groups/group-cluster.js';
 import type { ModernGroupType } from '../../../model/groups/group-members.js';
 import type { GroupRejection } from '../../../model/groups/group-requests.js';
-import type { TopicId } from '@millrace/protocol/ids';
-import type { Principal } from '@millrace/protocol/security/principal';
 import { type Member, Members, metadataOf } from '../machine/members.js';
 import { prepareRebalance } from '../machine/rebalance.js';
 import type { StepContext } from '../machine/step-context.js';

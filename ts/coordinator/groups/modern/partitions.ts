@@ -1,6 +1,6 @@
+import type { TopicId } from '@millrace/protocol/ids';
 import type { GroupCluster } from '../../../model/groups/group-cluster.js';
 import type { NamedPartitions, TopicPartitions } from '../../../model/groups/group-members.js';
-import type { TopicId } from '@millrace/protocol/ids';
 import type { Assignment } from '../assignors/assignor.js';
 import type { ClassicPartitions } from '../records/consumer-protocol.js';
 import type { HeldPartitions } from '../records/modern-record.js';

@@ -1,5 +1,5 @@
-import type { TopicPartitions } from '../../../model/groups/group-members.js';
 import type { TopicId } from '@millrace/protocol/ids';
+import type { TopicPartitions } from '../../../model/groups/group-members.js';
 import type { CurrentAssignment } from '../records/modern-record.js';
 import { addPartition, holds, holdsAny, noPartitions } from './partitions.js';
 import type { ModernState } from './state.js';

@@ -1,7 +1,7 @@
-import type { ModernGroupType } from '../../../model/groups/group-members.js';
-import type { GroupProtocol } from '../../../model/groups/group-requests.js';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Principal } from '@millrace/protocol/security/principal';
+import type { ModernGroupType } from '../../../model/groups/group-members.js';
+import type { GroupProtocol } from '../../../model/groups/group-requests.js';
 import type { Assignment } from '../assignors/assignor.js';
 import { protocolsMemory } from '../machine/members.js';
 import type { CurrentAssignment, GroupEpoch, MemberMetadata, ModernChange, TargetEpoch } from '../records/modern-record.js';

@@ -1,6 +1,6 @@
+import type { Principal } from '@millrace/protocol/security/principal';
 import type { GroupCluster, TopicSummary } from '../../../model/groups/group-cluster.js';
 import type { TopicView } from '../../../model/security/authorizer.js';
-import type { Principal } from '@millrace/protocol/security/principal';
 import type { GroupSettings } from '../machine/settings.js';
 import type { MemberMetadata } from '../records/modern-record.js';
 import type { ModernState, Subscription } from './state.js';

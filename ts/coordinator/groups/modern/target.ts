@@ -1,5 +1,5 @@
-import type { TopicId } from '@millrace/protocol/ids';
 import { advance, isEndOfStep, type Stepwise } from '@millrace/common/stepwise';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { Assignment, AssignorMember } from '../assignors/assignor.js';
 import { assignors, defaultAssignor } from '../assignors/assignors.js';
 import { assignShared } from '../assignors/share.js';

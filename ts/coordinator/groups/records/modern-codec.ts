@@ -1,9 +1,9 @@
-import type { ModernGroupType } from '../../../model/groups/group-members.js';
-import type { LogRecord } from '../../../model/groups/group-ports.js';
 import type { TopicId } from '@millrace/protocol/ids';
+import { bytes, type Fields, int8, int32, int64, list, rows, string, struct, topicId } from '@millrace/protocol/kafka/field';
 import type { Principal } from '@millrace/protocol/security/principal';
 import { parseScope } from '@millrace/protocol/security/token-limits';
-import { bytes, type Fields, int8, int32, int64, list, rows, string, struct, topicId } from '@millrace/protocol/kafka/field';
+import type { ModernGroupType } from '../../../model/groups/group-members.js';
+import type { LogRecord } from '../../../model/groups/group-ports.js';
 import {
   type CurrentAssignment,
   type HeldPartitions,

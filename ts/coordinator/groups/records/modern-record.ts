@@ -1,7 +1,7 @@
-import type { ModernGroupType } from '../../../model/groups/group-members.js';
-import type { GroupProtocol } from '../../../model/groups/group-requests.js';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Principal } from '@millrace/protocol/security/principal';
+import type { ModernGroupType } from '../../../model/groups/group-members.js';
+import type { GroupProtocol } from '../../../model/groups/group-requests.js';
 import type { Assignment } from '../assignors/assignor.js';
 
 /** The metadata that a member has sent to the coordinator. */

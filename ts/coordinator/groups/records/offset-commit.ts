@@ -1,6 +1,6 @@
-import type { CommittedOffset } from '../../../model/groups/group-requests.js';
-import { isOffset } from '@millrace/protocol/offset';
 import { int32, int64, noTopicId, string, topicId } from '@millrace/protocol/kafka/field';
+import { isOffset } from '@millrace/protocol/offset';
+import type { CommittedOffset } from '../../../model/groups/group-requests.js';
 import { VersionedCodec } from './stored.js';
 
 /**

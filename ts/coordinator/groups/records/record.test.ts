@@ -1,8 +1,8 @@
+import type { TopicId } from '@millrace/protocol/ids';
+import { offset, offsetMax } from '@millrace/protocol/offset';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { CommittedOffset } from '../../../model/groups/group-requests.js';
-import type { TopicId } from '@millrace/protocol/ids';
-import { offset, offsetMax } from '@millrace/protocol/offset';
 import type { GroupMetadata } from './group-metadata.js';
 import { type ModernChange, memberStates } from './modern-record.js';
 import { decodeRecord, encodeRecord, type GroupRecord } from './record.js';

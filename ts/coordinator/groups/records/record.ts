@@ -1,9 +1,9 @@
-import type { LogRecord } from '../../../model/groups/group-ports.js';
-import type { CommittedOffset } from '../../../model/groups/group-requests.js';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { CodecError } from '@millrace/protocol/kafka/codec-error';
 import { int32, string } from '@millrace/protocol/kafka/field';
 import { Reader } from '@millrace/protocol/kafka/reader';
+import type { LogRecord } from '../../../model/groups/group-ports.js';
+import type { CommittedOffset } from '../../../model/groups/group-requests.js';
 import { decodeGroupMetadata, encodeGroupMetadata, type GroupMetadata } from './group-metadata.js';
 import { decodeModernRecord, encodeModernRecord } from './modern-codec.js';
 import type { ModernRecord } from './modern-record.js';

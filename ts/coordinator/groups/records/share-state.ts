@@ -1,7 +1,7 @@
-import { isOffset, type Offset } from '@millrace/protocol/offset';
 import { failed, ok, type Result } from '@millrace/common/result';
-import { archiveCauses, type SharePartitionKey, type ShareState } from '../../../model/groups/share-requests.js';
 import { int8, int32, int64, rows, string, topicId } from '@millrace/protocol/kafka/field';
+import { isOffset, type Offset } from '@millrace/protocol/offset';
+import { archiveCauses, type SharePartitionKey, type ShareState } from '../../../model/groups/share-requests.js';
 import { VersionedCodec } from './stored.js';
 
 // The state of a share partition. Kafka keeps this in a topic of its own, so the record type is ours. It lies far above

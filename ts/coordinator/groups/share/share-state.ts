@@ -1,11 +1,16 @@
 // The coordinator's side of share partitions. It stores what a partition's leader writes, and decides only which leader may
 // write: opening a state, or resetting it, gives it a new state epoch, and that fences the previous writer.
 
-import type { GroupRejection, GroupRequest, GroupResponse } from '../../../model/groups/group-requests.js';
-import type { TopicId } from '@millrace/protocol/ids';
 import { failed, ok } from '@millrace/common/result';
+import type { TopicId } from '@millrace/protocol/ids';
+import type { GroupRejection, GroupRequest, GroupResponse } from '../../../model/groups/group-requests.js';
 import { countOf, partitionKeyOf, type SharedPartition } from '../../../model/groups/share-records.js';
-import { type DescribedShareOffset, remainingDelayMs, type ShareOperations, startOffsetOf } from '../../../model/groups/share-requests.js';
+import {
+  type DescribedShareOffset,
+  remainingDelayMs,
+  type ShareOperations,
+  startOffsetOf,
+} from '../../../model/groups/share-requests.js';
 import { hasMembers, typeOf, wrongType } from '../machine/group.js';
 import { offsetsMaxOf } from '../machine/settings.js';
 import type { StepContext } from '../machine/step-context.js';

@@ -8,9 +8,9 @@
 //
 // Kafka's states PrepareEpochFence and Dead are never stored. Here they are the function `fence` and a tombstone.
 
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { ProducerIdentity } from '@millrace/protocol/records/marker';
-import { failed, ok, type Result } from '@millrace/common/result';
 import type { TransactionRequest } from '../../../model/transactions.js';
 import {
   hasPartition,

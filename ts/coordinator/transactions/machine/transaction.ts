@@ -1,7 +1,7 @@
+import type { TransactionState } from '@millrace/protocol/admin/transaction-status';
+import type { TopicPartition } from '@millrace/protocol/ids';
 import type { ProducerIdentity } from '@millrace/protocol/records/marker';
 import type { TransactionVersion } from '../../../model/ports.js';
-import type { TopicPartition } from '@millrace/protocol/ids';
-import type { TransactionState } from '@millrace/protocol/admin/transaction-status';
 
 /** No producer ID, epoch or start time. */
 export const none = -1;

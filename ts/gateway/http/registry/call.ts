@@ -1,6 +1,6 @@
 import type { Result } from '@millrace/common/result';
-import type { ReadOptions, RegistryFailure, RegistryMethods, SchemaKey, SubjectVersion } from '../../../model/schema-registry.js';
 import { type Action, actions } from '@millrace/protocol/security/actions';
+import type { ReadOptions, RegistryFailure, RegistryMethods, SchemaKey, SubjectVersion } from '../../../model/schema-registry.js';
 import type { ServiceCaller } from '../../../model/services.js';
 import type { Access } from '../../authorization/access.js';
 import type { HttpRequest } from '../message.js';

@@ -1,5 +1,5 @@
-import { schemaTypes } from '../../../model/schema-registry.js';
 import { actions } from '@millrace/protocol/security/actions';
+import { schemaTypes } from '../../../model/schema-registry.js';
 import { arrayOf, integer, objectOf, string } from '../schemas.js';
 import type { RegistryCall } from './call.js';
 import { endpoint } from './endpoint.js';

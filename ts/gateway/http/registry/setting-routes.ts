@@ -1,5 +1,5 @@
-import { compatibilityLevels, compatibilityPolicies, registryModes } from '../../../model/schema-registry.js';
 import { actions } from '@millrace/protocol/security/actions';
+import { compatibilityLevels, compatibilityPolicies, registryModes } from '../../../model/schema-registry.js';
 import type { Route } from '../route.js';
 import { objectOf } from '../schemas.js';
 import { configOf, fieldsOf, modeOf } from './bodies.js';

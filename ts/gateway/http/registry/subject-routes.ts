@@ -1,5 +1,5 @@
-import type { SchemaRequest, VersionKey } from '../../../model/schema-registry.js';
 import { actions } from '@millrace/protocol/security/actions';
+import type { SchemaRequest, VersionKey } from '../../../model/schema-registry.js';
 import { arrayOf, integer, objectOf, string } from '../schemas.js';
 import { contentOf, fieldsOf, placementOf } from './bodies.js';
 import type { RegistryCall } from './call.js';

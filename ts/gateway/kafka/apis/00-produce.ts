@@ -1,13 +1,13 @@
-import { prematureSequence, type Failure } from '@millrace/protocol/errors';
-import type { ClusterView, TransactionVersion } from '../../../model/ports.js';
 import { failed, type Result } from '@millrace/common/result';
-import { actions } from '@millrace/protocol/security/actions';
 import { mapNested, mapStepwise, type Stepwise } from '@millrace/common/stepwise';
+import { type Failure, prematureSequence } from '@millrace/protocol/errors';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { type Decoded, type Encodable, noTopicId } from '@millrace/protocol/kafka/field';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { compressionOf } from '@millrace/protocol/records/header';
 import { layout, magic } from '@millrace/protocol/records/layout';
+import { actions } from '@millrace/protocol/security/actions';
+import type { ClusterView, TransactionVersion } from '../../../model/ports.js';
 import { keyCheckOf } from '../../authorization/key-limited-writes.js';
 import type { Acks, ProduceEntry, ProduceResult, StoredBatch } from '../../operations/produce.js';
 import type { ProducerSequenceGuard } from '../../operations/sequence-guard.js';

@@ -1,13 +1,13 @@
-import type { Offset, Isolation } from '@millrace/protocol/offset';
-import type { ClusterView } from '../../../model/ports.js';
-import type { Failure } from '@millrace/protocol/errors';
 import { failed, type Result } from '@millrace/common/result';
-import { actions } from '@millrace/protocol/security/actions';
 import { mapNested, mapStepwise, type Stepwise } from '@millrace/common/stepwise';
-import { effectiveConfig } from '@millrace/protocol/topic-config';
+import type { Failure } from '@millrace/protocol/errors';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { noTopicId } from '@millrace/protocol/kafka/field';
 import { fetch as fetchApi } from '@millrace/protocol/kafka/schema/01-fetch';
+import type { Isolation, Offset } from '@millrace/protocol/offset';
+import { actions } from '@millrace/protocol/security/actions';
+import { effectiveConfig } from '@millrace/protocol/topic-config';
+import type { ClusterView } from '../../../model/ports.js';
 import type { Access } from '../../authorization/access.js';
 import { type FollowerReads, isAtFollower } from '../../follower-reads.js';
 import type { FetchEntry, FetchResult } from '../../operations/fetch-types.js';

@@ -1,6 +1,6 @@
-import { expect, test } from 'vitest';
 import { failed, ok } from '@millrace/common/result';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import { expect, test } from 'vitest';
 import { watchRequest } from '../../requests/queue.js';
 import { listOffsetsHandler } from './02-list-offsets.js';
 import type { RequestContext } from './handler.js';

@@ -1,12 +1,12 @@
-import type { Failure } from '@millrace/protocol/errors';
-import type { FoundOffset, PartitionDescription } from '../../../model/ports.js';
-import type { Isolation } from '@millrace/protocol/offset';
 import type { Result } from '@millrace/common/result';
-import { actions } from '@millrace/protocol/security/actions';
-import { remoteReadPending } from '../../../model/tiering.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import type { Decoded, Encodable } from '@millrace/protocol/kafka/field';
 import { listOffsets } from '@millrace/protocol/kafka/schema/02-list-offsets';
+import type { Isolation } from '@millrace/protocol/offset';
+import { actions } from '@millrace/protocol/security/actions';
+import type { FoundOffset, PartitionDescription } from '../../../model/ports.js';
+import { remoteReadPending } from '../../../model/tiering.js';
 import { visibleEndOf } from '../../isolation.js';
 import { newestRecord } from '../../operations/newest-record.js';
 import type { RoutedPartition } from '../../routing.js';

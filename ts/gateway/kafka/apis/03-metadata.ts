@@ -1,11 +1,11 @@
+import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
 import { isInternalTopic } from '@millrace/protocol/internal-topics';
-import type { ClusterView, PartitionRoute, TopicRoute } from '../../../model/ports.js';
-import type { Failure } from '@millrace/protocol/errors';
-import { actions } from '@millrace/protocol/security/actions';
-import { topicNameError } from '@millrace/protocol/topic-name';
 import { type Decoded, type Encodable, mapLazily, noTopicId } from '@millrace/protocol/kafka/field';
 import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
+import { actions } from '@millrace/protocol/security/actions';
+import { topicNameError } from '@millrace/protocol/topic-name';
+import type { ClusterView, PartitionRoute, TopicRoute } from '../../../model/ports.js';
 import { mapBounded, mapInSteps } from '../../operations/map-bounded.js';
 import { Brokers } from '../brokers.js';
 import { authorizedClusterOperations, authorizedOperationsOn } from './authorized.js';

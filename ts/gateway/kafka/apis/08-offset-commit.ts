@@ -1,7 +1,7 @@
-import { actions } from '@millrace/protocol/security/actions';
 import { mapNested, mapStepwise } from '@millrace/common/stepwise';
 import { mapLazily } from '@millrace/protocol/kafka/field';
 import { offsetCommit } from '@millrace/protocol/kafka/schema/08-offset-commit';
+import { actions } from '@millrace/protocol/security/actions';
 import { commitOffsets } from '../../operations/commit-offsets.js';
 import { AuthorizedItems, errorPerPartition, topicDenial } from './authorized.js';
 import { groupCode, orUndefined, partitionCommitOf, topicForResponse, topicFromRequest } from './group-codes.js';

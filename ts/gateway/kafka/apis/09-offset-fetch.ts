@@ -1,9 +1,9 @@
-import type { TopicId } from '@millrace/protocol/ids';
 import { failed, ok, type Result } from '@millrace/common/result';
-import { actions } from '@millrace/protocol/security/actions';
 import { mapNested, type Stepwise } from '@millrace/common/stepwise';
+import type { TopicId } from '@millrace/protocol/ids';
 import { type Decoded, type Encodable, mapLazily, noTopicId } from '@millrace/protocol/kafka/field';
 import { offsetFetch } from '@millrace/protocol/kafka/schema/09-offset-fetch';
+import { actions } from '@millrace/protocol/security/actions';
 import { type FetchedTopic, type FetchOffsets, fetchOffsets } from '../../operations/fetch-offsets.js';
 import { gatherBounded } from '../../operations/map-bounded.js';
 import type { PartitionError } from '../../operations/partition-requests.js';

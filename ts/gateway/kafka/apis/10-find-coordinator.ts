@@ -1,8 +1,8 @@
-import { noNode } from '../../../model/cluster.js';
-import { actions } from '@millrace/protocol/security/actions';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { mapLazily } from '@millrace/protocol/kafka/field';
 import { findCoordinator } from '@millrace/protocol/kafka/schema/10-find-coordinator';
+import { actions } from '@millrace/protocol/security/actions';
+import { noNode } from '../../../model/cluster.js';
 import { mapInSteps } from '../../operations/map-bounded.js';
 import { Brokers } from '../brokers.js';
 import { apiHandler, codeOf, messageOf, type RequestContext } from './handler.js';

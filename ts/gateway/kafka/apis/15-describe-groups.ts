@@ -1,10 +1,10 @@
-import type { Failure } from '@millrace/protocol/errors';
-import type { GroupResponse } from '../../../model/groups/group-requests.js';
 import { failed, type Result } from '@millrace/common/result';
-import { actions } from '@millrace/protocol/security/actions';
+import type { Failure } from '@millrace/protocol/errors';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { mapLazily } from '@millrace/protocol/kafka/field';
 import { describeGroups } from '@millrace/protocol/kafka/schema/15-describe-groups';
+import { actions } from '@millrace/protocol/security/actions';
+import type { GroupResponse } from '../../../model/groups/group-requests.js';
 import { gatherBounded } from '../../operations/map-bounded.js';
 import { distinct } from './distinct.js';
 import { withGroupOperations } from './group-access.js';

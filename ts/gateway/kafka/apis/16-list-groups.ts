@@ -1,6 +1,6 @@
-import { actions } from '@millrace/protocol/security/actions';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { listGroups } from '@millrace/protocol/kafka/schema/16-list-groups';
+import { actions } from '@millrace/protocol/security/actions';
 import { mapInSteps } from '../../operations/map-bounded.js';
 import { groupCode } from './group-codes.js';
 import { apiHandler } from './handler.js';

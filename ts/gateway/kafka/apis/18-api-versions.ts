@@ -1,6 +1,6 @@
+import { apiVersions } from '@millrace/protocol/kafka/schema/18-api-versions';
 import { metadataVersions } from '../../../model/cluster.js';
 import type { ClusterView } from '../../../model/ports.js';
-import { apiVersions } from '@millrace/protocol/kafka/schema/18-api-versions';
 import { type ApiHandler, apiHandler } from './handler.js';
 
 /** Creates the ApiVersions handler, which advertises the given APIs and itself. */

@@ -1,11 +1,11 @@
-import type { Assignments } from '../../../model/config/topic-changes.js';
-import type { NewTopic, TopicRoute } from '../../../model/ports.js';
 import { failed, ok, type Result } from '@millrace/common/result';
-import { actions } from '@millrace/protocol/security/actions';
-import { checkTopicConfigs } from '@millrace/protocol/topic-config';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { type Decoded, mapLazily, noTopicId } from '@millrace/protocol/kafka/field';
 import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
+import { actions } from '@millrace/protocol/security/actions';
+import { checkTopicConfigs } from '@millrace/protocol/topic-config';
+import type { Assignments } from '../../../model/config/topic-changes.js';
+import type { NewTopic, TopicRoute } from '../../../model/ports.js';
 import { auditedCommands } from '../../authorization/audited-commands.js';
 import { mapBoundedAsync } from '../../operations/map-bounded.js';
 import { topicEntries } from './config-entries.js';

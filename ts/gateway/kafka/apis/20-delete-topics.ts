@@ -1,8 +1,8 @@
 import type { TopicId } from '@millrace/protocol/ids';
-import { type Action, actions } from '@millrace/protocol/security/actions';
 import type { Decoded } from '@millrace/protocol/kafka/field';
 import { noTopicId } from '@millrace/protocol/kafka/field';
 import { deleteTopics } from '@millrace/protocol/kafka/schema/20-delete-topics';
+import { type Action, actions } from '@millrace/protocol/security/actions';
 import { auditedCommands } from '../../authorization/audited-commands.js';
 import { mapBoundedAsync } from '../../operations/map-bounded.js';
 import { distinct } from './distinct.js';

@@ -1,9 +1,9 @@
-import { type Offset, offset as offsetOf } from '@millrace/protocol/offset';
-import type { Failure } from '@millrace/protocol/errors';
 import { failed, type Result } from '@millrace/common/result';
-import { actions } from '@millrace/protocol/security/actions';
+import type { Failure } from '@millrace/protocol/errors';
 import type { Encodable } from '@millrace/protocol/kafka/field';
 import { deleteRecords } from '@millrace/protocol/kafka/schema/21-delete-records';
+import { type Offset, offset as offsetOf } from '@millrace/protocol/offset';
+import { actions } from '@millrace/protocol/security/actions';
 import { deleteRecords as deleteRecordsOperation } from '../../operations/delete-records.js';
 import { eachAllowedPartition } from './each-partition.js';
 import { apiHandler, codeOf } from './handler.js';

@@ -1,7 +1,7 @@
-import { expect, test } from 'vitest';
-import type { ErrorName } from '@millrace/protocol/errors';
 import { failed } from '@millrace/common/result';
+import type { ErrorName } from '@millrace/protocol/errors';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import { expect, test } from 'vitest';
 import { initProducerIdHandler } from './22-init-producer-id.js';
 import type { RequestContext } from './handler.js';
 

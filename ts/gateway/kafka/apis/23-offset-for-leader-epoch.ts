@@ -1,8 +1,8 @@
-import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
-import { actions } from '@millrace/protocol/security/actions';
+import type { Failure } from '@millrace/protocol/errors';
 import type { Encodable } from '@millrace/protocol/kafka/field';
 import { offsetForLeaderEpoch } from '@millrace/protocol/kafka/schema/23-offset-for-leader-epoch';
+import { actions } from '@millrace/protocol/security/actions';
 import { type EpochEnd, endOfEpoch } from '../../operations/end-of-epoch.js';
 import { eachAllowedPartition } from './each-partition.js';
 import { apiHandler, consumerCodeOf } from './handler.js';

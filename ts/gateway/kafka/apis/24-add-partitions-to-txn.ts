@@ -1,9 +1,9 @@
-import { auditTopic, transactionsTopic } from '@millrace/protocol/internal-topics';
-import { actions } from '@millrace/protocol/security/actions';
 import { mapNested, mapStepwise } from '@millrace/common/stepwise';
+import { auditTopic, transactionsTopic } from '@millrace/protocol/internal-topics';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { mapLazily } from '@millrace/protocol/kafka/field';
 import { addPartitionsToTxn } from '@millrace/protocol/kafka/schema/24-add-partitions-to-txn';
+import { actions } from '@millrace/protocol/security/actions';
 import { distinctPartitions } from './distinct.js';
 import { apiHandler } from './handler.js';
 import { routeIn } from './leadership.js';

@@ -1,7 +1,7 @@
-import { actions } from '@millrace/protocol/security/actions';
 import { mapStepwise } from '@millrace/common/stepwise';
 import { mapLazily } from '@millrace/protocol/kafka/field';
 import { txnOffsetCommit } from '@millrace/protocol/kafka/schema/28-txn-offset-commit';
+import { actions } from '@millrace/protocol/security/actions';
 import { commitOffsets } from '../../operations/commit-offsets.js';
 import type { PartitionError } from '../../operations/partition-requests.js';
 import { AuthorizedItems, errorPerPartition, topicDenial } from './authorized.js';

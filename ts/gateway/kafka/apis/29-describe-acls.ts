@@ -1,6 +1,6 @@
 import type { Failure } from '@millrace/protocol/errors';
-import type { Acl } from '@millrace/protocol/security/acl';
 import { describeAcls } from '@millrace/protocol/kafka/schema/29-describe-acls';
+import type { Acl } from '@millrace/protocol/security/acl';
 import { aclFields, filterOf } from './acl-codes.js';
 import { apiHandler } from './handler.js';
 import { type Outcome, outcomeOf, rejected, succeeded } from './outcome.js';

@@ -1,10 +1,10 @@
-import { isInternalTopic } from '@millrace/protocol/internal-topics';
 import { replicationFactorOf } from '@millrace/protocol/admin/reassignment';
-import { type Action, actions } from '@millrace/protocol/security/actions';
-import { topicNameError } from '@millrace/protocol/topic-name';
+import { isInternalTopic } from '@millrace/protocol/internal-topics';
 import type { Decoded } from '@millrace/protocol/kafka/field';
 import { mapLazily } from '@millrace/protocol/kafka/field';
 import { describeConfigs } from '@millrace/protocol/kafka/schema/32-describe-configs';
+import { type Action, actions } from '@millrace/protocol/security/actions';
+import { topicNameError } from '@millrace/protocol/topic-name';
 import {
   type ConfigEntry,
   clusterEntries,

@@ -1,7 +1,7 @@
-import type { PartitionDescription, TopicRoute } from '../../../model/ports.js';
 import type { Stepwise } from '@millrace/common/stepwise';
 import type { Decoded } from '@millrace/protocol/kafka/field';
 import { describeLogDirs } from '@millrace/protocol/kafka/schema/35-describe-log-dirs';
+import type { PartitionDescription, TopicRoute } from '../../../model/ports.js';
 import { describePartitions } from '../../operations/describe-partitions.js';
 import type { RoutedPartition, Routing } from '../../routing.js';
 import { distinctPartitions } from './distinct.js';

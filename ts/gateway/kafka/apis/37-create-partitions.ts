@@ -1,5 +1,5 @@
-import { actions } from '@millrace/protocol/security/actions';
 import { createPartitions } from '@millrace/protocol/kafka/schema/37-create-partitions';
+import { actions } from '@millrace/protocol/security/actions';
 import { auditedCommands } from '../../authorization/audited-commands.js';
 import { mapBoundedAsync } from '../../operations/map-bounded.js';
 import { distinct } from './distinct.js';

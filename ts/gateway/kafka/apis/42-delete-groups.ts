@@ -1,5 +1,5 @@
-import { actions } from '@millrace/protocol/security/actions';
 import { deleteGroups } from '@millrace/protocol/kafka/schema/42-delete-groups';
+import { actions } from '@millrace/protocol/security/actions';
 import { mapBounded } from '../../operations/map-bounded.js';
 import type { PartitionError } from '../../operations/partition-requests.js';
 import { groupCode } from './group-codes.js';

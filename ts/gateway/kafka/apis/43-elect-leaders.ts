@@ -1,9 +1,9 @@
-import type { LeaderElectionRequest, LeaderElectionResult } from '../../../model/cluster.js';
-import type { Failure } from '@millrace/protocol/errors';
 import type { Result } from '@millrace/common/result';
 import { isEndOfStep, mapNested, mapStepwise, type Stepwise } from '@millrace/common/stepwise';
+import type { Failure } from '@millrace/protocol/errors';
 import type { Decoded, Encodable } from '@millrace/protocol/kafka/field';
 import { electLeaders } from '@millrace/protocol/kafka/schema/43-elect-leaders';
+import type { LeaderElectionRequest, LeaderElectionResult } from '../../../model/cluster.js';
 import { auditedCommands } from '../../authorization/audited-commands.js';
 import { inRequest, runInSteps } from '../../requests/queue.js';
 import { distinctPartitions } from './distinct.js';

@@ -1,8 +1,8 @@
-import type { ConfigChange } from '../../../model/config/topic-changes.js';
 import { failed, ok, type Result } from '@millrace/common/result';
-import { listOf, storedKey } from '@millrace/protocol/topic-config';
 import type { Decoded } from '@millrace/protocol/kafka/field';
 import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/44-incremental-alter-configs';
+import { listOf, storedKey } from '@millrace/protocol/topic-config';
+import type { ConfigChange } from '../../../model/config/topic-changes.js';
 import { alterResources } from './alter-resource.js';
 import { resourceType } from './config-entries.js';
 import { apiHandler } from './handler.js';

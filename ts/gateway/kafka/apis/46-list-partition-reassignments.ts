@@ -1,7 +1,7 @@
-import type { PartitionRoute, TopicRoute } from '../../../model/ports.js';
-import { addingReplicas, removingReplicas } from '@millrace/protocol/admin/reassignment';
 import { mapStepwise } from '@millrace/common/stepwise';
+import { addingReplicas, removingReplicas } from '@millrace/protocol/admin/reassignment';
 import { listPartitionReassignments } from '@millrace/protocol/kafka/schema/46-list-partition-reassignments';
+import type { PartitionRoute, TopicRoute } from '../../../model/ports.js';
 import { distinctPartitions } from './distinct.js';
 import { apiHandler } from './handler.js';
 import { routeIn } from './leadership.js';

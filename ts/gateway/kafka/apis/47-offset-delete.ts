@@ -1,7 +1,7 @@
-import { actions } from '@millrace/protocol/security/actions';
 import { mapStepwise } from '@millrace/common/stepwise';
 import { mapLazily } from '@millrace/protocol/kafka/field';
 import { offsetDelete } from '@millrace/protocol/kafka/schema/47-offset-delete';
+import { actions } from '@millrace/protocol/security/actions';
 import { deleteOffsets } from '../../operations/delete-offsets.js';
 import { AuthorizedItems, errorPerPartition } from './authorized.js';
 import { groupCode } from './group-codes.js';

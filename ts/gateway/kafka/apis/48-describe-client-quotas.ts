@@ -1,8 +1,8 @@
 import { failed, ok, type Result } from '@millrace/common/result';
-import { canonicalHost } from '@millrace/protocol/security/host';
-import { entityFields, type QuotaEntity } from '@millrace/protocol/security/quotas';
 import type { Decoded } from '@millrace/protocol/kafka/field';
 import { describeClientQuotas } from '@millrace/protocol/kafka/schema/48-describe-client-quotas';
+import { canonicalHost } from '@millrace/protocol/security/host';
+import { entityFields, type QuotaEntity } from '@millrace/protocol/security/quotas';
 import { apiHandler } from './handler.js';
 import { type Outcome, outcomeOf, rejected, succeeded } from './outcome.js';
 

@@ -1,8 +1,8 @@
-import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
-import type { QuotaChange, QuotaEntity } from '@millrace/protocol/security/quotas';
+import type { Failure } from '@millrace/protocol/errors';
 import type { Decoded } from '@millrace/protocol/kafka/field';
 import { alterClientQuotas } from '@millrace/protocol/kafka/schema/49-alter-client-quotas';
+import type { QuotaChange, QuotaEntity } from '@millrace/protocol/security/quotas';
 import { fieldOfEntityType } from './48-describe-client-quotas.js';
 import { apiHandler } from './handler.js';
 import { outcomeOf, succeeded } from './outcome.js';

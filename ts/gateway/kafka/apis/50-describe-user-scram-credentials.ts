@@ -1,6 +1,6 @@
-import { scramMechanisms, type UserDescription } from '@millrace/protocol/security/credentials';
 import { mapLazily } from '@millrace/protocol/kafka/field';
 import { describeUserScramCredentials } from '@millrace/protocol/kafka/schema/50-describe-user-scram-credentials';
+import { scramMechanisms, type UserDescription } from '@millrace/protocol/security/credentials';
 import { distinct } from './distinct.js';
 import { apiHandler } from './handler.js';
 import { rejected, succeeded } from './outcome.js';

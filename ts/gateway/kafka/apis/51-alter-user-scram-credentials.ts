@@ -1,10 +1,10 @@
 import { failed, ok, type Result } from '@millrace/common/result';
-import { principalNameError, type UserChange, userFailure, usersMax } from '../../../model/security/users.js';
-import { scramKeySizes, scramMechanisms } from '@millrace/protocol/security/credentials';
 import { isEndOfStep } from '@millrace/common/stepwise';
-import { credentialOf } from '../../../security/scram-keys.js';
 import { type Decoded, mapLazily } from '@millrace/protocol/kafka/field';
 import { alterUserScramCredentials } from '@millrace/protocol/kafka/schema/51-alter-user-scram-credentials';
+import { scramKeySizes, scramMechanisms } from '@millrace/protocol/security/credentials';
+import { principalNameError, type UserChange, userFailure, usersMax } from '../../../model/security/users.js';
+import { credentialOf } from '../../../security/scram-keys.js';
 import { distinct } from './distinct.js';
 import { apiHandler } from './handler.js';
 import { type Outcome, outcomeOf, rejected, succeeded } from './outcome.js';

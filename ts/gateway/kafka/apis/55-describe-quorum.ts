@@ -1,7 +1,7 @@
-import type { ClusterNode, QuorumDescription, QuorumMember } from '../../../model/cluster.js';
 import { parseAddress } from '@millrace/common/quantities';
 import { mapLazily } from '@millrace/protocol/kafka/field';
 import { describeQuorum } from '@millrace/protocol/kafka/schema/55-describe-quorum';
+import type { ClusterNode, QuorumDescription, QuorumMember } from '../../../model/cluster.js';
 import { apiHandler } from './handler.js';
 import { outcomeOf, rejected, succeeded } from './outcome.js';
 

@@ -1,9 +1,9 @@
-import type { Failure } from '@millrace/protocol/errors';
-import type { KnownProducer } from '../../../model/ports.js';
 import { failed, type Result } from '@millrace/common/result';
-import { actions } from '@millrace/protocol/security/actions';
+import type { Failure } from '@millrace/protocol/errors';
 import type { Encodable } from '@millrace/protocol/kafka/field';
 import { describeProducers } from '@millrace/protocol/kafka/schema/61-describe-producers';
+import { actions } from '@millrace/protocol/security/actions';
+import type { KnownProducer } from '../../../model/ports.js';
 import { distinctPartitions } from './distinct.js';
 import { eachAllowedPartition } from './each-partition.js';
 import { apiHandler, codeOf, messageOf } from './handler.js';

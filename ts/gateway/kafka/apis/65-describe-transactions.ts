@@ -1,9 +1,9 @@
 import { failed, ok } from '@millrace/common/result';
-import { actions } from '@millrace/protocol/security/actions';
 import { runToEnd } from '@millrace/common/stepwise';
-import type { TransactionResponse } from '../../../model/transactions.js';
 import type { Encodable } from '@millrace/protocol/kafka/field';
 import { describeTransactions } from '@millrace/protocol/kafka/schema/65-describe-transactions';
+import { actions } from '@millrace/protocol/security/actions';
+import type { TransactionResponse } from '../../../model/transactions.js';
 import { gatherBounded } from '../../operations/map-bounded.js';
 import { distinct, distinctPartitions } from './distinct.js';
 import { apiHandler, codeOf } from './handler.js';

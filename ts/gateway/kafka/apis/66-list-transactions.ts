@@ -1,7 +1,7 @@
-import { actions } from '@millrace/protocol/security/actions';
 import { transactionStates } from '@millrace/protocol/admin/transaction-status';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { listTransactions } from '@millrace/protocol/kafka/schema/66-list-transactions';
+import { actions } from '@millrace/protocol/security/actions';
 import { distinct } from './distinct.js';
 import { apiHandler } from './handler.js';
 

@@ -1,7 +1,7 @@
-import type { DescribedMember, DescribedModernGroup, NamedPartitions } from '../../../model/groups/group-members.js';
 import type { Result } from '@millrace/common/result';
 import { mapLazily } from '@millrace/protocol/kafka/field';
 import { consumerGroupDescribe } from '@millrace/protocol/kafka/schema/69-consumer-group-describe';
+import type { DescribedMember, DescribedModernGroup, NamedPartitions } from '../../../model/groups/group-members.js';
 import { gatherBounded } from '../../operations/map-bounded.js';
 import { distinct } from './distinct.js';
 import { describeModernGroup, withGroupOperations } from './group-access.js';

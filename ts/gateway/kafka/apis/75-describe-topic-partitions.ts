@@ -1,10 +1,10 @@
 import { isInternalTopic } from '@millrace/protocol/internal-topics';
-import type { TopicRoute } from '../../../model/ports.js';
-import { actions } from '@millrace/protocol/security/actions';
-import { topicNameError } from '@millrace/protocol/topic-name';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { type Decoded, type Encodable, noTopicId } from '@millrace/protocol/kafka/field';
 import { describeTopicPartitions } from '@millrace/protocol/kafka/schema/75-describe-topic-partitions';
+import { actions } from '@millrace/protocol/security/actions';
+import { topicNameError } from '@millrace/protocol/topic-name';
+import type { TopicRoute } from '../../../model/ports.js';
 import type { Access } from '../../authorization/access.js';
 import type { Routing } from '../../routing.js';
 import { Brokers } from '../brokers.js';

@@ -1,7 +1,7 @@
-import type { DescribedModernGroup } from '../../../model/groups/group-members.js';
 import type { Result } from '@millrace/common/result';
 import { mapLazily } from '@millrace/protocol/kafka/field';
 import { shareGroupDescribe } from '@millrace/protocol/kafka/schema/77-share-group-describe';
+import type { DescribedModernGroup } from '../../../model/groups/group-members.js';
 import { gatherBounded } from '../../operations/map-bounded.js';
 import { distinct } from './distinct.js';
 import { describeModernGroup, withGroupOperations } from './group-access.js';

@@ -1,8 +1,13 @@
 import { failed } from '@millrace/common/result';
-import { actions } from '@millrace/protocol/security/actions';
-import { type FetchedShare, partitionKeyOf, type SharedPartition, type ShareFetchRequest } from '../../../model/groups/share-records.js';
 import type { Decoded } from '@millrace/protocol/kafka/field';
 import { shareFetch } from '@millrace/protocol/kafka/schema/78-share-fetch';
+import { actions } from '@millrace/protocol/security/actions';
+import {
+  type FetchedShare,
+  partitionKeyOf,
+  type SharedPartition,
+  type ShareFetchRequest,
+} from '../../../model/groups/share-records.js';
 import { type ShareSession, shareSessionEpochs } from '../share-sessions.js';
 import { AuthorizedItems } from './authorized.js';
 import { apiHandler, type RequestContext } from './handler.js';

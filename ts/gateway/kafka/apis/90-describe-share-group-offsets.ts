@@ -1,9 +1,9 @@
-import type { Failure } from '@millrace/protocol/errors';
-import { actions } from '@millrace/protocol/security/actions';
-import type { DescribedShareOffset } from '../../../model/groups/share-requests.js';
 import { mapNested } from '@millrace/common/stepwise';
+import type { Failure } from '@millrace/protocol/errors';
 import { noTopicId } from '@millrace/protocol/kafka/field';
 import { describeShareGroupOffsets } from '@millrace/protocol/kafka/schema/90-describe-share-group-offsets';
+import { actions } from '@millrace/protocol/security/actions';
+import type { DescribedShareOffset } from '../../../model/groups/share-requests.js';
 import { listOffsets } from '../../operations/list-offsets.js';
 import { gatherBounded, mapBounded } from '../../operations/map-bounded.js';
 import type { Operations } from '../../operations/operations.js';

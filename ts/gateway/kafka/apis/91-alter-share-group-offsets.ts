@@ -1,13 +1,13 @@
-import type { GroupResponse } from '../../../model/groups/group-requests.js';
-import { isOffset, offsetMax } from '@millrace/protocol/offset';
 import { ok } from '@millrace/common/result';
-import { actions } from '@millrace/protocol/security/actions';
-import { partitionKeyOf } from '../../../model/groups/share-records.js';
-import type { ShareOffset } from '../../../model/groups/share-requests.js';
 import { slicesOf } from '@millrace/common/slices';
 import { mapNested, mapStepwise } from '@millrace/common/stepwise';
 import { noTopicId } from '@millrace/protocol/kafka/field';
 import { alterShareGroupOffsets } from '@millrace/protocol/kafka/schema/91-alter-share-group-offsets';
+import { isOffset, offsetMax } from '@millrace/protocol/offset';
+import { actions } from '@millrace/protocol/security/actions';
+import type { GroupResponse } from '../../../model/groups/group-requests.js';
+import { partitionKeyOf } from '../../../model/groups/share-records.js';
+import type { ShareOffset } from '../../../model/groups/share-requests.js';
 import { partitionsPerRequestMax } from '../../operations/groups.js';
 import { mapBounded } from '../../operations/map-bounded.js';
 import { groupErrorOf } from './group-codes.js';

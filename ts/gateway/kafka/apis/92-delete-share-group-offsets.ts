@@ -1,8 +1,8 @@
-import type { Failure } from '@millrace/protocol/errors';
-import { actions } from '@millrace/protocol/security/actions';
 import { mapStepwise } from '@millrace/common/stepwise';
+import type { Failure } from '@millrace/protocol/errors';
 import { mapLazily, noTopicId } from '@millrace/protocol/kafka/field';
 import { deleteShareGroupOffsets } from '@millrace/protocol/kafka/schema/92-delete-share-group-offsets';
+import { actions } from '@millrace/protocol/security/actions';
 import { distinct } from './distinct.js';
 import { groupErrorOf } from './group-codes.js';
 import { apiHandler } from './handler.js';

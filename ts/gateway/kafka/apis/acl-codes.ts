@@ -1,5 +1,8 @@
 // Converts between ACLs and the numeric codes of Kafka's ACL APIs. An unknown code becomes a name that validation rejects.
 
+import type { Decoded } from '@millrace/protocol/kafka/field';
+import type { aclFilter } from '@millrace/protocol/kafka/schema/29-describe-acls';
+import type { createAcls } from '@millrace/protocol/kafka/schema/30-create-acls';
 import {
   type Acl,
   type AclFilter,
@@ -9,9 +12,6 @@ import {
   permissions,
   resourceTypes,
 } from '@millrace/protocol/security/acl';
-import type { Decoded } from '@millrace/protocol/kafka/field';
-import type { aclFilter } from '@millrace/protocol/kafka/schema/29-describe-acls';
-import type { createAcls } from '@millrace/protocol/kafka/schema/30-create-acls';
 
 /** In a filter, the code that matches every value. */
 const any = 1;

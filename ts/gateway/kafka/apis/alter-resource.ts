@@ -1,8 +1,8 @@
+import type { Result } from '@millrace/common/result';
+import { mapNested } from '@millrace/common/stepwise';
+import { type Action, actions, toSetGroupConfigs } from '@millrace/protocol/security/actions';
 import { isNodeConfigName } from '../../../model/config/node-configs.js';
 import type { ConfigChange } from '../../../model/config/topic-changes.js';
-import type { Result } from '@millrace/common/result';
-import { type Action, actions, toSetGroupConfigs } from '@millrace/protocol/security/actions';
-import { mapNested } from '@millrace/common/stepwise';
 import { topicDefaultRow } from '../../../model/config/topic-defaults.js';
 import { auditedCommands } from '../../authorization/audited-commands.js';
 import { mapBoundedAsync } from '../../operations/map-bounded.js';

@@ -1,9 +1,9 @@
 // Helpers for the handlers that authorize each resource of a request, and the authorized-operations bit fields.
 
+import { mapStepwise, type Stepwise } from '@millrace/common/stepwise';
 import type { Failure } from '@millrace/protocol/errors';
 import { clusterResourceName, type Operation } from '@millrace/protocol/security/acl';
 import { type Action, actions } from '@millrace/protocol/security/actions';
-import { mapStepwise, type Stepwise } from '@millrace/common/stepwise';
 import type { Access } from '../../authorization/access.js';
 import type { NamedTopic } from '../../operations/named-topic.js';
 import { operationCodeOf } from './acl-codes.js';

@@ -1,6 +1,6 @@
-import { expect, test } from 'vitest';
 import { type ErrorName, errors } from '@millrace/protocol/errors';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import { expect, test } from 'vitest';
 import { codeOf, messageOf } from './handler.js';
 import { outcomeOf } from './outcome.js';
 

@@ -1,7 +1,4 @@
 import { assert } from '@millrace/common/assert';
-import type { DescribedGroupConfig } from '../../../model/config/group-config.js';
-import { type NodeConfigs, nodeConfigDocs } from '../../../model/config/node-configs.js';
-import type { NodeSetting } from '../../../model/config/node-settings.js';
 import {
   describeConfigs,
   effectiveConfig,
@@ -14,6 +11,9 @@ import {
   type TopicDefaults,
   topicConfigs,
 } from '@millrace/protocol/topic-config';
+import type { DescribedGroupConfig } from '../../../model/config/group-config.js';
+import { type NodeConfigs, nodeConfigDocs } from '../../../model/config/node-configs.js';
+import type { NodeSetting } from '../../../model/config/node-settings.js';
 import { topicDefaultRow } from '../../../model/config/topic-defaults.js';
 
 // Converts settings to the config entries of Kafka responses. No config is sensitive, and no topic config is read-only.

@@ -1,5 +1,5 @@
-import type { TopicId } from '@millrace/protocol/ids';
 import { isEndOfStep, mapNested, mapStepwise, type Stepwise } from '@millrace/common/stepwise';
+import type { TopicId } from '@millrace/protocol/ids';
 
 // Removes duplicates from requests. Otherwise, a small request that repeats one item a million times could produce a huge
 // response.

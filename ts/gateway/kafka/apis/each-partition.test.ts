@@ -1,6 +1,6 @@
+import { runToEnd } from '@millrace/common/stepwise';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { runToEnd } from '@millrace/common/stepwise';
 import { mapBounded } from '../../operations/map-bounded.js';
 import { eachPartition } from './each-partition.js';
 

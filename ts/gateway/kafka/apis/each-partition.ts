@@ -1,5 +1,5 @@
-import type { Failure } from '@millrace/protocol/errors';
 import { mapNested, mapStepwise, type Stepwise } from '@millrace/common/stepwise';
+import type { Failure } from '@millrace/protocol/errors';
 import { mapBounded } from '../../operations/map-bounded.js';
 import { AuthorizedItems } from './authorized.js';
 

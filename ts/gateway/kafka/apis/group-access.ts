@@ -1,8 +1,8 @@
+import { failed, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
+import { actions } from '@millrace/protocol/security/actions';
 import type { DescribedModernGroup, ModernGroupType } from '../../../model/groups/group-members.js';
 import type { GroupRejection } from '../../../model/groups/group-requests.js';
-import { failed, type Result } from '@millrace/common/result';
-import { actions } from '@millrace/protocol/security/actions';
 import type { Access } from '../../authorization/access.js';
 import { authorizedOperationsOn } from './authorized.js';
 import { groupErrorOf } from './group-codes.js';

@@ -1,8 +1,8 @@
 import { errors } from '@millrace/protocol/errors';
-import { groupErrors } from '../../../model/groups/group-errors.js';
-import type { GroupRejection, PartitionCommit } from '../../../model/groups/group-requests.js';
 import type { TopicId } from '@millrace/protocol/ids';
 import { noTopicId } from '@millrace/protocol/kafka/field';
+import { groupErrors } from '../../../model/groups/group-errors.js';
+import type { GroupRejection, PartitionCommit } from '../../../model/groups/group-requests.js';
 import type { NamedTopic } from '../../operations/named-topic.js';
 import type { PartitionError } from '../../operations/partition-requests.js';
 import { messageOf } from './handler.js';

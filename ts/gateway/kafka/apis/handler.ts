@@ -1,8 +1,8 @@
 import { errorRow, type Failure } from '@millrace/protocol/errors';
-import type { Isolation } from '@millrace/protocol/offset';
 import type { Api } from '@millrace/protocol/kafka/api';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import type { Decoded, Encodable, Fields } from '@millrace/protocol/kafka/field';
+import type { Isolation } from '@millrace/protocol/offset';
 import type { Access } from '../../authorization/access.js';
 import type { VisibleAssignment } from '../../authorization/visible-assignment.js';
 import type { Operations } from '../../operations/operations.js';

@@ -1,5 +1,5 @@
-import { expect, test } from 'vitest';
 import { apis } from '@millrace/protocol/kafka/apis';
+import { expect, test } from 'vitest';
 import { handlers } from './index.js';
 
 test('every API schema has a handler, and every handler uses its schema', () => {

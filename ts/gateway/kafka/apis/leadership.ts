@@ -1,8 +1,8 @@
+import { failed, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { isIsolated } from '../../../model/cluster-health.js';
 import type { ClusterView, PartitionRoute } from '../../../model/ports.js';
-import type { Failure } from '@millrace/protocol/errors';
-import { failed, type Result } from '@millrace/common/result';
-import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import type { RoutedPartition, Routing } from '../../routing.js';
 import { type Broker, Brokers, type Listener } from '../brokers.js';
 import { codeOf } from './handler.js';

@@ -1,5 +1,5 @@
-import type { PartitionRoute } from '../../../model/ports.js';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import type { PartitionRoute } from '../../../model/ports.js';
 import type { Brokers } from '../brokers.js';
 
 /**

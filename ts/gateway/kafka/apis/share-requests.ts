@@ -1,14 +1,20 @@
 // Code shared by ShareFetch and ShareAcknowledge: it reads the member and the acknowledgements, and builds responses by partition.
 
-import type { TopicId } from '@millrace/protocol/ids';
-import type { Offset } from '@millrace/protocol/offset';
-import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
-import { actions } from '@millrace/protocol/security/actions';
-import { type Acknowledgement, type PartitionAcknowledgements, partitionKeyOf, type SharedPartition, type ShareMember } from '../../../model/groups/share-records.js';
-import { acknowledgeTypes } from '@millrace/protocol/shares';
+import type { Failure } from '@millrace/protocol/errors';
+import type { TopicId } from '@millrace/protocol/ids';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import type { acknowledgedTopics } from '@millrace/protocol/kafka/schema/78-share-fetch';
+import type { Offset } from '@millrace/protocol/offset';
+import { actions } from '@millrace/protocol/security/actions';
+import { acknowledgeTypes } from '@millrace/protocol/shares';
+import {
+  type Acknowledgement,
+  type PartitionAcknowledgements,
+  partitionKeyOf,
+  type SharedPartition,
+  type ShareMember,
+} from '../../../model/groups/share-records.js';
 import { memberProblem } from '../../share/checks.js';
 import { topicDenial } from './authorized.js';
 import { consumerCodeOf, messageOf, type RequestContext } from './handler.js';

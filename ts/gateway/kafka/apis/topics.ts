@@ -1,6 +1,6 @@
-import type { TopicId } from '@millrace/protocol/ids';
-import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { Routing } from '../../routing.js';
 
 /** A request's reference to a topic: by name in older versions, by id in newer ones. */

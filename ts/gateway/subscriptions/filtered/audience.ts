@@ -1,7 +1,7 @@
-import type { Offset } from '@millrace/protocol/offset';
-import type { Batches } from '../../../model/ports.js';
 import type { Clock } from '@millrace/common/clock';
+import type { Offset } from '@millrace/protocol/offset';
 import type { SparseRecord } from '@millrace/protocol/records/sparse';
+import type { Batches } from '../../../model/ports.js';
 import type { Deadline, Deadlines } from '../../deadlines.js';
 import type { FeedMember } from '../feed.js';
 import type { Entry } from './latest-values.js';

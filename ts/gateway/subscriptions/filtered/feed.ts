@@ -1,9 +1,9 @@
-import type { Offset, Isolation } from '@millrace/protocol/offset';
-import type { Batches, PartitionOffsets, Tail } from '../../../model/ports.js';
-import type { Failure } from '@millrace/protocol/errors';
-import { filterLimits } from '@millrace/protocol/record-filter';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Isolation, Offset } from '@millrace/protocol/offset';
+import { filterLimits } from '@millrace/protocol/record-filter';
 import { matchesFilter } from '@millrace/protocol/records/filter';
+import type { Batches, PartitionOffsets, Tail } from '../../../model/ports.js';
 import { offsetsOf, visibleEndOf } from '../../isolation.js';
 import type { RoutedPartition } from '../../routing.js';
 import type { TailFollower } from '../../tails.js';

@@ -1,8 +1,8 @@
-import type { Batches, RecordProcessor } from '../../../model/ports.js';
 import type { Clock } from '@millrace/common/clock';
 import type { ByteString } from '@millrace/protocol/record-filter';
 import type { Crc32c } from '@millrace/protocol/records/crc32c';
 import { headerTermsAt } from '@millrace/protocol/records/filter';
+import type { Batches, RecordProcessor } from '../../../model/ports.js';
 import type { Deadline, Deadlines } from '../../deadlines.js';
 import type { ReaderFeed } from '../feed.js';
 import type { Audience } from './audience.js';

@@ -1,11 +1,11 @@
-import type { Offset, Isolation } from '@millrace/protocol/offset';
-import type { Batches, Decompressed, ReadResult, RecordProcessor } from '../../../model/ports.js';
-import type { Failure } from '@millrace/protocol/errors';
-import type { ByteString } from '@millrace/protocol/record-filter';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Isolation, Offset } from '@millrace/protocol/offset';
+import type { ByteString } from '@millrace/protocol/record-filter';
 import { wholeBatchesOf } from '@millrace/protocol/records/batches';
 import { BatchHeader, hasValidCrc, recordsOf } from '@millrace/protocol/records/header';
 import { absent, RecordScan } from '@millrace/protocol/records/scan';
+import type { Batches, Decompressed, ReadResult, RecordProcessor } from '../../../model/ports.js';
 import { withoutAborted } from '../../operations/aborted-batches.js';
 import type { RoutedPartition } from '../../routing.js';
 import { Semaphore, type Steps, waitFor } from './steps.js';

@@ -1,11 +1,11 @@
 import { createHash } from 'node:crypto';
-import type { Offset } from '@millrace/protocol/offset';
-import type { Batches } from '../../../model/ports.js';
-import type { Failure } from '@millrace/protocol/errors';
-import { type ByteString, filterLimits, type RecordFilter } from '@millrace/protocol/record-filter';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Offset } from '@millrace/protocol/offset';
+import { type ByteString, filterLimits, type RecordFilter } from '@millrace/protocol/record-filter';
 import type { Crc32c } from '@millrace/protocol/records/crc32c';
 import { offsetSpanMax, recordOverheadMax, type SparseRecord, sparseBatch } from '@millrace/protocol/records/sparse';
+import type { Batches } from '../../../model/ports.js';
 import type { ScannedRecord } from './scanner.js';
 
 /** Which records a subscription wants, and how often. */

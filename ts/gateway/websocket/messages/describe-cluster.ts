@@ -1,5 +1,5 @@
-import { withGatewaysFor } from '../../../model/config/listeners.js';
 import { nodeStates } from '@millrace/protocol/proto/enums';
+import { withGatewaysFor } from '../../../model/config/listeners.js';
 import { visibleCluster } from '../../authorization/web-rules.js';
 import { describeCluster as describeClusterOperation } from '../../operations/describe-cluster.js';
 import type { MessageHandler } from './handler.js';

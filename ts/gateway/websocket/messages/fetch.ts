@@ -1,9 +1,9 @@
 import type { Failure } from '@millrace/protocol/errors';
 import { topicIdBytes, topicIdOf } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
-import { actions } from '@millrace/protocol/security/actions';
 import type { FetchRequest, FetchResponse } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
+import { actions } from '@millrace/protocol/security/actions';
 import { type Fetched, fetchPartition } from '../../operations/partition-fetch.js';
 import { lookUpKey } from '../../subscriptions/lookup.js';
 import type { MessageHandler } from './handler.js';

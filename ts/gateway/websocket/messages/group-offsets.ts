@@ -1,10 +1,10 @@
-import type { Failure } from '@millrace/protocol/errors';
-import type { CommitGroupOffsets, GroupOffset } from '../../../model/groups/group-offsets.js';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { PartitionSelection } from '@millrace/protocol/admin/group-status';
+import type { Failure } from '@millrace/protocol/errors';
 import { topicIdBytes, topicIdOf } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
-import { failed, ok, type Result } from '@millrace/common/result';
 import type { CommitOffsetsRequest, TopicPartitions } from '@millrace/protocol/proto/generated/messages';
+import type { CommitGroupOffsets, GroupOffset } from '../../../model/groups/group-offsets.js';
 import { ofVisibleTopics, withoutTopicNames } from '../../authorization/web-rules.js';
 import { onPartitions } from '../../requests/queue.js';
 import type { Routing } from '../../routing.js';

@@ -1,8 +1,8 @@
-import type { ClientTransport } from '../../../model/config/listeners.js';
-import type { Batches } from '../../../model/ports.js';
 import type { Failure } from '@millrace/protocol/errors';
 import type { ClientMessage, FetchResponse, ServerMessage } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
+import type { ClientTransport } from '../../../model/config/listeners.js';
+import type { Batches } from '../../../model/ports.js';
 import type { Access } from '../../authorization/access.js';
 import type { ConnectionMembers } from '../../members/members.js';
 import type { Operations } from '../../operations/operations.js';

@@ -1,8 +1,8 @@
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import { actions } from '@millrace/protocol/security/actions';
 import { withGatewaysFor } from '../../../model/config/listeners.js';
 import type { ClusterView } from '../../../model/ports.js';
-import type { Failure } from '@millrace/protocol/errors';
-import { failed, ok, type Result } from '@millrace/common/result';
-import { actions } from '@millrace/protocol/security/actions';
 import type { Access } from '../../authorization/access.js';
 import { checkAutoCreation, visibleTopics } from '../../authorization/web-rules.js';
 import { findTopics } from '../../operations/metadata.js';

@@ -1,10 +1,10 @@
-import type { Failure } from '@millrace/protocol/errors';
 import { failed, type Result } from '@millrace/common/result';
-import { actions } from '@millrace/protocol/security/actions';
-import { transactionalIdProblem } from '../../../model/transactions.js';
+import type { Failure } from '@millrace/protocol/errors';
 import { acksNameOf, durabilities, durabilityNameOf } from '@millrace/protocol/proto/enums';
 import type { ProduceRequest, ProduceResult as WireResult } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
+import { actions } from '@millrace/protocol/security/actions';
+import { transactionalIdProblem } from '../../../model/transactions.js';
 import type { Access } from '../../authorization/access.js';
 import { keyCheckOf } from '../../authorization/key-limited-writes.js';
 import { checkProduce } from '../../authorization/web-rules.js';

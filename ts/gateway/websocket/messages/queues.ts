@@ -1,8 +1,8 @@
 import { topicIdBytes, topicIdOf } from '@millrace/protocol/ids';
-import { hasFeature } from '../../../model/metadata-features.js';
 import type { Offset } from '@millrace/protocol/offset';
 import { acknowledgeTypes, shareLimits } from '@millrace/protocol/shares';
 import type { PartitionAcknowledgements, ShareMember } from '../../../model/groups/share-records.js';
+import { hasFeature } from '../../../model/metadata-features.js';
 import { ensureDeadLetterTopic } from '../../queues/dead-letter-topic.js';
 import { memberProblem } from '../../share/checks.js';
 import { wireError } from './failure.js';

@@ -1,8 +1,8 @@
-import type { Failure } from '@millrace/protocol/errors';
 import type { Result } from '@millrace/common/result';
-import { type AccessQuestion, type AclFilter, aclFields, type NewAcl } from '@millrace/protocol/security/acl';
+import type { Failure } from '@millrace/protocol/errors';
 import type { AclFields, ServerMessage } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
+import { type AccessQuestion, type AclFilter, aclFields, type NewAcl } from '@millrace/protocol/security/acl';
 import { revokeSubject as revokeSubjectOperation } from '../../authorization/issue-token.js';
 import * as requests from '../../operations/acl-requests.js';
 import type { MessageContext, MessageHandler } from './handler.js';

@@ -1,7 +1,7 @@
-import { topicIdOf } from '@millrace/protocol/ids';
-import type { Offset, Isolation } from '@millrace/protocol/offset';
-import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import { topicIdOf } from '@millrace/protocol/ids';
+import type { Isolation, Offset } from '@millrace/protocol/offset';
 import { isolationNameOf } from '@millrace/protocol/proto/enums';
 import type { StartAt } from '@millrace/protocol/proto/generated/messages';
 import type { Start } from '../../operations/start.js';

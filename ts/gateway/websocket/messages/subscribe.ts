@@ -1,9 +1,9 @@
-import { topicIdBytes } from '@millrace/protocol/ids';
-import type { Failure } from '@millrace/protocol/errors';
-import { parseFilter } from '@millrace/protocol/record-filter';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import { topicIdBytes } from '@millrace/protocol/ids';
 import type { SubscribeResponse, SubscribeRequest as WireRequest } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
+import { parseFilter } from '@millrace/protocol/record-filter';
 import type { Access } from '../../authorization/access.js';
 import { senderOf } from '../../requests/scheduler.js';
 import { type Selection, selectionOf } from '../../subscriptions/filtered/selection.js';

@@ -1,10 +1,10 @@
 import type { PartitionStatus } from '@millrace/protocol/admin/cluster-status';
-import { partitionStatus } from '../../../model/cluster-health.js';
 import { topicIdBytes } from '@millrace/protocol/ids';
-import type { TopicRoute } from '../../../model/ports.js';
 import { durabilities, partitionHealths } from '@millrace/protocol/proto/enums';
 import type { PartitionDescription, TopicDescription } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
+import { partitionStatus } from '../../../model/cluster-health.js';
+import type { TopicRoute } from '../../../model/ports.js';
 
 export function wireTopic(topic: TopicRoute): Draft<TopicDescription> {
   return {

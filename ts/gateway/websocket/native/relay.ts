@@ -1,8 +1,8 @@
 import { closeSync, openSync, rmSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import type { ClientTransport } from '../../../model/config/listeners.js';
 import type { Clock } from '@millrace/common/clock';
+import type { ClientTransport } from '../../../model/config/listeners.js';
 import type { RelayedClients } from '../../http/relayed-clients.js';
 import { AddressBudget } from '../../sockets/client-addresses.js';
 import type { Rejection, WebSocketListenerPorts } from '../listener.js';

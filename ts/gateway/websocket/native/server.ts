@@ -1,14 +1,13 @@
 import { lookup } from 'node:dns/promises';
 import { isIP, Socket } from 'node:net';
-import type { ErrorName } from '@millrace/protocol/errors';
-import { type ClientTransport, usesTls } from '../../../model/config/listeners.js';
-import { type Offset, offset } from '@millrace/protocol/offset';
 import type { Clock } from '@millrace/common/clock';
-import type { ConnectionUsage, DebugLog } from '../../../model/ports.js';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { ErrorName } from '@millrace/protocol/errors';
+import { type Offset, offset } from '@millrace/protocol/offset';
+import { type ClientTransport, usesTls } from '../../../model/config/listeners.js';
+import type { ConnectionUsage, DebugLog } from '../../../model/ports.js';
 import { type Net, type NetCounters, type NetEvents, parseRequestHead } from '../../../native/net.js';
 import { type CloseCode, handshakeHead, type PartialFrame, type RejectCode } from '../../../native/net-abi.js';
-import { closeCodes } from '../frames.js';
 import type { Frame } from '../../frame.js';
 import type { HttpServer } from '../../http/message.js';
 import type { RelayedClients } from '../../http/relayed-clients.js';
@@ -23,6 +22,7 @@ import { type FastPathSockets, resultsOf } from '../../sockets/fast-path-results
 import { OversizeBuffers } from '../../sockets/oversize-buffers.js';
 import type { DelegationProgress, FeedIsolation } from '../../subscriptions/feed.js';
 import { busiestMax, type TrafficSource } from '../../traffic.js';
+import { closeCodes } from '../frames.js';
 import { listenErrorMessage, type WebSocketListener, type WebSocketListenerPorts } from '../listener.js';
 import { Budget, FragmentMemory, MessageAssembler } from '../message-assembler.js';
 import { evaluateHandshake, type HandshakeRejection, rejectMalformed } from './handshake.js';

@@ -1,10 +1,10 @@
 import { assert } from '@millrace/common/assert';
-import type { ClientTransport } from '../../../model/config/listeners.js';
 import { smallInteger } from '@millrace/common/small-integer';
+import type { ClientTransport } from '../../../model/config/listeners.js';
 import type { SlowPathState } from '../../../native/net-abi.js';
-import { closePayload, frameHeader, opcodes } from '../frames.js';
 import { type FilePart, type Frame, frameOf } from '../../frame.js';
 import type { ConnectionFastPath, Socket } from '../connection.js';
+import { closePayload, frameHeader, opcodes } from '../frames.js';
 import type { SocketEvents } from '../listener.js';
 import type { Budget, MessageAssembler } from '../message-assembler.js';
 import type { Incoming } from '../session.js';

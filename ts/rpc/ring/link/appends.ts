@@ -1,8 +1,8 @@
 import { assert } from '@millrace/common/assert';
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
 import { offset as offsetOf } from '@millrace/protocol/offset';
 import type { Acks, Appended, AppendSubmitStatus, CopyInto } from '../../../model/ports.js';
-import type { Failure } from '@millrace/protocol/errors';
-import { failed, ok, type Result } from '@millrace/common/result';
 import { claimError, type RingWriter } from '../writer.js';
 import type { LargeBatches } from './large-batches.js';
 import { acksLeaderFlag, appendedFlag, appendedWords, importFlag, wordSize } from './layout.js';

@@ -1,9 +1,27 @@
 import { assert } from '@millrace/common/assert';
-import { type Offset, offset as offsetOf, type Isolation } from '@millrace/protocol/offset';
-import type { Acks, AppendContext, Appended, AppendSubmitStatus, CopyInto, FoundOffset, HeldRange, HeldRead, KnownProducer, LargerBatch, PartitionDescription, PartitionOffsets, ReadResult, ShardPort, SubmitStatus, Tail, TransactionPort } from '../../../model/ports.js';
-import type { TransactionMarker } from '@millrace/protocol/records/marker';
-import type { Failure } from '@millrace/protocol/errors';
 import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import { type Isolation, type Offset, offset as offsetOf } from '@millrace/protocol/offset';
+import type { TransactionMarker } from '@millrace/protocol/records/marker';
+import type {
+  Acks,
+  AppendContext,
+  Appended,
+  AppendSubmitStatus,
+  CopyInto,
+  FoundOffset,
+  HeldRange,
+  HeldRead,
+  KnownProducer,
+  LargerBatch,
+  PartitionDescription,
+  PartitionOffsets,
+  ReadResult,
+  ShardPort,
+  SubmitStatus,
+  Tail,
+  TransactionPort,
+} from '../../../model/ports.js';
 import type { MemoryBudget } from '../memory-budget.js';
 import type { RingReader } from '../reader.js';
 import type { Sleeper } from '../wakeup.js';
@@ -13,8 +31,31 @@ import { FileRegionChunk } from './file-region.js';
 import { freeBuffer } from './free-buffer.js';
 import type { HotMemory, Slice } from './hot-memory.js';
 import type { LargeBatches, LargeRead } from './large-batches.js';
-import { bytesMax, descriptionFlag, descriptionWords, isolationWord, linkLimits, linkRequestId, producersMax, producerWords, readWords, replyForms, replyKind, requestKind, rereadFlag, wordSize } from './layout.js';
-import { completeRead, decodeFileRegionReply, decodeHeldRead, decodeSlices, decodeTail, offsetsAt, type ReplySlot } from './read-reply.js';
+import {
+  bytesMax,
+  descriptionFlag,
+  descriptionWords,
+  isolationWord,
+  linkLimits,
+  linkRequestId,
+  producersMax,
+  producerWords,
+  readWords,
+  replyForms,
+  replyKind,
+  requestKind,
+  rereadFlag,
+  wordSize,
+} from './layout.js';
+import {
+  completeRead,
+  decodeFileRegionReply,
+  decodeHeldRead,
+  decodeSlices,
+  decodeTail,
+  offsetsAt,
+  type ReplySlot,
+} from './read-reply.js';
 import { TransactionCalls } from './transaction-calls.js';
 
 type Done<T> = (result: Result<T, Failure>) => void;

@@ -1,7 +1,7 @@
+import { ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
 import { offset as offsetOf } from '@millrace/protocol/offset';
 import type { AbortedTransaction, Batches, HeldRead, PartitionOffsets, ReadResult, Tail } from '../../../model/ports.js';
-import type { Failure } from '@millrace/protocol/errors';
-import { ok, type Result } from '@millrace/common/result';
 import { freeBuffer } from './free-buffer.js';
 import type { HotMemory, Slice } from './hot-memory.js';
 import { readWords, replyKind, sliceWords, wordSize } from './layout.js';

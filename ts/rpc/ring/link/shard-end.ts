@@ -1,6 +1,6 @@
 import { assert } from '@millrace/common/assert';
-import type { AbortedTransaction } from '../../../model/ports.js';
 import type { Failure } from '@millrace/protocol/errors';
+import type { AbortedTransaction } from '../../../model/ports.js';
 import type { RingReader, RingSlot } from '../reader.js';
 import type { RingWriter } from '../writer.js';
 import type { Slice } from './hot-memory.js';

@@ -1,8 +1,8 @@
-import { offset } from '@millrace/protocol/offset';
-import type { Appended, AppendSubmitStatus, OpenTransaction, SubmitStatus, TransactionPort } from '../../../model/ports.js';
-import type { ProducerIdentity, TransactionMarker } from '@millrace/protocol/records/marker';
-import type { Failure } from '@millrace/protocol/errors';
 import { ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import { offset } from '@millrace/protocol/offset';
+import type { ProducerIdentity, TransactionMarker } from '@millrace/protocol/records/marker';
+import type { Appended, AppendSubmitStatus, OpenTransaction, SubmitStatus, TransactionPort } from '../../../model/ports.js';
 import { markerFlag, openTransactionsMax, openTransactionWords, requestKind, wordSize } from './layout.js';
 
 type Done<T> = (result: Result<T, Failure>) => void;

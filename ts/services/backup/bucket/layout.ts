@@ -7,8 +7,8 @@
 //   heartbeats/ID            rewritten every few seconds while the run is alive
 
 import { randomBytes } from 'node:crypto';
-import type { Job } from '../job.js';
 import type { ListedObject } from '@millrace/common/s3/client';
+import type { Job } from '../job.js';
 
 export const keys = {
   manifest: (id: string) => `manifests/${id}.json.gz`,

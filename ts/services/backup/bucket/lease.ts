@@ -5,8 +5,8 @@
 // that run, but does not leave a backup with missing chunks. Nothing here needs a conditional PUT or synchronized clocks.
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { BackupError, type Job, repeatEvery } from '../job.js';
 import { isMissingObject } from '@millrace/common/s3/errors';
+import { BackupError, type Job, repeatEvery } from '../job.js';
 import { keys, listFolders } from './layout.js';
 
 const heartbeatIntervalMs = 2000;

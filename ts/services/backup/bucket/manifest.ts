@@ -2,12 +2,12 @@
 
 import { promisify } from 'node:util';
 import { gunzip, gzip } from 'node:zlib';
+import { S3Error } from '@millrace/common/s3/errors';
 import type { ExportedMetadata } from '@millrace/protocol/admin/backup';
 import { isInternalTopic } from '@millrace/protocol/internal-topics';
 import type { TopicConfigs } from '@millrace/protocol/topic-config';
 import { downloadsMax, type StoredChunk } from '../chunk.js';
 import { BackupError, type Job, totalSize } from '../job.js';
-import { S3Error } from '@millrace/common/s3/errors';
 import { listFolders, type RunObject } from './layout.js';
 
 const format = 1;

@@ -8,8 +8,8 @@
 // A run that ended before (3) shows up in (2) or (4). One that starts after (3) uploads under new keys, and reuses only what
 // the newest manifest or checkpoint refers to.
 
-import { forEachConcurrently, type Job, totalSize } from '../job.js';
 import { isMissingObject } from '@millrace/common/s3/errors';
+import { forEachConcurrently, type Job, totalSize } from '../job.js';
 import { keys, listFolders, type RunObject } from './layout.js';
 import { revokeDeadLeases } from './lease.js';
 import { chunksOf, readIndex, readManifest } from './manifest.js';

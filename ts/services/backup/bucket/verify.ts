@@ -1,9 +1,9 @@
+import { isLostObject, S3Error } from '@millrace/common/s3/errors';
 import { batchesOf } from '@millrace/protocol/records/batches';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { hasValidCrc } from '@millrace/protocol/records/header';
 import { readChunk, type StoredChunk } from '../chunk.js';
 import { forEachConcurrently, type Job, totalSize } from '../job.js';
-import { isLostObject, S3Error } from '@millrace/common/s3/errors';
 import { chunksOf, type Manifest } from './manifest.js';
 
 export interface ChunkProblem {

@@ -4,10 +4,10 @@
 // records from before the cut with records from after it. What remains to be read after the cut is seconds old. If any of that
 // is gone, or a leader has changed, the cut is void and another is taken.
 
+import type { PartitionUsage } from '@millrace/client';
 import type { ExportedMetadata } from '@millrace/protocol/admin/backup';
-import { isReadOnlyTopic } from '../../../model/read-only.js';
-import type { PartitionUsage } from '@millrace/client/internal/core/descriptions';
 import type { StoredBatch } from '@millrace/protocol/records/batches';
+import { isReadOnlyTopic } from '../../../model/read-only.js';
 import type { ChunkIndex, Manifest, PartitionIndex, TopicBackup } from '../bucket/manifest.js';
 import { isTopicGone } from '../cluster-client.js';
 import { commitOf } from '../commits.js';

@@ -1,3 +1,4 @@
+import { isLostObject } from '@millrace/common/s3/errors';
 import { keys, listFolders, newRunId } from '../bucket/layout.js';
 import { Lease } from '../bucket/lease.js';
 import {
@@ -11,7 +12,6 @@ import {
 } from '../bucket/manifest.js';
 import type { ClusterClient } from '../cluster-client.js';
 import { BackupError, type Job, repeatEvery } from '../job.js';
-import { isLostObject } from '@millrace/common/s3/errors';
 import { ClusterCopy } from './cluster-copy.js';
 import { Uploader } from './uploader.js';
 

@@ -18,8 +18,8 @@
 // A transaction that was decided after X may have read its output, so it is excluded as well. That does compare the clocks of
 // two coordinators, but the first wait ensures that it only affects transactions with a marker after `start`.
 
-import { offsetsTopic } from '@millrace/protocol/internal-topics';
 import { errorForName } from '@millrace/client/internal/core/errors';
+import { offsetsTopic } from '@millrace/protocol/internal-topics';
 import type { ClusterClient } from '../cluster-client.js';
 import type { Commit } from '../commits.js';
 import { type LogEnds, readLogEnds } from './source-topics.js';

@@ -7,9 +7,8 @@
 //    If it has outlasted delete.retention.ms by then, it stands only if the log still has all that it copied before the gap.
 // 4. Chunks that retention has passed are dropped, and the copy of a compacted log starts again once it is twice the log's size.
 
-import type { PartitionUsage } from '@millrace/client/internal/core/descriptions';
+import type { PartitionUsage, StoredBatches } from '@millrace/client';
 import { errorForName } from '@millrace/client/internal/core/errors';
-import type { StoredBatches } from '@millrace/client/internal/core/stored-batches';
 import { batchesOf, type StoredBatch } from '@millrace/protocol/records/batches';
 import type { BatchHeader } from '@millrace/protocol/records/header';
 import type { BackupChunk, PartitionIndex } from '../bucket/manifest.js';

@@ -1,11 +1,10 @@
 // Reads which topics a backup covers, with their settings and offsets. A topic that is deleted meanwhile is left out.
 
-import { auditTopic, isInternalTopic, offsetsTopic } from '@millrace/protocol/internal-topics';
-import { schemasTopic } from '../../../model/schema-registry.js';
-import type { TopicConfigs } from '@millrace/protocol/topic-config';
-import type { Admin } from '@millrace/client/internal/core/admin';
-import type { PartitionUsage, TopicConfig, TopicDescription } from '@millrace/client/internal/core/descriptions';
+import type { Admin, PartitionUsage, TopicConfig, TopicDescription } from '@millrace/client';
 import { errorForName } from '@millrace/client/internal/core/errors';
+import { auditTopic, isInternalTopic, offsetsTopic } from '@millrace/protocol/internal-topics';
+import type { TopicConfigs } from '@millrace/protocol/topic-config';
+import { schemasTopic } from '../../../model/schema-registry.js';
 import { type ClusterClient, isTopicGone } from '../cluster-client.js';
 import { forEachConcurrently } from '../job.js';
 

@@ -1,10 +1,10 @@
 // Restores group offsets. The backup has the log of __consumer_offsets, which the same cut ends as every other log. It is replayed
 // as a coordinator would, and the result is committed, because topic IDs and the number of coordinators differ between clusters.
 
+import { slicesOf } from '@millrace/common/slices';
+import type { RestoredGroup, RestoredOffset } from '@millrace/protocol/admin/backup';
 import type { StoredGroup } from '../../../coordinator/groups/machine/stored-group.js';
 import { Replay } from '../../../coordinator/groups/replay.js';
-import type { RestoredGroup, RestoredOffset } from '@millrace/protocol/admin/backup';
-import { slicesOf } from '@millrace/common/slices';
 import { recordsFrom } from '../../../model/internal-records.js';
 import type { PartitionBackup, TopicBackup } from '../bucket/manifest.js';
 import { type ClusterClient, hasCode } from '../cluster-client.js';

@@ -1,6 +1,6 @@
+import { slicesOf } from '@millrace/common/slices';
 import type { ExportedMetadata } from '@millrace/protocol/admin/backup';
 import type { QuotaEntity } from '@millrace/protocol/security/quotas';
-import { slicesOf } from '@millrace/common/slices';
 import { type ClusterClient, hasCode } from '../cluster-client.js';
 import type { Job } from '../job.js';
 

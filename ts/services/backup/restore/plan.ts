@@ -1,13 +1,13 @@
 // Decides which backup a restore reads, and which topics it creates from it.
 
-import { auditTopic, isInternalTopic, offsetsTopic } from '@millrace/protocol/internal-topics';
 import { suggestion } from '@millrace/common/nearest';
-import { schemasTopic } from '../../../model/schema-registry.js';
+import { S3Error } from '@millrace/common/s3/errors';
+import { auditTopic, isInternalTopic, offsetsTopic } from '@millrace/protocol/internal-topics';
 import type { TopicConfigs } from '@millrace/protocol/topic-config';
+import { schemasTopic } from '../../../model/schema-registry.js';
 import type { RunObject } from '../bucket/layout.js';
 import { findManifests, type Manifest, readManifest, type TopicBackup } from '../bucket/manifest.js';
 import { BackupError, type Job } from '../job.js';
-import { S3Error } from '@millrace/common/s3/errors';
 
 export interface RestoreOptions {
   readonly backupId?: string | undefined;

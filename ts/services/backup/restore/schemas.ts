@@ -1,5 +1,5 @@
-import { schemasTopic } from '../../../model/schema-registry.js';
 import { batchesOf } from '@millrace/protocol/records/batches';
+import { schemasTopic } from '../../../model/schema-registry.js';
 import type { PartitionBackup } from '../bucket/manifest.js';
 import { type ClusterClient, isTopicGone, isTransient } from '../cluster-client.js';
 import { BackupError, type Job, JobProgress } from '../job.js';

@@ -1,8 +1,8 @@
 // Creates the topics of a restore, and opens them to producers at the end.
 
+import type { TopicDescription } from '@millrace/client';
 import type { RestoreState } from '@millrace/protocol/admin/backup';
 import { isReadOnlyEpoch } from '../../../model/read-only.js';
-import type { TopicDescription } from '@millrace/client/internal/core/descriptions';
 import { chunksOf } from '../bucket/manifest.js';
 import { type ClusterClient, hasCode, isTransient } from '../cluster-client.js';
 import { BackupError, forEachConcurrently, type Job } from '../job.js';

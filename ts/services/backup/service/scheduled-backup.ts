@@ -1,4 +1,7 @@
 import { setMaxListeners } from 'node:events';
+import { S3Client } from '@millrace/common/s3/client';
+import { S3Error, s3ErrorKinds } from '@millrace/common/s3/errors';
+import { s3SettingsOf } from '@millrace/common/s3/settings';
 import type { ServiceContext } from '../../service.js';
 import type { Manifest } from '../bucket/manifest.js';
 import { pruneBackups } from '../bucket/prune.js';
@@ -6,9 +9,6 @@ import { verifyBackup } from '../bucket/verify.js';
 import { ClusterClient, type SendRequest } from '../cluster-client.js';
 import { createBackup } from '../create/create.js';
 import { type Job, JobProgress } from '../job.js';
-import { S3Client } from '@millrace/common/s3/client';
-import { S3Error, s3ErrorKinds } from '@millrace/common/s3/errors';
-import { s3SettingsOf } from '@millrace/common/s3/settings';
 import type { ScheduleState } from './state.js';
 
 /** Creates a backup with the node's own credentials. Old backups are pruned only once the new one has passed its check. */

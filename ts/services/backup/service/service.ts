@@ -2,6 +2,9 @@
 // During a failover two nodes may run a backup at once, which is safe (bucket/lease.ts).
 
 import { isDeepStrictEqual } from 'node:util';
+import { errorForName } from '@millrace/client/internal/core/errors';
+import { S3Error } from '@millrace/common/s3/errors';
+import { s3SettingsOf } from '@millrace/common/s3/settings';
 import {
   type BackupRun,
   type BackupSchedule,
@@ -11,13 +14,10 @@ import {
   type RestoreState,
 } from '@millrace/protocol/admin/backup';
 import { schemasTopic } from '../../../model/schema-registry.js';
-import { errorForName } from '@millrace/client/internal/core/errors';
 import type { ServiceContext, StartService } from '../../service.js';
 import { StateTopic } from '../../state-topic.js';
 import { JobProgress, repeatEvery } from '../job.js';
 import { runRecordOf } from '../run-record.js';
-import { S3Error } from '@millrace/common/s3/errors';
-import { s3SettingsOf } from '@millrace/common/s3/settings';
 import { failureReasons } from './metrics.js';
 import { runScheduledBackup } from './scheduled-backup.js';
 import { afterRun, type ScheduleState, type StoredValue } from './state.js';

@@ -1,10 +1,10 @@
 // Checks new mirrors, and decides the state changes that operators ask for.
 
 import { createSecureContext } from 'node:tls';
-import type { MirrorChange, MirrorSource, MirrorState, NewMirror } from '@millrace/protocol/admin/mirror';
+import { errorForName } from '@millrace/client/internal/core/errors';
 import type { Clock } from '@millrace/common/clock';
 import { parseAddress } from '@millrace/common/quantities';
-import { errorForName } from '@millrace/client/internal/core/errors';
+import type { MirrorChange, MirrorSource, MirrorState, NewMirror } from '@millrace/protocol/admin/mirror';
 import { messageOf } from '../errors.js';
 import { SourceCluster } from '../source/cluster.js';
 import type { Definition } from '../store.js';

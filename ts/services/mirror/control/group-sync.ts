@@ -6,8 +6,8 @@
 //    restarts. What was last seen is kept in memory, so a new coordinator writes every offset once.
 // 4. Leader epochs are left out, because those of the source mean nothing here.
 
+import { MillraceError } from '@millrace/client';
 import type { MirrorProblem } from '@millrace/protocol/admin/mirror';
-import { MillraceError } from '@millrace/client/internal/core/errors';
 import { messageOf } from '../errors.js';
 import { localEnds } from '../local-logs.js';
 import { keyOf } from '../partitions.js';

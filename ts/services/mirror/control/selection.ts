@@ -1,6 +1,6 @@
+import { errorForName } from '@millrace/client/internal/core/errors';
 import { compileTopicRegex } from '@millrace/common/linear-regex';
 import type { NewMirror } from '@millrace/protocol/admin/mirror';
-import { errorForName } from '@millrace/client/internal/core/errors';
 
 /** Topics whose names begin with two underscores hold a cluster's own state, and are never mirrored. */
 export function topicSelector({ topics }: NewMirror): (name: string) => boolean {

@@ -1,8 +1,8 @@
 // A mirror's status. Positions and source ends are looked up for each request, so a lag of 0 is never an old report.
 
+import type { Clock } from '@millrace/common/clock';
 import { groupBy } from '@millrace/common/group-by';
 import type { MirroredPartition, MirrorProblem, MirrorStatus, MirrorSummary } from '@millrace/protocol/admin/mirror';
-import type { Clock } from '@millrace/common/clock';
 import { localEnds } from '../local-logs.js';
 import { keyOf } from '../partitions.js';
 import type { MirrorPorts } from '../ports.js';

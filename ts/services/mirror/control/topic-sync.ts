@@ -2,8 +2,8 @@
 
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
+import type { TopicDescription } from '@millrace/client';
 import type { MirrorProblem } from '@millrace/protocol/admin/mirror';
-import type { TopicDescription } from '@millrace/client/internal/core/descriptions';
 import { messageOf } from '../errors.js';
 import { localOffset } from '../local-logs.js';
 import { resultFor } from '../partitions.js';

@@ -3,14 +3,13 @@
 // Each is stored exactly once: records and position commit in one transaction, and the position is read only after the
 // partition's transactional ID has fenced its previous writer.
 
-import { crc32c, decompressRecords } from '../../../native/codec.js';
-import type { Transaction } from '@millrace/client/internal/core/transaction/transaction';
-import type { TransactionalProducer } from '@millrace/client/internal/core/transaction/transactional-producer';
+import type { Transaction, TransactionalProducer } from '@millrace/client';
 import { emptyAborted } from '@millrace/protocol/records/aborted';
 import { wholeBatchesOf } from '@millrace/protocol/records/batches';
 import { type BatchHeader, hasValidCrc } from '@millrace/protocol/records/header';
 import { recordAt } from '@millrace/protocol/records/iterate';
 import { RecordScan } from '@millrace/protocol/records/scan';
+import { crc32c, decompressRecords } from '../../../native/codec.js';
 import type { MirrorPorts } from '../ports.js';
 import type { FetchedPartition } from '../source/logs.js';
 import type { CopiedPartition, PartitionState } from '../store.js';

@@ -1,8 +1,8 @@
-import { expect, test } from 'vitest';
-import { offset } from '@millrace/protocol/offset';
 import { concatBytes } from '@millrace/common/concat';
+import { offset } from '@millrace/protocol/offset';
 import { batchOf } from '@millrace/protocol/records/build';
 import { layout } from '@millrace/protocol/records/layout';
+import { expect, test } from 'vitest';
 import { Cursor } from './cursor.js';
 
 const highWatermark = 100;

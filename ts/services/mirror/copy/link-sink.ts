@@ -1,7 +1,7 @@
 // Imports batches at their source offsets. The log end is the position, and each import names the end that it expects, so a
 // former leader that is still copying can neither duplicate nor skip a batch.
 
-import { MillraceError } from '@millrace/client/internal/core/errors';
+import { MillraceError } from '@millrace/client';
 import { concatBytes } from '@millrace/common/concat';
 import { wholeBatchesOf } from '@millrace/protocol/records/batches';
 import { emptyBatchAt } from '@millrace/protocol/records/import-batches';

@@ -1,5 +1,5 @@
-import { expect, test } from 'vitest';
 import type { RecordHeader } from '@millrace/protocol/records/iterate';
+import { expect, test } from 'vitest';
 import { headersAfterHop } from './origin.js';
 
 /** The headers of a record after hops such as `ab`, from cluster a to cluster b. Undefined if one drops it. */

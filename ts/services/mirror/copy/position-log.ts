@@ -1,8 +1,8 @@
 // The positions of aggregating mirrors, in a compacted topic that is written in the same transactions as their records.
 // Group offsets would expire while a partition is idle, and its records would then be copied again.
 
+import { json, text } from '@millrace/client';
 import { mirrorIdPrefix, mirrorPositionsTopic } from '@millrace/protocol/admin/mirror';
-import { json, text } from '@millrace/client/internal/core/serde';
 import type { ServiceContext } from '../../service.js';
 import { localOffset } from '../local-logs.js';
 import { type CopiedPartition, type PartitionState, startOffsetOf } from '../store.js';

@@ -1,7 +1,7 @@
-import type { TopicId } from '@millrace/protocol/ids';
-import type { MirrorSource } from '@millrace/protocol/admin/mirror';
 import type { Clock } from '@millrace/common/clock';
 import { type Address, formatAddress, parseAddress } from '@millrace/common/quantities';
+import type { MirrorSource } from '@millrace/protocol/admin/mirror';
+import type { TopicId } from '@millrace/protocol/ids';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import type { Decoded } from '@millrace/protocol/kafka/field';
 import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';

@@ -1,9 +1,9 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
-import { expect, onTestFinished, test } from 'vitest';
 import { systemClock } from '@millrace/common/clock';
 import { encodeResponse } from '@millrace/protocol/kafka/frames';
 import { apiVersions } from '@millrace/protocol/kafka/schema/18-api-versions';
+import { expect, onTestFinished, test } from 'vitest';
 import { SourceCluster } from './cluster.js';
 import { logIn } from './sasl.js';
 

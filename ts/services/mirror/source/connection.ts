@@ -1,8 +1,8 @@
 import { connect, isIP, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
-import type { MirrorSource, SourceLogin } from '@millrace/protocol/admin/mirror';
 import type { Clock } from '@millrace/common/clock';
 import { type Address, formatAddress } from '@millrace/common/quantities';
+import type { MirrorSource, SourceLogin } from '@millrace/protocol/admin/mirror';
 import type { Api, Versions } from '@millrace/protocol/kafka/api';
 import type { Decoded, Encodable, Fields } from '@millrace/protocol/kafka/field';
 import { encodeRequest, readResponseHeader } from '@millrace/protocol/kafka/frames';

@@ -1,13 +1,13 @@
 // Requests to the leaders of the source's partitions. Each names the leader epoch, so that a new leader rejects it.
 
 import { groupBy } from '@millrace/common/group-by';
-import type { TopicId } from '@millrace/protocol/ids';
-import type { Isolation } from '@millrace/protocol/offset';
 import { failed, type Result } from '@millrace/common/result';
+import type { TopicId } from '@millrace/protocol/ids';
 import type { Decoded } from '@millrace/protocol/kafka/field';
 import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';
 import { listOffsets } from '@millrace/protocol/kafka/schema/02-list-offsets';
 import { offsetForLeaderEpoch } from '@millrace/protocol/kafka/schema/23-offset-for-leader-epoch';
+import type { Isolation } from '@millrace/protocol/offset';
 import { messageOf } from '../errors.js';
 import { keyOf, type PartitionResults, type TopicPartition } from '../partitions.js';
 import { leaderOf, type SourceCluster, type SourceMetadata } from './cluster.js';

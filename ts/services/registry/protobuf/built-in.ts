@@ -1,8 +1,8 @@
 // The files that a schema may import without a reference, as in Confluent's registry. Clients bring their own copies, and these
 // are never served. So a message has its fields here only if options use it.
 
-import protobuf from 'protobufjs/light.js';
 import { commonProtoFiles, protoFilesOf } from '@millrace/protocol/protobuf-imports';
+import protobuf from 'protobufjs/light.js';
 import { descriptorTypes } from './descriptor.js';
 
 export const descriptorFileName = 'google/protobuf/descriptor.proto';

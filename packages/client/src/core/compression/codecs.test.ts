@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync } from 'node:fs';
-import * as fc from 'fast-check';
-import { expect, test } from 'vitest';
 import { BatchHeader, recordsOf } from '@millrace/protocol/records/header';
 import { iterateRecords } from '@millrace/protocol/records/iterate';
+import * as fc from 'fast-check';
+import { expect, test } from 'vitest';
 import { type CodecName, Codecs } from './codec.js';
 import { codecLoaders } from './loaders.js';
 import { xxh32 } from './xxh32.js';

@@ -45,5 +45,5 @@ async function initialize(): Promise<void> {
   if (init.length === 0) return init();
   const bytes = await (await import('./zstd-wasm.js')).zstdWasm();
   await WebAssembly.compile(bytes);
-  await (init as (bytes: Uint8Array) => Promise<void>)(bytes);
+  await (init as unknown as (bytes: Uint8Array) => Promise<void>)(bytes);
 }

@@ -1,11 +1,40 @@
 import type { Clock, Random } from '@millrace/common/clock';
-import type { ClientMessage, Credentials, Hello, Limits, Pong, Push, ServerMessage, SubscriptionEvent, Welcome } from '@millrace/protocol/proto/generated/messages';
+import type {
+  ClientMessage,
+  Credentials,
+  Hello,
+  Limits,
+  Pong,
+  Push,
+  ServerMessage,
+  SubscriptionEvent,
+  Welcome,
+} from '@millrace/protocol/proto/generated/messages';
 import { type Draft, decodeServerMessage, encodeClientMessage } from '@millrace/protocol/proto/messages';
-import { ClusterChangedError, ConnectionError, closedError, connectionLost, fromTopicError, fromWireError, LimitExceededError, ProtocolError, timedOut } from '../errors.js';
+import {
+  ClusterChangedError,
+  ConnectionError,
+  closedError,
+  connectionLost,
+  fromTopicError,
+  fromWireError,
+  LimitExceededError,
+  ProtocolError,
+  timedOut,
+} from '../errors.js';
 import type { Observer } from '../observer.js';
 import { Addresses } from './addresses.js';
 import type { CredentialSource } from './credentials.js';
-import { type Decision, decide, initialDecision, type LifecycleAction, type LifecycleEvent, type LifecycleSettings, type Phase, tickAt } from './lifecycle.js';
+import {
+  type Decision,
+  decide,
+  initialDecision,
+  type LifecycleAction,
+  type LifecycleEvent,
+  type LifecycleSettings,
+  type Phase,
+  tickAt,
+} from './lifecycle.js';
 import { NodeCheck } from './node-check.js';
 import { NodeClock } from './node-clock.js';
 import { PendingRequests } from './pending.js';

@@ -1,8 +1,8 @@
+import { unlessAborted } from '@millrace/common/deferred';
 import { BatchHeader, hasValidCrc, recordsOf } from '@millrace/protocol/records/header';
 import { type BatchRecord, type RecordHeader, recordAt } from '@millrace/protocol/records/iterate';
 import { RecordScan } from '@millrace/protocol/records/scan';
 import type { Context } from '../context.js';
-import { unlessAborted } from '@millrace/common/deferred';
 import { CorruptDataError, type RawRecord } from '../errors.js';
 import { type ConsumerHeader, type Deserializers, deserializePart, deserializersOf } from '../serde.js';
 

@@ -1,3 +1,4 @@
+import { unlessAborted } from '@millrace/common/deferred';
 import { topicIdBytes, topicIdOf } from '@millrace/protocol/ids';
 import { isOffset } from '@millrace/protocol/offset';
 import type { FetchResponse } from '@millrace/protocol/proto/generated/messages';
@@ -14,7 +15,6 @@ import {
   type Shape,
 } from '../arguments.js';
 import { type Context, withRetries } from '../context.js';
-import { unlessAborted } from '@millrace/common/deferred';
 import { CorruptDataError, invalidArgument, ProtocolError } from '../errors.js';
 import { type Deserializer, deserializersOf } from '../serde.js';
 import { type ConsumerRecord, checkCrc, decompressRecords, hasNoRecords, parseBatchHeader, StoredRecords } from './batch.js';

@@ -1,6 +1,6 @@
+import { unlessAborted } from '@millrace/common/deferred';
 import { aFunction, aSignal, checkArgument, checkOptions, checkTopicName, type Shape } from '../arguments.js';
 import { type Context, withRetries } from '../context.js';
-import { unlessAborted } from '@millrace/common/deferred';
 import { deserializersOf } from '../serde.js';
 import { type ConsumerRecord, checkCrc, decompressRecords, parseBatchHeader, StoredRecords } from './batch.js';
 import type { FetchOptions } from './fetch.js';

@@ -1,6 +1,6 @@
+import type { TopicId } from '@millrace/protocol/ids';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { TopicId } from '@millrace/protocol/ids';
 import { decodeToken, encodeToken, type Position } from './positions.js';
 import type { StartPosition } from './start.js';
 

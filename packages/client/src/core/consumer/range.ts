@@ -1,5 +1,5 @@
-import { aCount, aFunction, checkedLater, checkOptions, type Shape } from '../arguments.js';
 import { unlessAborted } from '@millrace/common/deferred';
+import { aCount, aFunction, checkedLater, checkOptions, type Shape } from '../arguments.js';
 import { UnknownTopicError } from '../errors.js';
 import type { ConsumerRecord } from './batch.js';
 import type { ConsumerEvent } from './events.js';

@@ -1,8 +1,8 @@
+import { backoffMs } from '@millrace/common/backoff';
+import { deferred } from '@millrace/common/deferred';
 import { type TopicId, topicIdOf } from '@millrace/protocol/ids';
 import type { Push, SubscribeResponse, SubscriptionEvent, Error as WireError } from '@millrace/protocol/proto/generated/messages';
-import { backoffMs } from '@millrace/common/backoff';
 import { type Context, retryDelayMs, sleep } from '../context.js';
-import { deferred } from '@millrace/common/deferred';
 import { fromWireError, type MillraceError, toMillraceError } from '../errors.js';
 import type { ConsumerEvent } from './events.js';
 import type { EncodedFilter } from './filter.js';

@@ -1,5 +1,5 @@
-import { type TopicId, topicIdOf } from '@millrace/protocol/ids';
 import type { Clock } from '@millrace/common/clock';
+import { type TopicId, topicIdOf } from '@millrace/protocol/ids';
 import type { Credit, Push, SubscribeResponse, SubscriptionEvent } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
 import { type Channel, SplitSubscription, type Subscribe, type Subscriber, splitRequest } from './split-subscription.js';

@@ -1,3 +1,4 @@
+import { deferred } from '@millrace/common/deferred';
 import type { Admin } from '../admin.js';
 import { aCount, checkArgument, checkOptions, checkRange, checkTopicName, partitionNumbers } from '../arguments.js';
 import { invokeCallback } from '../callbacks.js';
@@ -10,7 +11,6 @@ import { checkPosition, isPosition, type Position, type Positions } from '../con
 import type { DecodedBatch } from '../consumer/push-reader.js';
 import type { StartPosition } from '../consumer/start.js';
 import type { Context } from '../context.js';
-import { deferred } from '@millrace/common/deferred';
 import { closedError, commitFailed, errorForName, invalidArgument, type MillraceError, toMillraceError } from '../errors.js';
 import { expectTopics, type TopicCheck } from '../missing-topics.js';
 import { type GroupOffset, offsetList, type PendingOffsets } from '../transaction/offsets.js';

@@ -1,8 +1,8 @@
+import { deferred } from '@millrace/common/deferred';
 import type { ClientMessage, GroupAssignment, ServerMessage } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
 import type { Body, Reply } from '../connection/connection.js';
 import { type Context, withRetries } from '../context.js';
-import { deferred } from '@millrace/common/deferred';
 import { connectionLost, fromWireError, type MillraceError, TimeoutError, toMillraceError } from '../errors.js';
 import type { GroupSettings } from './options.js';
 

@@ -1,7 +1,7 @@
-import { timerMsMax } from '../arguments.js';
 import { backoffMs } from '@millrace/common/backoff';
-import { withRetries } from '../context.js';
 import { deferred } from '@millrace/common/deferred';
+import { timerMsMax } from '../arguments.js';
+import { withRetries } from '../context.js';
 import { type MillraceError, toMillraceError } from '../errors.js';
 import { Ownership, type OwnershipHost } from './ownership.js';
 

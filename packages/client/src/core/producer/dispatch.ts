@@ -1,6 +1,6 @@
+import { backoffMs } from '@millrace/common/backoff';
 import { acks, durabilities } from '@millrace/protocol/proto/enums';
 import type { ProduceResponse } from '@millrace/protocol/proto/generated/messages';
-import { backoffMs } from '@millrace/common/backoff';
 import type { Connection } from '../connection/connection.js';
 import { type Context, retryDelayMs } from '../context.js';
 import { AuthorizationError, errorForName, MillraceError, ProtocolError, toMillraceError } from '../errors.js';

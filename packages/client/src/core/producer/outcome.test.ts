@@ -1,7 +1,7 @@
-import { expect, test } from 'vitest';
 import { type ErrorName, errors } from '@millrace/protocol/errors';
 import { retries } from '@millrace/protocol/proto/enums';
 import type { ProduceResult } from '@millrace/protocol/proto/generated/messages';
+import { expect, test } from 'vitest';
 import { errorForName, fromWireError, MillraceError } from '../errors.js';
 import { outcomeOf, outcomeOfError } from './outcome.js';
 

@@ -1,6 +1,6 @@
+import type { ProduceResult } from '@millrace/protocol/proto/generated/messages';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import type { ProduceResult } from '@millrace/protocol/proto/generated/messages';
 import { errorForName } from '../errors.js';
 import type { Outcome } from './outcome.js';
 import { type Entry, PartitionSender, type SentBatch, type Settled } from './partition-sender.js';

@@ -1,6 +1,6 @@
+import { murmur2, partitionOfKey } from '@millrace/protocol/records/murmur2';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { murmur2, partitionOfKey } from '@millrace/protocol/records/murmur2';
 import { checkedPartition, StickyPartitioner } from './partitioner.js';
 
 const utf8 = (text: string) => new TextEncoder().encode(text);

@@ -1,5 +1,5 @@
-import { partitionOfKey } from '@millrace/protocol/records/murmur2';
 import type { Random } from '@millrace/common/clock';
+import { partitionOfKey } from '@millrace/protocol/records/murmur2';
 import { invalidArgument } from '../errors.js';
 
 /** Chooses the partition for a record that does not specify one. */

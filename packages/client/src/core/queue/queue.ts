@@ -1,12 +1,12 @@
-import { type AcknowledgeType, shareLimits } from '@millrace/protocol/shares';
+import { deferred } from '@millrace/common/deferred';
 import type { AcquiredPartition, AcquireResponse } from '@millrace/protocol/proto/generated/messages';
+import { type AcknowledgeType, shareLimits } from '@millrace/protocol/shares';
 import { checkOptions, checkRange } from '../arguments.js';
 import { invokeCallback } from '../callbacks.js';
 import { whenDisconnectedFor } from '../connection/disconnect-timeout.js';
 import { type ConsumerRecord, deserializeRecord, prepareRetryMs, rawRecord, type StoredRecords } from '../consumer/batch.js';
 import { startAt } from '../consumer/start.js';
 import { type Context, sleep } from '../context.js';
-import { deferred } from '@millrace/common/deferred';
 import {
   CorruptDataError,
   closedError,

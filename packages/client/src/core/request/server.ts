@@ -1,3 +1,4 @@
+import { deferred, unlessAborted } from '@millrace/common/deferred';
 import {
   aFunction,
   aNumber,
@@ -16,7 +17,6 @@ import { invokeCallback } from '../callbacks.js';
 import type { ConsumerRecord } from '../consumer/batch.js';
 import { type StartPosition, startAt } from '../consumer/start.js';
 import type { Context } from '../context.js';
-import { deferred, unlessAborted } from '@millrace/common/deferred';
 import { handlerFailed, type MillraceError, RecordError, reasonOf, TimeoutError, toMillraceError } from '../errors.js';
 import { GroupConsumer, type GroupPorts } from '../group/group-consumer.js';
 import { concurrencyMax } from '../group/options.js';

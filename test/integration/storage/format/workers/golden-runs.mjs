@@ -3,15 +3,11 @@
 // for `last` a folder that receives the files of the topic "synced" as they would survive a power loss.
 import { cpSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { BatchPlan } from '@millrace/protocol/records/build';
+import { crc32c } from '#ts/native/codec';
+import { DataDirectory, LogStore } from '#ts/native/log';
 
 const [which = '', data = '', survivors = ''] = process.argv.slice(2);
-const dist = new URL('../../../../../dist/', import.meta.url).href;
-/** @type {typeof import('../../../../../ts/native/log.js')} */
-const { DataDirectory, LogStore } = await import(new URL('native/log.js', dist).href);
-/** @type {typeof import('../../../../../ts/native/codec.js')} */
-const { crc32c } = await import(new URL('native/codec.js', dist).href);
-/** @type {typeof import('@millrace/protocol/records/build')} */
-const { BatchPlan } = await import(new URL('wire/records/build.js', dist).href);
 
 const clock = { monotonicMs: () => performance.now(), wallMs: () => Date.now() };
 const shards = 2;

@@ -1,5 +1,5 @@
-import library, { type Enum, type Field, type Namespace, type Root, type Type } from 'protobufjs';
 import { commonProtoFiles } from '@millrace/protocol/protobuf-imports';
+import library, { type Enum, type Field, type Namespace, type Root, type Type } from 'protobufjs';
 import type { SchemaSource } from '../format.js';
 import { enumOf, type ProtoEnum, type Scalar, scalars } from './scalars.js';
 

@@ -1,6 +1,4 @@
 import { readFileSync } from 'node:fs';
-import fc from 'fast-check';
-import { expect, test } from 'vitest';
 import {
   checkTopicConfigs as check,
   checkTopicConfig,
@@ -10,8 +8,10 @@ import {
   type TopicConfigKey,
   type TopicConfigs,
   topicConfigs,
-} from './topic-config.js';
-import { areSameSettings, type CompleteSettings, configsOf, logDefaults, settingsOf } from '../../../ts/model/config/topic-settings.js';
+} from '@millrace/protocol/topic-config';
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { areSameSettings, type CompleteSettings, configsOf, logDefaults, settingsOf } from './topic-settings.js';
 
 test('every default value is valid', () => {
   for (const [key, row] of Object.entries(topicConfigs)) {
