@@ -7,9 +7,8 @@ import { apis } from '@millrace/protocol/kafka/apis';
 import { type TopicConfigRow, topicConfigs } from '@millrace/protocol/topic-config';
 import { root } from '#paths';
 import { cleanerMetrics } from '#ts/broker/cleaner/metrics';
-import { balanceMetricDefinitions } from '#ts/broker/health/balance-metrics';
 import { limitMetric } from '#ts/broker/health/bottleneck';
-import { clusterMetricDefinitions } from '#ts/broker/health/cluster-metrics';
+import { balanceMetricDefinitions, clusterMetricDefinitions } from '#ts/broker/health/cluster-metrics';
 import { machineMetrics } from '#ts/broker/health/machine-metrics';
 import { collectedMetrics } from '#ts/broker/health/scrape-metrics';
 import { repairMetrics } from '#ts/broker/repair/metrics';
@@ -136,7 +135,7 @@ function rangeOf([first, last]: Versions): string {
 
 async function commandsPage(): Promise<string> {
   const sections = registry.map(async ({ commandName, load }) => {
-    const { command } = await load();
+    const command = await load();
     return `## millrace ${commandName}\n\n\`\`\`\n${commandHelp(commandName, command, true)}\`\`\`\n`;
   });
   return page('Commands', 'ts/cli/commands', (await Promise.all(sections)).join('\n'));

@@ -1,5 +1,5 @@
-import { describeConfigs } from '@millrace/protocol/kafka/schema/32-describe-configs';
-import { consumerGroupDescribe } from '@millrace/protocol/kafka/schema/69-consumer-group-describe';
+import { describeConfigs } from '@millrace/protocol/kafka/schema/configs';
+import { consumerGroupDescribe } from '@millrace/protocol/kafka/schema/consumer-groups';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { removeDirectoriesAfterwards } from '../support/directory.js';
 import { type Driver, killDrivers } from '../support/driver.mjs';

@@ -1,7 +1,6 @@
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
-import { describeAcls } from '@millrace/protocol/kafka/schema/29-describe-acls';
-import { createAcls } from '@millrace/protocol/kafka/schema/30-create-acls';
+import { createAcls, describeAcls } from '@millrace/protocol/kafka/schema/acls';
 import { type Acl, aclOperations } from '@millrace/protocol/security/acl';
 import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';

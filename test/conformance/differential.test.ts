@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { describeConfigs } from '@millrace/protocol/kafka/schema/32-describe-configs';
+import { describeConfigs } from '@millrace/protocol/kafka/schema/configs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type KafkaBroker, startKafkaFromJars } from '../../bench/peers/kafka.js';
 import { isAvailable } from '../../bench/peers/outcome.js';

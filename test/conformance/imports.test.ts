@@ -1,8 +1,8 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { connect } from '@millrace/client';
+import { abortMarkerAt, emptyBatchAt } from '@millrace/protocol/records/batches';
 import { attributeBits } from '@millrace/protocol/records/header';
-import { abortMarkerAt, emptyBatchAt } from '@millrace/protocol/records/import-batches';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { batchAt, ImportedLog } from '../support/imports.js';

@@ -1,6 +1,6 @@
 import { appendFile, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { describeGroups } from '@millrace/protocol/kafka/schema/15-describe-groups';
+import { describeGroups } from '@millrace/protocol/kafka/schema/group-admin';
 import { afterAll, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { KafkaSocket } from '../support/kafka/socket.js';

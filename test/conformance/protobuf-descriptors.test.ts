@@ -2,7 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import protobufjs from 'protobufjs';
 import { expect, test } from 'vitest';
-import { Budget } from '../../ts/services/registry/budget.js';
+import { Budget } from '../../ts/services/registry/limits.js';
 import { decodeFile } from '../../ts/services/registry/protobuf/descriptor.js';
 import { protobuf, serializeProtobuf } from '../../ts/services/registry/protobuf/protobuf.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';

@@ -1,4 +1,4 @@
-import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/44-incremental-alter-configs';
+import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/configs';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { removeDirectoriesAfterwards } from '../support/directory.js';
 import { type Driver, killDrivers } from '../support/driver.mjs';

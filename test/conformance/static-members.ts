@@ -1,5 +1,4 @@
-import { joinGroup } from '@millrace/protocol/kafka/schema/11-join-group';
-import { heartbeat } from '@millrace/protocol/kafka/schema/12-heartbeat';
+import { heartbeat, joinGroup } from '@millrace/protocol/kafka/schema/classic-groups';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Driver, killDrivers } from '../support/driver.mjs';
 import { killAll, type RunningNode } from '../support/node-process.mjs';

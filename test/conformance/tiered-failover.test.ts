@@ -2,7 +2,7 @@ import { readdirSync } from 'node:fs';
 import { basename } from 'node:path';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { offsetForLeaderEpoch } from '@millrace/protocol/kafka/schema/23-offset-for-leader-epoch';
-import { alterPartitionReassignments } from '@millrace/protocol/kafka/schema/45-alter-partition-reassignments';
+import { alterPartitionReassignments } from '@millrace/protocol/kafka/schema/replicas';
 import { afterAll, afterEach, beforeAll, expect, onTestFailed, test, vi } from 'vitest';
 import { removeDirectoriesAfterwards } from '../support/directory.js';
 import { freeze } from '../support/freeze.js';

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { connect } from '@millrace/client';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
-import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
+import { createTopics } from '@millrace/protocol/kafka/schema/topics';
 import { batchOf } from '@millrace/protocol/records/build';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { commandsAt, linesOf, waitForOutput } from '../support/cli/command.js';

@@ -1,5 +1,5 @@
 import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
-import { findCoordinator } from '@millrace/protocol/kafka/schema/10-find-coordinator';
+import { findCoordinator } from '@millrace/protocol/kafka/schema/group-admin';
 import { expect } from 'vitest';
 import { eventually, type KafkaCluster } from '../support/kafka/cluster.js';
 import { eagerOptions } from '../support/transactions/workload.mjs';

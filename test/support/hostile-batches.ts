@@ -1,5 +1,5 @@
 import { crc32c } from '@millrace/protocol/records/crc32c';
-import { layout } from '@millrace/protocol/records/layout';
+import { layout } from '@millrace/protocol/records/header';
 import { recordWork } from '../../ts/native/codec.js';
 import { batchOf } from './store.js';
 

@@ -1,10 +1,10 @@
 import { type Client, type Isolation, text } from '@millrace/client';
-import { concatBytes } from '@millrace/common/concat';
+import { concatBytes } from '@millrace/common/bytes';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { offset } from '@millrace/protocol/offset';
 import { type BatchOptions, BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
-import { layout } from '@millrace/protocol/records/layout';
+import { layout } from '@millrace/protocol/records/header';
 import type { KafkaSocket } from './kafka/socket.js';
 
 /** A batch of one record. */

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { type Client, connect, text } from '@millrace/client';
 import type { MirrorStatus, NewMirror } from '@millrace/protocol/admin/mirror';
-import { layout } from '@millrace/protocol/records/layout';
+import { layout } from '@millrace/protocol/records/header';
 import { expect, vi } from 'vitest';
 import { commandsAt } from './cli/command.js';
 import { ProcessCluster } from './cluster-process.mjs';

@@ -1,4 +1,4 @@
-import { concatBytes } from '@millrace/common/concat';
+import { concatBytes } from '@millrace/common/bytes';
 
 /** A seeded pseudo-random number generator (32-bit xorshift). */
 export class SeededRandom {

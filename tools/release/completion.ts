@@ -7,7 +7,7 @@ export async function completionScript(): Promise<string> {
     // A `case` takes the first match, so "bench compare" must come before "bench".
     registry
       .toSorted((a, b) => b.commandName.length - a.commandName.length)
-      .map(async ({ commandName, load }) => ({ commandName, options: Object.entries((await load()).command.options) })),
+      .map(async ({ commandName, load }) => ({ commandName, options: Object.entries((await load()).options) })),
   );
   const optionCases = commands.map(({ commandName, options }) => {
     const names = [...options.map(([name]) => `--${name}`), '--help'];

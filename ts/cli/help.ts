@@ -19,9 +19,7 @@ export function groupHelp(group: string): Promise<string> {
 
 async function commandList(usage: string, prefix: string, others: readonly Row[]): Promise<string> {
   const matching = registry.filter(({ commandName }) => commandName.startsWith(prefix));
-  const rows = await Promise.all(
-    matching.map(async ({ commandName, load }) => [commandName, (await load()).command.summary] as const),
-  );
+  const rows = await Promise.all(matching.map(async ({ commandName, load }) => [commandName, (await load()).summary] as const));
   return lines([
     `Usage: millrace ${usage} [OPTIONS]`,
     '',

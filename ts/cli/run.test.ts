@@ -76,7 +76,7 @@ test.each(registry.map(({ commandName }) => commandName))(
     const { reason, out } = await millrace(...commandName.split(' '), '--help-all');
     expect(reason).toBe('done');
     const row = registry.find((candidate) => candidate.commandName === commandName);
-    const command = (await row?.load())?.command;
+    const command = await row?.load();
     for (const name of Object.keys(command?.options ?? {})) expect(out).toContain(`--${name}`);
     const shorts = ['h', ...Object.values(command?.options ?? {}).flatMap(({ short }) => short ?? [])];
     expect(shorts).toEqual([...new Set(shorts)]);
@@ -113,10 +113,13 @@ test('start --help fits on one screen with the common options under headings, an
   expect((await millrace('start', '--help-all')).out).toMatch(/\nStorage tuning:\n[\s\S]*--journal-writes-max/);
 });
 
-test('the files in commands/ match the command registry', () => {
+test('the registry has every command that the files in commands/ export, each once', async () => {
   const files = readdirSync(new URL('./commands', import.meta.url)).filter((name) => /^[^.]+\.ts$/.test(name));
-  const expectedFiles = registry.map(({ commandName }) => `${commandName.replace(' ', '-')}.ts`);
-  expect(files.sort()).toEqual(expectedFiles.sort());
+  const modules: object[] = await Promise.all(files.map((name) => import(`./commands/${name.slice(0, -3)}.ts`)));
+  const exported = modules.flatMap((module) => Object.values(module)).filter((value) => typeof value.run === 'function');
+  const registered = await Promise.all(registry.map(({ load }) => load()));
+  expect(exported.filter((command) => !registered.includes(command))).toEqual([]);
+  expect(registered).toHaveLength(exported.length);
 });
 
 test('bench explains how to run it when the benchmark is not installed', async () => {

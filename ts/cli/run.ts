@@ -73,7 +73,7 @@ async function find(args: readonly string[]): Promise<{ commandName: string; com
   for (const { commandName, load } of longestFirst) {
     const words = commandName.split(' ');
     if (words.every((word, index) => args[index] === word)) {
-      return { commandName, command: (await load()).command, rest: args.slice(words.length) };
+      return { commandName, command: await load(), rest: args.slice(words.length) };
     }
   }
   throw unknownCommand(args);

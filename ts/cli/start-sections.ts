@@ -2,8 +2,7 @@ import { balanceSettings } from '../model/config/balance-config.js';
 import { type BrokerSettingName, toKebabCase } from '../model/config/broker-config.js';
 import { failureTimeoutSettings } from '../model/config/failure-timeouts.js';
 import { loginSettings } from '../model/config/login-config.js';
-import { peerTlsSettings } from '../model/config/peer-tls-config.js';
-import { tlsSettings } from '../model/config/tls-config.js';
+import { peerTlsSettings, tlsSettings } from '../model/config/tls-config.js';
 import { topicDefaultSettings } from '../model/config/topic-defaults.js';
 import type { HelpSection } from './command.js';
 

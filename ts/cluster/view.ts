@@ -1,8 +1,12 @@
 import type { TopicId } from '@millrace/protocol/ids';
 import type { TopicConfigs, TopicDefaults } from '@millrace/protocol/topic-config';
 import { type ClusterNode, noNode } from '../model/cluster.js';
-import type { GroupConfig, GroupConfigSettings } from '../model/config/group-config.js';
-import { type GroupConfigChanges, GroupConfigTable } from '../model/config/group-config-table.js';
+import {
+  type GroupConfig,
+  type GroupConfigChanges,
+  type GroupConfigSettings,
+  GroupConfigTable,
+} from '../model/config/group-config.js';
 import type { NodeConfigs } from '../model/config/node-configs.js';
 import type { ClusterView, TopicRoute } from '../model/ports.js';
 import { type SecurityChange, SecurityReplica } from '../model/security/tables.js';

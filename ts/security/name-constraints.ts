@@ -2,7 +2,7 @@
 // these names only. A permitted name is a domain, which includes its subdomains, or a range of addresses such as 10.0.0.0/8.
 
 import { isIP } from 'node:net';
-import { defaultPeerName } from '../model/config/peer-tls-config.js';
+import { defaultPeerName } from '../model/config/tls-config.js';
 import { der, sequence } from './der.js';
 
 /**

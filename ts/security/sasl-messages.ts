@@ -1,7 +1,7 @@
 // Parses the client messages of the SASL mechanisms. Each function returns `undefined` for a malformed message. They split
 // before they match, so their time is linear in the input.
 
-import { decodeBase64 } from '@millrace/common/base64';
+import { decodeBase64 } from '@millrace/common/bytes';
 
 /** Every connection that is logging in holds its message. This fits the longest name twice, and the longest password or nonce. */
 const passwordMessageLengthMax = 2048;

@@ -24,7 +24,7 @@ export interface ServiceContext {
   readonly config: BrokerConfig;
   readonly clock: Clock;
   readonly log: ServiceLog;
-  /** Writes the metrics that the service's row in ts/broker/services/table.ts declares. */
+  /** Writes the metrics that the service's row in ts/broker/services/supervisor.ts declares. */
   readonly metrics: MetricsWriter;
   /** Replaces the service's series whose labels are not known in advance, such as one per topic. */
   publishMetrics(collected: readonly Collected[]): void;

@@ -1,5 +1,6 @@
 import { assert } from '@millrace/common/assert';
 import type { Result } from '@millrace/common/result';
+import { layout } from '@millrace/protocol/records/header';
 import type { AbortedTransaction } from '../model/ports.js';
 import type { StableBatches } from '../model/tiering.js';
 import { copierOf } from '../native/copy.js';
@@ -8,11 +9,23 @@ import type { CommittedRange } from '../native/transactions.js';
 import { freeBuffer } from '../rpc/ring/link/free-buffer.js';
 import { slicesMax } from '../rpc/ring/link/layout.js';
 import type { ReadHead, ShardEnd } from '../rpc/ring/link/shard-end.js';
-import { endsOfBatches } from './batch-walk.js';
 import { failureOfStore } from './failures.js';
 import type { Partition } from './partition.js';
 import type { RequestIds } from './request-ids.js';
 import type { RemoteCalls } from './tiering/remote-calls.js';
+
+/** For consecutive whole batches, returns the base offset of the first and the leader epoch of the last. */
+function endsOfBatches(bytes: Uint8Array): { readonly base: number; readonly leaderEpoch: number } {
+  if (bytes.length === 0) return { base: 0, leaderEpoch: 0 };
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  let last = 0;
+  for (let at = 0; at < bytes.length; at += sizeAt(view, at)) last = at;
+  return { base: Number(view.getBigInt64(layout.baseOffset)), leaderEpoch: view.getInt32(last + layout.leaderEpoch) };
+}
+
+function sizeAt(view: DataView, at: number): number {
+  return layout.prefixSize + view.getInt32(at + layout.length);
+}
 
 /** Receives the outcome of a read. */
 export type ReadReplies = Pick<ShardEnd, 'failed' | 'slices' | 'bytes' | 'sizeRequired' | 'fileRegion' | 'recalled'>;

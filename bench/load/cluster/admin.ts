@@ -2,10 +2,9 @@
 
 import { listOffsets } from '@millrace/protocol/kafka/schema/02-list-offsets';
 import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
-import { electLeaders } from '@millrace/protocol/kafka/schema/43-elect-leaders';
-import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/44-incremental-alter-configs';
-import { alterPartitionReassignments } from '@millrace/protocol/kafka/schema/45-alter-partition-reassignments';
-import { describeQuorum } from '@millrace/protocol/kafka/schema/55-describe-quorum';
+import { describeQuorum } from '@millrace/protocol/kafka/schema/cluster';
+import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/configs';
+import { alterPartitionReassignments, electLeaders } from '@millrace/protocol/kafka/schema/replicas';
 import { KafkaConnection, type Login } from '../kafka/connection.js';
 
 export interface PartitionState {

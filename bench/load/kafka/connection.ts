@@ -4,8 +4,7 @@ import type { Api } from '@millrace/protocol/kafka/api';
 import type { Decoded, Encodable, Fields } from '@millrace/protocol/kafka/field';
 import { encodeRequest, responseHeaderVersion } from '@millrace/protocol/kafka/frames';
 import { Reader } from '@millrace/protocol/kafka/reader';
-import { saslHandshake } from '@millrace/protocol/kafka/schema/17-sasl-handshake';
-import { saslAuthenticate } from '@millrace/protocol/kafka/schema/36-sasl-authenticate';
+import { saslAuthenticate, saslHandshake } from '@millrace/protocol/kafka/schema/login';
 
 const responseSecondsMax = 60;
 const prefixSize = 4;

@@ -1,7 +1,6 @@
-import { offsetCommit } from '@millrace/protocol/kafka/schema/08-offset-commit';
-import { findCoordinator } from '@millrace/protocol/kafka/schema/10-find-coordinator';
-import { joinGroup } from '@millrace/protocol/kafka/schema/11-join-group';
-import { syncGroup } from '@millrace/protocol/kafka/schema/14-sync-group';
+import { joinGroup, syncGroup } from '@millrace/protocol/kafka/schema/classic-groups';
+import { findCoordinator } from '@millrace/protocol/kafka/schema/group-admin';
+import { offsetCommit } from '@millrace/protocol/kafka/schema/offsets';
 import { sleep } from '../../harness/scenario.js';
 import { KafkaConnection } from './connection.js';
 

@@ -1,7 +1,6 @@
 import { listOffsets } from '@millrace/protocol/kafka/schema/02-list-offsets';
-import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
-import { deleteTopics } from '@millrace/protocol/kafka/schema/20-delete-topics';
-import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/44-incremental-alter-configs';
+import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/configs';
+import { createTopics, deleteTopics } from '@millrace/protocol/kafka/schema/topics';
 import { sleep } from '../../harness/scenario.js';
 import { KafkaConnection } from './connection.js';
 

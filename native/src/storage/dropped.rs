@@ -4,7 +4,7 @@
 //!   dropped/<topic id>-<partition>.<cause>.<leader epoch>.<first offset>[-<last offset>][.<generation>].log
 //! ```
 //! A file holds record batches back to back, as a segment does, and may have damaged parts. It gets its name only once it is
-//! durable, and only the operator deletes it. packages/protocol/src/admin/dropped-records.ts parses the names.
+//! durable, and only the operator deletes it. packages/protocol/src/admin/scrub.ts parses the names.
 
 use super::log::partition::Partition;
 use super::log::segment::{absent_is_empty, DataPaths, SegmentName};

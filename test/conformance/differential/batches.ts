@@ -1,7 +1,7 @@
 import { gzipSync } from 'node:zlib';
 import { type BatchOptions, BatchPlan, type NewRecord } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
-import { layout } from '@millrace/protocol/records/layout';
+import { layout } from '@millrace/protocol/records/header';
 
 /** One minute ago, and the same for both brokers. It is recent enough that retention does not delete the records. */
 export const baseTimestamp = Date.now() - 60_000;

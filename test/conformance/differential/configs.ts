@@ -1,8 +1,10 @@
-import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
-import { describeConfigs } from '@millrace/protocol/kafka/schema/32-describe-configs';
-import { alterConfigs } from '@millrace/protocol/kafka/schema/33-alter-configs';
-import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/44-incremental-alter-configs';
-import { listConfigResources } from '@millrace/protocol/kafka/schema/74-list-config-resources';
+import {
+  alterConfigs,
+  describeConfigs,
+  incrementalAlterConfigs,
+  listConfigResources,
+} from '@millrace/protocol/kafka/schema/configs';
+import { createTopics } from '@millrace/protocol/kafka/schema/topics';
 import { type BrokerProbe, type Configs, pairsOf } from './probe.js';
 import { newTopic, withoutConfigs } from './topics.js';
 

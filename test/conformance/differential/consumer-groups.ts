@@ -1,17 +1,9 @@
-import { offsetCommit } from '@millrace/protocol/kafka/schema/08-offset-commit';
-import { offsetFetch } from '@millrace/protocol/kafka/schema/09-offset-fetch';
-import { heartbeat } from '@millrace/protocol/kafka/schema/12-heartbeat';
-import { leaveGroup } from '@millrace/protocol/kafka/schema/13-leave-group';
-import { describeGroups } from '@millrace/protocol/kafka/schema/15-describe-groups';
-import { listGroups } from '@millrace/protocol/kafka/schema/16-list-groups';
-import { describeConfigs } from '@millrace/protocol/kafka/schema/32-describe-configs';
-import { deleteGroups } from '@millrace/protocol/kafka/schema/42-delete-groups';
-import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/44-incremental-alter-configs';
-import { offsetDelete } from '@millrace/protocol/kafka/schema/47-offset-delete';
-import { consumerGroupHeartbeat } from '@millrace/protocol/kafka/schema/68-consumer-group-heartbeat';
-import { consumerGroupDescribe } from '@millrace/protocol/kafka/schema/69-consumer-group-describe';
-import { shareGroupHeartbeat } from '@millrace/protocol/kafka/schema/76-share-group-heartbeat';
-import { shareGroupDescribe } from '@millrace/protocol/kafka/schema/77-share-group-describe';
+import { heartbeat, leaveGroup } from '@millrace/protocol/kafka/schema/classic-groups';
+import { describeConfigs, incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/configs';
+import { consumerGroupDescribe, consumerGroupHeartbeat } from '@millrace/protocol/kafka/schema/consumer-groups';
+import { deleteGroups, describeGroups, listGroups } from '@millrace/protocol/kafka/schema/group-admin';
+import { offsetCommit, offsetDelete, offsetFetch } from '@millrace/protocol/kafka/schema/offsets';
+import { shareGroupDescribe, shareGroupHeartbeat } from '@millrace/protocol/kafka/schema/share-groups';
 import { committing, fetching, lastVersionWithNames } from './groups.js';
 import type { BrokerProbe } from './probe.js';
 

@@ -1,7 +1,6 @@
 import { createHash } from 'node:crypto';
 import { noUuid } from '@millrace/protocol/kafka/field';
-import { attributeBits } from '@millrace/protocol/records/header';
-import { layout } from '@millrace/protocol/records/layout';
+import { attributeBits, layout } from '@millrace/protocol/records/header';
 
 /**
  * The fields of a response that a client could act on, keyed by path. Anything that two correct brokers may choose

@@ -3,7 +3,7 @@ import type { TopicId } from '@millrace/protocol/ids';
 import type { Api } from '@millrace/protocol/kafka/api';
 import type { Decoded, Encodable, Fields } from '@millrace/protocol/kafka/field';
 import { listOffsets } from '@millrace/protocol/kafka/schema/02-list-offsets';
-import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
+import { createTopics } from '@millrace/protocol/kafka/schema/topics';
 import { vi } from 'vitest';
 import { KafkaSocket } from '../../support/kafka/socket.js';
 import { type Facts, factsOf } from './facts.js';

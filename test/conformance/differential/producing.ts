@@ -1,10 +1,9 @@
 import type { TopicId } from '@millrace/protocol/ids';
 import { noTopicId } from '@millrace/protocol/kafka/field';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
-import { initProducerId } from '@millrace/protocol/kafka/schema/22-init-producer-id';
-import { describeProducers } from '@millrace/protocol/kafka/schema/61-describe-producers';
-import { attributeBits } from '@millrace/protocol/records/header';
-import { layout } from '@millrace/protocol/records/layout';
+import { describeProducers } from '@millrace/protocol/kafka/schema/transaction-admin';
+import { initProducerId } from '@millrace/protocol/kafka/schema/transactions';
+import { attributeBits, layout } from '@millrace/protocol/records/header';
 import { vi } from 'vitest';
 import { baseTimestamp, batchAt, batchOf, gzipped, patched, threeRecords } from './batches.js';
 import { type BrokerProbe, type Configs, pollOptions } from './probe.js';

@@ -1,16 +1,19 @@
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Encodable } from '@millrace/protocol/kafka/field';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
-import { listGroups } from '@millrace/protocol/kafka/schema/16-list-groups';
-import { deleteGroups } from '@millrace/protocol/kafka/schema/42-delete-groups';
-import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/44-incremental-alter-configs';
-import { shareGroupHeartbeat } from '@millrace/protocol/kafka/schema/76-share-group-heartbeat';
-import { shareGroupDescribe } from '@millrace/protocol/kafka/schema/77-share-group-describe';
-import { shareFetch } from '@millrace/protocol/kafka/schema/78-share-fetch';
-import { shareAcknowledge } from '@millrace/protocol/kafka/schema/79-share-acknowledge';
-import { describeShareGroupOffsets } from '@millrace/protocol/kafka/schema/90-describe-share-group-offsets';
-import { alterShareGroupOffsets } from '@millrace/protocol/kafka/schema/91-alter-share-group-offsets';
-import { deleteShareGroupOffsets } from '@millrace/protocol/kafka/schema/92-delete-share-group-offsets';
+import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/configs';
+import { deleteGroups, listGroups } from '@millrace/protocol/kafka/schema/group-admin';
+import {
+  shareAcknowledge,
+  shareFetch,
+  shareGroupDescribe,
+  shareGroupHeartbeat,
+} from '@millrace/protocol/kafka/schema/share-groups';
+import {
+  alterShareGroupOffsets,
+  deleteShareGroupOffsets,
+  describeShareGroupOffsets,
+} from '@millrace/protocol/kafka/schema/share-offsets';
 import { vi } from 'vitest';
 import { acknowledging } from '../../support/kafka/share-member.js';
 import { threeRecords } from './batches.js';

@@ -1,13 +1,8 @@
-import type { Encodable } from '@millrace/protocol/kafka/field';
-import { noTopicId } from '@millrace/protocol/kafka/field';
+import { type Encodable, noTopicId } from '@millrace/protocol/kafka/field';
 import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
-import { saslHandshake } from '@millrace/protocol/kafka/schema/17-sasl-handshake';
-import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
-import { deleteTopics } from '@millrace/protocol/kafka/schema/20-delete-topics';
-import { saslAuthenticate } from '@millrace/protocol/kafka/schema/36-sasl-authenticate';
-import { createPartitions } from '@millrace/protocol/kafka/schema/37-create-partitions';
-import { describeCluster } from '@millrace/protocol/kafka/schema/60-describe-cluster';
-import { describeTopicPartitions } from '@millrace/protocol/kafka/schema/75-describe-topic-partitions';
+import { describeCluster } from '@millrace/protocol/kafka/schema/cluster';
+import { saslAuthenticate, saslHandshake } from '@millrace/protocol/kafka/schema/login';
+import { createPartitions, createTopics, deleteTopics, describeTopicPartitions } from '@millrace/protocol/kafka/schema/topics';
 import type { BrokerProbe } from './probe.js';
 import { unknownTopicId } from './producing.js';
 

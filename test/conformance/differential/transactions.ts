@@ -1,17 +1,17 @@
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';
 import { listOffsets } from '@millrace/protocol/kafka/schema/02-list-offsets';
-import { offsetFetch } from '@millrace/protocol/kafka/schema/09-offset-fetch';
-import { findCoordinator } from '@millrace/protocol/kafka/schema/10-find-coordinator';
-import { initProducerId } from '@millrace/protocol/kafka/schema/22-init-producer-id';
-import { addPartitionsToTxn } from '@millrace/protocol/kafka/schema/24-add-partitions-to-txn';
-import { addOffsetsToTxn } from '@millrace/protocol/kafka/schema/25-add-offsets-to-txn';
-import { endTxn } from '@millrace/protocol/kafka/schema/26-end-txn';
-import { writeTxnMarkers } from '@millrace/protocol/kafka/schema/27-write-txn-markers';
-import { txnOffsetCommit } from '@millrace/protocol/kafka/schema/28-txn-offset-commit';
-import { describeProducers } from '@millrace/protocol/kafka/schema/61-describe-producers';
-import { describeTransactions } from '@millrace/protocol/kafka/schema/65-describe-transactions';
-import { listTransactions } from '@millrace/protocol/kafka/schema/66-list-transactions';
+import { findCoordinator } from '@millrace/protocol/kafka/schema/group-admin';
+import { offsetFetch } from '@millrace/protocol/kafka/schema/offsets';
+import { describeProducers, describeTransactions, listTransactions } from '@millrace/protocol/kafka/schema/transaction-admin';
+import {
+  addOffsetsToTxn,
+  addPartitionsToTxn,
+  endTxn,
+  initProducerId,
+  txnOffsetCommit,
+  writeTxnMarkers,
+} from '@millrace/protocol/kafka/schema/transactions';
 import { attributeBits } from '@millrace/protocol/records/header';
 import { vi } from 'vitest';
 import { baseTimestamp, threeRecords } from './batches.js';

@@ -2,7 +2,7 @@ import { closeSync, openSync, readdirSync, readFileSync, statSync, writeSync } f
 import { join } from 'node:path';
 import { type Client, connect, text } from '@millrace/client';
 import { fetch as kafkaFetch } from '@millrace/protocol/kafka/schema/01-fetch';
-import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
+import { createTopics } from '@millrace/protocol/kafka/schema/topics';
 import { expect } from 'vitest';
 import { commandsAt } from '../../support/cli/command.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';

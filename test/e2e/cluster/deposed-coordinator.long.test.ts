@@ -1,5 +1,4 @@
-import { offsetCommit } from '@millrace/protocol/kafka/schema/08-offset-commit';
-import { offsetFetch } from '@millrace/protocol/kafka/schema/09-offset-fetch';
+import { offsetCommit, offsetFetch } from '@millrace/protocol/kafka/schema/offsets';
 import { afterAll, expect, test } from 'vitest';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { freeze } from '../../support/freeze.js';

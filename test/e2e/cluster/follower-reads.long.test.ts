@@ -3,7 +3,7 @@ import type { TopicId } from '@millrace/protocol/ids';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { fetch as kafkaFetch } from '@millrace/protocol/kafka/schema/01-fetch';
-import { describeLogDirs } from '@millrace/protocol/kafka/schema/35-describe-log-dirs';
+import { describeLogDirs } from '@millrace/protocol/kafka/schema/replicas';
 import { isolations } from '@millrace/protocol/proto/enums';
 import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';

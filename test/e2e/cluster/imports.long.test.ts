@@ -1,7 +1,7 @@
 import { type Client, connect } from '@millrace/client';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import { abortMarkerAt } from '@millrace/protocol/records/batches';
 import { attributeBits } from '@millrace/protocol/records/header';
-import { abortMarkerAt } from '@millrace/protocol/records/import-batches';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { commandsAt, runCommand } from '../../support/cli/command.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';

@@ -1,6 +1,6 @@
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { listOffsets } from '@millrace/protocol/kafka/schema/02-list-offsets';
-import { deleteRecords } from '@millrace/protocol/kafka/schema/21-delete-records';
+import { deleteRecords } from '@millrace/protocol/kafka/schema/topics';
 import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { afterAll, beforeAll, expect, test } from 'vitest';

@@ -1,10 +1,12 @@
 import type { TopicId } from '@millrace/protocol/ids';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
-import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
-import { shareGroupDescribe } from '@millrace/protocol/kafka/schema/77-share-group-describe';
-import { describeShareGroupOffsets } from '@millrace/protocol/kafka/schema/90-describe-share-group-offsets';
-import { alterShareGroupOffsets } from '@millrace/protocol/kafka/schema/91-alter-share-group-offsets';
-import { deleteShareGroupOffsets } from '@millrace/protocol/kafka/schema/92-delete-share-group-offsets';
+import { shareGroupDescribe } from '@millrace/protocol/kafka/schema/share-groups';
+import {
+  alterShareGroupOffsets,
+  deleteShareGroupOffsets,
+  describeShareGroupOffsets,
+} from '@millrace/protocol/kafka/schema/share-offsets';
+import { createTopics } from '@millrace/protocol/kafka/schema/topics';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { batchOf } from '../../support/gateway/test-gateway.js';

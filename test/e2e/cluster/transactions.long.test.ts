@@ -1,4 +1,4 @@
-import { writeTxnMarkers } from '@millrace/protocol/kafka/schema/27-write-txn-markers';
+import { writeTxnMarkers } from '@millrace/protocol/kafka/schema/transactions';
 import { afterAll, expect, test } from 'vitest';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { eventually, KafkaCluster } from '../../support/kafka/cluster.js';

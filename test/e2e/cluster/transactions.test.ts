@@ -1,12 +1,8 @@
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { apiVersions } from '@millrace/protocol/kafka/schema/18-api-versions';
-import { deleteTopics } from '@millrace/protocol/kafka/schema/20-delete-topics';
-import { addPartitionsToTxn } from '@millrace/protocol/kafka/schema/24-add-partitions-to-txn';
-import { addOffsetsToTxn } from '@millrace/protocol/kafka/schema/25-add-offsets-to-txn';
-import { endTxn } from '@millrace/protocol/kafka/schema/26-end-txn';
-import { writeTxnMarkers } from '@millrace/protocol/kafka/schema/27-write-txn-markers';
-import { describeProducers } from '@millrace/protocol/kafka/schema/61-describe-producers';
-import { listTransactions } from '@millrace/protocol/kafka/schema/66-list-transactions';
+import { deleteTopics } from '@millrace/protocol/kafka/schema/topics';
+import { describeProducers, listTransactions } from '@millrace/protocol/kafka/schema/transaction-admin';
+import { addOffsetsToTxn, addPartitionsToTxn, endTxn, writeTxnMarkers } from '@millrace/protocol/kafka/schema/transactions';
 import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';

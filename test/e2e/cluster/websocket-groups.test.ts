@@ -1,5 +1,5 @@
 import { type Client, connect, type GroupReset } from '@millrace/client';
-import { syncGroup } from '@millrace/protocol/kafka/schema/14-sync-group';
+import { syncGroup } from '@millrace/protocol/kafka/schema/classic-groups';
 import type { ClientMessage, JoinGroupRequest } from '@millrace/protocol/proto/generated/messages';
 import { type Draft, encodeClientMessage } from '@millrace/protocol/proto/messages';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';

@@ -1,8 +1,6 @@
 import { type Client, connect, text } from '@millrace/client';
-import { offsetCommit } from '@millrace/protocol/kafka/schema/08-offset-commit';
-import { initProducerId } from '@millrace/protocol/kafka/schema/22-init-producer-id';
-import { endTxn } from '@millrace/protocol/kafka/schema/26-end-txn';
-import { txnOffsetCommit } from '@millrace/protocol/kafka/schema/28-txn-offset-commit';
+import { offsetCommit } from '@millrace/protocol/kafka/schema/offsets';
+import { endTxn, initProducerId, txnOffsetCommit } from '@millrace/protocol/kafka/schema/transactions';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { eagerCleaner, eagerCompaction, patience } from '../../support/compacted-topic.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';

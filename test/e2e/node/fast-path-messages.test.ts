@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import type { ClientMessage } from '@millrace/protocol/proto/generated/messages';
 import { type Draft, decodeServerMessage, encodeClientMessage } from '@millrace/protocol/proto/messages';
 import { crc32c } from '@millrace/protocol/records/crc32c';
-import { layout } from '@millrace/protocol/records/layout';
+import { layout } from '@millrace/protocol/records/header';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Client } from '../../support/gateway/client.js';

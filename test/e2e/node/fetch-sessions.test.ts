@@ -4,7 +4,7 @@ import type { Encodable } from '@millrace/protocol/kafka/field';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';
 import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
-import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
+import { createTopics } from '@millrace/protocol/kafka/schema/topics';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';

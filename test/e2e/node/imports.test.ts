@@ -1,7 +1,7 @@
 import { type Client, connect, text } from '@millrace/client';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import { abortMarkerAt, emptyBatchAt } from '@millrace/protocol/records/batches';
 import { attributeBits } from '@millrace/protocol/records/header';
-import { abortMarkerAt, emptyBatchAt } from '@millrace/protocol/records/import-batches';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { eagerCleaner, eagerCompaction, patience } from '../../support/compacted-topic.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';

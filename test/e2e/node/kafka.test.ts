@@ -8,7 +8,7 @@ import { listOffsets } from '@millrace/protocol/kafka/schema/02-list-offsets';
 import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
 import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
-import { layout } from '@millrace/protocol/records/layout';
+import { layout } from '@millrace/protocol/records/header';
 import { afterEach, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';

@@ -7,7 +7,7 @@ import type { FetchPorts } from '../../../ts/gateway/operations/fetch-types.js';
 import type { RoutedPartition } from '../../../ts/gateway/routing.js';
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
 import type { Batches, HeldRead, LargerBatch, ReadResult } from '../../../ts/model/ports.js';
-import { runCleaning } from '../../../ts/native/cleaner.js';
+import { runCleaning } from '../../../ts/native/cleaning.js';
 import { crc32c } from '../../../ts/native/codec.js';
 import { MemoryBudget } from '../../../ts/rpc/ring/memory-budget.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';

@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
-import { findCoordinator } from '@millrace/protocol/kafka/schema/10-find-coordinator';
+import { findCoordinator } from '@millrace/protocol/kafka/schema/group-admin';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { ConnectionUsage } from '../../../ts/model/ports.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';

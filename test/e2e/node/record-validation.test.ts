@@ -1,7 +1,7 @@
 import { errorRow } from '@millrace/protocol/errors';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
-import { layout } from '@millrace/protocol/records/layout';
+import { layout } from '@millrace/protocol/records/header';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Client } from '../../support/gateway/client.js';

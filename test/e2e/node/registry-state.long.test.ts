@@ -4,7 +4,7 @@ import type { Offset } from '@millrace/protocol/offset';
 import { batchOf } from '@millrace/protocol/records/build';
 import { afterEach, expect, test, vi } from 'vitest';
 import { schemasTopic } from '../../../ts/model/schema-registry.js';
-import { stepsMax } from '../../../ts/services/registry/budget.js';
+import { stepsMax } from '../../../ts/services/registry/limits.js';
 import { eagerCleaner } from '../../support/compacted-topic.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { metricsOf, totalOf } from '../../support/metrics.js';

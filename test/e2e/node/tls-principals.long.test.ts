@@ -5,7 +5,7 @@ import { type ConnectionOptions, connect } from 'node:tls';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { encodeRequest } from '@millrace/protocol/kafka/frames';
 import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
-import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
+import { createTopics } from '@millrace/protocol/kafka/schema/topics';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { TestAuthority } from '../../support/certificates.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';

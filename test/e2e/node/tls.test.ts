@@ -6,7 +6,7 @@ import { connect } from '@millrace/client';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { fetch as fetchApi } from '@millrace/protocol/kafka/schema/01-fetch';
 import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
-import { layout } from '@millrace/protocol/records/layout';
+import { layout } from '@millrace/protocol/records/header';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { TestAuthority } from '../../support/certificates.js';
 import { runCommand } from '../../support/cli/command.js';

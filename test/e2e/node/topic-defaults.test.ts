@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { connect } from '@millrace/client';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
-import { findCoordinator } from '@millrace/protocol/kafka/schema/10-find-coordinator';
+import { findCoordinator } from '@millrace/protocol/kafka/schema/group-admin';
 import { afterEach, expect, test } from 'vitest';
 import { commandsAt } from '../../support/cli/command.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';

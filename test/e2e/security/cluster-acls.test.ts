@@ -1,7 +1,7 @@
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';
-import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
-import { describeAcls } from '@millrace/protocol/kafka/schema/29-describe-acls';
+import { describeAcls } from '@millrace/protocol/kafka/schema/acls';
+import { createTopics } from '@millrace/protocol/kafka/schema/topics';
 import { afterAll, expect, test } from 'vitest';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';

@@ -1,7 +1,7 @@
 import { connect } from '@millrace/client';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';
-import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
+import { createTopics } from '@millrace/protocol/kafka/schema/topics';
 import { afterAll, expect, test } from 'vitest';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';

@@ -1,10 +1,8 @@
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
-import { initProducerId } from '@millrace/protocol/kafka/schema/22-init-producer-id';
-import { txnOffsetCommit } from '@millrace/protocol/kafka/schema/28-txn-offset-commit';
+import { initProducerId, txnOffsetCommit } from '@millrace/protocol/kafka/schema/transactions';
 import { stampBatch } from '@millrace/protocol/records/batch-writer';
 import { crc32c } from '@millrace/protocol/records/crc32c';
-import { attributeBits } from '@millrace/protocol/records/header';
-import { layout } from '@millrace/protocol/records/layout';
+import { attributeBits, layout } from '@millrace/protocol/records/header';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import type { KafkaSocket } from '../../support/kafka/socket.js';

@@ -1,10 +1,10 @@
 import { gzipSync } from 'node:zlib';
 import { type Client, connect, type TokenOptions } from '@millrace/client';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
-import { initProducerId } from '@millrace/protocol/kafka/schema/22-init-producer-id';
+import { initProducerId } from '@millrace/protocol/kafka/schema/transactions';
 import { BatchWriter, type ProducerSequence, stampBatch } from '@millrace/protocol/records/batch-writer';
 import { crc32c } from '@millrace/protocol/records/crc32c';
-import { layout } from '@millrace/protocol/records/layout';
+import { layout } from '@millrace/protocol/records/header';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { startSlowLink } from '../../../bench/load/slow-link.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';

@@ -1,7 +1,7 @@
 import { request as httpRequest } from 'node:http';
 import { connect, type Client as SdkClient } from '@millrace/client';
-import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/44-incremental-alter-configs';
-import { alterUserScramCredentials } from '@millrace/protocol/kafka/schema/51-alter-user-scram-credentials';
+import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/configs';
+import { alterUserScramCredentials } from '@millrace/protocol/kafka/schema/users';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { TestAuthority } from '../../support/certificates.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';

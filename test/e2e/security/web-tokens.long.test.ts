@@ -1,6 +1,6 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { connect, text } from '@millrace/client';
-import { deleteAcls } from '@millrace/protocol/kafka/schema/31-delete-acls';
+import { deleteAcls } from '@millrace/protocol/kafka/schema/acls';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';

@@ -1,7 +1,7 @@
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
-import { offsetCommit } from '@millrace/protocol/kafka/schema/08-offset-commit';
-import { findCoordinator } from '@millrace/protocol/kafka/schema/10-find-coordinator';
+import { findCoordinator } from '@millrace/protocol/kafka/schema/group-admin';
+import { offsetCommit } from '@millrace/protocol/kafka/schema/offsets';
 import { afterEach, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Broker } from '../../support/groups/broker.mjs';

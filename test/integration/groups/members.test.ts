@@ -1,8 +1,5 @@
-import { findCoordinator } from '@millrace/protocol/kafka/schema/10-find-coordinator';
-import { joinGroup } from '@millrace/protocol/kafka/schema/11-join-group';
-import { describeGroups } from '@millrace/protocol/kafka/schema/15-describe-groups';
-import { listGroups } from '@millrace/protocol/kafka/schema/16-list-groups';
-import { deleteGroups } from '@millrace/protocol/kafka/schema/42-delete-groups';
+import { joinGroup } from '@millrace/protocol/kafka/schema/classic-groups';
+import { deleteGroups, describeGroups, findCoordinator, listGroups } from '@millrace/protocol/kafka/schema/group-admin';
 import { afterEach, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Broker, type BrokerOptions } from '../../support/groups/broker.mjs';

@@ -1,5 +1,5 @@
 import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
-import { findCoordinator } from '@millrace/protocol/kafka/schema/10-find-coordinator';
+import { findCoordinator } from '@millrace/protocol/kafka/schema/group-admin';
 import { afterEach, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Consumer, newest, text } from '../../support/groups/consumer.js';

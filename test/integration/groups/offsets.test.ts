@@ -1,7 +1,5 @@
 import type { TopicId } from '@millrace/protocol/ids';
-import { offsetCommit } from '@millrace/protocol/kafka/schema/08-offset-commit';
-import { offsetFetch } from '@millrace/protocol/kafka/schema/09-offset-fetch';
-import { offsetDelete } from '@millrace/protocol/kafka/schema/47-offset-delete';
+import { offsetCommit, offsetDelete, offsetFetch } from '@millrace/protocol/kafka/schema/offsets';
 import { afterEach, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Broker, type BrokerOptions } from '../../support/groups/broker.mjs';

@@ -1,4 +1,4 @@
-import { listGroups } from '@millrace/protocol/kafka/schema/16-list-groups';
+import { listGroups } from '@millrace/protocol/kafka/schema/group-admin';
 import { afterEach, expect, test } from 'vitest';
 import { partitionOfGroup } from '../../../ts/model/groups/partition-of-group.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';

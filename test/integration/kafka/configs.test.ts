@@ -1,11 +1,13 @@
 import { join } from 'node:path';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
-import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
-import { describeConfigs } from '@millrace/protocol/kafka/schema/32-describe-configs';
-import { alterConfigs } from '@millrace/protocol/kafka/schema/33-alter-configs';
-import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/44-incremental-alter-configs';
-import { listConfigResources } from '@millrace/protocol/kafka/schema/74-list-config-resources';
+import {
+  alterConfigs,
+  describeConfigs,
+  incrementalAlterConfigs,
+  listConfigResources,
+} from '@millrace/protocol/kafka/schema/configs';
+import { createTopics } from '@millrace/protocol/kafka/schema/topics';
 import { longMax } from '@millrace/protocol/topic-config';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';

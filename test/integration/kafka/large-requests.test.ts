@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { listOffsets } from '@millrace/protocol/kafka/schema/02-list-offsets';
-import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
+import { createTopics } from '@millrace/protocol/kafka/schema/topics';
 import type { Offset } from '@millrace/protocol/offset';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';

@@ -2,10 +2,8 @@
 
 import { join } from 'node:path';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
-import { describeConfigs } from '@millrace/protocol/kafka/schema/32-describe-configs';
-import { alterReplicaLogDirs } from '@millrace/protocol/kafka/schema/34-alter-replica-log-dirs';
-import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/44-incremental-alter-configs';
-import { alterPartitionReassignments } from '@millrace/protocol/kafka/schema/45-alter-partition-reassignments';
+import { describeConfigs, incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/configs';
+import { alterPartitionReassignments, alterReplicaLogDirs } from '@millrace/protocol/kafka/schema/replicas';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { KafkaHarness, versionsOf } from '../../support/kafka/harness.js';

@@ -4,7 +4,7 @@ import { type AddressInfo, connect, type Socket } from 'node:net';
 import { type ConnectionOptions, connect as connectTls, createServer as createTlsServer } from 'node:tls';
 import fc from 'fast-check';
 import { afterEach, expect, test, vi } from 'vitest';
-import { defaultPeerName as name } from '../../../ts/model/config/peer-tls-config.js';
+import { defaultPeerName as name } from '../../../ts/model/config/tls-config.js';
 import { createTlsCredentials, startTlsSession, type TlsCredentials } from '../../../ts/native/tls.js';
 import { dialPeer } from '../../../ts/rpc/peer/dial.js';
 import { FrameStream } from '../../../ts/rpc/peer/frame-stream.js';

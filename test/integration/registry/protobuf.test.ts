@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { mutated, SeededRandom } from '../../../tools/fuzz/mutations.js';
-import { Budget } from '../../../ts/services/registry/budget.js';
 import { RegistryError } from '../../../ts/services/registry/errors.js';
+import { Budget } from '../../../ts/services/registry/limits.js';
 import { builtInFiles } from '../../../ts/services/registry/protobuf/built-in.js';
 import { protobuf, serializeProtobuf } from '../../../ts/services/registry/protobuf/protobuf.js';
 import { brokenRules, canonical, sourceWith } from '../../support/registry/formats.js';

@@ -1,6 +1,5 @@
 import { crc32c } from '@millrace/protocol/records/crc32c';
-import { attributeBits } from '@millrace/protocol/records/header';
-import { layout, magic } from '@millrace/protocol/records/layout';
+import { attributeBits, layout, magic } from '@millrace/protocol/records/header';
 import { putVarint } from '@millrace/protocol/records/varint';
 import type { ModelPartition } from './model-log.js';
 

@@ -1,8 +1,7 @@
 import type { ErrorName } from '@millrace/protocol/errors';
 import { type TopicId, topicIdOf } from '@millrace/protocol/ids';
 import { crc32c } from '@millrace/protocol/records/crc32c';
-import { BatchHeader, hasValidCrc } from '@millrace/protocol/records/header';
-import { layout } from '@millrace/protocol/records/layout';
+import { BatchHeader, hasValidCrc, layout } from '@millrace/protocol/records/header';
 
 export interface StoredBatch {
   readonly base: number;

@@ -1,6 +1,6 @@
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { DroppedFile } from '@millrace/protocol/admin/dropped-records';
+import type { DroppedFile } from '@millrace/protocol/admin/scrub';
 import type { Offset } from '@millrace/protocol/offset';
 import { batchOf } from '@millrace/protocol/records/build';
 import { expect, test, vi } from 'vitest';

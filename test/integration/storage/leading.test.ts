@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { BatchPlan } from '@millrace/protocol/records/build';
 import { expect, test } from 'vitest';
 import { crc32c } from '../../../ts/native/codec.js';
-import { diskSpace } from '../../../ts/native/disk-space.js';
 import type { Tail } from '../../../ts/native/log.js';
+import { diskSpace } from '../../../ts/native/system-files.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { attachRing, batchOf, opened, openLog, publish, tickUntil } from '../../support/store.js';
 

@@ -1,4 +1,4 @@
-import { concatBytes } from '@millrace/common/concat';
+import { concatBytes } from '@millrace/common/bytes';
 import type { Result } from '@millrace/common/result';
 import type { Isolation } from '@millrace/protocol/offset';
 import { decodeServerMessage } from '@millrace/protocol/proto/messages';

@@ -1,4 +1,4 @@
-import { concatBytes } from '@millrace/common/concat';
+import { concatBytes } from '@millrace/common/bytes';
 import { type Isolation, type Offset, offset } from '@millrace/protocol/offset';
 import { Deadlines } from '../../../ts/gateway/deadlines.js';
 import { type Frame, frameOf } from '../../../ts/gateway/frame.js';

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { gunzipSync } from 'node:zlib';
 import { runToEnd } from '@millrace/common/stepwise';
-import { layout } from '@millrace/protocol/records/layout';
+import { layout } from '@millrace/protocol/records/header';
 import { expect, test, vi } from 'vitest';
 import { Recompressor } from '../../../ts/gateway/operations/recompressor.js';
 import { recordWork } from '../../../ts/native/codec.js';

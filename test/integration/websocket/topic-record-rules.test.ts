@@ -1,7 +1,7 @@
 import { type ProduceRules, produceRulesOf } from '@millrace/protocol/produce-rules';
 import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
-import { layout } from '@millrace/protocol/records/layout';
+import { layout } from '@millrace/protocol/records/header';
 import { expect, test } from 'vitest';
 import { ExpansionBudget, validateRecords } from '../../../ts/gateway/operations/topic-record-rules.js';
 import type { RecordProcessor } from '../../../ts/model/ports.js';

@@ -7,7 +7,7 @@ import { registry } from '../../../ts/cli/registry.js';
 /** Runs the example from a command's --help and expects it to succeed. `directory` must have the command wrapper in `bin`. */
 export async function runHelpExample(commandName: string, directory: string): Promise<void> {
   const path = `${join(directory, 'bin')}:${process.env['PATH']}`;
-  const example = (await registry.find((row) => row.commandName === commandName)?.load())?.command.example ?? '';
+  const example = (await registry.find((row) => row.commandName === commandName)?.load())?.example ?? '';
   const shell = spawn('bash', ['-o', 'pipefail', '-c', example], { cwd: directory, env: { ...process.env, PATH: path } });
   let output = '';
   for (const stream of [shell.stdout, shell.stderr]) {

@@ -4,7 +4,7 @@ import type { TopicId } from '@millrace/protocol/ids';
 import { produceRulesOf } from '@millrace/protocol/produce-rules';
 import type { Acl, AclFilter } from '@millrace/protocol/security/acl';
 import type { TopicConfigs } from '@millrace/protocol/topic-config';
-import { GroupConfigTable } from '../../../ts/model/config/group-config-table.js';
+import { GroupConfigTable } from '../../../ts/model/config/group-config.js';
 import type { ConfigChange } from '../../../ts/model/config/topic-changes.js';
 import type {
   ClusterCommands,

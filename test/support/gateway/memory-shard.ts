@@ -1,7 +1,7 @@
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Isolation, Offset } from '@millrace/protocol/offset';
-import { layout } from '@millrace/protocol/records/layout';
+import { layout } from '@millrace/protocol/records/header';
 import type { Durability } from '../../../ts/model/config/topic-settings.js';
 import type {
   AbortedTransaction,

@@ -1,11 +1,7 @@
 import type { TopicId } from '@millrace/protocol/ids';
 import { type Encodable, noTopicId } from '@millrace/protocol/kafka/field';
-import { offsetCommit } from '@millrace/protocol/kafka/schema/08-offset-commit';
-import { offsetFetch } from '@millrace/protocol/kafka/schema/09-offset-fetch';
-import { joinGroup } from '@millrace/protocol/kafka/schema/11-join-group';
-import { heartbeat } from '@millrace/protocol/kafka/schema/12-heartbeat';
-import { leaveGroup } from '@millrace/protocol/kafka/schema/13-leave-group';
-import { syncGroup } from '@millrace/protocol/kafka/schema/14-sync-group';
+import { heartbeat, joinGroup, leaveGroup, syncGroup } from '@millrace/protocol/kafka/schema/classic-groups';
+import { offsetCommit, offsetFetch } from '@millrace/protocol/kafka/schema/offsets';
 import { type Peer, type RequestOptions, sendRequest } from '../kafka/send-request.js';
 import { Broker } from './broker.mjs';
 

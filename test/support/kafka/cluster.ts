@@ -1,8 +1,8 @@
 import type { Api } from '@millrace/protocol/kafka/api';
 import type { Decoded, Encodable, Fields } from '@millrace/protocol/kafka/field';
 import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
-import { findCoordinator } from '@millrace/protocol/kafka/schema/10-find-coordinator';
-import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
+import { findCoordinator } from '@millrace/protocol/kafka/schema/group-admin';
+import { createTopics } from '@millrace/protocol/kafka/schema/topics';
 import { expect, vi } from 'vitest';
 import { ProcessCluster } from '../cluster-process.mjs';
 import { newDirectory } from '../directory.js';

@@ -1,7 +1,6 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { saslHandshake } from '@millrace/protocol/kafka/schema/17-sasl-handshake';
-import { saslAuthenticate } from '@millrace/protocol/kafka/schema/36-sasl-authenticate';
+import { saslAuthenticate, saslHandshake } from '@millrace/protocol/kafka/schema/login';
 import type { SaslMechanism } from '../../../ts/model/config/login-config.js';
 import { formatInitialUsers } from '../../../ts/security/initial-users.js';
 import { ScramClient } from '../scram-client.js';

@@ -1,8 +1,6 @@
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Encodable } from '@millrace/protocol/kafka/field';
-import { shareGroupHeartbeat } from '@millrace/protocol/kafka/schema/76-share-group-heartbeat';
-import { shareFetch } from '@millrace/protocol/kafka/schema/78-share-fetch';
-import { shareAcknowledge } from '@millrace/protocol/kafka/schema/79-share-acknowledge';
+import { shareAcknowledge, shareFetch, shareGroupHeartbeat } from '@millrace/protocol/kafka/schema/share-groups';
 import { type AcknowledgeType, acknowledgeTypes } from '@millrace/protocol/shares';
 import { expect } from 'vitest';
 import { recordsIn } from '../gateway/transactional-batches.js';

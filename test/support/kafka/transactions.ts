@@ -1,11 +1,9 @@
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';
-import { findCoordinator } from '@millrace/protocol/kafka/schema/10-find-coordinator';
-import { initProducerId } from '@millrace/protocol/kafka/schema/22-init-producer-id';
-import { addPartitionsToTxn } from '@millrace/protocol/kafka/schema/24-add-partitions-to-txn';
-import { endTxn } from '@millrace/protocol/kafka/schema/26-end-txn';
-import { describeTransactions } from '@millrace/protocol/kafka/schema/65-describe-transactions';
+import { findCoordinator } from '@millrace/protocol/kafka/schema/group-admin';
+import { describeTransactions } from '@millrace/protocol/kafka/schema/transaction-admin';
+import { addPartitionsToTxn, endTxn, initProducerId } from '@millrace/protocol/kafka/schema/transactions';
 import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { attributeBits, BatchHeader } from '@millrace/protocol/records/header';

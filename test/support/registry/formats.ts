@@ -1,5 +1,5 @@
-import { Budget } from '../../../ts/services/registry/budget.js';
 import type { Format, SchemaSource } from '../../../ts/services/registry/format.js';
+import { Budget } from '../../../ts/services/registry/limits.js';
 
 /** A schema's text, or a value whose JSON is the text. */
 export type Given = string | object | boolean;

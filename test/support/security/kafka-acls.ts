@@ -1,8 +1,7 @@
-import { createAcls } from '@millrace/protocol/kafka/schema/30-create-acls';
-import { deleteAcls } from '@millrace/protocol/kafka/schema/31-delete-acls';
+import { createAcls, deleteAcls } from '@millrace/protocol/kafka/schema/acls';
 import { type Acl, type AclOperation, aclOperations, type ResourceType, resourceTypes } from '@millrace/protocol/security/acl';
 import type { ScopeEntry } from '@millrace/protocol/security/principal';
-import { aclFields } from '../../../ts/gateway/kafka/apis/acl-codes.js';
+import { aclFields } from '../../../ts/gateway/kafka/apis/acls.js';
 import type { KafkaSocket } from '../kafka/socket.js';
 import { errorName } from '../kafka/transactions.js';
 

@@ -8,60 +8,56 @@ import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';
 import { listOffsets } from '@millrace/protocol/kafka/schema/02-list-offsets';
 import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
-import { offsetCommit } from '@millrace/protocol/kafka/schema/08-offset-commit';
-import { offsetFetch } from '@millrace/protocol/kafka/schema/09-offset-fetch';
-import { findCoordinator } from '@millrace/protocol/kafka/schema/10-find-coordinator';
-import { joinGroup } from '@millrace/protocol/kafka/schema/11-join-group';
-import { heartbeat } from '@millrace/protocol/kafka/schema/12-heartbeat';
-import { leaveGroup } from '@millrace/protocol/kafka/schema/13-leave-group';
-import { syncGroup } from '@millrace/protocol/kafka/schema/14-sync-group';
-import { describeGroups } from '@millrace/protocol/kafka/schema/15-describe-groups';
-import { listGroups } from '@millrace/protocol/kafka/schema/16-list-groups';
 import { apiVersions } from '@millrace/protocol/kafka/schema/18-api-versions';
-import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
-import { deleteTopics } from '@millrace/protocol/kafka/schema/20-delete-topics';
-import { deleteRecords } from '@millrace/protocol/kafka/schema/21-delete-records';
-import { initProducerId } from '@millrace/protocol/kafka/schema/22-init-producer-id';
 import { offsetForLeaderEpoch } from '@millrace/protocol/kafka/schema/23-offset-for-leader-epoch';
-import { addPartitionsToTxn } from '@millrace/protocol/kafka/schema/24-add-partitions-to-txn';
-import { addOffsetsToTxn } from '@millrace/protocol/kafka/schema/25-add-offsets-to-txn';
-import { endTxn } from '@millrace/protocol/kafka/schema/26-end-txn';
-import { writeTxnMarkers } from '@millrace/protocol/kafka/schema/27-write-txn-markers';
-import { txnOffsetCommit } from '@millrace/protocol/kafka/schema/28-txn-offset-commit';
-import { describeAcls } from '@millrace/protocol/kafka/schema/29-describe-acls';
-import { createAcls } from '@millrace/protocol/kafka/schema/30-create-acls';
-import { deleteAcls } from '@millrace/protocol/kafka/schema/31-delete-acls';
-import { describeConfigs } from '@millrace/protocol/kafka/schema/32-describe-configs';
-import { alterConfigs } from '@millrace/protocol/kafka/schema/33-alter-configs';
-import { alterReplicaLogDirs } from '@millrace/protocol/kafka/schema/34-alter-replica-log-dirs';
-import { describeLogDirs } from '@millrace/protocol/kafka/schema/35-describe-log-dirs';
-import { createPartitions } from '@millrace/protocol/kafka/schema/37-create-partitions';
-import { deleteGroups } from '@millrace/protocol/kafka/schema/42-delete-groups';
-import { electLeaders } from '@millrace/protocol/kafka/schema/43-elect-leaders';
-import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/44-incremental-alter-configs';
-import { alterPartitionReassignments } from '@millrace/protocol/kafka/schema/45-alter-partition-reassignments';
-import { listPartitionReassignments } from '@millrace/protocol/kafka/schema/46-list-partition-reassignments';
-import { offsetDelete } from '@millrace/protocol/kafka/schema/47-offset-delete';
-import { describeClientQuotas } from '@millrace/protocol/kafka/schema/48-describe-client-quotas';
-import { alterClientQuotas } from '@millrace/protocol/kafka/schema/49-alter-client-quotas';
-import { describeUserScramCredentials } from '@millrace/protocol/kafka/schema/50-describe-user-scram-credentials';
-import { alterUserScramCredentials } from '@millrace/protocol/kafka/schema/51-alter-user-scram-credentials';
-import { describeQuorum } from '@millrace/protocol/kafka/schema/55-describe-quorum';
-import { describeCluster } from '@millrace/protocol/kafka/schema/60-describe-cluster';
-import { describeProducers } from '@millrace/protocol/kafka/schema/61-describe-producers';
-import { describeTransactions } from '@millrace/protocol/kafka/schema/65-describe-transactions';
-import { listTransactions } from '@millrace/protocol/kafka/schema/66-list-transactions';
-import { consumerGroupHeartbeat } from '@millrace/protocol/kafka/schema/68-consumer-group-heartbeat';
-import { consumerGroupDescribe } from '@millrace/protocol/kafka/schema/69-consumer-group-describe';
-import { listConfigResources } from '@millrace/protocol/kafka/schema/74-list-config-resources';
-import { describeTopicPartitions } from '@millrace/protocol/kafka/schema/75-describe-topic-partitions';
-import { shareGroupHeartbeat } from '@millrace/protocol/kafka/schema/76-share-group-heartbeat';
-import { shareGroupDescribe } from '@millrace/protocol/kafka/schema/77-share-group-describe';
-import { shareFetch } from '@millrace/protocol/kafka/schema/78-share-fetch';
-import { shareAcknowledge } from '@millrace/protocol/kafka/schema/79-share-acknowledge';
-import { describeShareGroupOffsets } from '@millrace/protocol/kafka/schema/90-describe-share-group-offsets';
-import { alterShareGroupOffsets } from '@millrace/protocol/kafka/schema/91-alter-share-group-offsets';
-import { deleteShareGroupOffsets } from '@millrace/protocol/kafka/schema/92-delete-share-group-offsets';
+import { createAcls, deleteAcls, describeAcls } from '@millrace/protocol/kafka/schema/acls';
+import { heartbeat, joinGroup, leaveGroup, syncGroup } from '@millrace/protocol/kafka/schema/classic-groups';
+import { describeCluster, describeQuorum } from '@millrace/protocol/kafka/schema/cluster';
+import {
+  alterConfigs,
+  describeConfigs,
+  incrementalAlterConfigs,
+  listConfigResources,
+} from '@millrace/protocol/kafka/schema/configs';
+import { consumerGroupDescribe, consumerGroupHeartbeat } from '@millrace/protocol/kafka/schema/consumer-groups';
+import { deleteGroups, describeGroups, findCoordinator, listGroups } from '@millrace/protocol/kafka/schema/group-admin';
+import { offsetCommit, offsetDelete, offsetFetch } from '@millrace/protocol/kafka/schema/offsets';
+import { alterClientQuotas, describeClientQuotas } from '@millrace/protocol/kafka/schema/quotas';
+import {
+  alterPartitionReassignments,
+  alterReplicaLogDirs,
+  describeLogDirs,
+  electLeaders,
+  listPartitionReassignments,
+} from '@millrace/protocol/kafka/schema/replicas';
+import {
+  shareAcknowledge,
+  shareFetch,
+  shareGroupDescribe,
+  shareGroupHeartbeat,
+} from '@millrace/protocol/kafka/schema/share-groups';
+import {
+  alterShareGroupOffsets,
+  deleteShareGroupOffsets,
+  describeShareGroupOffsets,
+} from '@millrace/protocol/kafka/schema/share-offsets';
+import {
+  createPartitions,
+  createTopics,
+  deleteRecords,
+  deleteTopics,
+  describeTopicPartitions,
+} from '@millrace/protocol/kafka/schema/topics';
+import { describeProducers, describeTransactions, listTransactions } from '@millrace/protocol/kafka/schema/transaction-admin';
+import {
+  addOffsetsToTxn,
+  addPartitionsToTxn,
+  endTxn,
+  initProducerId,
+  txnOffsetCommit,
+  writeTxnMarkers,
+} from '@millrace/protocol/kafka/schema/transactions';
+import { alterUserScramCredentials, describeUserScramCredentials } from '@millrace/protocol/kafka/schema/users';
 import { type BatchOptions, BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { attributeBits } from '@millrace/protocol/records/header';

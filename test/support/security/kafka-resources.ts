@@ -1,9 +1,9 @@
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
-import { offsetCommit } from '@millrace/protocol/kafka/schema/08-offset-commit';
-import { findCoordinator } from '@millrace/protocol/kafka/schema/10-find-coordinator';
-import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
-import { initProducerId } from '@millrace/protocol/kafka/schema/22-init-producer-id';
-import { alterShareGroupOffsets } from '@millrace/protocol/kafka/schema/91-alter-share-group-offsets';
+import { findCoordinator } from '@millrace/protocol/kafka/schema/group-admin';
+import { offsetCommit } from '@millrace/protocol/kafka/schema/offsets';
+import { alterShareGroupOffsets } from '@millrace/protocol/kafka/schema/share-offsets';
+import { createTopics } from '@millrace/protocol/kafka/schema/topics';
+import { initProducerId } from '@millrace/protocol/kafka/schema/transactions';
 import { vi } from 'vitest';
 import { untilSettled } from '../kafka/cluster.js';
 import type { KafkaSocket } from '../kafka/socket.js';

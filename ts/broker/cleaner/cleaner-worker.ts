@@ -1,4 +1,4 @@
-import { type PassReport, runCleaning } from '../../native/cleaner.js';
+import { type PassReport, runCleaning } from '../../native/cleaning.js';
 import type { CleanTask } from './pool.js';
 
 /** The task that a `CleanerPool` thread runs. */

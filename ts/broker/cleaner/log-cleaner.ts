@@ -1,8 +1,8 @@
 import type { Clock } from '@millrace/common/clock';
 import type { PartitionName, TopicId } from '@millrace/protocol/ids';
 import type { BrokerConfig } from '../../model/config/broker-config.js';
-import { cancelCleaning, type PassLimits } from '../../native/cleaner.js';
-import { diskSpace } from '../../native/disk-space.js';
+import { cancelCleaning, type PassLimits } from '../../native/cleaning.js';
+import { diskSpace } from '../../native/system-files.js';
 import { CleanerPool } from './pool.js';
 import type { CleanerReporter } from './reporter.js';
 import { type CleanedShard, CleanerScheduler } from './scheduler.js';

@@ -1,5 +1,5 @@
 import type { Piscina } from 'piscina';
-import type { PassLimits, PassReport } from '../../native/cleaner.js';
+import type { PassLimits, PassReport } from '../../native/cleaning.js';
 
 export interface CleanTask {
   readonly planId: number;

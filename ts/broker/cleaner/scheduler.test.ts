@@ -1,7 +1,7 @@
 import { setImmediate as settle } from 'node:timers/promises';
 import type { TopicId } from '@millrace/protocol/ids';
 import { expect, test } from 'vitest';
-import type { PassReport } from '../../native/cleaner.js';
+import type { PassReport } from '../../native/cleaning.js';
 import type { CompactedLog } from '../../shard/cleaning.js';
 import { type CleanedShard, CleanerScheduler } from './scheduler.js';
 

@@ -1,7 +1,6 @@
 import type { Clock } from '@millrace/common/clock';
 import type { TopicId } from '@millrace/protocol/ids';
-import type { PassReport } from '../../native/cleaner.js';
-import type { CleaningPlan } from '../../native/cleaning.js';
+import type { CleaningPlan, PassReport } from '../../native/cleaning.js';
 import type { CompactedLog, PlanEnd } from '../../shard/cleaning.js';
 import { keyOf } from '../../shard/partition.js';
 

@@ -7,15 +7,35 @@ import { failureTimeoutsOf } from '../../model/config/failure-timeouts.js';
 import { groupConfigSettingsOf } from '../../model/config/group-config.js';
 import { adminMark, formatListener } from '../../model/config/listeners.js';
 import { topicDefaultsOf } from '../../model/config/topic-defaults.js';
+import type { NewTopic } from '../../model/ports.js';
+import { auditStreams } from '../../model/security/audit.js';
 import type { DataDirectory } from '../../native/log.js';
 import type { PeerTls } from '../../rpc/peer/transport.js';
 import { tcpControlNetwork } from '../peer-network.js';
 import { readRecoveryRequest } from '../recovery-file.js';
 import { version } from '../version.js';
-import { auditTopicSettings } from './audit-settings.js';
 import { offsetsTopicSettings } from './group-settings.js';
 import { nodePolicyOf } from './node-policy.js';
 import { transactionsTopicSettings } from './transaction-settings.js';
+
+/** Settings of `__audit_log`. They override every default of the cluster that could lose or reject an event. */
+function auditTopicSettings(config: BrokerConfig): Omit<NewTopic, 'name'> {
+  const replicationFactor = config['audit.log.replication.factor'];
+  return {
+    partitions: auditStreams.length,
+    ...(replicationFactor === undefined ? {} : { replicationFactor }),
+    configs: {
+      'cleanup.policy': 'delete',
+      'retention.ms': String(90 * 24 * 3_600_000),
+      'retention.bytes': String(1 << 30),
+      'segment.bytes': String(64 << 20),
+      'max.message.bytes': String(config['message-size-max']),
+      'message.timestamp.type': 'LogAppendTime',
+      durability: 'fsync',
+      'unclean.leader.election.enable': 'false',
+    },
+  };
+}
 
 /** The control plane's options that follow from the settings and the data directory. `config` has the bound addresses. */
 export function controlPlaneOptions(

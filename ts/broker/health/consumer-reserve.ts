@@ -1,6 +1,6 @@
 import { unlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { holdDiskSpace } from '../../native/disk-space.js';
+import { holdDiskSpace } from '../../native/system-files.js';
 import type { Reserve } from './disk-watch.js';
 
 /**

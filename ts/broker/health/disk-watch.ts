@@ -1,7 +1,7 @@
 import type { Clock } from '@millrace/common/clock';
 import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
-import type { DiskSpace } from '../../native/disk-space.js';
+import type { DiskSpace } from '../../native/system-files.js';
 
 export interface DiskHeadroom extends DiskSpace {
   /** Bytes left before produce requests are rejected, or 0 while they are. */

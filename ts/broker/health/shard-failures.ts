@@ -1,5 +1,5 @@
 import type { Clock } from '@millrace/common/clock';
-import { groupBy } from '@millrace/common/group-by';
+import { groupBy } from '@millrace/common/collections';
 import { retryOf } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Logger } from 'pino';

@@ -1,7 +1,7 @@
 import { readdir } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import type { Clock } from '@millrace/common/clock';
-import { type DroppedFile, droppedFolder, parseDroppedName } from '@millrace/protocol/admin/dropped-records';
+import { type DroppedFile, droppedFolder, parseDroppedName } from '@millrace/protocol/admin/scrub';
 
 const listIntervalMs = 2000;
 

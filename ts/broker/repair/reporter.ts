@@ -1,6 +1,5 @@
 import { type MetricsBuffer, MetricsWriter } from '@millrace/common/metrics/buffer';
-import type { DroppedFile } from '@millrace/protocol/admin/dropped-records';
-import type { DamagedReplica, ScrubProgress } from '@millrace/protocol/admin/scrub';
+import type { DamagedReplica, DroppedFile, ScrubProgress } from '@millrace/protocol/admin/scrub';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Logger } from 'pino';
 import type { Repair, RepairEvent } from './repairer.js';

@@ -1,16 +1,59 @@
 import { MessageChannel, type MessagePort, type Worker } from 'node:worker_threads';
 import type { Clock } from '@millrace/common/clock';
 import { createMetricsBuffer, type MetricsBuffer, MetricsWriter } from '@millrace/common/metrics/buffer';
+import type { MetricDefinitions } from '@millrace/common/metrics/definitions';
+import { backupsTopic } from '@millrace/protocol/admin/backup';
+import { mirrorsTopic } from '@millrace/protocol/admin/mirror';
 import type { TopicId } from '@millrace/protocol/ids';
+import { remoteSegmentsTopic } from '@millrace/protocol/internal-topics';
 import type { StaticViewInfo, ViewChange, ViewedCluster, ViewedTopic } from '../../cluster/view.js';
 import type { BrokerConfig } from '../../model/config/broker-config.js';
+import { schemasTopic } from '../../model/schema-registry.js';
 import type { ServiceName } from '../../model/services.js';
+import { backupMetrics } from '../../services/backup/service/metrics.js';
+import { mirrorMetrics } from '../../services/mirror/metrics.js';
+import { registryMetrics } from '../../services/registry/metrics.js';
 import type { ServiceLog } from '../../services/service.js';
+import { tierMetrics } from '../../services/tiering/metrics.js';
 import type { SharedTime } from '../clock.js';
 import { startServiceThread } from '../threads/threads.js';
 import type { ServiceLogLine, ServiceViewChange } from './messages.js';
 import { serviceMetrics } from './metrics.js';
-import { serviceDefinitions } from './table.js';
+
+/** What the cluster thread knows about a service. Its code is named in service-worker.ts, and only its own thread loads it. */
+export interface ServiceDefinition {
+  /** Whether this topic gives the service background work. Without such a topic, it starts at its first call. */
+  isNeededFor(topic: ViewedTopic): boolean;
+  readonly metrics: MetricDefinitions;
+  /** The service is restarted if its JavaScript heap exceeds this. */
+  readonly heapMiBMax: number;
+}
+
+const registry: ServiceDefinition = {
+  isNeededFor: ({ route }) => route.name === schemasTopic,
+  metrics: registryMetrics,
+  heapMiBMax: 1024,
+};
+
+const mirror: ServiceDefinition = {
+  isNeededFor: ({ route }) => route.name === mirrorsTopic,
+  metrics: mirrorMetrics,
+  heapMiBMax: 512,
+};
+
+const backup: ServiceDefinition = {
+  isNeededFor: ({ route }) => route.name === backupsTopic,
+  metrics: backupMetrics,
+  heapMiBMax: 1024,
+};
+
+const tier: ServiceDefinition = {
+  isNeededFor: ({ route }) => route.isTiered === true || route.name === remoteSegmentsTopic,
+  metrics: tierMetrics,
+  heapMiBMax: 1024,
+};
+
+const serviceDefinitions: Readonly<Record<ServiceName, ServiceDefinition>> = { registry, mirror, backup, tier };
 
 export interface SupervisorPorts {
   readonly config: BrokerConfig;

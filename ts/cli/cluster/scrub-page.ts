@@ -1,6 +1,5 @@
 import { durationText } from '@millrace/common/quantities';
-import { offsetsText } from '@millrace/protocol/admin/dropped-records';
-import type { NodeScrubStatus, ScrubStatus } from '@millrace/protocol/admin/scrub';
+import { type NodeScrubStatus, offsetsText, type ScrubStatus } from '@millrace/protocol/admin/scrub';
 import type { GatewayAddress } from '../client/bootstrap.js';
 import { columns, counted, sizeText } from '../client/columns.js';
 import { requestNode } from '../client/rest.js';

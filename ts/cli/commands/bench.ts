@@ -1,3 +1,5 @@
+// The commands that start with `millrace bench`.
+
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -69,3 +71,40 @@ function toArguments(options: Values): readonly string[] {
     return (typeof value === 'string' ? [value] : value).flatMap((one) => [`--${name}`, one]);
   });
 }
+
+export const benchCompare = defineCommand({
+  summary: 'Compare two benchmark runs, separating real changes from noise; exits with 1 on a regression',
+  example: 'millrace bench compare before.json after.json',
+  positionals: [
+    {
+      name: 'BEFORE',
+      help: 'results file from millrace bench --json FILE (default: the saved baseline for this hardware)',
+      isOptional: true,
+    },
+    { name: 'AFTER', help: 'results file from the same hardware (default: the last run)', isOptional: true },
+  ],
+  options: { json: { kind: 'flag', help: 'print a JSON array of every metric with its verdict' } },
+  run({ positionals, options }, terminal) {
+    return runBench(['compare', ...positionals, ...(options.json ? ['--json'] : [])], terminal);
+  },
+});
+
+export const benchReport = defineCommand({
+  summary: "Print a benchmark run's results and write an HTML report with plots next to the results file",
+  example: 'millrace bench report after.json',
+  positionals: [{ name: 'FILE', help: 'results file from millrace bench --json FILE (default: the last run)', isOptional: true }],
+  options: {},
+  run({ positionals }, terminal) {
+    return runBench(['report', ...positionals], terminal);
+  },
+});
+
+export const benchSaveBaseline = defineCommand({
+  summary: 'Save a summary of a benchmark run into the baseline for this hardware, keeping the other saved results',
+  example: 'millrace bench save-baseline after.json',
+  positionals: [{ name: 'FILE', help: 'results file from millrace bench --json FILE (default: the last run)', isOptional: true }],
+  options: {},
+  run({ positionals }, terminal) {
+    return runBench(['save-baseline', ...positionals], terminal);
+  },
+});

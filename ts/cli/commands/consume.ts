@@ -14,7 +14,7 @@ import { type From, isLast, offsetRanges, parseFrom } from '../consume/from.js';
 import { Output } from '../consume/output.js';
 import { Printer } from '../consume/printer.js';
 import { groupSource, plainSource, type Source } from '../consume/sources.js';
-import { registryOf } from '../schema/session.js';
+import { registryOf } from '../schema/arguments.js';
 import { UsageError } from '../usage-error.js';
 
 const options = {

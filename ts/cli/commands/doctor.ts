@@ -2,8 +2,7 @@ import { checkTableOptions, tableOptions } from '../client/bootstrap.js';
 import { plainRows } from '../client/columns.js';
 import { defineCommand } from '../command.js';
 import { gatherFacts } from '../doctor/facts.js';
-import { table } from '../doctor/format.js';
-import type { Row } from '../doctor/row.js';
+import { type Row, table } from '../doctor/format.js';
 import { canRun, evaluateChecks } from '../doctor/verdicts.js';
 import { dataDefault, dataDirectory } from '../settings.js';
 

@@ -8,7 +8,7 @@ import { defineCommand } from '../command.js';
 import { decodeFrames } from '../consume/decoding.js';
 import { jsonLine } from '../consume/json-lines.js';
 import { Output } from '../consume/output.js';
-import { registryOf } from '../schema/session.js';
+import { registryOf } from '../schema/arguments.js';
 
 export const command = defineCommand({
   summary: 'Print the latest committed value of one key of a topic; exits with 5 if it has none',

@@ -1,7 +1,7 @@
 import { statSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
 import { ok } from '@millrace/common/result';
-import { droppedFolder, parseDroppedName } from '@millrace/protocol/admin/dropped-records';
+import { droppedFolder, parseDroppedName } from '@millrace/protocol/admin/scrub';
 import type { ExitReason } from '../../model/exit-codes.js';
 import { type InspectedBatch, Inspection } from '../../native/inspection.js';
 import { Progress } from '../client/progress.js';

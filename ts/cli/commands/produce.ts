@@ -12,7 +12,7 @@ import { type LineFormat, lineReader } from '../produce/line-formats.js';
 import { LineSplitter } from '../produce/lines.js';
 import { RecordBatcher } from '../produce/record-batcher.js';
 import { deliveryText, Tally } from '../produce/tally.js';
-import { registryOf } from '../schema/session.js';
+import { registryOf } from '../schema/arguments.js';
 import { UsageError } from '../usage-error.js';
 
 const acksNames: Readonly<Record<string, Acks>> = { '0': 'none', '1': 'leader', all: 'all' };

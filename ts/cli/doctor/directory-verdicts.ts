@@ -1,7 +1,6 @@
 import type { Facts } from './facts.js';
-import { size } from './format.js';
+import { type Row, row, size } from './format.js';
 import type { Mount } from './proc.js';
-import { type Row, row } from './row.js';
 
 export function directoryRows(facts: Facts): readonly Row[] {
   const writable = writableRow(facts);

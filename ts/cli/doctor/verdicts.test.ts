@@ -1,8 +1,7 @@
 import { expect, test } from 'vitest';
 import { reasonIn } from '../../native/server-library.js';
 import type { Facts, SyncFact } from './facts.js';
-import { table } from './format.js';
-import type { Row } from './row.js';
+import { type Row, table } from './format.js';
 import { canRun, evaluateChecks } from './verdicts.js';
 
 const sync: SyncFact = { io: 'uring', method: 'linked', areCoresAwake: false, error: '', p50Us: 90, p99Us: 200, count: 200 };

@@ -1,11 +1,80 @@
+import { serverAdvice } from '../../native/server-library.js';
 import { directoryRows } from './directory-verdicts.js';
-import type { Facts } from './facts.js';
-import { size } from './format.js';
+import type { Facts, SyncFact } from './facts.js';
+import { microseconds, type Row, row, size } from './format.js';
 import type { Limit } from './proc.js';
-import { type Row, row } from './row.js';
-import { serverRow } from './server-verdict.js';
-import { syncRows } from './sync-verdicts.js';
-import { uringRow } from './uring-verdict.js';
+
+const methodNames = { linked: 'write → fdatasync', dsync: 'RWF_DSYNC' } as const;
+/** Roughly one tick of a 250 Hz kernel. A sync this slow was probably waiting for the scheduler rather than the device. */
+const slowUs = 3_000;
+const fewSamples = 20;
+
+/**
+ * One row per sync method and CPU state. The faster method varies by machine, so both are shown and `millrace tune` picks
+ * one.
+ */
+function syncRows(syncs: readonly SyncFact[]): readonly Row[] {
+  return syncs.map((sync) => syncRow(sync, syncs));
+}
+
+function syncRow(sync: SyncFact, all: readonly SyncFact[]): Row {
+  const check = `sync (cores ${sync.areCoresAwake ? 'busy' : 'idle'})`;
+  const method = methodNames[sync.method];
+  if (sync.error !== '') return row(check, `${method}: ${sync.error}`, 'warn', 'the node would use the other sync method');
+  const few = sync.count < fewSamples ? `, only ${sync.count} samples` : '';
+  const value = `${method}: p50 ${microseconds(sync.p50Us)}, p99 ${microseconds(sync.p99Us)} (${sync.io}${few})`;
+  return sync.p50Us < slowUs ? row(check, value) : row(check, value, 'warn', slowSyncAdvice(sync, all));
+}
+
+function slowSyncAdvice(sync: SyncFact, all: readonly SyncFact[]): string {
+  const usable = all.filter(({ error, p50Us }) => error === '' && p50Us < slowUs);
+  if (usable.some(({ method, areCoresAwake }) => method === sync.method && areCoresAwake && !sync.areCoresAwake)) {
+    return 'CPU cores enter deep sleep states between syncs; use tuned-adm profile latency-performance, or boot with idle=poll';
+  }
+  const other = usable.find(({ method }) => method !== sync.method);
+  if (other !== undefined) return `${methodNames[other.method]} is faster here; millrace tune will select it`;
+  return 'this device is slow to sync; an NVMe drive with power-loss protection syncs in well under 100 µs';
+}
+
+const uringCheck = 'io_uring';
+const fallbackNotice = 'the node falls back to a thread pool, which is slower';
+
+function uringRow(facts: Facts): Row {
+  const { uring } = facts;
+  if (uring.error !== '')
+    return row(uringCheck, `not usable: ${uring.error}`, 'warn', `${fallbackNotice}; ${explainUnavailable(facts)}`);
+  const flags = [uring.hasSingleIssuer ? 'SINGLE_ISSUER' : '', uring.hasDeferTaskrun ? 'DEFER_TASKRUN' : ''].filter(
+    (flag) => flag !== '',
+  );
+  if (flags.length === 2) return row(uringCheck, `usable with ${flags.join(', ')}`);
+  return row(
+    uringCheck,
+    `usable${flags.map((flag) => ` with ${flag}`).join('')}`,
+    'warn',
+    'upgrade to Linux 6.1 or newer for both SINGLE_ISSUER and DEFER_TASKRUN',
+  );
+}
+
+// Explains why io_uring is unavailable, checking the most specific causes first. A seccomp filter rejects the system call
+// before the kernel enters it.
+function explainUnavailable({ uringDisabled, seccompMode, kernel }: Facts): string {
+  if (uringDisabled === 2) return 'kernel.io_uring_disabled is 2; run sysctl -w kernel.io_uring_disabled=0';
+  if (uringDisabled === 1)
+    return 'kernel.io_uring_disabled is 1; set it to 0, or add this user to the group in kernel.io_uring_group';
+  if (seccompMode === 2)
+    return 'a seccomp filter is active (usually a container profile); allow io_uring_setup, io_uring_enter and io_uring_register';
+  return `kernel ${kernel} may have been built without CONFIG_IO_URING`;
+}
+
+const check = 'HTTP server';
+
+/** Reports whether uWebSockets.js loads. Without it, the node serves HTTP with node:http. */
+function serverRow({ server, node }: Facts): Row {
+  const { package: name, build, error } = server;
+  if (error === '') return row(check, `uWebSockets.js (${name}, ${build})`);
+  const advice = `everything works except websocket-implementation=library. To use uWebSockets.js: ${serverAdvice(server, node)}`;
+  return row(check, `node:http, because uWebSockets.js does not load: ${error}`, 'warn', advice);
+}
 
 /** Evaluates the facts and returns every check, in the order in which an operator should fix them. Pure. */
 export function evaluateChecks(facts: Facts): readonly Row[] {

@@ -6,7 +6,7 @@ import { X509Certificate } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isWildcard } from '@millrace/common/quantities';
-import { defaultPeerName } from '../../model/config/peer-tls-config.js';
+import { defaultPeerName } from '../../model/config/tls-config.js';
 import { CertificateAuthority, isCertifiableHost } from '../../security/certificate-authority.js';
 import { isPermitted } from '../../security/name-constraints.js';
 import { configFile, settingsInFile } from '../settings.js';

@@ -1,8 +1,7 @@
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { ok } from '@millrace/common/result';
-import type { DroppedRange } from '@millrace/protocol/admin/dropped-records';
-import { BatchHeader, hasValidCrc } from '@millrace/protocol/records/header';
-import { layout, magic } from '@millrace/protocol/records/layout';
+import type { DroppedRange } from '@millrace/protocol/admin/scrub';
+import { BatchHeader, hasValidCrc, layout, magic } from '@millrace/protocol/records/header';
 import { crc32c } from '../../native/codec.js';
 import type { InspectedBatch, Inspection } from '../../native/inspection.js';
 

@@ -1,5 +1,5 @@
 import { schemaIdHeaders } from '@millrace/client';
-import { decodeBase64 } from '@millrace/common/base64';
+import { decodeBase64 } from '@millrace/common/bytes';
 import { exactJson } from '@millrace/common/exact-json';
 import { suggestion } from '@millrace/common/nearest';
 import { InputError } from '../input.js';

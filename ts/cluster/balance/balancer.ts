@@ -1,8 +1,8 @@
 import type { BalanceCounts, RebalanceStatus } from '@millrace/protocol/admin/rebalance';
 import { hasFeature } from '../../model/metadata-features.js';
+import { restoredLeadersMax, restoreLeaders } from '../commands/elect-leaders.js';
 import { replicasOn } from '../commands/place.js';
 import { startRebalance } from '../commands/rebalance.js';
-import { restoredLeadersMax, restoreLeaders } from '../commands/restore-leaders.js';
 import type { Image, NodeImage } from '../metadata/image.js';
 import { tickMs } from '../quorum/network.js';
 import { reassignmentsOf } from './move-queue.js';

@@ -1,4 +1,4 @@
-import { groupBy } from '@millrace/common/group-by';
+import { groupBy } from '@millrace/common/collections';
 import { failed, ok } from '@millrace/common/result';
 import type { Acl, AclFilter } from '@millrace/protocol/security/acl';
 import { checkFeature } from '../../model/metadata-features.js';

@@ -1,4 +1,5 @@
 import { failed, ok, type Result } from '@millrace/common/result';
+import { targetReplicas } from '@millrace/protocol/admin/reassignment';
 import type { TopicId } from '@millrace/protocol/ids';
 import { auditTopic, isInternalTopic } from '@millrace/protocol/internal-topics';
 import {
@@ -12,14 +13,14 @@ import {
   topicConfigsConflict,
   unknownConfig,
 } from '@millrace/protocol/topic-config';
-import type { ConfigChange } from '../../model/config/topic-changes.js';
+import type { Assignments, ConfigChange } from '../../model/config/topic-changes.js';
 import { settingsOf } from '../../model/config/topic-settings.js';
 import type { Image, TopicImage } from '../metadata/image.js';
-import { areSameValues, type ClusterDefaults, type Decision } from './decision.js';
+import { areSameValues, type ClusterDefaults, clientTopicOfName, type Decision, topicOfName } from './decision.js';
 import { PartitionChanges } from './partition-changes.js';
+import { placePartitions } from './place.js';
 import { checkTiering } from './tiering-rules.js';
 import { checkConfigsSize, checkTopicFeatures } from './topic-features.js';
-import { topicOfName } from './topic-of-name.js';
 
 export interface AlterTopic extends ConfigChange {
   readonly name: string;
@@ -130,4 +131,40 @@ function isFixed(topic: string, name: string): boolean {
   // How long audit events are kept is the operator's policy.
   if (topic === auditTopic && (key === 'retention.ms' || key === 'retention.bytes')) return false;
   return !alterableInternalConfigs.has(key);
+}
+
+export interface AddPartitions {
+  readonly name: string;
+  /** The new total number of partitions. */
+  readonly partitions: number;
+  /** Replica assignments for the new partitions only. */
+  readonly assignments?: Assignments | undefined;
+}
+
+export function addPartitions(
+  image: Image,
+  request: AddPartitions,
+  defaults: ClusterDefaults,
+): Decision<{ readonly topicId: TopicId }> {
+  const topic = clientTopicOfName(image, request.name);
+  if (!topic.ok) return topic;
+  const { topicId, partitions } = topic.value;
+  const replicationFactor = partitions[0] === undefined ? 1 : targetReplicas(partitions[0]).length;
+  const placed = placePartitions(image, topic.value, { ...request, replicationFactor }, defaults);
+  if (!placed.ok) return placed;
+  return ok({ records: [{ type: 'topic-grown', topicId, partitions: request.partitions }, placed.value], response: { topicId } });
+}
+
+export interface DeleteTopic {
+  readonly name: string;
+  /** Guards against deleting a newer topic that has reused the name. */
+  readonly topicId?: TopicId | undefined;
+}
+
+export function deleteTopic(image: Image, request: DeleteTopic): Decision<{ readonly topicId: TopicId }> {
+  const topic = clientTopicOfName(image, request.name);
+  if (!topic.ok) return topic;
+  const { topicId } = topic.value;
+  if (request.topicId !== undefined && request.topicId !== topicId) return failed({ error: 'stale-topic-id' });
+  return ok({ records: [{ type: 'topic-deleted', topicId }], response: { topicId } });
 }

@@ -4,12 +4,10 @@ import { expect, test } from 'vitest';
 import type { ConfigChange } from '../../model/config/topic-changes.js';
 import type { Image, SettingValues } from '../metadata/image.js';
 import { reduce } from '../metadata/reducer.js';
-import { addPartitions } from './add-partitions.js';
-import { alterTopic } from './alter-topic.js';
+import { addPartitions, alterTopic, deleteTopic } from './alter-topic.js';
 import { nextStart, TestCluster } from './cluster.fixture.js';
 import { type CreateTopic, createTopic } from './create-topic.js';
 import type { ClusterDefaults, Decision } from './decision.js';
-import { deleteTopic } from './delete-topic.js';
 import { registerNode } from './register-node.js';
 
 const defaults: ClusterDefaults = {

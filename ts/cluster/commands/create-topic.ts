@@ -1,11 +1,12 @@
 import { assert } from '@millrace/common/assert';
 import { failed, ok } from '@millrace/common/result';
 import type { TopicId } from '@millrace/protocol/ids';
-import { isInternalTopic } from '@millrace/protocol/internal-topics';
+import { isInternalTopic, isServiceTopic } from '@millrace/protocol/internal-topics';
 import { checkTopicConfigs, topicConfigsConflict } from '@millrace/protocol/topic-config';
 import { topicNameError } from '@millrace/protocol/topic-name';
 import type { Assignments } from '../../model/config/topic-changes.js';
 import { settingsOf } from '../../model/config/topic-settings.js';
+import { checkFeature } from '../../model/metadata-features.js';
 import { collisionKey, type Image, stayingNodes } from '../metadata/image.js';
 import type { ClusterDefaults, Decision } from './decision.js';
 import { placePartitions } from './place.js';
@@ -91,4 +92,24 @@ function decideCreateTopic(
     ],
     response: { topicId },
   });
+}
+
+/** These override every default of the cluster that could lose a service's state. ts/services/state-topic.ts relies on both times. */
+const configs = {
+  'cleanup.policy': 'compact',
+  'min.compaction.lag.ms': '60000',
+  'delete.retention.ms': '86400000',
+  'segment.bytes': String(16 << 20),
+  durability: 'fsync',
+  'unclean.leader.election.enable': 'false',
+};
+
+export function createServiceTopic(
+  image: Image,
+  request: Pick<CreateTopic, 'name' | 'topicId' | 'replicationFactor'>,
+  defaults: ClusterDefaults,
+): Decision<{ readonly topicId: TopicId }> {
+  if (!isServiceTopic(request.name)) return failed({ error: 'invalid-topic', message: `${request.name} is not a service topic` });
+  const unsupported = checkFeature(image, 'importing batches');
+  return unsupported ? failed(unsupported) : createInternalTopic(image, { ...request, partitions: 1, configs }, defaults);
 }

@@ -6,8 +6,8 @@ import { reduce } from '../metadata/reducer.js';
 import { snapshotRecords } from '../metadata/snapshot.js';
 import { TestCluster, testDefaults } from './cluster.fixture.js';
 import { completeRemoval, setDeparture } from './departures.js';
+import { restoreLeaders } from './elect-leaders.js';
 import { reassignPartitions } from './reassign-partitions.js';
-import { restoreLeaders } from './restore-leaders.js';
 
 const decide = ({ image }: TestCluster, nodeId: number, departure: Departure | undefined, throttle?: number) =>
   setDeparture(image, { nodeId, departure, throttle }, { ...testDefaults, throttle: 1000 });

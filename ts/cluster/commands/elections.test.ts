@@ -6,8 +6,7 @@ import { alterTopic } from './alter-topic.js';
 import { TestCluster } from './cluster.fixture.js';
 import { electLeaders } from './elect-leaders.js';
 import { compareLogs, electLongestLogs, type LogEndReport } from './elect-longest-logs.js';
-import { failReplicas } from './fail-replicas.js';
-import { fenceNodes, stopNode, unfenceNode } from './node-state.js';
+import { failReplicas, fenceNodes, stopNode, unfenceNode } from './node-state.js';
 import { alterTopicDefaults } from './topic-defaults.js';
 
 /** Three nodes with the topic `t`, which has one partition. */

@@ -1,5 +1,5 @@
 import type { Image } from '../metadata/image.js';
-import type { MetadataVersionSet } from '../metadata/records/metadata-version-set.js';
+import type { MetadataVersionSet } from '../metadata/records/cluster.js';
 
 /** Raises the metadata version to the highest that every node supports. Nodes that are down count, because they may return. */
 export function raiseMetadataVersion(image: Pick<Image, 'nodes' | 'metadataVersion'>): readonly MetadataVersionSet[] {

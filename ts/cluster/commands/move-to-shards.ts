@@ -6,11 +6,10 @@ import { checkFeature } from '../../model/metadata-features.js';
 import type { ShardMove } from '../../model/shard-moves.js';
 import { replicaShard, shardsOfTopic } from '../assignments/shard-of.js';
 import type { Image } from '../metadata/image.js';
+import type { ReplicaShardsSet } from '../metadata/records/partitions.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
-import type { ReplicaShardsSet } from '../metadata/records/replica-shards-set.js';
-import type { Decision } from './decision.js';
+import { clientTopicOfName, type Decision, topicOfName } from './decision.js';
 import { PartitionChanges } from './partition-changes.js';
-import { clientTopicOfName, topicOfName } from './topic-of-name.js';
 
 /** Records all of the moves or none. Internal topics stay where they are, because their coordinators share their shards. */
 export function moveToShards(image: Image, { moves }: { readonly moves: readonly ShardMove[] }): Decision<undefined> {

@@ -2,6 +2,7 @@
 
 import { ok } from '@millrace/common/result';
 import type { NodeState } from '@millrace/protocol/admin/cluster-status';
+import type { PartitionName } from '@millrace/protocol/ids';
 import type { Image } from '../metadata/image.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
 import { type Decision, type NodeRun, nodeOfRun } from './decision.js';
@@ -42,4 +43,34 @@ function changeState(
   const changes = new PartitionChanges({ ...image, nodes });
   changes.changeReplicasOf(new Set(runs.map(({ nodeId }) => nodeId)), edit);
   return ok({ records: [...records, ...changes.records], response: undefined });
+}
+
+export interface SetDiskFull extends NodeRun {
+  readonly isFull: boolean;
+}
+
+/** Records whether a node's disk is full. Its partitions get new epochs, because their roles and routes depend on that. */
+export function setDiskFull(image: Image, request: SetDiskFull): Decision<undefined> {
+  const { nodeId, isFull } = request;
+  const node = nodeOfRun(image, request);
+  if (node === undefined || (node.isDiskFull ?? false) === isFull) return ok({ records: [], response: undefined });
+  const changes = new PartitionChanges(image);
+  changes.changeReplicasOf(new Set([nodeId]), (draft) => draft.touch());
+  return ok({ records: [{ type: 'node-disk-changed', nodeId, isFull }, ...changes.records], response: undefined });
+}
+
+export interface FailReplicas extends NodeRun {
+  readonly partitions: readonly PartitionName[];
+  /** Whether the replicas may lack records that they have acknowledged. */
+  readonly isDataLost: boolean;
+}
+
+/** Takes a running node's replicas out of service, because their shard or their files have failed. Repeating it changes nothing. */
+export function failReplicas(image: Image, request: FailReplicas): Decision<undefined> {
+  const { nodeId, isDataLost } = request;
+  const changes = new PartitionChanges(image);
+  for (const name of nodeOfRun(image, request) === undefined ? [] : request.partitions) {
+    if (changes.stateOf(name)?.replicas.includes(nodeId)) changes.change(name, (draft) => draft.fail(nodeId, isDataLost));
+  }
+  return ok({ records: changes.records, response: undefined });
 }

@@ -4,10 +4,9 @@ import { describe, expect, test } from 'vitest';
 import { shardOf } from '../assignments/shard-of.js';
 import type { Image, PartitionImage } from '../metadata/image.js';
 import { encodeRecords } from '../metadata/records/record.js';
-import { addPartitions } from './add-partitions.js';
+import { addPartitions, deleteTopic } from './alter-topic.js';
 import { TestCluster, testDefaults } from './cluster.fixture.js';
 import { type CreateTopic, createInternalTopic, createTopic } from './create-topic.js';
-import { deleteTopic } from './delete-topic.js';
 import { fenceNodes } from './node-state.js';
 
 type Pick = (state: PartitionImage) => readonly number[];

@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest';
 import { isReadOnlyEpoch } from '../../model/read-only.js';
-import { addPartitions } from './add-partitions.js';
-import { alterTopic } from './alter-topic.js';
+import { addPartitions, alterTopic } from './alter-topic.js';
 import { TestCluster, testDefaults } from './cluster.fixture.js';
 
 const alter = ({ image }: TestCluster, config: string, value: boolean) =>

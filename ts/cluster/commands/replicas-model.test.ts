@@ -14,8 +14,7 @@ import { alterTopic } from './alter-topic.js';
 import { deltaOf, TestCluster, testDefaults } from './cluster.fixture.js';
 import { electLeaders } from './elect-leaders.js';
 import { compareLogs, electLongestLogs, type LogEndReport, offlinePartitions } from './elect-longest-logs.js';
-import { failReplicas } from './fail-replicas.js';
-import { stopNode, unfenceNode } from './node-state.js';
+import { failReplicas, stopNode, unfenceNode } from './node-state.js';
 import { reassignPartitions } from './reassign-partitions.js';
 
 type Log = readonly { readonly leaderEpoch: number }[];

@@ -10,11 +10,10 @@ import {
 import { noNode } from '../../model/cluster.js';
 import { hasFeature } from '../../model/metadata-features.js';
 import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
-import type { ClusterDefaults, Decision } from './decision.js';
+import { type ClusterDefaults, type Decision, topicOfName } from './decision.js';
 import { replicasOn } from './place.js';
 import { reassignPartitions } from './reassign-partitions.js';
 import { cheapest, Tally } from './tally.js';
-import { topicOfName } from './topic-of-name.js';
 
 /** The replication factor to which the controller raises an internal topic, and the setting that changes it. */
 export interface MinimumReplication {

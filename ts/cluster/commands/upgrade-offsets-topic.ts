@@ -1,8 +1,7 @@
 import { offsetsTopic } from '@millrace/protocol/internal-topics';
 import type { Image } from '../metadata/image.js';
 import { changeConfigs } from './alter-topic.js';
-import type { Decision } from './decision.js';
-import { topicOfName } from './topic-of-name.js';
+import { type Decision, topicOfName } from './decision.js';
 
 type Configs = Readonly<Record<string, string>>;
 

@@ -20,22 +20,18 @@ import {
 } from './image.js';
 import { LoadsDraft } from './loads.js';
 import { areSameNodes, epochMax, ledAlone, partitionContradiction, withShards } from './partition-state.js';
-import type { GroupConfigsSet } from './records/group-configs-set.js';
-import type { NodeConfigsSet } from './records/node-configs-set.js';
-import type { NodeDepartureSet } from './records/node-departure-set.js';
-import type { NodeDiskChanged } from './records/node-disk-changed.js';
-import type { NodeRemoved } from './records/node-removed.js';
-import type { NodeStarted } from './records/node-started.js';
-import type { NodeStateChanged } from './records/node-state-changed.js';
-import type { PartitionChange } from './records/partitions-changed.js';
-import type { PartitionsPlaced } from './records/partitions-placed.js';
-import type { ProducerIdsTaken } from './records/producer-ids-taken.js';
+import type { GroupConfigsSet, ProducerIdsTaken } from './records/cluster.js';
+import type {
+  NodeConfigsSet,
+  NodeDepartureSet,
+  NodeDiskChanged,
+  NodeRemoved,
+  NodeStarted,
+  NodeStateChanged,
+} from './records/nodes.js';
+import type { PartitionChange, PartitionsPlaced, ReplicaShardsSet } from './records/partitions.js';
 import type { MetadataRecord } from './records/record.js';
-import type { ReplicaShardsSet } from './records/replica-shards-set.js';
-import type { TopicConfigured } from './records/topic-configured.js';
-import type { TopicCreated } from './records/topic-created.js';
-import type { TopicDefaultsSet } from './records/topic-defaults-set.js';
-import type { TopicGrown } from './records/topic-grown.js';
+import type { TopicConfigured, TopicCreated, TopicDefaultsSet, TopicGrown } from './records/topics.js';
 
 /** The effect of a batch of records on an image. */
 export interface Delta {

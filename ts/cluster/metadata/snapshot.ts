@@ -1,7 +1,7 @@
 import { logDefaults } from '../../model/config/topic-settings.js';
 import { emptySecurityTables, securityChanges } from '../../model/security/tables.js';
 import type { Image, NodeImage, TopicImage } from './image.js';
-import { partitionsRecord } from './records/partitions-reassigned.js';
+import { partitionsRecord } from './records/partitions.js';
 import type { MetadataRecord } from './records/record.js';
 
 /**

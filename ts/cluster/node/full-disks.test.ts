@@ -1,8 +1,7 @@
 import { expect, test } from 'vitest';
 import { roleChanges } from '../assignments/roles.js';
 import { TestCluster } from '../commands/cluster.fixture.js';
-import { failReplicas } from '../commands/fail-replicas.js';
-import { setDiskFull } from '../commands/set-disk-full.js';
+import { failReplicas, setDiskFull } from '../commands/node-state.js';
 import { fullFollowerRejection, whenFull } from '../metadata/full-disks.js';
 import { FailedReplicas } from './failed-replicas.js';
 

@@ -3,7 +3,7 @@ import { produceRulesOf } from '@millrace/protocol/produce-rules';
 import { minInSyncReplicasOf } from '@millrace/protocol/topic-config';
 import type { HostResult } from '../../model/assignment.js';
 import { noNode } from '../../model/cluster.js';
-import type { GroupConfigChanges } from '../../model/config/group-config-table.js';
+import type { GroupConfigChanges } from '../../model/config/group-config.js';
 import { areSameSettings, type CompleteSettings, isTiered } from '../../model/config/topic-settings.js';
 import type { PartitionRoute, TopicRoute } from '../../model/ports.js';
 import { securityChanges } from '../../model/security/tables.js';

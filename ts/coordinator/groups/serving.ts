@@ -1,5 +1,5 @@
 import { expiryTimeOf } from '@millrace/common/clock';
-import { failed } from '@millrace/common/result';
+import { failed, ok } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { ProducerIdentity } from '@millrace/protocol/records/marker';
 import type { GroupCluster } from '../../model/groups/group-cluster.js';
@@ -9,7 +9,6 @@ import { Appender, type AppendNumber } from '../log/appender.js';
 import { ClockJumpDetector } from '../log/clock-jumps.js';
 import type { GuardedPorts } from '../log/loader.js';
 import { PacedTask, sliceMs } from './cluster/paced-task.js';
-import type { CoordinatorCounters, GroupCounts } from './counters.js';
 import { currentOffsets, type GroupCommits } from './group-commits.js';
 import { filterOf, toListedGroup } from './machine/describe.js';
 import {
@@ -28,11 +27,21 @@ import { responseForMissingGroup } from './machine/missing.js';
 import type { DeletedTopic } from './machine/offsets.js';
 import { type GroupEvent, step } from './machine/step.js';
 import type { Effects, Now } from './machine/step-context.js';
+import type { CoordinatorCounters, GroupCounts } from './metrics.js';
 import { matchesOf, subscriptionsOf } from './modern/subscriptions.js';
 import { encodeRecord, type GroupRecord, noOpRecord } from './records/record.js';
 import type { Replay } from './replay.js';
 import type { GroupTopic } from './series-selector.js';
 import type { CoordinatorSettings } from './settings.js';
+
+/**
+ * Returns the response to send while the log is loading. Kafka clients fail if they get a load error where they do not
+ * expect one. A heartbeat therefore succeeds without validation, and a sync tells the member to rejoin.
+ */
+export function responseWhileLoading<V extends GroupOperation>(operation: V): GroupResponse<V> {
+  if (operation === 'heartbeat') return ok(undefined) as GroupResponse<V>;
+  return failed({ error: operation === 'sync' ? 'rebalance-in-progress' : 'coordinator-load-in-progress' });
+}
 
 export interface ServingOptions extends GuardedPorts {
   /** Whether the partition has other replicas, one of which may have taken over unnoticed. */

@@ -18,14 +18,13 @@ import { partitionOfGroup } from '../../model/groups/partition-of-group.js';
 import { PacedQueue } from '../../model/paced-queue.js';
 import type { DebugLog, Random } from '../../model/ports.js';
 import { type LedPartition, type OpenLog, Terms } from '../log/terms.js';
-import { CoordinatorCounters } from './counters.js';
 import { type GroupCommits, groupCommitsMax } from './group-commits.js';
 import { groupSizeMaxIn } from './machine/settings.js';
+import { CoordinatorCounters } from './metrics.js';
 import { GroupRuntime } from './runtime.js';
 import { SeriesSelector } from './series-selector.js';
-import type { CommittedTopic } from './serving.js';
+import { type CommittedTopic, responseWhileLoading } from './serving.js';
 import type { CoordinatorSettings } from './settings.js';
-import { responseWhileLoading } from './while-loading.js';
 
 export interface ShardGroupsOptions {
   readonly openLog: OpenLog;

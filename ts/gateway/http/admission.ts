@@ -4,7 +4,7 @@
 // must be one of this node's names, and Origin, if present, must match Host or be explicitly allowed.
 
 import { isWildcard } from '@millrace/common/quantities';
-import { abbreviate } from '../abbreviate.js';
+import { abbreviate } from '../client-name.js';
 
 export interface AdmissionSettings {
   /** The addresses that the gateway is bound to. */

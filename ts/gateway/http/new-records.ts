@@ -1,4 +1,4 @@
-import { decodeBase64 } from '@millrace/common/base64';
+import { decodeBase64 } from '@millrace/common/bytes';
 import { exactJson } from '@millrace/common/exact-json';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { NewRecord } from '@millrace/protocol/records/build';

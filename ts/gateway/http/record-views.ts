@@ -4,9 +4,8 @@ import type { Failure } from '@millrace/protocol/errors';
 import type { Offset } from '@millrace/protocol/offset';
 import { byteString } from '@millrace/protocol/record-filter';
 import { matchesFilter } from '@millrace/protocol/records/filter';
-import { BatchHeader, recordsOf } from '@millrace/protocol/records/header';
+import { BatchHeader, layout, recordsOf } from '@millrace/protocol/records/header';
 import { type BatchRecord, recordAt } from '@millrace/protocol/records/iterate';
-import { layout } from '@millrace/protocol/records/layout';
 import { absent, RecordScan } from '@millrace/protocol/records/scan';
 import type { BytesView, DecodedRecords, RecordView, ViewLimits } from './ports.js';
 

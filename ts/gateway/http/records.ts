@@ -1,4 +1,4 @@
-import { concatBytes } from '@millrace/common/concat';
+import { concatBytes } from '@millrace/common/bytes';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Isolation, Offset } from '@millrace/protocol/offset';

@@ -6,8 +6,7 @@ import type { Api } from '@millrace/protocol/kafka/api';
 import type { apis } from '@millrace/protocol/kafka/apis';
 import type { Decoded, Encodable, Fields } from '@millrace/protocol/kafka/field';
 import { type Action, actions } from '@millrace/protocol/security/actions';
-import { codeOf } from './apis/handler.js';
-import { outcomeOf } from './apis/outcome.js';
+import { codeOf, outcomeOf } from './apis/handler.js';
 
 /** Actions that the request as a whole needs. If one is denied, the handler never sees the request. */
 interface Gate<Request extends Fields, Response extends Fields> {

@@ -1,7 +1,7 @@
 import type { Clock } from '@millrace/common/clock';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';
-import { shareFetch } from '@millrace/protocol/kafka/schema/78-share-fetch';
+import { shareFetch } from '@millrace/protocol/kafka/schema/share-groups';
 import type { ByteQuota, QuotaCounts } from '../quotas/client-meter.js';
 import type { ConnectionQuota } from '../quotas/connection-quota.js';
 

@@ -3,7 +3,7 @@
 // so a client's position advances over it without any rule of its own.
 
 import { assert } from '@millrace/common/assert';
-import { concatBytes } from '@millrace/common/concat';
+import { concatBytes } from '@millrace/common/bytes';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { emptyAborted } from '@millrace/protocol/records/aborted';

@@ -3,7 +3,7 @@ import type { Failure } from '@millrace/protocol/errors';
 import { expect, test } from 'vitest';
 import type { PartitionDescription } from '../../model/ports.js';
 import type { RoutedPartition } from '../routing.js';
-import { describePartitions } from './describe-partitions.js';
+import { describePartitions } from './describe-topic.js';
 
 type Done = (result: Result<PartitionDescription, Failure>) => void;
 

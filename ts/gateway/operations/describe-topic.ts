@@ -117,3 +117,15 @@ function usageOf({
 function tieringUsageOf({ localStartOffset, remoteEndOffset, remoteSize, uploadLagSize }: TieringState) {
   return { localStartOffset, remoteEndOffset, remoteSize, uploadLagSize };
 }
+
+/** Describes the partitions and returns the results in the same order. `done` is called once, possibly before this returns. */
+export function describePartitions(
+  partitions: readonly RoutedPartition[],
+  done: (results: readonly Result<PartitionDescription, Failure>[]) => void,
+): void {
+  mapBounded<RoutedPartition, Result<PartitionDescription, Failure>>(
+    partitions,
+    ({ calls, route }, onResult) => calls.call((port, callback) => port.describe(route.handle, callback), onResult),
+    done,
+  );
+}

@@ -1,15 +1,19 @@
 import { failed, ok, type Result } from '@millrace/common/result';
-import { runToEnd } from '@millrace/common/stepwise';
+import { runToEnd, type Stepwise } from '@millrace/common/stepwise';
 import type { PartitionSelection } from '@millrace/protocol/admin/group-status';
 import type { Failure } from '@millrace/protocol/errors';
 import type { GroupOffsetsCall } from '../../model/groups/group-calls.js';
 import type { CommitGroupOffsets, FetchGroupOffsets, GroupOffset } from '../../model/groups/group-offsets.js';
-import { abbreviate } from '../abbreviate.js';
+import type { GroupRejection } from '../../model/groups/group-requests.js';
+import { abbreviate } from '../client-name.js';
+import type { Routing } from '../routing.js';
 import { type CommitPorts, commitOffsets } from './commit-offsets.js';
 import { type FetchOffsets, fetchOffsets } from './fetch-offsets.js';
 import { groupFailure } from './group-failures.js';
 import type { GroupRouting } from './group-routing.js';
-import type { PartitionError } from './partition-requests.js';
+import type { Groups } from './groups.js';
+import type { NamedTopic } from './named-topic.js';
+import { outcomesIn, type PartitionError, PartitionRequests } from './partition-requests.js';
 
 type Done<T> = (result: Result<T, Failure>) => void;
 
@@ -104,4 +108,25 @@ function commitErrorOf(error: NonNullable<PartitionError>, isMember: boolean): N
 function failureOf(cause: NonNullable<PartitionError>, what: string): Failure {
   const { error, message } = groupFailure({ error: cause });
   return { error, message: abbreviate(`${what}: ${message}`) };
+}
+
+export interface DeleteOffsets {
+  readonly groupId: string;
+  readonly topics: readonly (NamedTopic & { readonly partitions: readonly { readonly partition: number }[] })[];
+}
+
+/** Deletes a group's committed offsets. `done` receives the outcomes in request order, or an error for the group as a whole. */
+export function* deleteOffsets(
+  { routing, groups }: { readonly routing: Routing; readonly groups: Groups },
+  { groupId, topics }: DeleteOffsets,
+  done: (result: Result<readonly (readonly PartitionError[])[], GroupRejection>) => void,
+): Stepwise {
+  const requests = yield* PartitionRequests.check(routing, topics);
+  const accepted = requests.accepted.map(({ topic, partitions }) => ({
+    topic: topic.name,
+    partitions: partitions.map(({ partition }) => partition),
+  }));
+  groups.send('deleteOffsets', { groupId, topics: accepted }, (response) =>
+    done(response.ok ? ok(requests.outcomes(outcomesIn(response.value))) : response),
+  );
 }

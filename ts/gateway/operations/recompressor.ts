@@ -1,11 +1,10 @@
 import { constants, crc32, deflateRawSync } from 'node:zlib';
-import { concatBytes } from '@millrace/common/concat';
+import { concatBytes } from '@millrace/common/bytes';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Stepwise } from '@millrace/common/stepwise';
 import type { Failure } from '@millrace/protocol/errors';
 import { compressionNames, type TopicCompression } from '@millrace/protocol/produce-rules';
-import { compressionIdOf } from '@millrace/protocol/records/header';
-import { layout } from '@millrace/protocol/records/layout';
+import { compressionIdOf, layout } from '@millrace/protocol/records/header';
 import type { RecordProcessor } from '../../model/ports.js';
 import { isIntact } from './intact-batch.js';
 

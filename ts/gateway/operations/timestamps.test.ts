@@ -1,7 +1,7 @@
 import { produceRulesOf } from '@millrace/protocol/produce-rules';
 import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
-import { layout } from '@millrace/protocol/records/layout';
+import { layout } from '@millrace/protocol/records/header';
 import { longMax } from '@millrace/protocol/topic-config';
 import { expect, test } from 'vitest';
 import { validateTimestamp } from './timestamps.js';

@@ -1,7 +1,6 @@
 import type { Failure } from '@millrace/protocol/errors';
 import type { ProduceRules } from '@millrace/protocol/produce-rules';
-import { noTimestamp } from '@millrace/protocol/records/header';
-import { layout } from '@millrace/protocol/records/layout';
+import { layout, noTimestamp } from '@millrace/protocol/records/header';
 import type { SystemClock } from '../../model/ports.js';
 import { isIntact } from './intact-batch.js';
 

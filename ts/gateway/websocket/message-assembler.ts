@@ -1,4 +1,4 @@
-import { concatBytes } from '@millrace/common/concat';
+import { concatBytes } from '@millrace/common/bytes';
 import { closeCodes, opcodes, readClose } from './frames.js';
 
 // Assembles a connection's WebSocket frames into messages and control actions (RFC 6455, sections 5.4 and 5.5). Does no I/O.

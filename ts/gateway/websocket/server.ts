@@ -8,7 +8,6 @@ import type { RelayedClients } from '../http/relayed-clients.js';
 import { HttpDispatcher, socketErrorMessage } from '../http/server.js';
 import { type Client, headersOf, UwsExchange } from '../http/uws-exchange.js';
 import type { Socket } from './connection.js';
-import { Joiner } from './joiner.js';
 import {
   checkUpgrade,
   listenErrorMessage,
@@ -19,6 +18,36 @@ import {
   type WebSocketListener,
   type WebSocketListenerPorts,
 } from './listener.js';
+
+/**
+ * Joins a frame's parts into one buffer for uWebSockets.js, which needs contiguous data. The buffer can be reused because
+ * the library copies it before returning.
+ */
+class Joiner {
+  #memory: Uint8Array;
+  readonly #copy: CopyInto;
+  copiedSize = 0;
+
+  constructor(size: number, copy: CopyInto) {
+    this.#copy = copy;
+    this.#memory = new Uint8Array(size);
+  }
+
+  /** The result is valid until the next call. */
+  join({ parts, size }: Frame): Uint8Array {
+    const [first] = parts;
+    if (first !== undefined && parts.length === 1) return first;
+    // An oversized frame gets a temporary buffer, so that the reusable one does not grow permanently.
+    const target = size > this.#memory.length ? new Uint8Array(size) : this.#memory;
+    let at = 0;
+    for (const part of parts) {
+      this.#copy(target, at, part);
+      at += part.length;
+    }
+    this.copiedSize += size;
+    return target.subarray(0, size);
+  }
+}
 
 // The server on uWebSockets.js. It serves either WebSockets and HTTP on one plain port, or the connections that the
 // native sockets of native/server.ts relay to it.

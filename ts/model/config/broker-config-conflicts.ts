@@ -9,8 +9,7 @@ import { failureTimeoutsConflict } from './failure-timeouts.js';
 import { groupConfigSettingsConflict } from './group-config.js';
 import { formatListener } from './listeners.js';
 import { loginConflict } from './login-config.js';
-import { peerTlsConflict } from './peer-tls-config.js';
-import { tlsConflict } from './tls-config.js';
+import { peerTlsConflict, tlsConflict } from './tls-config.js';
 import { topicDefaultsConflict } from './topic-defaults.js';
 
 /** Returns an error message if settings contradict each other, or `undefined` if they are consistent. */

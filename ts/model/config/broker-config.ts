@@ -18,10 +18,9 @@ import {
 import { logLevels } from './log-level.js';
 import { loginSettings } from './login-config.js';
 import { memberSettings } from './member-config.js';
-import { peerTlsSettings } from './peer-tls-config.js';
 import { auditSettings, quotaSettings } from './quota-config.js';
 import { tieringSettings } from './tiering-config.js';
-import { tlsSettings } from './tls-config.js';
+import { peerTlsSettings, tlsSettings } from './tls-config.js';
 import { type TopicDefaultRow, topicDefaultSettings } from './topic-defaults.js';
 
 interface WithHelp {

@@ -83,3 +83,8 @@ export const slotWord = {
   requestIdLow: layout.slotRequestId / 4,
   requestIdHigh: layout.slotRequestId / 4 + 1,
 } as const;
+
+/** The data area of a ring as 64-bit floats. */
+export function ringWords({ buffer, byteOffset, capacity }: RingMemory): Float64Array {
+  return new Float64Array(buffer, byteOffset + layout.headerSize, capacity / 8);
+}

@@ -1,8 +1,8 @@
 // Operations on the partitions of this cluster.
 
 import type { Admin } from '@millrace/client';
-import { concatBytes } from '@millrace/common/concat';
-import { abortMarkerAt } from '@millrace/protocol/records/import-batches';
+import { concatBytes } from '@millrace/common/bytes';
+import { abortMarkerAt } from '@millrace/protocol/records/batches';
 import { keyOf, type TopicPartition } from './partitions.js';
 import type { CopiedPartition, TopicCopy } from './store.js';
 

@@ -1,4 +1,4 @@
-import { groupBy } from '@millrace/common/group-by';
+import { groupBy } from '@millrace/common/collections';
 import type { Sample } from '@millrace/common/metrics/registry';
 import { type MirrorProblem, type MirrorState, problemText } from '@millrace/protocol/admin/mirror';
 import { Coordinator } from './control/coordinator.js';

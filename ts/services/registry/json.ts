@@ -1,8 +1,8 @@
 // JSON as schemas need it. JSON.parse would round a default such as 9223372036854775807, reorder keys that look like integers,
 // and nest without limit. Objects are Maps here, so `__proto__` is a key like any other.
 
-import type { Budget } from './budget.js';
 import { invalidSchema } from './errors.js';
+import type { Budget } from './limits.js';
 
 export class JsonNumber {
   readonly text: string;

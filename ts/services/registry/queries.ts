@@ -11,10 +11,9 @@ import type {
   VersionKey,
   Visibility,
 } from '../../model/schema-registry.js';
-import { Budget } from './budget.js';
 import { invalidSchema, RegistryError } from './errors.js';
 import type { Dependency, SchemaSource } from './format.js';
-import { registryLimits } from './limits.js';
+import { Budget, registryLimits } from './limits.js';
 import type { SchemaRecord, VersionRecord } from './records.js';
 import type { RegistryState } from './state.js';
 

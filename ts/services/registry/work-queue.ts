@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { FairQueue } from '../../security/fair-queue.js';
-import { Budget, stepsMax } from './budget.js';
 import { invalidSchema, RegistryError } from './errors.js';
+import { Budget, stepsMax } from './limits.js';
 
 /** Runs one piece of a request's work when it is the client's turn. */
 export type RunJob = <T>(job: (budget: Budget) => T) => Promise<T>;

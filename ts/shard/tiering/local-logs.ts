@@ -1,6 +1,6 @@
 import { assert } from '@millrace/common/assert';
+import { concatBytes } from '@millrace/common/bytes';
 import { type Clock, expiryTimeOf } from '@millrace/common/clock';
-import { concatBytes } from '@millrace/common/concat';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Leadership, LocalLogs, RemoteStatus, StableBatches } from '../../model/tiering.js';

@@ -11,12 +11,51 @@ import {
 } from '@millrace/client/registry';
 import type { Schema, SchemaField } from '../api/records.js';
 import { parseJson, plainValue, restoreTypes, stringifyJson } from '../data/json.js';
-import { BoundedCache, type Data, isStruct, perSchema, textOf } from '../data/values.js';
+import { BoundedCache, type Data, isStruct, perSchema, type Struct, textOf } from '../data/values.js';
 import { DependencyError, messageOf } from '../errors.js';
 import type { Converter } from './converter.js';
 import { evolveSchema, isRemoved } from './evolution.js';
-import { isFlaggedNull, setNullFlags, withNullFlags, withoutNullFlags } from './null-flags.js';
-import { mapFields, type SchemaMapping } from './schema-mapping.js';
+import { isCollection, mapFields, type SchemaMapping } from './schema-mapping.js';
+
+// Protobuf cannot tell a null array or map from an empty one. An optional collection NAME therefore has a second field,
+// NAME__is_null, which sinks never see.
+
+const flagOf = ({ field }: SchemaField) => `${field}__is_null`;
+const needsFlag = (member: SchemaField) => member.optional === true && isCollection(member);
+
+function withNullFlags(schema: Schema): Schema {
+  return mapFields(schema, (fields) =>
+    fields.flatMap((member) => (needsFlag(member) ? [member, { field: flagOf(member), type: 'boolean' }] : [member])),
+  );
+}
+
+function withoutNullFlags(schema: Schema): Schema {
+  return mapFields(schema, (fields) => {
+    const names = new Set(fields.map(({ field }) => field));
+    const flags = new Set(fields.filter(isCollection).map(flagOf));
+    const kept = fields.filter(({ field }) => !flags.has(field));
+    return kept.map((member) => (isCollection(member) && names.has(flagOf(member)) ? { ...member, optional: true } : member));
+  });
+}
+
+/** Returns a copy of the value in which the flag of each null collection is set. */
+function setNullFlags(value: unknown, schema: Schema | undefined): unknown {
+  if (Array.isArray(value)) return value.map((item) => setNullFlags(item, schema?.items));
+  if (!isStruct(value) || schema === undefined) return value;
+  if (schema.fields === undefined)
+    return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, setNullFlags(item, schema.values)]));
+  const copy = { ...value };
+  for (const member of schema.fields) {
+    const item = Object.hasOwn(value, member.field) ? (value[member.field] ?? null) : null;
+    if (item !== null) copy[member.field] = setNullFlags(item, member);
+    else if (needsFlag(member)) copy[flagOf(member)] = true;
+  }
+  return copy;
+}
+
+function isFlaggedNull(struct: Struct, member: SchemaField): boolean {
+  return needsFlag(member) && struct[flagOf(member)] === true;
+}
 
 interface RegistryConverterOptions {
   readonly registry: SchemaRegistry;

@@ -1,5 +1,5 @@
 import type { Admin, GroupStatus } from '@millrace/client';
-import { totalLagOf } from '@millrace/protocol/admin/group-lag';
+import { totalLagOf } from '@millrace/protocol/admin/group-status';
 import { type ReadonlySignal, signal } from '@preact/signals';
 import { History } from '../metrics/history.js';
 import { type Loaded, loadFailure, loading, ready } from './loaded.js';

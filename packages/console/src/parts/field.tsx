@@ -22,3 +22,12 @@ export function Field({ label, problem, hint, children }: FieldProps) {
     </div>
   );
 }
+
+/** The control named `throttle`, for an action that copies replicas. */
+export function ThrottleField() {
+  return (
+    <Field label="Throttle" hint="Bytes per second for each node, such as 20 MiB. 0 is unlimited.">
+      <input type="text" name="throttle" placeholder="The controller's rebalance-throttle" autocomplete="off" />
+    </Field>
+  );
+}

@@ -1,5 +1,5 @@
 import { type ClusterStatus, clockProblems, type NodeStatus } from '@millrace/protocol/admin/cluster-status';
-import type { NodeScrubStatus } from '@millrace/protocol/admin/scrub';
+import { type NodeScrubStatus, offsetsText } from '@millrace/protocol/admin/scrub';
 import { useSignal } from '@preact/signals';
 import { useEffect, useMemo } from 'preact/hooks';
 import { clusterProblem } from '../format/cluster-problem.js';
@@ -12,11 +12,94 @@ import { ReplicationCells, replicationHeadings } from '../parts/replication.js';
 import { hashOf } from '../route.js';
 import { Addresses, Nodes } from './cluster-nodes.js';
 import { useConsole } from './context.js';
-import { DamagedReplicas, damagedCountOf } from './damaged-replicas.js';
 import { DrainDialog } from './drain.js';
-import { DroppedRecords, droppedCountOf } from './dropped-records.js';
 import { Reassignments } from './reassignments.js';
 import { RebalanceDialog, RunningRebalance } from './rebalance.js';
+
+function damagedCountOf(nodes: readonly NodeScrubStatus[]): number {
+  return nodes.reduce((sum, { status }) => sum + (status?.damagedCount ?? 0), 0);
+}
+
+function DamagedReplicas({ nodes }: { readonly nodes: readonly NodeScrubStatus[] }) {
+  const rows = nodes.flatMap(({ nodeId, status }) => (status?.damaged ?? []).map((replica) => ({ nodeId, ...replica })));
+  if (rows.length === 0) return null;
+  const total = damagedCountOf(nodes);
+  return (
+    <>
+      <h2>Damaged replicas</h2>
+      <div class="scroll fit">
+        <table aria-label="Damaged replicas">
+          <thead>
+            <tr>
+              <Headings names={['Topic']} />
+              <Headings names={['Partition', 'Node', 'First damaged offset']} isNumber />
+              <Headings names={['State']} />
+            </tr>
+          </thead>
+          <tbody>
+            {rows.map(({ topic, partition, nodeId, offset, file, state }) => (
+              <tr key={`${topic}/${partition}/${nodeId}`}>
+                <th scope="row">
+                  <a href={hashOf({ view: 'topic', topic, tab: 'partitions' })}>{topic}</a>
+                </th>
+                <td class="number">{partition}</td>
+                <td class="number">{nodeId}</td>
+                <td class="number" title={file}>
+                  {offset === undefined ? 'all' : count(offset)}
+                </td>
+                <td>{state}</td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      </div>
+      <p class="muted">
+        {total > rows.length && `Showing ${count(rows.length)} of ${count(total)}. `}
+        Damaged records are not served until another replica has restored them. Check the disks of these nodes.
+      </p>
+    </>
+  );
+}
+
+function droppedCountOf(nodes: readonly NodeScrubStatus[]): number {
+  return nodes.reduce((sum, { status }) => sum + (status?.droppedCount ?? 0), 0);
+}
+
+function DroppedRecords({ nodes }: { readonly nodes: readonly NodeScrubStatus[] }) {
+  const rows = nodes.flatMap(({ nodeId, status }) => (status?.dropped ?? []).map((file) => ({ nodeId, ...file })));
+  if (rows.length === 0) return null;
+  return (
+    <>
+      <h2>Dropped records</h2>
+      <div class="scroll fit">
+        <table aria-label="Dropped records">
+          <thead>
+            <tr>
+              <Headings names={['Topic']} />
+              <Headings names={['Partition', 'Node']} isNumber />
+              <Headings names={['Offsets', 'File']} />
+            </tr>
+          </thead>
+          <tbody>
+            {rows.map((file) => (
+              <tr key={`${file.nodeId}/${file.path}`}>
+                <th scope="row">{file.topic}</th>
+                <td class="number">{file.partition}</td>
+                <td class="number">{file.nodeId}</td>
+                <td>{offsetsText(file)}</td>
+                <td>{file.path}</td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      </div>
+      <p class="muted">
+        These records may have been acknowledged. Read each file on its node with <code>millrace log dump</code>, produce again
+        what the topic lacks, and delete the file.
+      </p>
+    </>
+  );
+}
 
 interface StatusProps {
   readonly status: ClusterStatus;

@@ -3,7 +3,7 @@ import { counted } from '../format/numbers.js';
 import { throttleField } from '../forms/throttle.js';
 import { drainNode, undoDrain } from '../live/cluster-api.js';
 import { messageOf } from '../live/loaded.js';
-import { ThrottleField } from '../parts/throttle-field.js';
+import { ThrottleField } from '../parts/field.js';
 import { ActionDialog } from './action-dialog.js';
 import { useConsole } from './context.js';
 

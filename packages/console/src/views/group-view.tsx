@@ -1,5 +1,5 @@
-import type { GroupStatus } from '@millrace/client';
-import { assignmentText, ownersIn } from '@millrace/protocol/admin/group-lag';
+import type { Client, GroupStatus } from '@millrace/client';
+import { assignmentText, ownersIn } from '@millrace/protocol/admin/group-status';
 import { useEffect, useMemo } from 'preact/hooks';
 import { count, short } from '../format/numbers.js';
 import { GroupMonitor } from '../live/group-monitor.js';
@@ -10,9 +10,27 @@ import { Fact } from '../parts/fact.js';
 import { GroupState } from '../parts/group-state.js';
 import { Headings } from '../parts/headings.js';
 import { hashOf } from '../route.js';
+import { ActionDialog } from './action-dialog.js';
 import { useConsole } from './context.js';
-import { DeleteGroup } from './delete-group.js';
 import { ResetOffsets } from './reset-offsets.js';
+
+/** Confirmation dialog for deleting a group. */
+function DeleteGroup({ client, groupId }: { readonly client: Client; readonly groupId: string }) {
+  const app = useConsole();
+
+  const remove = async () => {
+    await client.admin.deleteGroup(groupId);
+    app.close();
+    app.notify(`Group ${groupId} was deleted.`);
+    app.navigate({ view: 'groups' });
+  };
+
+  return (
+    <ActionDialog title={`Delete ${groupId}`} action="Delete" busyAction="Deleting…" isDangerous onSubmit={remove}>
+      <p>This permanently deletes the group and its offsets. A member that joins later starts as in a new group.</p>
+    </ActionDialog>
+  );
+}
 
 const rowsMax = 500;
 const lagLines = [

@@ -1,5 +1,5 @@
 import type { GroupStatus, GroupSummary } from '@millrace/client';
-import { totalLagOf } from '@millrace/protocol/admin/group-lag';
+import { totalLagOf } from '@millrace/protocol/admin/group-status';
 import { useSignal } from '@preact/signals';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { count } from '../format/numbers.js';

@@ -13,8 +13,8 @@ import { planRebalance, startRebalance, stopRebalance } from '../live/cluster-ap
 import { type Loaded, loadFailure, loading, messageOf, ready } from '../live/loaded.js';
 import { Bar } from '../parts/bar.js';
 import { Fact } from '../parts/fact.js';
+import { ThrottleField } from '../parts/field.js';
 import { Headings } from '../parts/headings.js';
-import { ThrottleField } from '../parts/throttle-field.js';
 import { ActionDialog } from './action-dialog.js';
 import { useConsole } from './context.js';
 

@@ -1,14 +1,52 @@
+import type { Client } from '@millrace/client';
 import { isInternalTopic } from '@millrace/protocol/internal-topics';
+import { useSignal } from '@preact/signals';
 import { useEffect, useMemo } from 'preact/hooks';
 import { TopicMonitor } from '../live/topic-monitor.js';
 import { Empty, Loading } from '../parts/empty.js';
+import { Field } from '../parts/field.js';
 import { hashOf, type Tab, tabs } from '../route.js';
+import { ActionDialog } from './action-dialog.js';
 import { useConsole } from './context.js';
-import { DeleteTopic } from './delete-topic.js';
 import { PartitionsTab } from './partitions-tab.js';
 import { ProduceRecord } from './produce-record.js';
 import { RecordsTab } from './records-tab.js';
 import { SettingsTab } from './settings-tab.js';
+
+/** Confirmation dialog for deleting a topic. The user must type its name, because deletion cannot be undone. */
+function DeleteTopic({ client, topic }: { readonly client: Client; readonly topic: string }) {
+  const app = useConsole();
+  const typed = useSignal('');
+
+  const remove = async () => {
+    await client.admin.deleteTopic(topic);
+    app.close();
+    app.notify(`Topic ${topic} was deleted.`);
+    app.navigate({ view: 'topics' });
+  };
+
+  return (
+    <ActionDialog
+      title={`Delete ${topic}`}
+      action="Delete"
+      busyAction="Deleting…"
+      isDangerous
+      isDisabled={typed.value !== topic}
+      onSubmit={remove}
+    >
+      <p>This permanently deletes the topic and all its records.</p>
+      <Field label={`Type “${topic}” to confirm`}>
+        <input
+          type="text"
+          autocomplete="off"
+          spellcheck={false}
+          value={typed.value}
+          onInput={(event) => (typed.value = event.currentTarget.value)}
+        />
+      </Field>
+    </ActionDialog>
+  );
+}
 
 const tabTexts: Readonly<Record<Tab, string>> = { records: 'Records', partitions: 'Partitions', settings: 'Settings' };
 

@@ -13,9 +13,9 @@ import {
 } from './frames.js';
 import { Reader } from './reader.js';
 import { fetch } from './schema/01-fetch.js';
-import { heartbeat } from './schema/12-heartbeat.js';
 import { apiVersions } from './schema/18-api-versions.js';
-import { saslAuthenticate } from './schema/36-sasl-authenticate.js';
+import { heartbeat } from './schema/classic-groups.js';
+import { saslAuthenticate } from './schema/login.js';
 
 const fromHex = (text: string) => new Uint8Array(Buffer.from(text.replaceAll(' ', ''), 'hex'));
 const toHex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex');

@@ -1,6 +1,5 @@
 import { crc32c } from './crc32c.js';
-import { BatchHeader, noTimestamp } from './header.js';
-import { layout } from './layout.js';
+import { BatchHeader, layout, noTimestamp } from './header.js';
 
 const compressionBits = 7;
 

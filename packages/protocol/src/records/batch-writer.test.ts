@@ -4,8 +4,7 @@ import { expect, test } from 'vitest';
 import { BatchWriter, recordSizeMax, stampBatch } from './batch-writer.js';
 import { BatchPlan, type NewRecord } from './build.js';
 import { crc32c } from './crc32c.js';
-import { attributeBits, BatchHeader } from './header.js';
-import { layout } from './layout.js';
+import { attributeBits, BatchHeader, layout } from './header.js';
 
 const bytes = fc.uint8Array({ maxLength: 80 });
 const record: fc.Arbitrary<NewRecord> = fc.record({

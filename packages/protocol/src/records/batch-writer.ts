@@ -1,8 +1,7 @@
 import { assert } from '@millrace/common/assert';
 import type { Crc32c } from './crc32c.js';
-import { attributeBits, type CompressionName, noTimestamp } from './header.js';
+import { attributeBits, type CompressionName, layout, magic, noTimestamp } from './header.js';
 import type { RecordHeader } from './iterate.js';
-import { layout, magic } from './layout.js';
 import { type Cursor, putVarint, varintSize } from './varint.js';
 
 /** The idempotent producer fields, which the broker uses to detect duplicates. */

@@ -1,4 +1,6 @@
-import { BatchHeader } from './header.js';
+import { crc32c } from './crc32c.js';
+import { BatchHeader, layout, magic, noProducerId, noTimestamp } from './header.js';
+import { encodeMarker } from './marker.js';
 
 export interface StoredBatch {
   readonly header: BatchHeader;
@@ -24,4 +26,29 @@ export function* wholeBatchesOf(bytes: Uint8Array): Generator<StoredBatch, numbe
 export function* batchesOf(bytes: Uint8Array): Generator<StoredBatch> {
   const end = yield* wholeBatchesOf(bytes);
   if (end < bytes.length) throw new Error(`the batch at byte ${end} of ${bytes.length} is incomplete`);
+}
+
+// Batches that an importer adds to those that it copies.
+
+/** A batch without records that takes up one offset. Importing it moves the log end to `offset + 1`. */
+export function emptyBatchAt(offset: number): Uint8Array {
+  const batch = new Uint8Array(layout.headerSize);
+  const view = new DataView(batch.buffer);
+  view.setBigInt64(layout.baseOffset, BigInt(offset));
+  view.setInt32(layout.length, layout.headerSize - layout.prefixSize);
+  view.setInt8(layout.magic, magic);
+  view.setBigInt64(layout.firstTimestamp, BigInt(noTimestamp));
+  view.setBigInt64(layout.maxTimestamp, BigInt(noTimestamp));
+  view.setBigInt64(layout.producerId, noProducerId);
+  view.setInt16(layout.producerEpoch, -1);
+  view.setInt32(layout.baseSequence, -1);
+  view.setUint32(layout.crc, crc32c(batch.subarray(layout.attributes)));
+  return batch;
+}
+
+/** A marker that aborts the producer's open transaction. */
+export function abortMarkerAt(offset: number, producerId: number, producerEpoch: number, timestamp = noTimestamp): Uint8Array {
+  const batch = encodeMarker({ producerId, producerEpoch, coordinatorEpoch: 0, isCommit: false }, timestamp, crc32c);
+  new DataView(batch.buffer).setBigInt64(layout.baseOffset, BigInt(offset));
+  return batch;
 }

@@ -1,9 +1,8 @@
 import { assert } from '@millrace/common/assert';
 import type { Offset } from '../offset.js';
 import { type Crc32c, crc32c } from './crc32c.js';
-import { noProducerId, noTimestamp } from './header.js';
+import { layout, magic, noProducerId, noTimestamp } from './header.js';
 import type { RecordHeader } from './iterate.js';
-import { layout, magic } from './layout.js';
 import { type Cursor, putVarint, varintSize } from './varint.js';
 
 export interface NewRecord {

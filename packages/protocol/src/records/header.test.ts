@@ -1,8 +1,7 @@
 import { expect, test } from 'vitest';
 import { BatchPlan } from './build.js';
 import { crc32c } from './crc32c.js';
-import { BatchHeader, hasValidCrc } from './header.js';
-import { layout } from './layout.js';
+import { BatchHeader, hasValidCrc, layout } from './header.js';
 
 function aBatch(): Uint8Array {
   const plan = new BatchPlan([{ timestamp: 1000, key: null, value: new Uint8Array(20) }]);

@@ -4,9 +4,8 @@ import { expect, test } from 'vitest';
 import { offset } from '../offset.js';
 import { BatchPlan, type NewRecord } from './build.js';
 import { crc32c } from './crc32c.js';
-import { attributeBits, BatchHeader, hasValidCrc, recordsOf } from './header.js';
+import { attributeBits, BatchHeader, hasValidCrc, layout, recordsOf } from './header.js';
 import { type BatchRecord, iterateRecords } from './iterate.js';
-import { layout } from './layout.js';
 import type { RecordProblem } from './scan.js';
 import { type Cursor, putVarint } from './varint.js';
 

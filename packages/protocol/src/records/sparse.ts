@@ -4,8 +4,7 @@
 import type { Offset } from '../offset.js';
 import { stampBatch } from './batch-writer.js';
 import type { Crc32c } from './crc32c.js';
-import { noTimestamp } from './header.js';
-import { layout, magic } from './layout.js';
+import { layout, magic, noTimestamp } from './header.js';
 import { putVarint, varintSize } from './varint.js';
 
 export interface SparseRecord {

@@ -1,12 +1,91 @@
 import type { ConsumerHeader } from '@millrace/client';
-import type { GlobalTableSpec, InputRecord, Store, StoreEntry, StoreKey, StoreSpec, TaskHost } from '../contract.js';
+import type { GlobalTableSpec, InputRecord, Store, StoreEntry, StoreKey, StoreSpec, TaskHost, TopicLimits } from '../contract.js';
 import { ProcessingError } from '../errors.js';
 import { copyOf, KeyCodec, sizeBound } from '../serde.js';
-import { deadLetterOf } from './dead-letter.js';
 import { type ErrorPolicies, entryHeaderSize, type GlobalDefinition, type StoreDefinition } from './definitions.js';
-import { payloadSizeMax, recordProblem, sizeProblem, unwritable } from './limits.js';
-import { PendingOffsets } from './pending-offsets.js';
-import { Timers } from './timers.js';
+import { type OutputRecord, payloadSizeMax, recordProblem, sizeProblem, timestampProblem, unwritable } from './limits.js';
+
+const headerOf = (name: string, value: unknown) => ({
+  name: `__streams.errors.${name}`,
+  value: Buffer.from(String(value).slice(0, 4096)),
+});
+
+/**
+ * Returns the input record with the headers that Kafka Streams adds to dead letters (KIP-1034). If the topic would reject that, the
+ * value is left out, and then the key and the original headers too. The header `omitted` says so. The caller must still check
+ * the result, because the topic may reject even the smallest form.
+ */
+function deadLetterOf(
+  input: InputRecord | undefined,
+  { cause, message, operator, topic, partition, offset }: ProcessingError,
+  limits: TopicLimits | undefined,
+  now: number,
+): OutputRecord {
+  const exception = cause instanceof Error ? cause.name : typeof cause;
+  const details = Object.entries({ exception, message, operator, topic, partition, offset });
+  const added = details.flatMap(([name, value]) => (value === undefined ? [] : [headerOf(name, value)]));
+  const { key = null, value = null, timestamp = -1, headers = [] } = input ?? {};
+  const substituteKey = limits?.needsKeys ? Buffer.from(`${topic ?? operator}-${partition}-${offset ?? now}`) : null;
+  const whole: OutputRecord = {
+    key: key ?? substituteKey,
+    value,
+    timestamp: timestamp >= 0 && timestampProblem(timestamp, limits, now) === undefined ? timestamp : now,
+    headers: [...headers, ...added],
+  };
+  const withoutValue = { ...whole, value: null, headers: [...whole.headers, headerOf('omitted', 'value')] };
+  const smallest = { ...withoutValue, key: substituteKey, headers: [...added, headerOf('omitted', 'key,value,headers')] };
+  return [whole, withoutValue].find((record) => recordProblem(record, limits, now) === undefined) ?? smallest;
+}
+
+interface Timer {
+  due: number;
+  readonly intervalMs: number;
+  readonly callback: (time: number) => void;
+}
+
+/** Periodic timers on one clock. A timer that missed several periods fires once. */
+class Timers {
+  readonly #timers = new Set<Timer>();
+
+  /** Returns a function that cancels the timer. */
+  add(due: number, intervalMs: number, callback: (time: number) => void): () => void {
+    const timer = { due, intervalMs, callback };
+    this.#timers.add(timer);
+    return () => void this.#timers.delete(timer);
+  }
+
+  fire(time: number): void {
+    if (this.#timers.size === 0) return;
+    // The loop runs over a copy, so that a timer added by a callback waits for the next call.
+    for (const timer of [...this.#timers]) {
+      if (timer.due > time || !this.#timers.has(timer)) continue;
+      timer.due += (Math.floor((time - timer.due) / timer.intervalMs) + 1) * timer.intervalMs;
+      timer.callback(time);
+    }
+  }
+}
+
+/** Counts the unfinished asynchronous calls of each input record. */
+class PendingOffsets {
+  /** Counts by topic and offset. Offsets are added in order and a Map keeps insertion order, so the first key is the lowest. */
+  readonly #counts = new Map<string, Map<number, number>>();
+
+  retain({ topic, offset }: InputRecord): void {
+    const counts = this.#counts.get(topic) ?? new Map<number, number>();
+    this.#counts.set(topic, counts.set(offset, (counts.get(offset) ?? 0) + 1));
+  }
+
+  release({ topic, offset }: InputRecord): void {
+    const counts = this.#counts.get(topic);
+    const count = counts?.get(offset) ?? 0;
+    if (count > 1) counts?.set(offset, count - 1);
+    else counts?.delete(offset);
+  }
+
+  lowest(topic: string): number | undefined {
+    return this.#counts.get(topic)?.keys().next().value;
+  }
+}
 
 /** What all tasks of a compiled sub-topology share. */
 export interface Compiled {

@@ -1,6 +1,5 @@
-import { offsetCommit } from '@millrace/protocol/kafka/schema/08-offset-commit';
-import { offsetFetch } from '@millrace/protocol/kafka/schema/09-offset-fetch';
-import { createTopics } from '@millrace/protocol/kafka/schema/19-create-topics';
+import { offsetCommit, offsetFetch } from '@millrace/protocol/kafka/schema/offsets';
+import { createTopics } from '@millrace/protocol/kafka/schema/topics';
 import { afterAll, expect, test } from 'vitest';
 import { eagerCleaner, patience } from '../../../support/compacted-topic.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../../support/directory.js';

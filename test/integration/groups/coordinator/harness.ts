@@ -1,6 +1,5 @@
 import { createMetricsBuffer } from '@millrace/common/metrics/buffer';
-import { CoordinatorCounters } from '../../../../ts/coordinator/groups/counters.js';
-import { coordinatorMetrics } from '../../../../ts/coordinator/groups/metrics.js';
+import { CoordinatorCounters, coordinatorMetrics } from '../../../../ts/coordinator/groups/metrics.js';
 import { GroupRuntime } from '../../../../ts/coordinator/groups/runtime.js';
 import { type CoordinatorSettings, coordinatorDefaults } from '../../../../ts/coordinator/groups/settings.js';
 import type { GroupOperation, GroupOperations, JoinRequest } from '../../../../ts/model/groups/group-requests.js';

@@ -1,5 +1,7 @@
 // Writer and reader for consecutive little-endian fields. The encoding matches native/src/storage/types/fields.rs.
 
+import { type TopicId, topicIdBytes, topicIdOf } from '@millrace/protocol/ids';
+
 const encoder = new TextEncoder();
 const u32Max = 2 ** 32 - 1;
 
@@ -173,4 +175,24 @@ export class FieldReader {
     this.#at += size;
     return at;
   }
+}
+
+/** The codec of one record kind. A kind's number and layout must stay readable forever, so a new meaning needs a new kind. */
+export interface Kind<T> {
+  readonly kind: number;
+  encode(record: T, fields: FieldWriter): void;
+  /** Throws `BadField` on invalid input. */
+  decode(fields: FieldReader): T;
+}
+
+const topicIdSize = 16;
+
+export function encodeTopicId(id: TopicId, fields: FieldWriter): void {
+  fields.raw(topicIdBytes(id));
+}
+
+export function decodeTopicId(fields: FieldReader): TopicId {
+  const id = topicIdOf(fields.raw(topicIdSize));
+  if (id === undefined) throw new BadField('a topic ID must be 16 bytes long');
+  return id;
 }

@@ -6,34 +6,67 @@
 // holds the encoding of each kind.
 
 import { failed, ok, type Result } from '@millrace/common/result';
-import { type ClusterNamed, clusterNamed } from './cluster-named.js';
-import { BadField, FieldReader, FieldWriter } from './fields.js';
-import { type GroupConfigsSet, groupConfigsSet } from './group-configs-set.js';
-import type { Kind } from './kind.js';
-import { type MetadataVersionSet, metadataVersionSet } from './metadata-version-set.js';
-import { type NodeConfigsSet, nodeConfigsSet } from './node-configs-set.js';
-import { type NodeDepartureSet, nodeDepartureSet } from './node-departure-set.js';
-import { type NodeDiskChanged, nodeDiskChanged } from './node-disk-changed.js';
-import { type NodeKnown, nodeKnown } from './node-known.js';
-import { type NodeRegistered, nodeRegistered } from './node-registered.js';
-import { type NodeRemoved, nodeRemoved } from './node-removed.js';
-import { type NodeStarted, nodeStarted } from './node-started.js';
-import { type NodeStateChanged, nodeStateChanged } from './node-state-changed.js';
-import { type PartitionsChanged, partitionsChanged } from './partitions-changed.js';
-import { type PartitionsPlaced, partitionsPlaced } from './partitions-placed.js';
-import { type PartitionsReassigned, partitionsReassigned } from './partitions-reassigned.js';
-import { type ProducerIdsTaken, producerIdsTaken } from './producer-ids-taken.js';
-import { type RebalanceSet, rebalanceSet } from './rebalance-set.js';
-import { type RecoverySet, recoverySet } from './recovery-set.js';
-import { type ReplicaShardsSet, replicaShardsSet } from './replica-shards-set.js';
-import { type SecurityEntrySet, securityEntrySet } from './security-entry-set.js';
-import { type TopicConfigsSet, topicConfigsSet } from './topic-configs-set.js';
-import { type TopicConfigured, topicConfigured } from './topic-configured.js';
-import { type TopicCreated, topicCreated } from './topic-created.js';
-import { type TopicDefaultsSet, topicDefaultsSet } from './topic-defaults-set.js';
-import { type TopicDeleted, topicDeleted } from './topic-deleted.js';
-import { type TopicGrown, topicGrown } from './topic-grown.js';
-import { type TopicWasBuffered, topicWasBuffered } from './topic-was-buffered.js';
+import {
+  type ClusterNamed,
+  clusterNamed,
+  type GroupConfigsSet,
+  groupConfigsSet,
+  type MetadataVersionSet,
+  metadataVersionSet,
+  type ProducerIdsTaken,
+  producerIdsTaken,
+  type RebalanceSet,
+  type RecoverySet,
+  rebalanceSet,
+  recoverySet,
+  type SecurityEntrySet,
+  securityEntrySet,
+} from './cluster.js';
+import { BadField, FieldReader, FieldWriter, type Kind } from './fields.js';
+import {
+  type NodeConfigsSet,
+  type NodeDepartureSet,
+  type NodeDiskChanged,
+  type NodeKnown,
+  type NodeRegistered,
+  type NodeRemoved,
+  type NodeStarted,
+  type NodeStateChanged,
+  nodeConfigsSet,
+  nodeDepartureSet,
+  nodeDiskChanged,
+  nodeKnown,
+  nodeRegistered,
+  nodeRemoved,
+  nodeStarted,
+  nodeStateChanged,
+} from './nodes.js';
+import {
+  type PartitionsChanged,
+  type PartitionsPlaced,
+  type PartitionsReassigned,
+  partitionsChanged,
+  partitionsPlaced,
+  partitionsReassigned,
+  type ReplicaShardsSet,
+  replicaShardsSet,
+} from './partitions.js';
+import {
+  type TopicConfigsSet,
+  type TopicConfigured,
+  type TopicCreated,
+  type TopicDefaultsSet,
+  type TopicDeleted,
+  type TopicGrown,
+  type TopicWasBuffered,
+  topicConfigsSet,
+  topicConfigured,
+  topicCreated,
+  topicDefaultsSet,
+  topicDeleted,
+  topicGrown,
+  topicWasBuffered,
+} from './topics.js';
 
 export type MetadataRecord =
   | TopicCreated

@@ -2,8 +2,12 @@ import type { Clock } from '@millrace/common/clock';
 import type { TopicId } from '@millrace/protocol/ids';
 import { isInternalTopic } from '@millrace/protocol/internal-topics';
 import type { Principal } from '@millrace/protocol/security/principal';
-import type { GroupConfig, GroupConfigSettings } from '../../../model/config/group-config.js';
-import { type GroupConfigChanges, GroupConfigTable } from '../../../model/config/group-config-table.js';
+import {
+  type GroupConfig,
+  type GroupConfigChanges,
+  type GroupConfigSettings,
+  GroupConfigTable,
+} from '../../../model/config/group-config.js';
 import type { GroupCluster, TopicSummary } from '../../../model/groups/group-cluster.js';
 import type { Authorizer, TopicView } from '../../../model/security/authorizer.js';
 import { PacedTask } from './paced-task.js';

@@ -1,6 +1,7 @@
 import { failed } from '@millrace/common/result';
 import type { GroupCluster } from '../../../model/groups/group-cluster.js';
-import type { GroupRequest } from '../../../model/groups/group-requests.js';
+import type { GroupError } from '../../../model/groups/group-errors.js';
+import type { GroupRequest, LeaveRequest, LeavingMember, MemberClaim } from '../../../model/groups/group-requests.js';
 import { heartbeatAsClassic, joinAsClassic, leaveAsClassic, syncAsClassic } from '../modern/classic-members.js';
 import { checkFetcher } from '../modern/commits.js';
 import { describeModern } from '../modern/describe.js';
@@ -14,17 +15,100 @@ import type { GroupRecord } from '../records/record.js';
 import { forgetShareTopics, handleShareRequest } from '../share/share-state.js';
 import { deleteGroup } from './deletion.js';
 import { describeGroup, overviewOf } from './describe.js';
-import { tick } from './expiry.js';
-import { type Group, type RequestId, wrongType } from './group.js';
-import { heartbeat } from './heartbeat.js';
+import { type Group, type RequestId, sessionDeadlineOf, wrongType } from './group.js';
 import { join } from './join.js';
-import { leave } from './leave.js';
 import { commit, type DeletedTopic, deleteOffsets, fetchOffsets, forgetTopic } from './offsets.js';
-import { prepareRebalance } from './rebalance.js';
+import { completeIfAllJoined, dropMember, expireJoin, prepareRebalance, rebalanceWithout } from './rebalance.js';
 import { type ClockJump, restamp, sweep } from './retention.js';
 import type { GroupSettings } from './settings.js';
 import { type Effects, type Now, StepContext } from './step-context.js';
 import { sync } from './sync.js';
+
+/** Expires everything in the group whose deadline has passed, and computes the next deadline. */
+export function tick(context: StepContext): void {
+  expirePending(context);
+  expireSessions(context);
+  expireJoin(context);
+  expireSync(context);
+  context.group.wakeAtMs = earliestDeadline(context.group);
+}
+
+/** Expires member IDs that were issued but never used to join. */
+function expirePending(context: StepContext): void {
+  if (context.group.pending.expire(context.now.monotonicMs)) completeIfAllJoined(context);
+}
+
+function expireSessions(context: StepContext): void {
+  const { group, now } = context;
+  const expired = [...group.members].filter((member) => (sessionDeadlineOf(group, member) ?? Infinity) <= now.monotonicMs);
+  for (const member of expired) dropMember(context, member);
+  if (expired.length > 0) rebalanceWithout(context, `session timed out: ${namesOf(expired)}`);
+}
+
+/** Removes members that joined the generation but never sent SyncGroup. Their partitions would otherwise go unconsumed. */
+function expireSync(context: StepContext): void {
+  const { group, now } = context;
+  const { state } = group;
+  if (!('unsynced' in state) || state.unsynced.size === 0 || state.syncDeadlineMs > now.monotonicMs) return;
+  const late = [...group.members].filter(({ memberId }) => state.unsynced.has(memberId));
+  for (const member of late) dropMember(context, member);
+  prepareRebalance(context, `no SyncGroup request in time: ${namesOf(late)}`);
+  completeIfAllJoined(context);
+}
+
+const namesOf = (members: readonly { readonly memberId: string }[]) => members.map(({ memberId }) => memberId).join(', ');
+
+function earliestDeadline(group: Group): number {
+  const { state } = group;
+  let earliest = group.pending.earliestMs;
+  for (const member of group.members) earliest = Math.min(earliest, sessionDeadlineOf(group, member) ?? Infinity);
+  if (state.name === 'PreparingRebalance') earliest = Math.min(earliest, state.deadlineMs);
+  if ('unsynced' in state && state.unsynced.size > 0) earliest = Math.min(earliest, state.syncDeadlineMs);
+  return earliest;
+}
+
+export function leave(context: StepContext, requestId: RequestId, { members }: LeaveRequest): void {
+  if (context.group.state.name === 'Dead') {
+    context.reject(requestId, 'coordinator-not-available');
+    return;
+  }
+  const countBefore = context.group.members.count;
+  const left = members.map((each) => ({ memberId: each.memberId, instanceId: each.instanceId, error: leaveOne(context, each) }));
+  const gone = members.filter((_, index) => left[index]?.error === undefined);
+  // Only pending member IDs were removed. They have no partitions to reassign, so no new rebalance is needed.
+  if (context.group.members.count === countBefore) completeIfAllJoined(context);
+  else {
+    const names = gone.map(({ memberId, instanceId }) => (memberId === '' ? instanceId : memberId)).join(', ');
+    rebalanceWithout(context, `${names} left: ${gone[0]?.reason ?? 'no reason given'}`);
+  }
+  context.respond('leave', requestId, { members: left });
+}
+
+function leaveOne(context: StepContext, { memberId, instanceId }: LeavingMember): GroupError | undefined {
+  const { members, pending } = context.group;
+  if (pending.take(memberId)) return undefined;
+  const member = memberId === '' ? members.byInstanceId(instanceId) : members.validate(memberId, instanceId);
+  if (typeof member === 'string') return member;
+  if (member === undefined) return 'unknown-member-id';
+  dropMember(context, member);
+  return undefined;
+}
+
+export function heartbeat(context: StepContext, requestId: RequestId, claim: MemberClaim): void {
+  const { group } = context;
+  if (group.state.name === 'Dead') {
+    context.reject(requestId, 'coordinator-not-available');
+    return;
+  }
+  const member = group.members.validate(claim.memberId, claim.instanceId);
+  if (typeof member === 'string') context.reject(requestId, member);
+  else if (claim.generationId !== group.generationId) context.reject(requestId, 'illegal-generation');
+  else {
+    context.renewSession(member);
+    if (group.state.name === 'PreparingRebalance') context.reject(requestId, 'rebalance-in-progress');
+    else context.respond('heartbeat', requestId, undefined);
+  }
+}
 
 export type GroupEvent =
   | { readonly kind: 'request'; readonly requestId: RequestId; readonly request: GroupRequest; readonly freshId: string }

@@ -1,8 +1,7 @@
 import type { StepContext } from '../machine/step-context.js';
 import { expectStep, removeMembers, renewSession } from './membership.js';
 import { endPoll } from './polls.js';
-import type { Session } from './session.js';
-import type { ModernState } from './state.js';
+import type { ModernState, Session } from './state.js';
 import { adoptPartialTarget, updateTarget } from './target.js';
 
 /** Removes the members whose time is up, catches up on a deferred assignment, ends polls, and computes the next deadline. */

@@ -5,8 +5,7 @@ import type { MemberMetadata } from '../records/modern-record.js';
 import { noPartitions } from './partitions.js';
 import { endPoll } from './polls.js';
 import { type Report, reconcile } from './reconcile.js';
-import { newSession, type Session } from './session.js';
-import type { ModernState } from './state.js';
+import { type ModernState, newSession, type Session } from './state.js';
 import { areSameSubscription, subscriptionOf } from './subscriptions.js';
 import { bumpEpoch, updateTarget } from './target.js';
 

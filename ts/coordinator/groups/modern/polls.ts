@@ -2,8 +2,7 @@ import type { AwaitChangeRequest } from '../../../model/groups/group-members.js'
 import type { RequestId } from '../machine/group.js';
 import type { StepContext } from '../machine/step-context.js';
 import { canAdvance } from './reconcile.js';
-import type { Session } from './session.js';
-import type { ModernState } from './state.js';
+import type { ModernState, Session } from './state.js';
 
 // Long polls, with which a gateway learns when to heartbeat for a WebSocket member.
 

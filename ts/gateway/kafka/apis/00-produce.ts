@@ -4,8 +4,7 @@ import { type Failure, prematureSequence } from '@millrace/protocol/errors';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { type Decoded, type Encodable, noTopicId } from '@millrace/protocol/kafka/field';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
-import { compressionOf } from '@millrace/protocol/records/header';
-import { layout, magic } from '@millrace/protocol/records/layout';
+import { compressionOf, layout, magic } from '@millrace/protocol/records/header';
 import { actions } from '@millrace/protocol/security/actions';
 import type { ClusterView, TransactionVersion } from '../../../model/ports.js';
 import { keyCheckOf } from '../../authorization/key-limited-writes.js';
@@ -16,7 +15,7 @@ import type { Listener } from '../brokers.js';
 import { firstOccurrenceTracker } from './distinct.js';
 import { apiHandler, codeOf, messageOf, type RequestContext } from './handler.js';
 import { isLedElsewhere, LeaderHints, leadershipCheck, notLeader, routeIn } from './leadership.js';
-import { resolveTopicName } from './topics.js';
+import { resolveTopicName } from './partitions.js';
 
 const acksByNumber: ReadonlyMap<number, Acks> = new Map([
   [-1, 'all'],

@@ -17,8 +17,8 @@ import type { PartitionRequest, PartitionResponse, TopicRequest, TopicResponse }
 import { firstOccurrenceTracker } from './distinct.js';
 import { apiHandler, codeOf, consumerCodeOf, isolationOf, type RequestContext } from './handler.js';
 import { findLed, LeaderHints, readFailureOf, routeIn } from './leadership.js';
+import { resolveTopicName } from './partitions.js';
 import { ReadReplicas } from './read-replica.js';
-import { resolveTopicName } from './topics.js';
 
 /** Cap on the fetch wait time. A client that wants to wait longer fetches again. */
 const waitMsMax = 300_000;

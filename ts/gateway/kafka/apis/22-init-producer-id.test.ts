@@ -2,8 +2,8 @@ import { failed } from '@millrace/common/result';
 import type { ErrorName } from '@millrace/protocol/errors';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { expect, test } from 'vitest';
-import { initProducerIdHandler } from './22-init-producer-id.js';
 import type { RequestContext } from './handler.js';
+import { initProducerIdHandler } from './transactions.js';
 
 const request = { transactionalId: null, transactionTimeoutMs: 0, producerId: -1, producerEpoch: -1 };
 

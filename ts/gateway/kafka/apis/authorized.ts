@@ -6,7 +6,7 @@ import { clusterResourceName, type Operation } from '@millrace/protocol/security
 import { type Action, actions } from '@millrace/protocol/security/actions';
 import type { Access } from '../../authorization/access.js';
 import type { NamedTopic } from '../../operations/named-topic.js';
-import { operationCodeOf } from './acl-codes.js';
+import { operationCodeOf } from './acls.js';
 import type { RequestContext } from './handler.js';
 
 /**

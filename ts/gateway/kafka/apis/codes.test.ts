@@ -1,8 +1,7 @@
 import { type ErrorName, errors } from '@millrace/protocol/errors';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { expect, test } from 'vitest';
-import { codeOf, messageOf } from './handler.js';
-import { outcomeOf } from './outcome.js';
+import { codeOf, messageOf, outcomeOf } from './handler.js';
 
 /** The Kafka error that tools expect for each Millrace error. */
 const expected: Readonly<Record<ErrorName, keyof typeof kafkaErrors>> = {

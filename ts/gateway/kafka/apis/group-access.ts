@@ -6,8 +6,7 @@ import type { GroupRejection } from '../../../model/groups/group-requests.js';
 import type { Access } from '../../authorization/access.js';
 import { authorizedOperationsOn } from './authorized.js';
 import { groupErrorOf } from './group-codes.js';
-import type { RequestContext } from './handler.js';
-import { type Outcome, outcomeOf } from './outcome.js';
+import { type Outcome, outcomeOf, type RequestContext } from './handler.js';
 
 /** Describes a consumer group or a share group, if the client may describe it and the topics assigned in it. */
 export function describeModernGroup(

@@ -1,12 +1,12 @@
-import { errors } from '@millrace/protocol/errors';
+import { errors, type Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { noTopicId } from '@millrace/protocol/kafka/field';
 import { groupErrors } from '../../../model/groups/group-errors.js';
 import type { GroupRejection, PartitionCommit } from '../../../model/groups/group-requests.js';
 import type { NamedTopic } from '../../operations/named-topic.js';
 import type { PartitionError } from '../../operations/partition-requests.js';
-import { messageOf } from './handler.js';
-import type { Outcome } from './outcome.js';
+import { codeOf, messageOf, type Outcome } from './handler.js';
 
 /** Returns the Kafka error code for an error from a group coordinator or from the operation that called it. */
 export function groupCode(error: PartitionError): number {
@@ -63,4 +63,12 @@ export function formatClientHost(clientHost: string): string {
 
 export function orUndefined<T>(value: T | null): T | undefined {
   return value ?? undefined;
+}
+
+/**
+ * Returns the error code of a request to a transaction coordinator. `knowsFenced` says whether the request's version has
+ * PRODUCER_FENCED. Older ones get INVALID_PRODUCER_EPOCH.
+ */
+export function transactionCodeOf(failure: Failure, knowsFenced: boolean): number {
+  return failure.error === 'producer-fenced' && knowsFenced ? kafkaErrors.PRODUCER_FENCED.code : codeOf(failure);
 }

@@ -122,3 +122,21 @@ const textMax = 1000;
 export function isolationOf(level: number): Isolation {
   return level === 0 ? 'read_uncommitted' : 'read_committed';
 }
+
+/** The error code and message fields of a response. */
+export interface Outcome {
+  readonly errorCode: number;
+  readonly errorMessage: string | null;
+}
+
+export const succeeded: Outcome = { errorCode: 0, errorMessage: null };
+
+export function rejected(name: keyof typeof kafkaErrors, errorMessage: string): Outcome {
+  return { errorCode: kafkaErrors[name].code, errorMessage };
+}
+
+/** Converts the failure of a controller command. For these commands, `not-leader` means NOT_CONTROLLER. */
+export function outcomeOf(failure: Failure): Outcome {
+  const errorCode = failure.error === 'not-leader' ? kafkaErrors.NOT_CONTROLLER.code : codeOf(failure);
+  return { errorCode, errorMessage: messageOf(failure) };
+}

@@ -4,7 +4,7 @@ import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
-import type { acknowledgedTopics } from '@millrace/protocol/kafka/schema/78-share-fetch';
+import type { acknowledgedTopics } from '@millrace/protocol/kafka/schema/share-groups';
 import type { Offset } from '@millrace/protocol/offset';
 import { actions } from '@millrace/protocol/security/actions';
 import { acknowledgeTypes } from '@millrace/protocol/shares';
@@ -17,9 +17,8 @@ import {
 } from '../../../model/groups/share-records.js';
 import { memberProblem } from '../../share/checks.js';
 import { topicDenial } from './authorized.js';
-import { consumerCodeOf, messageOf, type RequestContext } from './handler.js';
+import { consumerCodeOf, messageOf, type Outcome, type RequestContext, succeeded } from './handler.js';
 import { LeaderHints } from './leadership.js';
-import { type Outcome, succeeded } from './outcome.js';
 
 export interface ShareRequest {
   readonly groupId: string | null;

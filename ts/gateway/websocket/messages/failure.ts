@@ -2,7 +2,7 @@ import { errorRow, type Failure } from '@millrace/protocol/errors';
 import { retries } from '@millrace/protocol/proto/enums';
 import type { Error as WireError } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
-import { abbreviate } from '../../abbreviate.js';
+import { abbreviate } from '../../client-name.js';
 
 const retryAfterMs = 200;
 

@@ -4,10 +4,13 @@ import type { Offset } from '@millrace/protocol/offset';
 import type { FetchRequest, FetchResponse } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
 import { actions } from '@millrace/protocol/security/actions';
+import { effectiveConfig } from '@millrace/protocol/topic-config';
+import { listOffsets as listOffsetsOperation } from '../../operations/list-offsets.js';
 import { type Fetched, fetchPartition } from '../../operations/partition-fetch.js';
 import { lookUpKey } from '../../subscriptions/lookup.js';
+import { wireError } from './failure.js';
 import type { MessageHandler } from './handler.js';
-import { isolationOf } from './starts.js';
+import { isolationOf, startOf } from './starts.js';
 
 const waitMsMax = 60_000;
 
@@ -77,5 +80,21 @@ export const getRecord: MessageHandler<'getRecord'> = (context, requestId, { top
         error: 'overloaded',
         message: 'too much unread data is buffered; read earlier responses and retry',
       });
+  });
+};
+
+export const listOffsets: MessageHandler<'listOffsets'> = (context, requestId, { topic, partitions, at, isolation }) => {
+  const start = startOf(at);
+  if (!start.ok) return context.fail(requestId, start.error);
+  const request = { topic, partitions, at: start.value ?? ({ at: 'end' } as const), isolation: isolationOf(isolation) };
+  listOffsetsOperation(context.operations.leaders, request, (result) => {
+    if (!result.ok) return context.fail(requestId, result.error);
+    const offsets = result.value.offsets.map(({ partition, result: each }) =>
+      each.ok ? { partition, ...each.value } : { partition, error: wireError(each.error) },
+    );
+    const { view } = context.operations.routing;
+    const retention = effectiveConfig(view.configsOf(topic) ?? {}, 'delete.retention.ms', view.topicDefaults);
+    const deleteRetentionMs = Math.min(Number(retention), Number.MAX_SAFE_INTEGER);
+    context.respond(requestId, { listOffsets: { topicId: topicIdBytes(result.value.topicId), offsets, deleteRetentionMs } });
   });
 };

@@ -1,12 +1,15 @@
 import { failed, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
+import { topicIdOf } from '@millrace/protocol/ids';
+import { offset } from '@millrace/protocol/offset';
 import { acksNameOf, durabilities, durabilityNameOf } from '@millrace/protocol/proto/enums';
 import type { ProduceRequest, ProduceResult as WireResult } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
 import { actions } from '@millrace/protocol/security/actions';
+import type { KnownProducer } from '../../../model/ports.js';
 import { transactionalIdProblem } from '../../../model/transactions.js';
 import type { Access } from '../../authorization/access.js';
-import { keyCheckOf } from '../../authorization/key-limited-writes.js';
+import { allocateProducerFor, keyCheckOf } from '../../authorization/key-limited-writes.js';
 import { checkProduce } from '../../authorization/web-rules.js';
 import type { ProduceEntry, StoredBatch } from '../../operations/produce.js';
 import { wireError } from './failure.js';
@@ -91,3 +94,40 @@ export function wireResult(result: AppendResult): Draft<WireResult> {
     appendTimeMs: isLogAppendTime ? timestampMs : undefined,
   };
 }
+
+export const allocateProducer: MessageHandler<'allocateProducer'> = async (context, requestId, _, { requester }) => {
+  const result = await allocateProducerFor(context.operations, requester.principal);
+  if (result.ok) context.respond(requestId, { allocateProducer: result.value });
+  else context.fail(requestId, result.error);
+};
+
+const writeOptions = { acks: 'all', timeoutMs: 30_000, minDurability: undefined, createsTopics: false, forwards: true } as const;
+
+export const importBatches: MessageHandler<'importBatches'> = (context, requestId, body) => {
+  const topicId = topicIdOf(body.topicId);
+  if (body.topicId.length > 0 && topicId === undefined) {
+    return context.fail(requestId, { error: 'invalid-request', message: 'a topic id must be 16 bytes long' });
+  }
+  const entries = [{ topic: body.topic, partition: body.partition, batch: body.batches }];
+  const asImport = { expectedEnd: offset(body.expectedEndOffset), topicId };
+  context.operations.produce.start({ ...writeOptions, entries, asImport }, (results) => {
+    for (const result of results) {
+      if (result.ok) context.respond(requestId, { importBatches: { endOffset: result.value?.next } });
+      else context.fail(requestId, result.error);
+    }
+  });
+};
+
+export const listOpenTransactions: MessageHandler<'listOpenTransactions'> = (context, requestId, { topic, partition }) => {
+  context.operations.leaders.withLeader<readonly KnownProducer[]>(
+    { topic, partition },
+    ({ calls, route }, done) => calls.call((port, onResult) => port.producers(route.handle, onResult), done),
+    (result) => {
+      if (!result.ok) return context.fail(requestId, result.error);
+      const transactions = result.value.flatMap(({ producerId, producerEpoch, transactionStart: firstOffset }) =>
+        firstOffset === undefined ? [] : { producerId, producerEpoch, firstOffset },
+      );
+      context.respond(requestId, { listOpenTransactions: { transactions } });
+    },
+  );
+};

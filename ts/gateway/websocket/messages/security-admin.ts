@@ -2,10 +2,31 @@ import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { AclFields, ServerMessage } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
+import { quotasOfWire, wireQuotas } from '@millrace/protocol/proto/quotas';
 import { type AccessQuestion, type AclFilter, aclFields, type NewAcl } from '@millrace/protocol/security/acl';
-import { revokeSubject as revokeSubjectOperation } from '../../authorization/issue-token.js';
+import type { ScopeEntry } from '@millrace/protocol/security/principal';
+import { issueToken as issueTokenOperation, revokeSubject as revokeSubjectOperation } from '../../authorization/issue-token.js';
 import * as requests from '../../operations/acl-requests.js';
 import type { MessageContext, MessageHandler } from './handler.js';
+
+export const refreshLogin: MessageHandler<'refreshLogin'> = async (context, requestId, { token }) => {
+  const failure = await context.identity.refresh(token);
+  if (failure === undefined) context.respond(requestId, { refreshLogin: { identity: context.identity.description } });
+  else context.fail(requestId, failure);
+};
+
+export const issueToken: MessageHandler<'issueToken'> = async (context, requestId, body, access) => {
+  const { lifetimeMs, subject, scope, allowKafka } = body;
+  // The issuer validates the entries.
+  const entries = scope?.entries.map(({ resourceType, patternType, resourceName, operation, keyLimit }) => {
+    const keys = keyLimit && { keys: keyLimit.keys, keyPrefixes: keyLimit.keyPrefixes };
+    return { resourceType, patternType, resourceName, operation, ...keys } as ScopeEntry;
+  });
+  const request = { lifetimeMs: lifetimeMs || undefined, subject: subject ?? undefined, scope: entries, allowKafka };
+  const result = await issueTokenOperation(context.operations, context.identity.caller, access, request);
+  if (result.ok) context.respond(requestId, { issueToken: { ...result.value, supportsKeyLimits: true } });
+  else context.fail(requestId, result.error);
+};
 
 export const listUsers: MessageHandler<'listUsers'> = (context, requestId) =>
   context.respond(requestId, { listUsers: { users: context.operations.users.list() } });
@@ -61,3 +82,15 @@ function settle<T>(
   if (result.ok) context.respond(requestId, replyOf(result.value));
   else context.fail(requestId, result.error);
 }
+
+export const listQuotas: MessageHandler<'listQuotas'> = (context, requestId, _body, access) => {
+  const listed = context.operations.quotas.listWithDefaults(access);
+  if (listed.ok) context.respond(requestId, { listQuotas: { entities: listed.value.map(wireQuotas) } });
+  else context.fail(requestId, listed.error);
+};
+
+export const setQuotas: MessageHandler<'setQuotas'> = async (context, requestId, { quotas }, access) => {
+  const [failure] = await context.operations.quotas.alter(access, [quotas ? quotasOfWire(quotas) : { entity: {}, values: {} }]);
+  if (failure === undefined) context.respond(requestId, { setQuotas: {} });
+  else context.fail(requestId, failure);
+};

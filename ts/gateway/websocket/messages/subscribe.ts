@@ -68,3 +68,14 @@ function wireReply(subscriptionId: number, { topicId, partitions }: Subscribed):
     })),
   };
 }
+
+export const credit: MessageHandler<'credit'> = (context, _requestId, { subscriptionId, size, flush }) => {
+  context.subscriptions.addCredit(subscriptionId, size);
+  if (flush) context.subscriptions.flush(subscriptionId);
+};
+
+export const unsubscribe: MessageHandler<'unsubscribe'> = (context, requestId, { subscriptionId }) => {
+  // An unknown id is not an error, because the subscription may have just ended on its own.
+  context.subscriptions.unsubscribe(subscriptionId);
+  context.respond(requestId, { unsubscribe: {} });
+};

@@ -1,18 +1,8 @@
 import type { ClientMessage } from '@millrace/protocol/proto/generated/messages';
 import type { Access } from '../../authorization/access.js';
 import { type AccessRule, accessRules, applicationRequests } from './access-rules.js';
-import { addPartitions } from './add-partitions.js';
-import { allocateProducer } from './allocate-producer.js';
-import { alterTopic } from './alter-topic.js';
-import { createTopic } from './create-topic.js';
-import { credit } from './credit.js';
-import { deleteRecords } from './delete-records.js';
-import { deleteTopic } from './delete-topic.js';
-import { describeCluster } from './describe-cluster.js';
-import { describeNode } from './describe-node.js';
-import { describeTopic } from './describe-topic.js';
-import { electLeaders } from './elect-leaders.js';
-import { fetch, getRecord } from './fetch.js';
+import { describeCluster, describeNode, electLeaders, metadata, ping } from './cluster.js';
+import { fetch, getRecord, listOffsets } from './fetch.js';
 import {
   alterGroupConfigs,
   deleteGroup,
@@ -24,30 +14,28 @@ import {
 import { groupHeartbeat, joinGroup, leaveGroup } from './group-members.js';
 import { commitOffsets, fetchOffsets, sendOffsets } from './group-offsets.js';
 import type { MessageContext, MessageHandler } from './handler.js';
-import { importBatches, listOpenTransactions } from './import-batches.js';
-import { listOffsets } from './list-offsets.js';
-import { issueToken, refreshLogin } from './login.js';
-import { metadata } from './metadata.js';
 import type { RequestName } from './names.js';
-import { ping } from './ping.js';
-import { produce } from './produce.js';
+import { allocateProducer, importBatches, listOpenTransactions, produce } from './produce.js';
 import { acknowledge, acquire, joinQueue, leaveQueue } from './queues.js';
-import { listQuotas, setQuotas } from './quotas.js';
 import {
   createAcls,
   createUser,
   deleteAcls,
   deleteUser,
   explainAccess,
+  issueToken,
   listAcls,
+  listQuotas,
   listUsers,
+  refreshLogin,
   revokeSubject,
   revokeTokens,
+  setQuotas,
   setUserPassword,
 } from './security-admin.js';
-import { subscribe } from './subscribe.js';
+import { credit, subscribe, unsubscribe } from './subscribe.js';
+import { addPartitions, alterTopic, createTopic, deleteRecords, deleteTopic, describeTopic } from './topic-admin.js';
 import { abortTransaction, describeTransaction, endTransaction, initTransactions, listTransactions } from './transactions.js';
-import { unsubscribe } from './unsubscribe.js';
 
 const handlers: { readonly [Name in RequestName]: MessageHandler<Name> } = {
   ping,

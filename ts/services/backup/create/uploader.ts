@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { concatBytes } from '@millrace/common/concat';
+import { concatBytes } from '@millrace/common/bytes';
 import { keys } from '../bucket/layout.js';
 import { type Chunk, chunkSizeTarget, type StoredChunk } from '../chunk.js';
 import type { Job } from '../job.js';

@@ -1,5 +1,4 @@
-import { batchesOf, type StoredBatch } from '@millrace/protocol/records/batches';
-import { abortMarkerAt, emptyBatchAt } from '@millrace/protocol/records/import-batches';
+import { abortMarkerAt, batchesOf, emptyBatchAt, type StoredBatch } from '@millrace/protocol/records/batches';
 import type { PartitionBackup } from '../bucket/manifest.js';
 import { appendPart } from '../chunk.js';
 import { type ClusterClient, hasCode, isTransient } from '../cluster-client.js';

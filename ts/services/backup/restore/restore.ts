@@ -4,17 +4,87 @@
 // restore has created, so the same command continues it from any machine, and no other topic is ever written to.
 
 import { createHash } from 'node:crypto';
-import type { RestoreState } from '@millrace/protocol/admin/backup';
-import type { Manifest, TopicBackup } from '../bucket/manifest.js';
-import type { ClusterClient } from '../cluster-client.js';
-import { forEachConcurrently, type Job } from '../job.js';
+import { slicesOf } from '@millrace/common/collections';
+import type { ExportedMetadata, RestoreState } from '@millrace/protocol/admin/backup';
+import { batchesOf } from '@millrace/protocol/records/batches';
+import type { QuotaEntity } from '@millrace/protocol/security/quotas';
+import { schemasTopic } from '../../../model/schema-registry.js';
+import type { Manifest, PartitionBackup, TopicBackup } from '../bucket/manifest.js';
+import { type ClusterClient, hasCode, isTopicGone, isTransient } from '../cluster-client.js';
+import { BackupError, forEachConcurrently, type Job, JobProgress } from '../job.js';
 import { BackupReader } from './backup-reader.js';
 import { readGroups, restoreGroups } from './groups.js';
-import { restoreMetadata } from './metadata.js';
 import { PartitionImport } from './partition-import.js';
 import { chooseBackup, planRestore, type RestoreOptions, type RestorePlan } from './plan.js';
-import { restoreSchemas } from './schemas.js';
 import { type TargetTopic, TargetTopics } from './target-topics.js';
+
+const itemsPerRequestMax = 400;
+
+/** Adds the users, ACLs, quotas and group configs of a backup. Whatever the cluster already has stays as it is. */
+async function restoreMetadata(job: Job, cluster: ClusterClient, saved: ExportedMetadata): Promise<void> {
+  const present = await cluster.request<ExportedMetadata>('GET', '/metadata');
+  await restoreAcls(job, cluster, saved);
+  const users = missing(saved.users, present.users, ({ name }) => name);
+  for (const some of slicesOf(users, itemsPerRequestMax)) await cluster.request('POST', '/users', { users: some });
+  const keptNames = missing(saved.users, users, ({ name }) => name).map(({ name }) => name);
+  if (keptNames.length > 0) job.notify(`these users already exist, and keep their current passwords: ${keptNames.join(', ')}`);
+  for (const { groupId, configs } of missing(saved.groupConfigs, present.groupConfigs, (each) => each.groupId)) {
+    await cluster.call((admin) => admin.alterGroupConfigs(groupId, configs));
+  }
+  for (const { entity, values } of missing(saved.quotas, present.quotas, (each) => keyOf(each.entity))) {
+    await cluster.call((admin) => admin.setQuotas(entity, values));
+  }
+}
+
+async function restoreAcls(job: Job, cluster: ClusterClient, { acls }: ExportedMetadata): Promise<void> {
+  // Denials go first, so that a partial restore allows nothing that the backup denies.
+  const ordered = acls.toSorted((a, b) => Number(b.permission === 'deny') - Number(a.permission === 'deny'));
+  try {
+    for (const some of slicesOf(ordered, itemsPerRequestMax)) await cluster.call((admin) => admin.createAcls(some));
+  } catch (error) {
+    if (!hasCode(error, 'security-disabled')) throw error;
+    job.notify(`the backup's ${acls.length} ACLs were not restored, because this cluster runs without security`);
+  }
+}
+
+function missing<Item>(saved: readonly Item[], present: readonly Item[], toKey: (item: Item) => string): readonly Item[] {
+  const keys = new Set(present.map(toKey));
+  return saved.filter((item) => !keys.has(toKey(item)));
+}
+
+const keyOf = ({ user, clientId, ip }: QuotaEntity) => JSON.stringify({ user, clientId, ip });
+
+const target = { topic: schemasTopic, topicId: undefined, partition: 0 };
+
+/** Copies the registry's log, which keeps every schema's ID. A point in time does not apply, because unused schemas do no harm. */
+async function restoreSchemas(job: Job, cluster: ClusterClient, source: PartitionBackup): Promise<void> {
+  const reader = new BackupReader(job, { excludedCommits: [] });
+  const crcs = new Map<number, number>();
+  for await (const batches of reader.read(source)) for (const { header } of batches) crcs.set(header.baseOffset, header.crc);
+  await cluster.request('PUT', '/schemas-topic', {});
+  await checkSameHistory(cluster, crcs, source.endOffset);
+  await new PartitionImport(cluster, target).run(reader, source, new JobProgress());
+  // A client may have registered a schema in the meantime.
+  await checkSameHistory(cluster, crcs, source.endOffset);
+}
+
+/** Throws if the registry has a batch below `endOffset` that the backup does not have. */
+async function checkSameHistory(cluster: ClusterClient, crcs: ReadonlyMap<number, number>, endOffset: number): Promise<void> {
+  const isRetriable = (error: unknown) => isTransient(error) || isTopicGone(error);
+  const sharedEnd = Math.min(endOffset, await cluster.call(() => cluster.offsetOf(target, 'end'), isRetriable));
+  for (let offset = 0; offset < sharedEnd; ) {
+    const { batches, nextOffset } = await cluster.fetchBatches({ ...target, offset, maxWaitMs: 1000 });
+    for (const { header } of batchesOf(batches)) {
+      const isCompacted = header.recordsCount <= header.lastOffsetDelta;
+      if (isCompacted || header.baseOffset >= endOffset || crcs.get(header.baseOffset) === header.crc) continue;
+      throw new BackupError(
+        "this cluster's registry has other schemas than the backup, so their IDs would collide; " +
+          'restore into a new cluster, or name the topics with --topic to leave the schemas out',
+      );
+    }
+    offset = nextOffset;
+  }
+}
 
 export interface RestoreResult {
   readonly backupId: string;

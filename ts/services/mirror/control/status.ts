@@ -1,7 +1,7 @@
 // A mirror's status. Positions and source ends are looked up for each request, so a lag of 0 is never an old report.
 
 import type { Clock } from '@millrace/common/clock';
-import { groupBy } from '@millrace/common/group-by';
+import { groupBy } from '@millrace/common/collections';
 import type { MirroredPartition, MirrorProblem, MirrorStatus, MirrorSummary } from '@millrace/protocol/admin/mirror';
 import { localEnds } from '../local-logs.js';
 import { keyOf } from '../partitions.js';

@@ -1,7 +1,7 @@
-import { concatBytes } from '@millrace/common/concat';
+import { concatBytes } from '@millrace/common/bytes';
 import { offset } from '@millrace/protocol/offset';
 import { batchOf } from '@millrace/protocol/records/build';
-import { layout } from '@millrace/protocol/records/layout';
+import { layout } from '@millrace/protocol/records/header';
 import { expect, test } from 'vitest';
 import { Cursor } from './cursor.js';
 

@@ -2,9 +2,8 @@
 // former leader that is still copying can neither duplicate nor skip a batch.
 
 import { MillraceError } from '@millrace/client';
-import { concatBytes } from '@millrace/common/concat';
-import { wholeBatchesOf } from '@millrace/protocol/records/batches';
-import { emptyBatchAt } from '@millrace/protocol/records/import-batches';
+import { concatBytes } from '@millrace/common/bytes';
+import { emptyBatchAt, wholeBatchesOf } from '@millrace/protocol/records/batches';
 import { StopError } from '../errors.js';
 import { abortOpenTransactions, localOffset } from '../local-logs.js';
 import type { NodePorts } from '../ports.js';

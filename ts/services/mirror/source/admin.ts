@@ -1,9 +1,9 @@
 // Reads the source's topic configs and consumer groups.
 
 import type { Result } from '@millrace/common/result';
-import { offsetFetch } from '@millrace/protocol/kafka/schema/09-offset-fetch';
-import { listGroups } from '@millrace/protocol/kafka/schema/16-list-groups';
-import { describeConfigs } from '@millrace/protocol/kafka/schema/32-describe-configs';
+import { describeConfigs } from '@millrace/protocol/kafka/schema/configs';
+import { listGroups } from '@millrace/protocol/kafka/schema/group-admin';
+import { offsetFetch } from '@millrace/protocol/kafka/schema/offsets';
 import type { TopicPartition } from '../partitions.js';
 import type { SourceConnection } from './connection.js';
 import { checkCode, resultOfCode } from './error-codes.js';

@@ -1,6 +1,6 @@
 // Requests to the leaders of the source's partitions. Each names the leader epoch, so that a new leader rejects it.
 
-import { groupBy } from '@millrace/common/group-by';
+import { groupBy } from '@millrace/common/collections';
 import { failed, type Result } from '@millrace/common/result';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Decoded } from '@millrace/protocol/kafka/field';

@@ -1,7 +1,56 @@
 import type { Format } from '../format.js';
+import { type Json, type JsonObject, printJson, sortedEntries } from '../json.js';
 import { AvroComparison } from './compatibility.js';
-import { parseAvro } from './parser.js';
-import { printAvro } from './printer.js';
+import { type AvroSchema, parseAvro } from './parser.js';
+import { type AvroType, elementKeys, type Field, type NamedType, primitives } from './types.js';
+
+/** Prints a schema with its standard attributes first, as Apache Avro does. Normalizing sorts the other attributes. */
+function printAvro({ root, imported }: AvroSchema, isNormalized: boolean): string {
+  const printed = new Set(imported);
+
+  function object(leading: Record<string, Json | undefined>, attributes: JsonObject): JsonObject {
+    const result: JsonObject = new Map();
+    for (const [key, value] of Object.entries(leading)) if (value !== undefined) result.set(key, value);
+    for (const [key, value] of isNormalized ? sortedEntries(attributes) : attributes)
+      if (!Object.hasOwn(leading, key)) result.set(key, value);
+    return result;
+  }
+
+  function typeJson(type: AvroType, namespace: string): Json {
+    if (type.kind === 'union') return type.branches.map((branch) => typeJson(branch, namespace));
+    if ('fullName' in type) return printed.has(type) ? reference(type, namespace) : definition(type, namespace);
+    if ('element' in type)
+      return object({ type: type.kind, [elementKeys[type.kind]]: typeJson(type.element, namespace) }, type.attributes);
+    return type.attributes.size <= 1 ? type.kind : object({ type: type.kind }, type.attributes);
+  }
+
+  function definition(type: NamedType, namespace: string): Json {
+    printed.add(type);
+    const { attributes } = type;
+    const leading = {
+      type: attributes.get('type'),
+      name: type.name,
+      namespace: type.namespace === namespace ? undefined : type.namespace,
+      doc: attributes.get('doc'),
+      fields: type.kind === 'record' ? [...type.fields.values()].map((each) => fieldJson(each, type.namespace)) : undefined,
+      symbols: attributes.get('symbols'),
+      size: attributes.get('size'),
+    };
+    return object(leading, attributes);
+  }
+
+  function fieldJson({ name, type, attributes }: Field, namespace: string): Json {
+    const leading = { name, type: typeJson(type, namespace), doc: attributes.get('doc'), default: attributes.get('default') };
+    return object(leading, attributes);
+  }
+
+  function reference(type: NamedType, namespace: string): string {
+    const isShort = type.namespace === namespace && !primitives.some((each) => each === type.name);
+    return isShort ? type.name : type.fullName;
+  }
+
+  return printJson(typeJson(root, ''));
+}
 
 export const avro: Format = {
   canonicalize(source, budget) {

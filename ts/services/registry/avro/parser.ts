@@ -1,7 +1,7 @@
-import type { Budget } from '../budget.js';
 import { invalidSchema } from '../errors.js';
 import { childPath, type SchemaSource } from '../format.js';
 import { isStringList, type Json, JsonNumber, type JsonObject, parseJson } from '../json.js';
+import type { Budget } from '../limits.js';
 import { type AvroType, elementKeys, type Named, type NamedType, nameOf, primitives, type RecordType } from './types.js';
 
 export interface AvroSchema {

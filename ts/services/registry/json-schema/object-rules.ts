@@ -1,5 +1,5 @@
-import type { Budget } from '../budget.js';
 import { childPath, type Incompatibility } from '../format.js';
+import type { Budget } from '../limits.js';
 import type { Examples } from './examples.js';
 import type { Patterns } from './patterns.js';
 import type { Constraints, Schema } from './types.js';

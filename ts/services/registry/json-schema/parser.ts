@@ -1,7 +1,7 @@
-import type { Budget } from '../budget.js';
 import { invalidSchema } from '../errors.js';
 import type { SchemaSource } from '../format.js';
 import { type Json, type JsonObject, parseJson, printJson } from '../json.js';
+import type { Budget } from '../limits.js';
 import { Keywords } from './keywords.js';
 import type { Reference, Schema } from './types.js';
 

@@ -1,7 +1,7 @@
 // Fields are matched by number. The rules are those of Protobuf's guide to updating a message, under Confluent's names.
 
-import type { Budget } from '../budget.js';
 import { type Incompatibility, incompatibilitiesMax } from '../format.js';
+import type { Budget } from '../limits.js';
 import type { Declared } from './declarations.js';
 import { type Field, type File, isMapEntry, kindOf, labels, type Message, oneofOf, type TypeKind } from './descriptor.js';
 import type { Linker } from './linker.js';

@@ -1,5 +1,5 @@
-import type { Budget } from '../budget.js';
 import { invalidSchema } from '../errors.js';
+import type { Budget } from '../limits.js';
 import type { Declaration, Enum, Field, File, Message, Method } from './descriptor.js';
 
 /** Each kind's options are a message called google.protobuf.<kind>Options. */

@@ -1,6 +1,6 @@
-import type { Budget } from '../budget.js';
 import { invalidSchema } from '../errors.js';
 import type { Dependency } from '../format.js';
+import type { Budget } from '../limits.js';
 import { builtInFiles } from './built-in.js';
 import { checkIdentifier, type Declared, declarationsOf } from './declarations.js';
 import { type Enum, type Field, type File, fieldNumberMax, kindOf, type Message, typeNumberOf } from './descriptor.js';

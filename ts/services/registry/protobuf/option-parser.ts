@@ -1,4 +1,4 @@
-import type { Budget } from '../budget.js';
+import type { Budget } from '../limits.js';
 import type { Option } from './descriptor.js';
 import type { Tokens } from './tokens.js';
 

@@ -1,11 +1,63 @@
 import protobuf from 'protobufjs/light.js';
-import type { Budget } from '../budget.js';
 import { invalidSchema, RegistryError } from '../errors.js';
+import type { Budget } from '../limits.js';
 import { descriptorFileName } from './built-in.js';
 import type { Declared } from './declarations.js';
-import { type Declaration, type Enum, type Field, type File, kindOf, labels, type Option } from './descriptor.js';
+import { type Declaration, type Enum, type Field, type File, kindOf, labels, type Option, type TypeKind } from './descriptor.js';
 import type { Linker } from './linker.js';
-import { lengthDelimited, readScalar, wireTypeOf, writeScalar } from './option-values.js';
+import { floatLiteral, floatOf, integerOf, quote, unquote } from './literals.js';
+
+// Converts the scalar values of options between literals and the wire format.
+
+export type ScalarKind = Exclude<TypeKind, 'message' | 'group'>;
+
+const lengthDelimited = 2;
+
+function wireTypeOf(kind: ScalarKind): number {
+  return protobuf.types.basic[kind === 'enum' ? 'int32' : kind];
+}
+
+/** Returns `undefined` if the literal is not of the type. */
+function writeScalar(
+  writer: protobuf.Writer,
+  kind: ScalarKind,
+  literal: string,
+  values: Enum['value'],
+): protobuf.Writer | undefined {
+  const integer = integerOf(literal);
+  switch (kind) {
+    case 'string':
+    case 'bytes':
+      return literal.startsWith('"') ? writer.bytes(unquote(literal)) : undefined;
+    case 'bool':
+      return literal === 'true' || literal === 'false' ? writer.bool(literal === 'true') : undefined;
+    case 'enum': {
+      const number = values.find(({ name }) => name === literal)?.number ?? integer;
+      return number === undefined ? undefined : writer.int32(Number(number));
+    }
+    case 'float':
+    case 'double': {
+      const float = floatOf(literal);
+      return float === undefined ? undefined : writer[kind](float);
+    }
+    case 'int64':
+    case 'uint64':
+    case 'sint64':
+    case 'fixed64':
+    case 'sfixed64':
+      return integer === undefined ? undefined : writer[kind](String(integer));
+    default:
+      return integer === undefined ? undefined : writer[kind](Number(integer));
+  }
+}
+
+function readScalar(reader: protobuf.Reader, kind: ScalarKind, values: Enum['value']): string {
+  if (kind === 'string' || kind === 'bytes') return quote(reader.bytes());
+  if (kind === 'float' || kind === 'double') return floatLiteral(reader[kind]());
+  if (kind !== 'enum') return String(reader[kind]());
+  const number = reader.int32();
+  return values.find((each) => each.number === number)?.name ?? String(number);
+}
 
 /**
  * Gives every declaration both forms of its options. Text is encoded and decoded again, so that it ends up spelled as it would be

@@ -4,8 +4,8 @@
 // are never sorted, and an entry type that precedes a declared message is printed as a message. The index is then the same
 // whether a client counts in the text or in the descriptor.
 
-import type { Budget } from '../budget.js';
 import { invalidSchema } from '../errors.js';
+import type { Budget } from '../limits.js';
 import {
   camelCase,
   type Declaration,

@@ -1,5 +1,5 @@
-import type { Budget } from '../budget.js';
 import type { Format, SchemaSource } from '../format.js';
+import type { Budget } from '../limits.js';
 import { type LinkedFile, ProtobufComparison } from './compatibility.js';
 import { camelCase, decodeFile, encodeFile } from './descriptor.js';
 import { Linker } from './linker.js';

@@ -2,13 +2,29 @@
 
 import { gzipSync } from 'node:zlib';
 import { ByteWriter, ParquetWriter } from 'hyparquet-writer';
-import type { Schema, SchemaField, SinkRecord } from '../../api/records.js';
-import { isStruct, perSchema, type Struct } from '../../data/values.js';
+import { rawJson, type Schema, type SchemaField, type SinkRecord } from '../../api/records.js';
+import { stringifyJson } from '../../data/json.js';
+import { fieldOf, isStruct, perSchema, type Struct } from '../../data/values.js';
 import { logical } from '../postgres/types/names.js';
+import { decimalText, isDecimal } from '../postgres/types/numbers.js';
 import { contentOf } from '../record-format.js';
 import type { S3SinkConfig } from './config.js';
-import { jsonWithDecimals } from './decimals.js';
 import { anyJson, hasFields, ParquetColumns } from './parquet-columns.js';
+
+/** Returns a value as JSON in which decimals are numbers with all of their digits. Their bytes in base64 would lack the scale. */
+function jsonWithDecimals(value: unknown, schema: Schema | undefined): string {
+  return stringifyJson(withDecimals(value, schema));
+}
+
+function withDecimals(value: unknown, schema: Schema | undefined): unknown {
+  if (schema === undefined || value === null || value === undefined) return value;
+  if (isDecimal(schema)) return rawJson(decimalText(value, schema));
+  if (Array.isArray(value)) return value.map((item) => withDecimals(item, schema.items));
+  if (!isStruct(value)) return value;
+  return Object.fromEntries(
+    Object.entries(value).map(([name, member]) => [name, withDecimals(member, schema.values ?? fieldOf(schema, name))]),
+  );
+}
 
 /** A record that has been checked and converted for a file. */
 export interface Row {

@@ -8,24 +8,120 @@
 
 import { setMaxListeners } from 'node:events';
 import { setTimeout } from 'node:timers/promises';
+import type { TaskContext } from '../../../api/connector.js';
 import type { SourceBatch, SourceContext } from '../../../api/source.js';
+import { messageOf } from '../../../errors.js';
 import { Catalog, displayName } from '../catalog.js';
 import { addressOf } from '../connection-config.js';
-import { Database } from '../database.js';
-import { keepDelivered } from './catch-up.js';
+import { Database, errorCodeOf } from '../database.js';
 import { ChangeReader } from './change-reader.js';
 import { checkIntervalMs, type SourceConfig } from './config.js';
 import { type Change, EventWriter } from './events.js';
 import { FailoverMonitor } from './failover.js';
+import type { Row } from './pgoutput.js';
 import { PositionTracker } from './position.js';
 import { notStarted, Progress } from './progress.js';
-import { type ListedTable, planPublication, publish, publishGeneratedColumns, whyUpdatesFail } from './publication.js';
-import { PublicationMonitor } from './publication-monitor.js';
+import {
+  findUnwritableTables,
+  type ListedTable,
+  planPublication,
+  publish,
+  publishGeneratedColumns,
+  whyUpdatesFail,
+} from './publication.js';
 import { Replication } from './replication.js';
 import { Slot, startOverAdvice, waitUntilReleased } from './slot.js';
-import { openSnapshot } from './snapshot.js';
+import { openSnapshot, type Snapshot } from './snapshot.js';
 import { SnapshotCopier } from './snapshot-copier.js';
+import type { SnapshotTable } from './snapshot-table.js';
 import { findProblems } from './validation.js';
+
+// A snapshot does not survive a restart, so the remaining rows are read from a newer one. Before that, the rows that were
+// already delivered catch up with the newer snapshot through the WAL. Changes to other rows are left out, because the newer
+// snapshot contains their effect.
+
+/** Reduces changes from before `snapshot` to their effect on the tables and key ranges that have been delivered. */
+async function keepDelivered(changes: readonly Change[], snapshot: Snapshot, { pending }: Progress): Promise<Change[]> {
+  const kept = changes.filter((change) => !pending.has(change.table.layout.oid));
+  for (const [oid, progress] of pending) {
+    const table = snapshot.tables.get(oid);
+    if (!table?.canResume(progress)) continue;
+    const own = changes.filter((change) => change.table.layout.oid === oid);
+    if (own.length > 0) kept.push(...(await keepUpTo(progress.lastKey, own, table)));
+  }
+  return kept;
+}
+
+async function keepUpTo(lastKey: readonly string[], changes: readonly Change[], table: SnapshotTable): Promise<Change[]> {
+  // The old and the new key of each change. A truncate has neither, and is always kept.
+  const keys = changes.flatMap(({ table: format, before, after }) =>
+    [before ?? after, after ?? before].map((row) => (row === undefined ? lastKey : format.keyOf(row))),
+  );
+  const inRange = await table.areAtOrBefore(keys, lastKey);
+  const kept: Change[] = [];
+  for (const [index, change] of changes.entries()) {
+    const [wasInRange, isInRange] = inRange.slice(2 * index, 2 * index + 2);
+    if (wasInRange && isInRange) kept.push({ ...change, after: await completeMovedRow(change, table) });
+    else if (wasInRange) kept.push({ ...change, op: 'd', after: undefined });
+    else if (isInRange) {
+      const after = (await completeMovedRow(change, table))?.map((value) => value ?? null);
+      kept.push({ ...change, op: 'c', before: undefined, after });
+    }
+  }
+  return kept;
+}
+
+/**
+ * When a key change moves a row into the delivered range, its unchanged TOAST values are neither in the WAL nor in the topic,
+ * and the scan will not reach it. They are read from the snapshot. If the snapshot lacks the key, a later change deletes the row
+ * or moves it again, which is why moves within the range are completed too.
+ */
+async function completeMovedRow({ table: format, before, after }: Change, table: SnapshotTable): Promise<Row | undefined> {
+  if (before === undefined || !after?.includes(undefined) || !format.isKeyChanged(before, after)) return after;
+  const current = await table.find(format.keyOf(after));
+  return format.layout.columns.map(({ name }, index) => (after[index] === undefined ? current?.[name] : after[index]));
+}
+
+/** The check locks partitions briefly. It gives up well before `deadlock_timeout`, so that it does not abort a migration. */
+const lockTimeoutMs = 100;
+const lockNotAvailable = '55P03';
+
+/**
+ * Reports published tables on which a migration has made the application's UPDATE and DELETE fail. PostgreSQL accepts such a
+ * migration, and the connector cannot prevent it. The task keeps running, because its events are still correct.
+ */
+class PublicationMonitor {
+  readonly #context: TaskContext<SourceConfig>;
+  readonly #database: Database;
+  #problems: readonly string[] = [];
+
+  constructor(context: TaskContext<SourceConfig>, database: Database) {
+    this.#context = context;
+    this.#database = database;
+  }
+
+  /** The first problem that the last check found. */
+  get warning(): string | undefined {
+    return this.#problems[0];
+  }
+
+  async check(): Promise<void> {
+    const { config, log } = this.#context;
+    await this.#database.execute(`SET lock_timeout = ${lockTimeoutMs}`);
+    try {
+      const problems = await findUnwritableTables(this.#database, config);
+      const known = new Set(this.#problems);
+      for (const problem of problems) if (!known.has(problem)) log.warn(problem);
+      this.#problems = problems;
+      this.#context.gauge('postgres_unwritable_tables', problems.length);
+    } catch (error) {
+      // A table can be locked or dropped during the check. The next check tries again.
+      if (errorCodeOf(error) !== lockNotAvailable && !this.#context.signal.aborted)
+        log.warn(`cannot check the replica identities of the published tables: ${messageOf(error)}`);
+    }
+    await this.#database.execute('RESET lock_timeout');
+  }
+}
 
 export async function* capture(context: SourceContext<SourceConfig>): AsyncGenerator<SourceBatch> {
   const database = await Database.connect(context);

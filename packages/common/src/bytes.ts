@@ -1,0 +1,22 @@
+// Helpers for byte arrays.
+
+/** Concatenates the parts into a new buffer. */
+export function concatBytes(parts: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
+  const result = new Uint8Array(parts.reduce((sum, { length }) => sum + length, 0));
+  let at = 0;
+  for (const part of parts) {
+    result.set(part, at);
+    at += part.length;
+  }
+  return result;
+}
+
+/**
+ * Decodes base64, padded or not, and returns `undefined` if the text is invalid. Node silently skips invalid characters, so
+ * the result is re-encoded and compared.
+ */
+export function decodeBase64(text: string): Uint8Array | undefined {
+  const bytes = Buffer.from(text, 'base64');
+  const reencoded = bytes.toString('base64');
+  return text === reencoded || text === reencoded.replace(/==?$/, '') ? new Uint8Array(bytes) : undefined;
+}

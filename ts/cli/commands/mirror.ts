@@ -1,0 +1,202 @@
+// The commands that start with `millrace mirror`.
+
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type MirrorStatus, mirrorModes } from '@millrace/protocol/admin/mirror';
+import { clientOptions, type GatewayAddress, jsonOption } from '../client/bootstrap.js';
+import { warnOfClearText, withGateway } from '../client/client-session.js';
+import { columns, counted } from '../client/columns.js';
+import { Progress } from '../client/progress.js';
+import { defineCommand, type Terminal } from '../command.js';
+import {
+  changeMirror,
+  createMirror,
+  listMirrors,
+  mirrorName,
+  mirrorStatus as requestStatus,
+  statusFromAnyNode,
+} from '../mirror/requests.js';
+import { sourceOf, sourceOptions } from '../mirror/source-options.js';
+import { noMirrors, problemLine, statusPage } from '../mirror/status-page.js';
+import { UsageError } from '../usage-error.js';
+
+export const mirrorCreate = defineCommand({
+  summary: 'Start copying topics into this cluster from Apache Kafka or another Millrace cluster',
+  example: 'millrace mirror create east --from kafka-1:9092 --topics orders',
+  positionals: [mirrorName],
+  options: {
+    topics: { kind: 'text', value: 'REGEX', help: 'copy the topics whose whole name matches, including future ones' },
+    mode: {
+      kind: 'choice',
+      choices: mirrorModes,
+      default: 'link',
+      help: 'link keeps a read-only copy with the same offsets; aggregate appends to writable topics',
+    },
+    groups: { kind: 'text', value: 'REGEX', help: 'link: copy the offsets of only these consumer groups' },
+    'direct-only': { kind: 'flag', help: 'aggregate: leave out records that the source has itself aggregated' },
+    ...sourceOptions,
+    ...jsonOption,
+    ...clientOptions,
+  },
+  async run({ options, positionals: [name = ''] }, terminal) {
+    const { topics, mode, groups, 'direct-only': directOnly } = options;
+    if (topics === undefined) throw new UsageError("--topics is required: a regular expression, such as '.*' for all topics");
+    const source = await sourceOf(options, terminal);
+    if (source.sasl !== undefined || source.ssl?.key !== undefined) warnOfClearText(options, terminal, "the source's login");
+    return withGateway(options, terminal, async (address) => {
+      const mirror = await createMirror(address, { name, mode, source, topics, groups, directOnly });
+      terminal.out(
+        options.json ? `${JSON.stringify(mirror)}\n` : `created mirror ${name}; follow it with millrace mirror status ${name}\n`,
+      );
+      return 'done';
+    });
+  },
+});
+
+const heading = ['name', 'mode', 'state', 'source', 'topics', 'partitions', 'stopped'];
+
+export const mirrorList = defineCommand({
+  summary: 'List the mirrors into this cluster',
+  example: 'millrace mirror list',
+  options: { ...jsonOption, ...clientOptions },
+  run({ options }, terminal) {
+    return withGateway(options, terminal, async (address) => {
+      const mirrors = await listMirrors(address);
+      const rows = mirrors.map((each) => [
+        each.name,
+        each.mode,
+        each.state,
+        each.bootstrap.join(','),
+        each.topics,
+        each.partitionsCount,
+        each.stoppedCount,
+      ]);
+      if (options.json) terminal.out(`${JSON.stringify({ mirrors })}\n`);
+      else terminal.out(rows.length === 0 ? noMirrors : columns(heading, rows));
+      return 'done';
+    });
+  },
+});
+
+export const mirrorStatus = defineCommand({
+  summary: "Show a mirror's lag and problems for each partition",
+  example: 'millrace mirror status',
+  positionals: [{ name: 'NAME', help: 'name of the mirror (default: all)', isOptional: true }],
+  options: { ...jsonOption, ...clientOptions },
+  run({ options, positionals: [name] }, terminal) {
+    return withGateway(options, terminal, async (address) => {
+      const names = name === undefined ? (await listMirrors(address)).map((each) => each.name) : [name];
+      const mirrors = await Promise.all(names.map((each) => requestStatus(address, each)));
+      if (options.json) terminal.out(`${JSON.stringify(name === undefined ? { mirrors } : mirrors[0])}\n`);
+      else terminal.out(mirrors.map(statusPage).join('\n') || noMirrors);
+      return 'done';
+    });
+  },
+});
+
+export const mirrorPause = defineCommand({
+  summary: 'Stop copying until the mirror is resumed',
+  example: 'millrace mirror pause east',
+  positionals: [mirrorName],
+  options: clientOptions,
+  run({ options, positionals: [name = ''] }, terminal) {
+    return withGateway(options, terminal, async (address) => {
+      await changeMirror(address, name, { action: 'pause' });
+      terminal.out(`paused mirror ${name}\n`);
+      return 'done';
+    });
+  },
+});
+
+export const mirrorResume = defineCommand({
+  summary: 'Resume a paused mirror, or call off a promotion that is still waiting',
+  example: 'millrace mirror resume east',
+  positionals: [mirrorName],
+  options: {
+    'accept-loss': { kind: 'flag', help: 'let stopped partitions continue with what the source still has, and dismiss warnings' },
+    ...clientOptions,
+  },
+  run({ options, positionals: [name = ''] }, terminal) {
+    return withGateway(options, terminal, async (address) => {
+      const { stoppedCount } = await changeMirror(address, name, { action: 'resume', acceptLoss: options['accept-loss'] });
+      const exception = `, except for ${counted(stoppedCount, 'stopped partition')}; see millrace mirror status ${name}`;
+      terminal.out(`resumed mirror ${name}${stoppedCount > 0 ? exception : ''}\n`);
+      return 'done';
+    });
+  },
+});
+
+const pollIntervalMs = 250;
+
+export const mirrorPromote = defineCommand({
+  summary: 'Copy the last records and group offsets of a link, then make its topics writable',
+  example: 'millrace mirror promote east',
+  positionals: [mirrorName],
+  options: {
+    force: { kind: 'flag', help: 'do not wait for the source; give up what is not copied yet, and abort open transactions' },
+    timeout: { kind: 'count', value: 'SECONDS', default: 30, min: 1, help: 'fail if the lag has not fallen for this long' },
+    ...clientOptions,
+  },
+  run({ options, positionals: [name = ''] }, terminal) {
+    return withGateway(options, terminal, async (address, others) => {
+      await changeMirror(address, name, { action: 'promote', force: options.force });
+      const { state, problems } = await follow([address, ...others], name, options.timeout * 1000, terminal);
+      if (state === 'promoted') {
+        terminal.out(`promoted mirror ${name}; its topics are writable\n`);
+        return 'done';
+      }
+      // Left draining, the mirror would be promoted at some later time that the operator has not chosen.
+      if (state === 'draining') await changeMirror(address, name, { action: 'resume', acceptLoss: false });
+      const advice =
+        problems.length > 0 ? "resolve the problems above, stop the source's producers" : "stop the source's producers";
+      const outcome =
+        state === 'promoting'
+          ? 'the promotion continues in the background; see millrace mirror status'
+          : `the promotion was called off; ${advice} and try again, or use --force if the source is gone`;
+      terminal.error(`${problems.map(problemLine).join('')}millrace: ${outcome}\n`);
+      return 'failed';
+    });
+  },
+});
+
+/** Returns the status once the promotion has ended or is stuck. */
+async function follow(
+  addresses: readonly GatewayAddress[],
+  name: string,
+  timeoutMs: number,
+  terminal: Terminal,
+): Promise<MirrorStatus> {
+  const startMs = performance.now();
+  let status = await statusFromAnyNode(addresses, name);
+  const total = status.lag ?? 0;
+  let lowest = { lag: Number.POSITIVE_INFINITY, atMs: startMs };
+  const progress = new Progress(terminal, () => {
+    const count = Math.max(0, total - lowest.lag);
+    return { count, elapsedMs: performance.now() - startMs, part: total === 0 ? undefined : count / total };
+  });
+  try {
+    while (status.state === 'promoting' || (status.state === 'draining' && status.stoppedCount === 0)) {
+      if (status.lag !== undefined && status.lag < lowest.lag) lowest = { lag: status.lag, atMs: performance.now() };
+      if (performance.now() - lowest.atMs > timeoutMs) break;
+      await sleep(pollIntervalMs);
+      status = await statusFromAnyNode(addresses, name);
+    }
+    return status;
+  } finally {
+    progress.end();
+  }
+}
+
+export const mirrorDelete = defineCommand({
+  summary: 'Delete a mirror, and keep its topics',
+  example: 'millrace mirror delete east',
+  positionals: [mirrorName],
+  options: clientOptions,
+  run({ options, positionals: [name = ''] }, terminal) {
+    return withGateway(options, terminal, async (address) => {
+      const { mode, state } = await changeMirror(address, name, { action: 'delete' });
+      const note = '; its topics stay read-only, and a new mirror of the same source continues them';
+      terminal.out(`deleted mirror ${name}${mode === 'link' && state !== 'promoted' ? note : ''}\n`);
+      return 'done';
+    });
+  },
+});

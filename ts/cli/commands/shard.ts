@@ -1,0 +1,51 @@
+// The commands that start with `millrace shard`.
+
+import type { ShardMove } from '../../model/shard-moves.js';
+import { clientOptions, jsonOption } from '../client/bootstrap.js';
+import { withGateway } from '../client/client-session.js';
+import { requestNode } from '../client/rest.js';
+import { moveToShards, shardTable } from '../cluster/shard-moves.js';
+import { defineCommand } from '../command.js';
+import { UsageError } from '../usage-error.js';
+
+export const shardList = defineCommand({
+  summary: "Show which shard of its node holds each of a topic's replicas",
+  example: 'millrace shard list orders',
+  positionals: [{ name: 'TOPIC', help: 'topic name' }],
+  options: { ...jsonOption, ...clientOptions },
+  run({ options, positionals: [topic = ''] }, terminal) {
+    return withGateway(options, terminal, async (address) => {
+      const response = await requestNode(address, { method: 'GET', path: `/api/v1/topics/${encodeURIComponent(topic)}/shards` });
+      terminal.out(
+        options.json ? `${JSON.stringify(response)}\n` : shardTable(response['replicas'] as readonly ShardMove[], 'shard'),
+      );
+      return 'done';
+    });
+  },
+});
+
+export const shardMove = defineCommand({
+  summary: 'Move a replica to another shard of its node, without copying it',
+  example: 'millrace shard move orders --partition 0 --node 1 --to 0',
+  positionals: [{ name: 'TOPIC', help: 'topic name' }],
+  options: {
+    partition: { kind: 'count', short: 'p', value: 'N', min: 0, max: 100_000, help: 'partition number' },
+    node: { kind: 'count', value: 'ID', min: 1, help: 'the node that holds the replica' },
+    to: { kind: 'count', value: 'SHARD', min: 0, help: 'the new shard, counted from 0' },
+    ...jsonOption,
+    ...clientOptions,
+  },
+  run({ options, positionals: [topic = ''] }, terminal) {
+    const { partition, node: nodeId, to: shard } = options;
+    if (partition === undefined || nodeId === undefined || shard === undefined)
+      throw new UsageError('pass --partition, --node and --to');
+    return withGateway(options, terminal, async (address) => {
+      const move = { topic, partition, nodeId, shard };
+      await moveToShards(address, [move]);
+      terminal.out(
+        options.json ? `${JSON.stringify(move)}\n` : `moving ${topic}-${partition} to shard ${shard} of node ${nodeId}\n`,
+      );
+      return 'done';
+    });
+  },
+});

@@ -1,0 +1,85 @@
+// The commands that start with `millrace token`.
+
+import type { TopicLimit } from '@millrace/protocol/security/token-limits';
+import { clientOptions, jsonOption } from '../client/bootstrap.js';
+import { withClient } from '../client/client-session.js';
+import { defineCommand } from '../command.js';
+import { UsageError } from '../usage-error.js';
+
+/** Reads TOPIC, TOPIC=KEY or TOPIC^=PREFIX. A topic's name contains neither = nor ^. */
+function topicLimitOf(text: string): TopicLimit {
+  const at = text.indexOf('=');
+  if (at < 0) return text;
+  const [name, key] = [text.slice(0, at), text.slice(at + 1)];
+  return name.endsWith('^') ? { topic: name.slice(0, -1), keyPrefixes: [key] } : { topic: name, keys: [key] };
+}
+
+export const tokenCreate = defineCommand({
+  summary: 'Print a short-lived token for the user that logs in; it can never do more than that user',
+  example: 'millrace token create --subject ann --read-topic prices --read-topic orders^=ann/ --lifetime 600',
+  options: {
+    subject: { kind: 'text', value: 'NAME', help: "name a limited token's holder, which gets its own quotas and can be revoked" },
+    'read-topic': {
+      kind: 'list',
+      value: 'NAME',
+      help: 'limit the token to reading this topic; NAME=KEY allows one key, and NAME^=PREFIX a key prefix',
+    },
+    'write-topic': { kind: 'list', value: 'NAME', help: 'like --read-topic, for writing' },
+    'allow-kafka': {
+      kind: 'flag',
+      help: 'let Kafka clients log in with a limited token, which otherwise works only on the gateway',
+    },
+    lifetime: {
+      kind: 'count',
+      value: 'SECONDS',
+      default: 900,
+      min: 1,
+      max: 2 ** 31 - 1,
+      help: "the node cuts it to token.max.lifetime.ms, and to the end of this command's login",
+    },
+    ...jsonOption,
+    ...clientOptions,
+  },
+  run({ options }, terminal) {
+    const { subject } = options;
+    const [readTopics, writeTopics] = [options['read-topic'].map(topicLimitOf), options['write-topic'].map(topicLimitOf)];
+    return withClient(options, terminal, async ({ admin }) => {
+      const issued = await admin.issueToken({
+        lifetimeMs: options.lifetime * 1000,
+        allowKafka: options['allow-kafka'],
+        ...(subject !== undefined && { subject }),
+        ...(readTopics.length + writeTopics.length > 0 && { readTopics, writeTopics }),
+      });
+      terminal.out(`${options.json ? JSON.stringify(issued) : issued.token}\n`);
+      return 'done';
+    });
+  },
+});
+
+export const tokenRevoke = defineCommand({
+  summary: 'Revoke the tokens of one subject or all tokens, and end the connections that use them',
+  example: 'millrace token revoke --subject ann --issuer backend',
+  options: {
+    subject: { kind: 'text', value: 'NAME', help: 'revoke the tokens that this subject has now' },
+    issuer: { kind: 'text', value: 'USER', help: "the user that issued the subject's tokens; by default the one that logs in" },
+    all: { kind: 'flag', help: 'revoke every token that this cluster has issued' },
+    ...clientOptions,
+  },
+  run({ options }, terminal) {
+    const { subject, issuer, all } = options;
+    if (all ? (subject ?? issuer) !== undefined : subject === undefined)
+      throw new UsageError('a single token cannot be revoked; pass either --subject, with --issuer if needed, or --all');
+    return withClient(options, terminal, async (client) => {
+      if (subject === undefined) {
+        await client.admin.revokeTokens();
+        terminal.out('revoked all tokens\n');
+      } else {
+        await client.admin.revokeSubject(subject, issuer === undefined ? {} : { user: issuer });
+        terminal.out(
+          `revoked the tokens that ${issuer === undefined ? client.principal : `User:${issuer}`} issued for ${subject}\n`,
+        );
+      }
+      return 'done';
+    });
+  },
+});

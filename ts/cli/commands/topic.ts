@@ -1,0 +1,288 @@
+// The commands that start with `millrace topic`.
+
+import {
+  type Client,
+  MillraceError,
+  type PartitionDescription,
+  type PartitionUsage,
+  type TopicDescription,
+  type TopicDetails,
+} from '@millrace/client';
+import { checkTableOptions, clientOptions, jsonOption, tableOptions } from '../client/bootstrap.js';
+import { withClient, withClientOf, withGateway } from '../client/client-session.js';
+import { columns, counted, nodeIdText, plainRows, sizeText } from '../client/columns.js';
+import { parseConfigChanges, parseRecord } from '../client/pairs.js';
+import { requestNode } from '../client/rest.js';
+import { existingTopic, withTopicSuggestion } from '../client/topics.js';
+import { type Addresses, awaitReassignments, startOptions } from '../cluster/reassignments.js';
+import { defineCommand } from '../command.js';
+import { UsageError } from '../usage-error.js';
+
+export const topicCreate = defineCommand({
+  summary: 'Create a topic',
+  example: 'millrace topic create orders --partitions 4 --config retention.ms=86400000',
+  positionals: [{ name: 'NAME', help: 'topic name: 1 to 249 letters, digits, dots, dashes or underscores' }],
+  options: {
+    partitions: {
+      kind: 'count',
+      short: 'p',
+      value: 'N',
+      min: 1,
+      max: 100_000,
+      help: "number of partitions (default: the node's setting)",
+    },
+    'replication-factor': {
+      kind: 'count',
+      short: 'r',
+      value: 'N',
+      min: 1,
+      max: 1_000,
+      help: "number of replicas of each partition (default: the cluster's setting, which is 3 on three or more nodes)",
+    },
+    config: {
+      kind: 'list',
+      short: 'c',
+      value: 'k=v',
+      help: 'set a topic config by its Kafka name, or durability=fsync/buffered; see docs/generated/topic-configs.md',
+    },
+    ...jsonOption,
+    ...clientOptions,
+  },
+  run({ options, positionals: [name = ''] }, terminal) {
+    const { partitions, 'replication-factor': replicationFactor } = options;
+    const configs = parseRecord('config', options.config);
+    const newTopic = {
+      ...(partitions !== undefined && { partitions }),
+      ...(replicationFactor !== undefined && { replicationFactor }),
+      configs,
+    };
+    return withClient(options, terminal, async (client) => {
+      const topic = await client.admin.createTopic(name, newTopic);
+      terminal.out(options.json ? `${JSON.stringify(topic)}\n` : `created ${summarize(topic)}\n`);
+      return 'done';
+    });
+  },
+});
+
+function summarize({ name, partitions, replicationFactor, durability }: TopicDescription): string {
+  return `${name}: ${counted(partitions.length, 'partition')}, replication factor ${replicationFactor}, durability ${durability}`;
+}
+
+export const topicList = defineCommand({
+  summary: 'List all topics with their replication factor and health',
+  example: 'millrace topic list --json',
+  options: { ...tableOptions, ...clientOptions },
+  run({ options }, terminal) {
+    checkTableOptions(options);
+    return withClient(options, terminal, async (client) => {
+      const topics = [...(await client.admin.listTopics())].sort((a, b) => (a.name < b.name ? -1 : 1));
+      const rows = topics.map(({ name, partitions, replicationFactor, durability, health }) => {
+        return [name, partitions.length, replicationFactor, durability, health];
+      });
+      const heading = ['topic', 'partitions', 'replicas', 'durability', 'health'];
+      const table = () => (options.tsv ? plainRows(rows) : columns(heading, rows));
+      terminal.out(options.json ? `${JSON.stringify(topics)}\n` : table());
+      return 'done';
+    });
+  },
+});
+
+export const topicDescribe = defineCommand({
+  summary: "Show a topic's partitions with their leaders, replicas, follower lag, offsets and sizes, and its configs",
+  example: 'millrace topic describe orders',
+  positionals: [{ name: 'NAME', help: 'topic name' }],
+  options: {
+    all: { kind: 'flag', short: 'a', help: 'also show configs that have their default value' },
+    ...tableOptions,
+    ...clientOptions,
+  },
+  run({ options, positionals: [name = ''] }, terminal) {
+    checkTableOptions(options);
+    return withClient(options, terminal, async (client) => {
+      await existingTopic(client, name);
+      const topic = await client.admin.describeTopic(name);
+      const shown = () => (options.tsv ? plainRows(partitionRows(topic, (size) => size)) : formatTopic(topic, options.all));
+      terminal.out(options.json ? `${JSON.stringify(jsonOf(topic))}\n` : shown());
+      return 'done';
+    });
+  },
+});
+
+/** Merges each partition's description and usage into one list. */
+function jsonOf({ usage, ...topic }: TopicDetails) {
+  const partitions = topic.partitions.map((partition) => {
+    return { ...partition, ...usage.find((row) => row.partition === partition.partition) };
+  });
+  return { ...topic, partitions };
+}
+
+function formatTopic(topic: TopicDetails, isAll: boolean): string {
+  const { name, topicId, durability, replicationFactor, minInSyncReplicas, configs } = topic;
+  const shown = configs.filter(({ source }) => isAll || source !== 'default');
+  const rows = shown.map(({ name: config, value, source = '' }) => [config, value, source]);
+  const replication =
+    replicationFactor > 1 ? `, replication factor ${replicationFactor}, min.insync.replicas ${minInSyncReplicas}` : '';
+  const head = `topic ${name}, id ${topicId}, durability ${durability}${replication}\n`;
+  const settings = rows.length === 0 ? '' : `\n${columns(['config', 'value', 'source'], rows)}`;
+  return `${head}\n${partitionTable(topic)}${settings}`;
+}
+
+function partitionTable(topic: TopicDetails): string {
+  const heading = [
+    'partition',
+    'leader',
+    'epoch',
+    'replicas',
+    'isr',
+    'log start',
+    'high watermark',
+    'last stable',
+    'segments',
+    isTiered(topic) ? 'local size' : 'size',
+  ];
+  if (hasReplicationColumns(topic)) heading.push('follower lag', 'health');
+  if (isCompacted(topic)) heading.push('compacted to', 'uncompacted');
+  if (isTiered(topic)) heading.push('local start', 'remote size', 'upload lag');
+  const failed = topic.usage.flatMap(({ partition, compaction }) => (compaction?.isUncleanable ? [partition] : []));
+  const warning =
+    failed.length === 0 ? '' : `\ncompaction failed for partition ${failed.join(', ')}; see the log of its leader\n`;
+  return columns(heading, partitionRows(topic, sizeText)) + warning + reassignmentNote(topic);
+}
+
+/** A healthy partition has more replicas than in-sync replicas only while a reassignment adds some. */
+function reassignmentNote({ partitions }: TopicDetails): string {
+  const { length } = partitions.filter((each) => each.health === 'healthy' && each.inSyncReplicas.length < each.replicas.length);
+  if (length === 0) return '';
+  return (
+    `\n${counted(length, 'partition')} ${length === 1 ? 'is' : 'are'} being reassigned, so the replicas above include ` +
+    'copies that are not complete; see millrace reassignment list\n'
+  );
+}
+
+function isCompacted({ configs }: TopicDetails): boolean {
+  return configs.some(({ name, value }) => name === 'cleanup.policy' && value.includes('compact'));
+}
+
+function isTiered({ usage }: TopicDetails): boolean {
+  return usage.some(({ tiering }) => tiering !== undefined);
+}
+
+function tieringCells(tiering: PartitionUsage['tiering'], formatSize: (size: number) => string | number) {
+  if (tiering === undefined) return ['-', '-', '-'];
+  return [tiering.localStartOffset, formatSize(tiering.remoteSize), formatSize(tiering.uploadLagSize)];
+}
+
+/** A healthy topic without followers has nothing to show in them. */
+function hasReplicationColumns({ replicationFactor, health }: TopicDetails): boolean {
+  return replicationFactor > 1 || health !== 'healthy';
+}
+
+/** One row per partition. Values that only a leader knows are `-` if there is none, or if it did not respond. */
+function partitionRows(topic: TopicDetails, formatSize: (size: number) => string | number) {
+  const usages = new Map(topic.usage.map((usage) => [usage.partition, usage]));
+  const hasTiering = isTiered(topic);
+  return topic.partitions.map((description) => {
+    const { partition, leaderId, leaderEpoch, replicas, inSyncReplicas, health } = description;
+    const usage = usages.get(partition);
+    const assignment = [partition, nodeIdText(leaderId), leaderEpoch, replicas.join(','), inSyncReplicas.join(',') || '-'];
+    const log = usage
+      ? [usage.logStartOffset, usage.highWatermark, usage.lastStableOffset, usage.segments, formatSize(usage.size)]
+      : ['-', '-', '-', '-', '-'];
+    const replication = hasReplicationColumns(topic) ? [lagText(description, usage), health] : [];
+    const compaction = usage?.compaction ? [usage.compaction.cleanedOffset, formatSize(usage.compaction.dirtySize)] : ['-', '-'];
+    const tiering = hasTiering ? tieringCells(usage?.tiering, formatSize) : [];
+    return [...assignment, ...log, ...replication, ...(isCompacted(topic) ? compaction : []), ...tiering];
+  });
+}
+
+/** Lists each follower as NODE:LAG, with `?` for one that has not reported to the leader. */
+function lagText({ leaderId, replicas }: PartitionDescription, usage: PartitionUsage | undefined): string {
+  if (usage === undefined) return '-';
+  const lagOf = (follower: number) => usage.followers.find(({ nodeId }) => nodeId === follower)?.lag ?? '?';
+  return replicas.flatMap((nodeId) => (nodeId === leaderId ? [] : `${nodeId}:${lagOf(nodeId)}`)).join(',') || '-';
+}
+
+export const topicAlter = defineCommand({
+  summary: "Change a topic's configs or replication factor, or increase its partition count",
+  example: 'millrace topic alter orders --config retention.ms=3600000 --delete-config segment.bytes',
+  positionals: [{ name: 'NAME', help: 'topic name' }],
+  options: {
+    config: {
+      kind: 'list',
+      short: 'c',
+      value: 'k=v',
+      help: 'set a topic config by its Kafka name, or durability=fsync/buffered',
+    },
+    'delete-config': { kind: 'list', value: 'k', help: 'reset a topic config to its default' },
+    partitions: {
+      kind: 'count',
+      short: 'p',
+      value: 'N',
+      min: 1,
+      max: 100_000,
+      help: 'new total number of partitions; it can only increase, and doing so changes which partition a key maps to',
+    },
+    'replication-factor': { kind: 'count', value: 'N', min: 1, max: 32_767, help: 'new number of replicas of each partition' },
+    ...startOptions,
+    ...jsonOption,
+    ...clientOptions,
+  },
+  run({ options, positionals: [name = ''] }, terminal) {
+    const { partitions, 'replication-factor': replicationFactor, throttle } = options;
+    const changes = parseConfigChanges(options.config, options['delete-config']);
+    const changed = Object.keys(changes);
+    if (changed.length === 0 && (partitions ?? replicationFactor) === undefined) {
+      throw new UsageError('nothing to change: pass --config k=v, --delete-config k, --partitions N or --replication-factor N');
+    }
+    // The two cannot be validated together, and a command must not fail halfway.
+    if (replicationFactor !== undefined && (changed.length > 0 || partitions !== undefined))
+      throw new UsageError('--replication-factor cannot be combined with other changes');
+
+    const alter = async (client: Client) => {
+      // Validate the partition count first, so that an invalid request changes nothing.
+      if (partitions !== undefined) await client.admin.createPartitions(name, partitions, { validateOnly: true });
+      if (changed.length > 0) await client.admin.alterTopicConfigs(name, changes);
+      if (partitions !== undefined) await client.admin.createPartitions(name, partitions);
+      return [...changed, ...(partitions === undefined ? [] : [`${partitions} partitions`])].join(', ');
+    };
+    const replicate = async (client: Client, addresses: Addresses) => {
+      await existingTopic(client, name);
+      const path = `/api/v1/topics/${name}/replication-factor`;
+      await requestNode(addresses[0], { method: 'PUT', path, body: { replicationFactor, throttle } });
+      if (options['no-wait']) return `changing to replication factor ${replicationFactor}; see millrace reassignment list`;
+      await awaitReassignments(addresses, [name], terminal);
+      const topic = await existingTopic(client, name);
+      if (topic.partitions.every(({ replicas }) => replicas.length === replicationFactor))
+        return `replication factor ${replicationFactor}`;
+      throw new MillraceError(
+        'unknown-error',
+        `the reassignments of ${name} were cancelled or replaced; see millrace topic describe ${name}`,
+      );
+    };
+    return withGateway(options, terminal, (address, others) =>
+      withClientOf([address, ...others], terminal, async (client) => {
+        const run = () => (replicationFactor === undefined ? alter(client) : replicate(client, [address, ...others]));
+        const done = await withTopicSuggestion(client, name, run);
+        const [topic] = await client.admin.listTopics([name]);
+        terminal.out(options.json ? `${JSON.stringify(topic ?? null)}\n` : `altered ${name}: ${done}\n`);
+        return 'done';
+      }),
+    );
+  },
+});
+
+export const topicDelete = defineCommand({
+  summary: 'Delete a topic and all its records, immediately and permanently',
+  example: 'millrace topic delete orders',
+  positionals: [{ name: 'NAME', help: 'topic name' }],
+  options: { ...jsonOption, ...clientOptions },
+  run({ options, positionals: [name = ''] }, terminal) {
+    return withClient(options, terminal, (client) =>
+      withTopicSuggestion(client, name, async () => {
+        await client.admin.deleteTopic(name);
+        terminal.out(options.json ? `${JSON.stringify({ deleted: name })}\n` : `deleted ${name}\n`);
+        return 'done' as const;
+      }),
+    );
+  },
+});

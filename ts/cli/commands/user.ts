@@ -1,0 +1,83 @@
+// The commands that start with `millrace user`.
+
+import { newPassword, newPasswordOption, userPositional } from '../access/new-password.js';
+import { checkTableOptions, clientOptions, jsonOption, tableOptions } from '../client/bootstrap.js';
+import { warnOfClearText, withClient } from '../client/client-session.js';
+import { columns, counted, plainRows } from '../client/columns.js';
+import { defineCommand } from '../command.js';
+import { UsageError } from '../usage-error.js';
+
+export const userCreate = defineCommand({
+  summary: 'Create a user that logs in with a password, over any protocol',
+  example: 'millrace user create alice --new-password-file alice.password',
+  positionals: [userPositional],
+  options: { ...newPasswordOption, ...jsonOption, ...clientOptions },
+  run({ options, positionals: [name = ''] }, terminal) {
+    warnOfClearText(options, terminal, 'the new password');
+    return withClient(options, terminal, async ({ admin }) => {
+      await admin.createUser(name, await newPassword(name, options['new-password-file'], terminal));
+      terminal.out(
+        options.json
+          ? `${JSON.stringify({ created: name })}\n`
+          : `created ${name}; give it permissions with millrace acl create\n`,
+      );
+      return 'done';
+    });
+  },
+});
+
+export const userList = defineCommand({
+  summary: 'List the users that log in with a password',
+  example: 'millrace user list',
+  options: { ...tableOptions, ...clientOptions },
+  run({ options }, terminal) {
+    checkTableOptions(options);
+    return withClient(options, terminal, async ({ admin }) => {
+      const users = await admin.listUsers();
+      const rows = users.map(({ name, credentials }) => [name, credentials.map(({ mechanism }) => mechanism).join(',')]);
+      if (options.json) terminal.out(`${JSON.stringify(users)}\n`);
+      else if (options.tsv) terminal.out(plainRows(rows));
+      else if (rows.length > 0) terminal.out(columns(['user', 'mechanisms'], rows));
+      else terminal.out('no users; create one with millrace user create NAME\n');
+      return 'done';
+    });
+  },
+});
+
+export const userSetPassword = defineCommand({
+  summary: "Change a user's password, and end its connections and tokens",
+  example: 'millrace user set-password alice --new-password-file alice.password',
+  positionals: [userPositional],
+  options: { ...newPasswordOption, ...jsonOption, ...clientOptions },
+  run({ options, positionals: [name = ''] }, terminal) {
+    warnOfClearText(options, terminal, 'the new password');
+    return withClient(options, terminal, async ({ admin }) => {
+      await admin.setUserPassword(name, await newPassword(name, options['new-password-file'], terminal));
+      terminal.out(options.json ? `${JSON.stringify({ changed: name })}\n` : `changed the password of ${name}\n`);
+      return 'done';
+    });
+  },
+});
+
+export const userDelete = defineCommand({
+  summary: 'Delete a user, and end its connections and tokens; its ACLs stay',
+  example: 'millrace user delete alice',
+  positionals: [userPositional],
+  options: { ...jsonOption, ...clientOptions },
+  run({ options, positionals: [name = ''] }, terminal) {
+    return withClient(options, terminal, async (client) => {
+      const principal = `User:${name}`;
+      // The deletion would end this connection before its response, and could leave the cluster without an administrator.
+      if (client.principal === principal) throw new UsageError(`this command is logged in as ${name}; delete it as another user`);
+      await client.admin.deleteUser(name);
+      terminal.out(options.json ? `${JSON.stringify({ deleted: name })}\n` : `deleted ${name}\n`);
+      // This fails if security is off.
+      const { length } = await client.admin.listAcls({ principal }).catch(() => []);
+      if (length > 0)
+        terminal.error(
+          `millrace: a new user named ${name} would inherit its ${counted(length, 'ACL')}; see millrace acl delete --principal\n`,
+        );
+      return 'done';
+    });
+  },
+});

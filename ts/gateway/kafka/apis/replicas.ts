@@ -1,0 +1,220 @@
+// Handlers of the APIs that describe and move replicas, and elect their leaders.
+
+import type { Result } from '@millrace/common/result';
+import { isEndOfStep, mapNested, mapStepwise, type Stepwise } from '@millrace/common/stepwise';
+import { addingReplicas, type ReassignmentResult, removingReplicas } from '@millrace/protocol/admin/reassignment';
+import type { Failure } from '@millrace/protocol/errors';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import type { Decoded, Encodable } from '@millrace/protocol/kafka/field';
+import {
+  alterPartitionReassignments,
+  alterReplicaLogDirs,
+  describeLogDirs,
+  electLeaders,
+  listPartitionReassignments,
+} from '@millrace/protocol/kafka/schema/replicas';
+import type { LeaderElectionRequest, LeaderElectionResult } from '../../../model/cluster.js';
+import type { PartitionDescription, PartitionRoute, TopicRoute } from '../../../model/ports.js';
+import { auditedCommands } from '../../authorization/audited-commands.js';
+import { describePartitions } from '../../operations/describe-topic.js';
+import { reassignPartitions } from '../../operations/reassignments.js';
+import { inRequest, runInSteps } from '../../requests/queue.js';
+import type { RoutedPartition, Routing } from '../../routing.js';
+import { distinctPartitions } from './distinct.js';
+import { apiHandler, codeOf, type Outcome, outcomeOf, succeeded } from './handler.js';
+import { routeIn } from './leadership.js';
+
+/**
+ * A node has one log directory, so nothing ever moves. `kafka-reassign-partitions` sends this request for a plan that names
+ * directories, such as the rollback plan that it prints.
+ */
+export const alterReplicaLogDirsHandler = apiHandler(
+  alterReplicaLogDirs,
+  ({ operations: { routing, node } }, { dirs }, respond) => {
+    const { view } = routing;
+    const logDir = node.disk().path;
+    const errorOf = (path: string, topic: string, partition: number) => {
+      if (path !== logDir) return kafkaErrors.LOG_DIR_NOT_FOUND.code;
+      return routeIn(view, topic, partition)?.replicas.includes(view.nodeId) === true
+        ? 0
+        : kafkaErrors.REPLICA_NOT_AVAILABLE.code;
+    };
+    const results = dirs.flatMap(({ path, topics }) =>
+      topics.map(({ name, partitions }) => ({
+        topicName: name,
+        partitions: partitions.map((partitionIndex) => ({ partitionIndex, errorCode: errorOf(path, name, partitionIndex) })),
+      })),
+    );
+    respond({ results });
+  },
+);
+
+type RequestedTopics = Decoded<typeof describeLogDirs.request.fields>['topics'];
+
+/**
+ * A node has one log directory. Requested partitions that are not in it are omitted, because the request does not name a
+ * directory to report an error under.
+ */
+export const describeLogDirsHandler = apiHandler(
+  describeLogDirs,
+  function* ({ operations: { routing, node } }, { topics: requested }, respond) {
+    const { path: logDir, totalSize: totalBytes, freeSize: usableBytes } = node.disk();
+    const rejection = node.produceRejection();
+    if (rejection?.error === 'storage-failed') {
+      respond({ errorCode: 0, results: [{ errorCode: codeOf(rejection), logDir, topics: [] }] });
+      return;
+    }
+    const routed = yield* routedPartitions(routing, requested);
+    describePartitions(routed, (results) => {
+      const topics = new Map<string, Size[]>();
+      for (const [index, { topic, route }] of routed.entries()) {
+        const result = results[index];
+        if (result?.ok !== true) continue;
+        const sizes = topics.get(topic.name) ?? [];
+        sizes.push(sizeOf(route.partition, result.value));
+        topics.set(topic.name, sizes);
+      }
+      const named = [...topics].map(([name, partitions]) => ({ name, partitions }));
+      respond({ errorCode: 0, results: [{ errorCode: 0, logDir, topics: named, totalBytes, usableBytes }] });
+    });
+  },
+);
+
+interface Size {
+  readonly partitionIndex: number;
+  readonly partitionSize: number;
+  readonly offsetLag: number;
+  readonly isFutureKey: boolean;
+}
+
+function sizeOf(partitionIndex: number, { size: partitionSize }: PartitionDescription): Size {
+  return { partitionIndex, partitionSize, offsetLag: 0, isFutureKey: false };
+}
+
+/** Returns this node's replicas of the requested partitions, whether it leads or follows them. */
+function* routedPartitions(routing: Routing, requested: RequestedTopics): Stepwise<readonly RoutedPartition[]> {
+  const routedIn = (topic: TopicRoute, partitions: readonly number[]) =>
+    partitions.flatMap((partition) => {
+      const route = topic.partitions[partition];
+      const handle = route?.followerHandle ?? route?.handle ?? -1;
+      const calls = routing.shards[route?.shard ?? -1];
+      return route === undefined || handle < 0 || calls === undefined ? [] : [{ topic, route: { ...route, handle }, calls }];
+    });
+  const all = (topic: TopicRoute) => topic.partitions.map(({ partition }) => partition);
+  if (requested === null) return [...routing.view.topics()].flatMap((topic) => routedIn(topic, all(topic)));
+  const topics = yield* distinctPartitions(requested, ({ topic: name, partitions }) => ({ name, partitions }));
+  return topics.flatMap(({ name, partitions }) => {
+    const topic = routing.topic(name);
+    return topic === undefined ? [] : routedIn(topic, partitions);
+  });
+}
+
+type Request = Decoded<typeof electLeaders.request.fields>;
+type Response = Encodable<typeof electLeaders.response.fields>;
+type Partition = NonNullable<LeaderElectionRequest['partitions']>[number];
+
+/** Indexed by Kafka's election type. */
+const electionKinds: readonly LeaderElectionRequest['kind'][] = ['preferred', 'unclean'];
+const topLevelErrorFrom = 1;
+const unknownPartition: Failure = { error: 'unknown-partition' };
+
+export const electLeadersHandler = apiHandler(electLeaders, function* (context, request, respond, version) {
+  const { operations, access } = context;
+  const partitions = yield* partitionsOf(request);
+  function* reject(failure: Failure): Stepwise {
+    const results = yield* mapStepwise(partitions ?? [], ({ topic, partition }) => ({ topic, partition, failure }));
+    respond({
+      errorCode: version < topLevelErrorFrom ? 0 : codeOf(failure),
+      replicaElectionResults: yield* electionsByTopic(results),
+    });
+  }
+  const kind = electionKinds[request.electionType];
+  if (kind === undefined)
+    return yield* reject({ error: 'invalid-request', message: `Unknown election type ${request.electionType}.` });
+  // Unknown partitions are rejected here, so that the size of the forwarded command does not depend on what a client makes up.
+  const [known, unknown] = [[] as Partition[], [] as LeaderElectionResult[]];
+  yield* mapStepwise(partitions ?? [], ({ topic, partition }) =>
+    routeIn(operations.routing.view, topic, partition) === undefined
+      ? unknown.push({ topic, partition, failure: unknownPartition })
+      : known.push({ topic, partition }),
+  );
+  function* finish(elected: Result<readonly LeaderElectionResult[], Failure>): Stepwise {
+    if (elected.ok) respond({ errorCode: 0, replicaElectionResults: yield* electionsByTopic([...elected.value, ...unknown]) });
+    else yield* reject(elected.error);
+  }
+  return auditedCommands(operations.commands, access)
+    .electLeaders(partitions === undefined ? { kind } : { kind, partitions: known })
+    .then(inRequest((elected) => runInSteps(finish(elected))));
+});
+
+function* partitionsOf({ topicPartitions }: Request): Stepwise<readonly Partition[] | undefined> {
+  if (topicPartitions === null) return undefined;
+  const topics = yield* distinctPartitions(topicPartitions, ({ topic: name, partitions }) => ({ name, partitions }));
+  const all: Partition[] = [];
+  yield* mapNested(topics, ({ name: topic, partitions }) =>
+    mapStepwise(partitions, (partition) => all.push({ topic, partition })),
+  );
+  return all;
+}
+
+function* electionsByTopic(results: readonly LeaderElectionResult[]): Stepwise<Response['replicaElectionResults']> {
+  const topics = new Map<string, Response['replicaElectionResults'][number]['partitionResult'][number][]>();
+  for (const { topic, partition, failure } of results) {
+    const partitions = topics.get(topic) ?? [];
+    partitions.push({ partitionId: partition, ...(failure === undefined ? succeeded : outcomeOf(failure)) });
+    topics.set(topic, partitions);
+    if (isEndOfStep()) yield;
+  }
+  return yield* mapStepwise(topics, ([topic, partitionResult]) => ({ topic, partitionResult }));
+}
+
+export const alterPartitionReassignmentsHandler = apiHandler(
+  alterPartitionReassignments,
+  ({ operations, access }, { topics, allowReplicationFactorChange }, respond) => {
+    const partitions = topics.flatMap(({ name: topic, partitions }) =>
+      partitions.map(({ partitionIndex: partition, replicas }) => ({ topic, partition, replicas: replicas ?? undefined })),
+    );
+    const request = { partitions, allowsReplicationFactorChange: allowReplicationFactorChange };
+    return reassignPartitions(operations, access, request).then((result) =>
+      respond({
+        allowReplicationFactorChange,
+        ...(result.ok ? succeeded : outcomeOf(result.error)),
+        responses: result.ok ? byTopic(result.value) : [],
+      }),
+    );
+  },
+);
+
+function byTopic(results: readonly ReassignmentResult[]) {
+  const topics = new Map<string, (Outcome & { readonly partitionIndex: number })[]>();
+  for (const { topic, partition, failure } of results) {
+    const partitions = topics.get(topic) ?? [];
+    partitions.push({ partitionIndex: partition, ...(failure === undefined ? succeeded : outcomeOf(failure)) });
+    topics.set(topic, partitions);
+  }
+  return Array.from(topics, ([name, partitions]) => ({ name, partitions }));
+}
+
+/** As in Kafka, a partition that does not exist is left out, like one that is not being reassigned. */
+export const listPartitionReassignmentsHandler = apiHandler(
+  listPartitionReassignments,
+  function* ({ operations }, { topics }, respond) {
+    const { view } = operations.routing;
+    const named =
+      topics && (yield* distinctPartitions(topics, ({ name, partitionIndexes: partitions }) => ({ name, partitions })));
+    const requested: Iterable<Pick<TopicRoute, 'name' | 'partitions'>> =
+      named === null
+        ? view.topics()
+        : yield* mapStepwise(named, ({ name, partitions }) => {
+            return { name, partitions: partitions.flatMap((partition) => routeIn(view, name, partition) ?? []) };
+          });
+    const listed = yield* mapStepwise(requested, ({ name, partitions }) => ({ name, partitions: partitions.flatMap(entryOf) }));
+    respond({ ...succeeded, topics: listed.filter(({ partitions }) => partitions.length > 0) });
+  },
+);
+
+function entryOf(route: PartitionRoute) {
+  const { partition: partitionIndex, replicas, reassignment } = route;
+  if (reassignment === undefined) return [];
+  return [{ partitionIndex, replicas, addingReplicas: addingReplicas(route), removingReplicas: removingReplicas(route) }];
+}
