@@ -180,7 +180,7 @@ test('the example in the --help of every backup command runs', async () => {
   const { cli } = await startPlain();
   await cli.out(['produce', 'orders'], 'a\n');
   for (const { load } of registry.filter(({ commandName }) => commandName.startsWith('backup '))) {
-    const { example } = (await load()).command;
+    const { example } = await load();
     const line = example.replace('s3://backups/', s3.urlOf('')).replace('https://s3.example.com', s3.endpoint);
     expect(await cli.out(line.split(' ').slice(1)), example).not.toBe('');
   }

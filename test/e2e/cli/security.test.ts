@@ -51,7 +51,7 @@ test('the example in the --help of each user, acl and token command runs success
   const entries = registry.filter(({ commandName }) => /^(user|acl|token) /.test(commandName));
   expect(entries).toHaveLength(10);
   for (const { load } of entries) {
-    const { example } = (await load()).command;
+    const { example } = await load();
     expect(await run(example.replace('millrace ', '').replace('alice.password', file))).not.toBe('');
   }
   // For a later test, so that it need not wait.
