@@ -110,7 +110,7 @@ const cases: Readonly<Record<string, Case>> = {
     rule: (tree) =>
       repositoryRules.folderMap(
         new Map([
-          ['docs/internals/source-map.md', '`ts/rpc/ring/` `native/src/io/`'],
+          ['docs/internals/source-map.md', '`ts/rpc/` `ts/rpc/ring/` `native/src/io/`'],
           ['ts/rpc/ring/a.ts', ''],
           ['native/src/io/mod.rs', ''],
           ...tree,

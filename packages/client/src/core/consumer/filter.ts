@@ -23,7 +23,7 @@ const filterShape: Shape<RecordFilter> = { keys: aKeyList, keyPrefixes: aKeyList
 const encoder = new TextEncoder();
 
 /** Bytes are copied, because a request may be sent again long after the call. */
-export const bytesOf = (value: string | Uint8Array) =>
+export const bytesOf = (value: string | Uint8Array): Uint8Array =>
   typeof value === 'string' ? encoder.encode(value) : new Uint8Array(value);
 
 /** Checks the form of a filter, and returns undefined if it has no conditions. The node checks its size. */
