@@ -3,6 +3,8 @@
 
 const [common, protocol, client, connect] = ['common', 'protocol', 'client', 'connect'].map((name) => `packages/${name}`);
 const [ring, peer] = ['ts/rpc/ring', 'ts/rpc/peer'];
+/** The files directly in ts/rpc. */
+const rpc = 'ts/rpc(?=/[^/]+$)';
 const coordinators = ['ts/coordinator/log', 'ts/coordinator/groups', 'ts/coordinator/transactions'];
 /** What every part of the node may import. */
 const base = [common, protocol, 'ts/model'];
@@ -23,13 +25,14 @@ const may = {
   'ts/model': base,
   'ts/native': base,
   'ts/security': base,
+  [rpc]: base,
   [ring]: base,
   [peer]: [...base, 'ts/native'],
   'ts/shard': [...base, 'ts/native', ring, peer],
   'ts/coordinator/log': base,
   'ts/coordinator/groups': [...base, 'ts/coordinator/log'],
   'ts/coordinator/transactions': [...base, ...coordinators],
-  'ts/cluster': [...base, 'ts/native', peer],
+  'ts/cluster': [...base, 'ts/native', rpc, peer],
   'ts/gateway': [...base, ring, 'ts/security'],
   'ts/broker': [...base, ...coordinators, 'ts/(native|rpc|shard|cluster|gateway|security)'],
   [serviceHost]: [...base, client],
@@ -48,7 +51,7 @@ const exceptions = [
   { from: 'ts/services/backup/restore/groups\\.', also: coordinators },
   { from: 'ts/cli/(commands/backup\\.|backup/)', also: ['ts/services/backup'] },
   { from: 'ts/coordinator/log/clock-jumps\\.', also: ['ts/coordinator/groups/machine'] },
-  { from: 'ts/gateway/proxy/', also: [peer] },
+  { from: 'ts/gateway/proxy/', also: [rpc, peer] },
   { from: 'ts/cli/commands/(start|cluster-recover)\\.', also: ['ts/broker'] },
   { from: 'ts/cli/(commands/(doctor|tune)\\.|doctor/|tune/)', also: ['ts/native'] },
   { from: 'ts/cli/(commands/log-[a-z-]+\\.|log/)', also: ['ts/native', ring] },

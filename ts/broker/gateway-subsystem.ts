@@ -12,6 +12,7 @@ import type { Operations } from '../gateway/operations/operations.js';
 import type { GatewaySettings } from '../gateway/settings.js';
 import type { SkippedTotal } from '../gateway/share/queue-events.js';
 import type { NodeSetting } from '../model/config/node-settings.js';
+import type { GroupCoordinator } from '../model/groups/group-ports.js';
 import type { ShareHost } from '../model/groups/share-records.js';
 import type { ClusterWatch, ConnectionUsage, CopyInto, NodeView, SystemClock } from '../model/ports.js';
 import type { TransactionCoordinator } from '../model/transactions.js';
@@ -20,6 +21,7 @@ import type { BindingConnectionLimiter } from '../native/generated/addon.js';
 import { fatal } from '../native/process.js';
 import type { AcceptedConnection } from '../rpc/peer/hello.js';
 import { attach, type PeerTls } from '../rpc/peer/transport.js';
+import { ThreadChannel } from '../rpc/thread-channel.js';
 import { ViewWatch } from './cluster-watch.js';
 import { exitOnFailure } from './fault.js';
 import { limitMetrics } from './health/bottleneck.js';
@@ -30,14 +32,10 @@ import { chooseHttpServer } from './http-library.js';
 import { KafkaListener } from './kafka-listener.js';
 import { ProgramFiles } from './program-files.js';
 import { DecodeQueue } from './record-pool.js';
-import { ServiceLinks } from './services/service-links.js';
+import { ServiceClients } from './services/service-clients.js';
 import type { ShardSubsystem } from './shard-subsystem.js';
 import { openGatewayLinks } from './threads/gateway-links.js';
-import type { CommandCall, GatewayAddresses, ListenPurpose, NodeHealth } from './threads/messages.js';
-import { RemoteCommands } from './threads/remote-commands.js';
-import { RemoteGroups } from './threads/remote-groups.js';
-import { remoteShares } from './threads/remote-shares.js';
-import { remoteTransactions } from './threads/remote-transactions.js';
+import type { GatewayAddresses, GatewayCommands, ListenPurpose, NodeHealth } from './threads/messages.js';
 import type { ThreadLog } from './threads/thread-log.js';
 import type { TickLoop } from './threads/tick-loop.js';
 import type { GatewayWiring } from './threads/wiring.js';
@@ -68,7 +66,7 @@ export interface GatewaySubsystemOptions {
   readonly localTransactions: (shard: number) => TransactionCoordinator | undefined;
   readonly log: ThreadLog;
   readonly peerTls: PeerTls | undefined;
-  readonly sendCommand: (id: number, call: CommandCall) => void;
+  readonly commands: GatewayCommands;
 }
 
 /** How long a drain waits for outstanding responses. */
@@ -79,8 +77,7 @@ const largeShare = 2;
 /** A gateway running on this thread, with its listeners and its links to all shards. */
 export class GatewaySubsystem {
   readonly watch: ViewWatch;
-  readonly commands: RemoteCommands;
-  readonly services: ServiceLinks;
+  readonly services: ServiceClients;
   readonly #gateway: Gateway;
   readonly #log: ThreadLog;
   readonly #settings: GatewaySettings;
@@ -103,7 +100,7 @@ export class GatewaySubsystem {
   };
 
   constructor(wiring: GatewayWiring, options: GatewaySubsystemOptions) {
-    const { loop, doorbell, connectionLimiter, clock, facts, node, settings, log, sendCommand } = options;
+    const { loop, doorbell, connectionLimiter, clock, facts, node, settings, log, commands } = options;
     const http = chooseHttpServer(settings);
     if (!http.ok) fatal('failed', http.error);
     // Every gateway thread makes the same choice, so only the first one logs it.
@@ -112,10 +109,9 @@ export class GatewaySubsystem {
     this.#clock = clock;
     this.#settings = settings;
     this.watch = new ViewWatch(facts);
-    this.commands = new RemoteCommands(sendCommand);
-    this.services = new ServiceLinks({
-      createServiceTopic: this.commands.createServiceTopic,
-      requireService: this.commands.requireService,
+    this.services = new ServiceClients({
+      createServiceTopic: commands.createServiceTopic,
+      requireService: commands.requireService,
       serve: (request) => this.#gateway.serve(request),
       accept: (port) => this.#gateway.acceptInProcess(port),
     });
@@ -143,14 +139,15 @@ export class GatewaySubsystem {
       peerTls: options.peerTls,
       shards: this.#links,
       coordinators: wiring.links.map(
-        ({ memory, groups }) => options.localShard(memory.shard)?.groups ?? new RemoteGroups(groups),
+        ({ memory, groups }) => options.localShard(memory.shard)?.groups ?? new ThreadChannel<GroupCoordinator>(groups).send,
       ),
       transactionCoordinators: wiring.links.map(
-        ({ memory, transactions }) => options.localTransactions(memory.shard) ?? remoteTransactions(transactions),
+        ({ memory, transactions }) =>
+          options.localTransactions(memory.shard) ?? new ThreadChannel<TransactionCoordinator>(transactions).send,
       ),
-      shareHosts: wiring.links.map(({ shares }) => remoteShares(shares)),
-      commands: this.commands,
-      nodeCommands: this.commands,
+      shareHosts: wiring.links.map(({ shares }) => new ThreadChannel<ShareHost>(shares).send),
+      commands,
+      nodeCommands: commands,
       services: this.services,
       log,
       cluster: this.watch,
@@ -169,7 +166,7 @@ export class GatewaySubsystem {
       recordWork,
       connectionLimiter,
       // The node's record pool has its own queue. This one bounds the batches in the message port on their way there.
-      records: new DecodeQueue(settings.bodiesSizeMax, this.commands.decodeRecords),
+      records: new DecodeQueue(settings.bodiesSizeMax, commands.decodeRecords),
       files: new ProgramFiles(),
       metrics: this.#registry(wiring, options.metricsBuffers),
       metricsBuffer: wiring.metricsBuffer,

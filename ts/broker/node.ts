@@ -18,14 +18,13 @@ import type { BrokerConfig } from '../model/config/broker-config.js';
 import { adminListenersOf, trustedProxiesOf } from '../model/config/connection-config.js';
 import { failureTimeoutsOf } from '../model/config/failure-timeouts.js';
 import { groupConfigSettingsOf } from '../model/config/group-config.js';
-import type { LogLevel } from '../model/config/log-level.js';
 import { nodeSettings } from '../model/config/node-settings.js';
 import { LogDeduplicator } from '../model/log-dedup.js';
-import type { ConnectionUsage, SystemClock } from '../model/ports.js';
+import { callMethod } from '../model/method-proxy.js';
+import type { SystemClock } from '../model/ports.js';
 import type { ReplicaLogEnd } from '../model/replication.js';
 import { unsecuredStartError } from '../model/security/node-policies.js';
 import type { InitialUser } from '../model/security/users.js';
-import type { ServiceName } from '../model/services.js';
 import { createConnectionLimiter } from '../native/connection-limiter.js';
 import type { DataDirectory } from '../native/log.js';
 import { disconnectClients } from '../native/process.js';
@@ -62,10 +61,16 @@ import { RepairReporter } from './repair/reporter.js';
 import { securityWarnings } from './security-warnings.js';
 import { ServiceSupervisor } from './services/supervisor.js';
 import type { DataThreadStart } from './threads/data-thread.js';
-import { FanIn } from './threads/fan-in.js';
-import type { CommandCall, CommandName, GatewayAddresses, ListenPurpose, NodeHealth } from './threads/messages.js';
+import type {
+  ClusterThread,
+  GatewayAddresses,
+  GatewayCommands,
+  ListenPurpose,
+  LocalCommands,
+  NodeHealth,
+} from './threads/messages.js';
 import { memoryOf, planThreads } from './threads/thread-plan.js';
-import { DataThreadHost, type ThreadEvents } from './threads/threads.js';
+import { DataThreadHost } from './threads/threads.js';
 import { wire } from './threads/wiring.js';
 import { advertisedTlsHosts, TlsFiles } from './tls-files.js';
 
@@ -101,7 +106,7 @@ const reconnectAfterMs = 500;
  * Commands that are rejected whenever produce is. Otherwise a topic could be committed to the metadata and then be offline
  * for lack of disk space. The coordinators' topics are exempt, because consumers need them to drain a full disk.
  */
-const commandsThatCreateFiles: ReadonlySet<CommandName> = new Set<CommandName>([
+const commandsThatCreateFiles: ReadonlySet<string> = new Set<keyof GatewayCommands>([
   'createTopic',
   'createAuditTopic',
   'createServiceTopic',
@@ -148,6 +153,16 @@ export class Node {
   /** Deduplicates log messages about failing requests that clients keep retrying. */
   readonly #logDedup: LogDeduplicator;
   #onReady: (() => void) | undefined;
+  readonly #localCommands: LocalCommands = {
+    setLogLevel: async (level) => ok(this.#health.setLogLevel(level)),
+    requireService: async (name) => ok(this.#services.require(name)),
+    scrub: async (starts) => ok(await this.#repair.scrubCluster(starts)),
+    decodeRecords: this.#records.decode,
+    listConnections: async () => {
+      const connections = await Promise.all(this.#threads.map(({ call }) => call.connections()));
+      return ok(selectBusiest(connections.flat()));
+    },
+  };
 
   private constructor(
     config: BrokerConfig,
@@ -183,7 +198,7 @@ export class Node {
       clock,
       time,
       log,
-      dataThreads: () => this.#threads,
+      dataThreads: () => this.#threads.map(({ send }) => send),
       deletedTopics: () => this.#controlPlane.image.deleted,
     });
     const { threads, machineMetricsBuffer, cleanerMetricsBuffer, repairMetricsBuffer, doorbells } = wire(
@@ -193,12 +208,9 @@ export class Node {
     );
     const { cores = [] } = config;
     keepAlive.push(connectionLimiter, ...doorbells);
-    const viewApplied = new FanIn(threads.length, (version) => this.#controlPlane.viewApplied(version));
     const loggedOnce = new LogDeduplicator(clock, loggedOnceKeysMax);
-    const events: ThreadEvents = {
-      command: (call) => this.#command(call),
-      assigned: (number, shard, results) => this.#assigned(number, shard, results),
-      viewApplied: (version) => viewApplied.onResponse(version),
+    const events: Omit<ClusterThread, 'usage'> = {
+      command: (name, args) => this.#command(name, args),
       offline: (shard, reason) => this.#onOffline(shard, reason),
       isrProposals: (proposals) => this.#controlPlane.proposeIsrs(proposals),
       noSpace: () => this.#disk.noSpace(),
@@ -209,7 +221,6 @@ export class Node {
       log: ({ level, fields, text, onceKey }) => {
         if (onceKey === undefined || loggedOnce.isNew(onceKey, text)) log[level](fields, text);
       },
-      usage: (thread, usage) => this.#health.setUsage(thread, usage),
     };
     const consensus = directory.takeConsensus();
     assert(consensus.ok, 'a newly opened data directory must have a metadata log');
@@ -231,12 +242,14 @@ export class Node {
     this.#controlPlane = new ControlPlane(
       { ...options, log: consensus.value, clock, time: clusterTime, random: systemRandom },
       {
-        onAssignment: (number, assignment) => this.#hostOf(assignment.shard).assign(number, assignment),
-        onRoles: (update) => this.#hostOf(update.shard).roles(update),
-        handOver: (shard, call) => this.#hostOf(shard).handOver(shard, call),
+        onAssignment: (number, assignment) =>
+          this.#hostOf(assignment.shard).send.assign(assignment, (results) => this.#assigned(number, assignment.shard, results)),
+        onRoles: (update) => this.#hostOf(update.shard).send.applyRoles(update),
+        handOver: (shard, call) => this.#hostOf(shard).call.handOver(shard, call),
         onView: (change) => {
           for (const { topicId } of change.removed) this.#cleaner.forgetTopic(topicId);
-          for (const thread of this.#threads) thread.view(change);
+          const applied = Promise.all(this.#threads.map(({ call }) => call.applyView(change)));
+          void applied.then(() => this.#controlPlane.viewApplied(change.version));
           this.#services.onView(change);
         },
         onReady: () => this.#ready(),
@@ -255,7 +268,7 @@ export class Node {
     this.#peerListener = createPeerListener(
       {
         controlPlane: this.#controlPlane,
-        adopt: (connection) => this.#hostOf(connection.plane.shard).adopt(connection),
+        adopt: (connection) => this.#hostOf(connection.plane.shard).send.adopt(connection),
         onRejected: (host, reason) => {
           this.#health.countRejectedPeer();
           if (rejectedPeers.isNew(`${host} ${reason.replace(/\d+/g, '')}`, ''))
@@ -276,7 +289,7 @@ export class Node {
       const core = cores[index % cores.length];
       const shared = { connectionLimiterId: connectionLimiter.id, directory: directory.id, facts, gateway, node, coordinators };
       const start: DataThreadStart = { wiring, ...shared, time, transactions, peerTls, ...(core === undefined ? {} : { core }) };
-      return new DataThreadHost(worker, start, events);
+      return new DataThreadHost(worker, start, { ...events, usage: (usage) => this.#health.setUsage(worker, usage) });
     });
     const cleanedShards = this.#threads.map((thread, shard) => thread.cleaning(shard));
     this.#repair = this.#createRepair(config, clock, new RepairReporter(repairMetricsBuffer, log, nameOf));
@@ -302,7 +315,8 @@ export class Node {
     const broadcast = (health: NodeHealth) => {
       const { balanceCounts: balance, exceptionsCount: controllerExceptionsCount } = this.#controlPlane;
       const leaseRemainingMs = this.#lease.remainingMs;
-      for (const thread of this.#threads) thread.setHealth({ ...health, balance, controllerExceptionsCount, leaseRemainingMs });
+      for (const thread of this.#threads)
+        thread.send.setHealth({ ...health, balance, controllerExceptionsCount, leaseRemainingMs });
     };
     this.#lease = this.#createLease(config['security.max.isolation.ms'], clock);
     this.#health = new HealthMonitor({ log, threadsCount: workers.length, groupLags, broadcast }, config['log-level']);
@@ -317,7 +331,7 @@ export class Node {
       isWritable: () => this.#health.rejection === undefined,
       run: ({ topicId, partition }, call) => {
         const shard = this.#controlPlane.shardOf({ topicId, partition });
-        return this.#hostOf(shard).repair(shard, { topicId, partition }, call);
+        return this.#hostOf(shard).call.repair(shard, { topicId, partition }, call);
       },
     });
   }
@@ -328,7 +342,7 @@ export class Node {
       clock,
       probe: () => probeDisk(config.data),
       hasStalledShard: () => this.#stallDetector.hasStalledShard,
-      threadPings: this.#threads.map((thread, shard) => () => thread.logEnds(shard, [])),
+      threadPings: this.#threads.map((thread, shard) => () => thread.call.logEnds(shard, [])),
       pollVoters: () => this.#controlPlane.voterDisks.poll(),
       resign: () => this.#controlPlane.resign(),
       disconnectClients: (includesAccepted) => disconnectClients(clientPorts, includesAccepted),
@@ -404,7 +418,7 @@ export class Node {
       this.#onReady = () => resolve(true);
     });
     this.#health.setStarting(true);
-    await Promise.all(this.#threads.map((thread) => thread.opened()));
+    await Promise.all(this.#threads.map((thread) => thread.call.opened()));
     this.#tls.clients?.start(advertisedTlsHosts(config), (tls) => this.#health.setTls({ tls }));
     this.#tls.peers?.start([], (peerTls) => this.#health.setTls({ peerTls }));
     this.#disk.start();
@@ -450,7 +464,7 @@ export class Node {
   }
 
   async #listen(purpose: ListenPurpose): Promise<Result<GatewayAddresses, NodeExit>> {
-    const gateways = (await Promise.all(this.#threads.map((thread) => thread.listen(purpose)))).flat();
+    const gateways = (await Promise.all(this.#threads.map((thread) => thread.call.listen(purpose)))).flat();
     const gateway = gateways.find(({ ok }) => !ok) ?? gateways[0];
     assert(gateway !== undefined, 'a node must have at least one gateway');
     return gateway.ok ? gateway : failed({ reason: 'failed', message: gateway.error });
@@ -509,27 +523,29 @@ export class Node {
   #reportFailedShards(): void {
     const hasFailed = this.#health.rejection?.error === 'storage-failed' || this.#diskStall.state === 'recovering';
     const shards = new Set(hasFailed ? this.#threads.keys() : []);
-    for (const [shard, thread] of this.#threads.entries()) thread.pauseReplication(shards.has(shard));
+    for (const [shard, thread] of this.#threads.entries()) thread.send.pauseReplication(shards.has(shard));
     this.#controlPlane.setFailedShards(shards);
   }
 
   async #logEnds(names: readonly PartitionName[]): Promise<readonly ReplicaLogEnd[]> {
     const namesOn = (shard: number) => names.filter((name) => this.#controlPlane.shardOf(name) === shard);
-    const ends = await Promise.all(this.#threads.map((thread, shard) => thread.logEnds(shard, namesOn(shard))));
+    const ends = await Promise.all(this.#threads.map((thread, shard) => thread.call.logEnds(shard, namesOn(shard))));
     return ends.flat();
   }
 
   async #measureUsage(): Promise<LocalUsage> {
-    const replicas = await Promise.all(this.#threads.map((thread) => thread.replicaUsage()));
+    const replicas = await Promise.all(this.#threads.map((thread) => thread.call.replicaUsage()));
     return { ...this.#health.diskUsage, replicas: replicas.flat() };
   }
 
-  async #command(call: CommandCall): Promise<Result<unknown, Failure>> {
-    const result = await this.#execute(call);
-    this.#log.debug({ command: call.name, failure: result.ok ? undefined : result.error }, 'command completed');
-    if (call.name === 'createOffsetsTopic' && !result.ok)
-      this.#logInternalTopicFailure('consumer groups', offsetsTopic, result.error);
-    if (call.name === 'createTransactionsTopic' && !result.ok)
+  async #command(name: string, args: readonly unknown[]): Promise<Result<unknown, Failure>> {
+    const rejection = commandsThatCreateFiles.has(name) ? this.#health.rejection : undefined;
+    const commands = name in this.#localCommands ? this.#localCommands : this.#controlPlane.commands;
+    const result =
+      rejection === undefined ? ((await callMethod(commands, name, args)) as Result<unknown, Failure>) : failed(rejection);
+    this.#log.debug({ command: name, failure: result.ok ? undefined : result.error }, 'command completed');
+    if (name === 'createOffsetsTopic' && !result.ok) this.#logInternalTopicFailure('consumer groups', offsetsTopic, result.error);
+    if (name === 'createTransactionsTopic' && !result.ok)
       this.#logInternalTopicFailure('transactions', transactionsTopic, result.error);
     return result;
   }
@@ -540,38 +556,6 @@ export class Node {
     // Either another gateway created the topic first, or the node is stopping and there is nothing to fix.
     if (error === 'topic-exists' || error === 'shutting-down') return;
     if (this.#logDedup.isNew(topic, error)) this.#log.warn({ failure }, `${feature} are unavailable: could not create ${topic}`);
-  }
-
-  #execute(call: CommandCall): Result<unknown, Failure> | Promise<Result<unknown, Failure>> {
-    if (call.name === 'setLogLevel') {
-      this.#health.setLogLevel(call.args[0] as LogLevel);
-      return ok(undefined);
-    }
-    if (call.name === 'requireService') return ok(this.#services.require(call.args[0] as ServiceName));
-    if (call.name === 'scrub') return this.#repair.scrubCluster(call.args[0] === true).then(ok);
-    if (call.name === 'decodeRecords') return this.#records.decode(...(call.args as Parameters<RecordPool['decode']>));
-    return call.name === 'listConnections' ? this.#listConnections() : this.#clusterCommand(call);
-  }
-
-  async #listConnections(): Promise<Result<readonly ConnectionUsage[], Failure>> {
-    const connections = await Promise.all(this.#threads.map((thread) => thread.connections()));
-    return ok(selectBusiest(connections.flat()));
-  }
-
-  #clusterCommand({ name, args }: CommandCall): Promise<Result<unknown, Failure>> {
-    assert(
-      name !== 'setLogLevel' &&
-        name !== 'listConnections' &&
-        name !== 'decodeRecords' &&
-        name !== 'scrub' &&
-        name !== 'requireService',
-      'node commands must not be sent to the controller',
-    );
-    const rejection = commandsThatCreateFiles.has(name) ? this.#health.rejection : undefined;
-    if (rejection !== undefined) return Promise.resolve(failed(rejection));
-    const { commands } = this.#controlPlane;
-    // The name and arguments come from RemoteCommands, which has the same method types.
-    return (commands[name] as (...args: readonly unknown[]) => Promise<Result<unknown, Failure>>).apply(commands, [...args]);
   }
 
   /**
@@ -591,7 +575,7 @@ export class Node {
     this.#health.drain();
     await this.#controlPlane.handOver();
     await this.#services.stop();
-    await Promise.all(this.#threads.map((thread) => thread.drain(reason, reconnectAfterMs)));
+    await Promise.all(this.#threads.map((thread) => thread.call.drain(reason, reconnectAfterMs)));
     this.#peerListener.close();
     this.#controlPlane.close();
     await cleanerStopped;

@@ -16,13 +16,13 @@ import { ShardEnd } from '../rpc/ring/link/shard-end.js';
 import { RingViews, ringBytes, ringWords } from '../rpc/ring/memory.js';
 import { RingReader } from '../rpc/ring/reader.js';
 import { RingWriter } from '../rpc/ring/writer.js';
+import { ThreadChannel } from '../rpc/thread-channel.js';
 import type { Suspect } from '../shard/repair.js';
 import { Replication, type ShardLog } from '../shard/replication.js';
 import { Shard } from '../shard/shard.js';
 import { systemRandom } from './clock.js';
-import { openTierLink } from './services/tier-link.js';
+import { TierChannel } from './services/tier-channel.js';
 import { shardPort } from './threads/link-ports.js';
-import { serveGroups } from './threads/remote-groups.js';
 import type { TickLoop } from './threads/tick-loop.js';
 import type { LinkEndWiring, ShardWiring } from './threads/wiring.js';
 
@@ -93,7 +93,7 @@ export function startShard(
     onProblem: options.onGroupsProblem,
     debug: options.log,
   });
-  for (const link of links) serveGroups(link.groups, groups);
+  for (const link of links) new ThreadChannel(link.groups).serve(groups);
   const replication = new Replication({
     shard: number,
     store,
@@ -118,7 +118,7 @@ export function startShard(
       wake();
     },
     attachTier: (port) => {
-      shard.remoteCalls.service = openTierLink<RemoteLogs>(port, () => shard.localLogs);
+      shard.remoteCalls.service = new TierChannel<RemoteLogs>(port).serve(shard.localLogs).call;
     },
     close: () => {
       shard.remoteCalls.close();

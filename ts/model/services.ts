@@ -1,5 +1,6 @@
 import { failed, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
+import { methodProxy } from './method-proxy.js';
 
 /** The features that run on a worker thread of their own in every node. See docs/internals/services.md. */
 export type ServiceName = 'registry' | 'mirror' | 'backup' | 'tier';
@@ -23,9 +24,5 @@ export const noServices: ServiceCaller = {
 
 /** Returns a typed handle to a service. `Api` is the interface that the service implements. */
 export function remoteService<Api>(caller: ServiceCaller, service: ServiceName): RemoteService<Api> {
-  const get =
-    (_: object, method: string) =>
-    (...args: readonly unknown[]) =>
-      caller.call(service, method, args);
-  return new Proxy({}, { get }) as RemoteService<Api>;
+  return methodProxy((method, args) => caller.call(service, method, args));
 }

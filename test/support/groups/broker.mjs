@@ -8,7 +8,7 @@ const { DataThread } = await import(`${dist}broker/threads/data-thread.js`);
 const { systemClock } = await import(`${dist}broker/clock.js`);
 const { coordinatorSettings, offsetsTopicSettings } = await import(`${dist}broker/config/group-settings.js`);
 const { transactionSettings } = await import(`${dist}broker/config/transaction-settings.js`);
-const { FanIn } = await import(`${dist}broker/threads/fan-in.js`);
+const { ThreadChannel } = await import(`${dist}rpc/thread-channel.js`);
 const { gatewaySettings } = await import(`${dist}broker/config/gateway-settings.js`);
 const { planMemory } = await import(`${dist}broker/config/memory.js`);
 const { planThreads } = await import(`${dist}broker/threads/thread-plan.js`);
@@ -43,8 +43,10 @@ export class Broker {
   #directory;
   /** @type {any[]} */
   #threads = [];
-  /** @type {(() => void)[]} */
-  #closing = [];
+  /** @type {any[]} */
+  #channels = [];
+  /** @type {import('node:worker_threads').MessagePort[]} */
+  #ports = [];
   #doorbells;
   #metricsBuffers;
 
@@ -96,10 +98,13 @@ export class Broker {
       }),
       {
         onAssignment: (/** @type {number} */ number, /** @type {any} */ assignment) =>
-          this.#post(assignment.shard, { kind: 'assign', number, assignment }),
-        onRoles: (/** @type {any} */ update) => this.#post(update.shard, { kind: 'roles', update }),
-        onView: (/** @type {any} */ change) => {
-          for (const shard of this.#threads.keys()) this.#post(shard, { kind: 'view', change });
+          this.#channels[assignment.shard].send.assign(assignment, (/** @type {any} */ results) =>
+            this.controlPlane.assigned(number, assignment.shard, results),
+          ),
+        onRoles: (/** @type {any} */ update) => this.#channels[update.shard].send.applyRoles(update),
+        onView: async (/** @type {any} */ change) => {
+          await Promise.all(this.#channels.map(({ call }) => call.applyView(change)));
+          this.controlPlane.viewApplied(change.version);
         },
         onReady,
         ...singleNodeEvents,
@@ -108,7 +113,12 @@ export class Broker {
         },
       },
     );
-    const viewApplied = new FanIn(shards, (/** @type {number} */ version) => this.controlPlane.viewApplied(version));
+    const ignore = () => undefined;
+    const clusterThread = {
+      ...{ offline: ignore, isrProposals: ignore, noSpace: ignore, suspects: ignore, log: ignore, usage: ignore },
+      command: (/** @type {string} */ name, /** @type {unknown[]} */ args) => this.controlPlane.commands[name](...args),
+      coordinatorProblem: (/** @type {number} */ _, /** @type {string} */ problem) => this.problems.push(problem),
+    };
     const coordinators = coordinatorSettings(config);
     const facts = { nodeId: 1, autoCreateTopics: true, groupSettings: groupConfigSettingsOf(config) };
     const node = { dataDirectory: config.data, settings: [] };
@@ -125,29 +135,12 @@ export class Broker {
         coordinators,
         transactions: transactionSettings(config),
       };
-      return new DataThread(start, clock, (/** @type {any} */ message) =>
-        setImmediate(() => this.#onMessage(wiring, message, viewApplied)),
-      );
+      const { port1, port2 } = new MessageChannel();
+      this.#ports.push(port1);
+      this.#channels.push(new ThreadChannel(port1).serve(clusterThread));
+      return new DataThread(start, clock, port2);
     });
     this.controlPlane.start();
-  }
-
-  /** @param {number} thread @param {any} message */
-  #post(thread, message) {
-    setImmediate(() => this.#threads[thread].receive(message));
-  }
-
-  /** @param {any} wiring @param {any} message @param {any} viewApplied */
-  async #onMessage(wiring, message, viewApplied) {
-    const thread = wiring.shards[0].shard;
-    if (message.kind === 'assigned') this.controlPlane.assigned(message.number, message.shard, message.results);
-    else if (message.kind === 'view-applied') viewApplied.onResponse(message.version);
-    else if (message.kind === 'coordinator-problem') this.problems.push(message.problem);
-    else if (message.kind === 'closed') this.#closing.shift()?.();
-    else if (message.kind === 'command') {
-      const result = await this.controlPlane.commands[message.call.name](...message.call.args);
-      this.#post(thread, { kind: 'command-result', id: message.id, result });
-    }
   }
 
   /**
@@ -198,10 +191,9 @@ export class Broker {
   }
 
   async close() {
-    const closed = this.#threads.map(() => new Promise((resolve) => this.#closing.push(() => resolve(undefined))));
     this.controlPlane.close();
-    for (const shard of this.#threads.keys()) this.#post(shard, { kind: 'close' });
-    await Promise.all(closed);
+    await Promise.all(this.#channels.map(({ call }) => call.close()));
+    for (const port of this.#ports) port.close();
     this.#directory.close();
     void this.#doorbells;
   }

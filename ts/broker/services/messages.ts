@@ -9,6 +9,7 @@ import type { TopicId } from '@millrace/protocol/ids';
 import type { StaticViewInfo, ViewChange } from '../../cluster/view.js';
 import type { HttpResponse } from '../../gateway/http/message.js';
 import type { BrokerConfig } from '../../model/config/broker-config.js';
+import type { ClusterCommands } from '../../model/ports.js';
 import type { ServiceName } from '../../model/services.js';
 import type { ServiceLogLevel } from '../../services/service.js';
 import type { SharedTime } from '../clock.js';
@@ -22,7 +23,7 @@ export interface ServiceStart {
   readonly view: ViewChange;
   readonly metricsBuffer: MetricsBuffer;
   readonly gateways: readonly MessagePort[];
-  /** Only the tier service has a port to each shard (tier-link.ts). */
+  /** Only the tier service has a port to each shard (tier-channel.ts). */
   readonly shards: readonly MessagePort[];
   /** Every topic that the cluster has ever deleted. */
   readonly deletedTopics: Set<TopicId>;
@@ -47,14 +48,16 @@ export interface RestRequest {
   readonly body: Uint8Array;
 }
 
-export type GatewayToService =
-  | { readonly kind: 'call'; readonly id: number; readonly method: string; readonly args: readonly unknown[] }
-  | { readonly kind: 'rest-response'; readonly id: number; readonly response: HttpResponse }
-  | { readonly kind: 'topic-created'; readonly id: number; readonly failure: Failure | undefined };
+/** A service's thread, as a gateway calls it. */
+export interface ServiceThread {
+  /** Calls a method of the service once it has started. An exception becomes a failure. */
+  handle(method: string, args: readonly unknown[]): Promise<Result<unknown, Failure>>;
+}
 
-export type ServiceToGateway =
-  | { readonly kind: 'call-result'; readonly id: number; readonly result: Result<unknown, Failure> }
-  | { readonly kind: 'rest-request'; readonly id: number; readonly request: RestRequest }
-  | { readonly kind: 'create-topic'; readonly id: number; readonly name: string }
-  | { readonly kind: 'connect'; readonly port: MessagePort }
-  | { readonly kind: 'metrics'; readonly collected: readonly Collected[] };
+/** A gateway, as a service calls it. */
+export interface GatewayForServices extends Pick<ClusterCommands, 'createServiceTopic'> {
+  serve(request: RestRequest): Promise<HttpResponse>;
+  /** Serves the WebSocket protocol on the port. */
+  accept(port: MessagePort): void;
+  publishMetrics(collected: readonly Collected[]): void;
+}

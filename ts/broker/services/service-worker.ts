@@ -7,11 +7,12 @@ import { nodeRuntime } from '@millrace/client/internal/node/runtime';
 import { MetricsWriter } from '@millrace/common/metrics/buffer';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { type ErrorName, errors, type Failure } from '@millrace/protocol/errors';
+import { callMethod } from '../../model/method-proxy.js';
 import type { ServiceName } from '../../model/services.js';
 import type { ServiceLog, ServiceLogLevel, StartService } from '../../services/service.js';
 import { systemClock } from '../clock.js';
 import { ViewWatch } from '../cluster-watch.js';
-import { GatewayLinks } from './gateway-links.js';
+import { GatewayClient } from './gateway-client.js';
 import type { ServiceLogLine, ServiceStart, ServiceViewChange } from './messages.js';
 
 const loaders: Readonly<Record<ServiceName, () => Promise<StartService>>> = {
@@ -40,12 +41,12 @@ parentPort?.on('message', (change: ServiceViewChange) => {
   cluster.apply(change);
 });
 
-const links = new GatewayLinks(gateways, handleCall);
+const gateway = new GatewayClient(gateways, { handle });
 const service = startService();
 
 async function startService(): Promise<object> {
   const options = { clientId: `millrace-${name}`, directConnections: false };
-  const client = new Client('localhost', options, { ...nodeRuntime, clock, dial: (_, events) => links.dial(events) });
+  const client = new Client('localhost', options, { ...nodeRuntime, clock, dial: (_, events) => gateway.dial(events) });
   const [start] = await Promise.all([loaders[name](), client.waitUntilConnected(60_000)]);
   return start({
     client,
@@ -54,9 +55,9 @@ async function startService(): Promise<object> {
     clock,
     log,
     metrics: new MetricsWriter(metricsBuffer),
-    fetch: (path, init) => links.fetch(path, init),
-    publishMetrics: (collected) => links.publishMetrics(collected),
-    createServiceTopic: (topic) => links.createServiceTopic(topic),
+    fetch: (path, init) => gateway.fetch(path, init),
+    publishMetrics: (collected) => gateway.publishMetrics(collected),
+    createServiceTopic: (topic) => gateway.createServiceTopic(topic),
     restart,
   });
 }
@@ -67,10 +68,10 @@ function restart(reason: string): never {
   process.exit(1);
 }
 
-async function handleCall(method: string, args: readonly unknown[]): Promise<Result<unknown, Failure>> {
+async function handle(method: string, args: readonly unknown[]): Promise<Result<unknown, Failure>> {
   const api = await service;
   try {
-    return ok(await Reflect.apply(Reflect.get(api, method), api, args));
+    return ok(await callMethod(api, method, args));
   } catch (error) {
     if (error instanceof MillraceError) return failed(failureOf(error));
     log.error({ method, err: error }, 'a service could not handle a request');

@@ -5,7 +5,7 @@ import { copierOf } from '../../native/copy.js';
 import type { StartService } from '../../services/service.js';
 import { TierService } from '../../services/tiering/service.js';
 import type { ServiceStart } from './messages.js';
-import { openTierLink } from './tier-link.js';
+import { TierChannel } from './tier-channel.js';
 
 /** The limit that validation applies to produced batches. */
 const recordsSizeMax = 64 * 2 ** 20;
@@ -13,8 +13,9 @@ const recordsSizeMax = 64 * 2 ** 20;
 /** Connects the tier service to the node's shards. Runs on the service's thread. Gateways do not call this service. */
 export function tierStarter(ports: ServiceStart['shards'], deletedTopics: ReadonlySet<TopicId>): StartService {
   return (context) => {
-    const service: TierService = new TierService(context, {
-      shards: ports.map((port) => openTierLink<LocalLogs>(port, () => service)),
+    const channels = ports.map((port) => new TierChannel<LocalLogs>(port));
+    const service = new TierService(context, {
+      shards: channels.map(({ call }) => call),
       isDeleted: (topicId) => deletedTopics.has(topicId),
       copy: copierOf(() => undefined),
       decompress: (batch) => {
@@ -22,6 +23,7 @@ export function tierStarter(ports: ServiceStart['shards'], deletedTopics: Readon
         return records.ok ? records.value : undefined;
       },
     });
+    for (const channel of channels) channel.serve(service);
     return {};
   };
 }

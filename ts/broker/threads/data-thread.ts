@@ -1,7 +1,11 @@
+import type { MessagePort } from 'node:worker_threads';
 import { assert } from '@millrace/common/assert';
 import { type Counter, type Gauge, MetricsWriter } from '@millrace/common/metrics/buffer';
+import type { Result } from '@millrace/common/result';
+import type { ReplicaUsage } from '@millrace/protocol/admin/node-usage';
+import type { Failure } from '@millrace/protocol/errors';
+import type { PartitionName, TopicId } from '@millrace/protocol/ids';
 import { advance, mapNested, type Stepwise } from '@millrace/common/stepwise';
-import type { TopicId } from '@millrace/protocol/ids';
 import { offsetsTopic, transactionsTopic } from '@millrace/protocol/internal-topics';
 import type { StaticViewInfo, ViewChange } from '../../cluster/view.js';
 import { ClusterCatalog } from '../../coordinator/groups/cluster/cluster-catalog.js';
@@ -10,20 +14,28 @@ import type { TransactionSettings } from '../../coordinator/transactions/setting
 import { ShardTransactions } from '../../coordinator/transactions/shard-transactions.js';
 import { transactionPartitions } from '../../gateway/operations/partition-transactions.js';
 import type { GatewaySettings } from '../../gateway/settings.js';
-import type { SystemClock, TopicRoute } from '../../model/ports.js';
+import type { HostResult, ShardAssignment } from '../../model/assignment.js';
+import type { FetchedShare, ShareCall } from '../../model/groups/share-records.js';
+import { methodProxy } from '../../model/method-proxy.js';
+import type { ConnectionUsage, SystemClock, TopicRoute } from '../../model/ports.js';
+import type { ReplicaLogEnd, RoleUpdate } from '../../model/replication.js';
+import type { ServiceName } from '../../model/services.js';
+import type { HandoverCall, HandoverResult } from '../../model/shard-moves.js';
+import { advance, mapNested, type Stepwise } from '@millrace/common/stepwise';
+import type { CleaningPlan } from '../../native/cleaning.js';
 import { openConnectionLimiter } from '../../native/connection-limiter.js';
 import { copierOf } from '../../native/copy.js';
 import { pinToCore } from '../../native/process.js';
 import { openDoorbell, watchDoorbell } from '../../native/wakeup.js';
 import type { AcceptedConnection } from '../../rpc/peer/hello.js';
 import { discard, type PeerTls } from '../../rpc/peer/transport.js';
+import { ThreadChannel, type VoidMethods } from '../../rpc/thread-channel.js';
+import type { CompactedLog, PlanEnd } from '../../shard/cleaning.js';
+import type { RepairCall, StepOutcome } from '../../shard/repair.js';
 import type { SharedTime } from '../clock.js';
 import { GatewaySubsystem, type StaticNodeInfo } from '../gateway-subsystem.js';
 import { type ShardSubsystem, startShard } from '../shard-subsystem.js';
-import type { CommandCall, FromDataThread, ListenPurpose, NodeHealth, ToDataThread } from './messages.js';
-import { serveCleaning } from './remote-cleaning.js';
-import { serveShares } from './remote-shares.js';
-import { serveTransactions } from './remote-transactions.js';
+import type { ClusterThread, GatewayAddresses, GatewayCommands, ListenPurpose, NodeHealth } from './messages.js';
 import { ThreadLog } from './thread-log.js';
 import { TickLoop } from './tick-loop.js';
 import type { ThreadWiring } from './wiring.js';
@@ -49,11 +61,11 @@ export interface DataThreadStart {
 
 const usageIntervalMs = 5000;
 
-/** A data thread. It hosts shards and gateways, and exchanges control messages with the cluster thread. */
+/** A data thread. It hosts shards and gateways. The cluster thread calls its public methods over `port`. */
 export class DataThread {
   readonly gateways: readonly GatewaySubsystem[];
   readonly #nodeId: number;
-  readonly #send: (message: FromDataThread) => void;
+  readonly #cluster: VoidMethods<ClusterThread>;
   readonly #loop: TickLoop;
   readonly #log: ThreadLog;
   readonly #stopWatching: () => void;
@@ -70,22 +82,22 @@ export class DataThread {
   #stopReporting: () => void = () => undefined;
   #nextReportStep: NodeJS.Immediate | undefined;
 
-  constructor(start: DataThreadStart, clock: SystemClock, send: (message: FromDataThread) => void) {
+  constructor(start: DataThreadStart, clock: SystemClock, port: MessagePort) {
     const { wiring, facts, gateway, node } = start;
     this.#nodeId = facts.nodeId;
-    this.#send = send;
+    const { call, send } = new ThreadChannel<ClusterThread>(port, { keepsThreadAlive: true }).serve(this);
+    this.#cluster = send;
     const writer = new MetricsWriter(wiring.metricsBuffer);
     const copies = writer.counter('copies');
     this.#wakes = writer.counter('wakes');
     this.#busy = writer.gauge('busy');
     this.#loop = new TickLoop(clock, () => this.#wakes.add());
-    this.#log = new ThreadLog(clock, (line) => send({ kind: 'log', line }));
+    this.#log = new ThreadLog(clock, send.log);
     const doorbell = watchDoorbell(openDoorbell(wiring.doorbell), () => this.#loop.wake());
     this.#stopWatching = () => doorbell.close();
     this.#catalog = new ClusterCatalog(clock, facts.groupSettings);
     for (const shard of wiring.shards) this.#openShard(shard, start, clock);
     if (start.core !== undefined) this.#pinToCore(start.core);
-    const sendCommand = (id: number, call: CommandCall) => send({ kind: 'command', id, call });
     const common = {
       metricsBuffers: wiring.metricsBuffers,
       copy: copierOf(() => copies.add()),
@@ -100,13 +112,13 @@ export class DataThread {
       localTransactions: (shard: number) => this.#transactions.get(shard),
       log: this.#log,
       peerTls: start.peerTls,
-      sendCommand,
+      commands: methodProxy<GatewayCommands>(call.command),
     };
     this.gateways = wiring.gateways.map((each) => new GatewaySubsystem(each, common));
     if (wiring.shards.length > 0) this.#catalog.follow(this.#gateway.operations.authorizer);
-    for (const { shares } of wiring.shards.flatMap(({ links }) => links)) serveShares(shares, this.#gateway.sharePartitions);
+    for (const { shares } of wiring.shards.flatMap(({ links }) => links))
+      new ThreadChannel(shares).serve(this.#gateway.sharePartitions, acquiredBuffers);
     this.#reportUsage(clock);
-    send({ kind: 'opened' });
   }
 
   #openShard(shardWiring: ThreadWiring['shards'][number], start: DataThreadStart, clock: SystemClock): void {
@@ -122,11 +134,11 @@ export class DataThread {
       log: this.#log,
       peerTls: start.peerTls,
       timeouts: start.gateway.timeouts,
-      onOffline: (reason) => this.#send({ kind: 'offline', shard, reason }),
-      onIsrProposals: (proposals) => this.#send({ kind: 'isr-proposals', proposals }),
-      onSuspects: (suspects) => this.#send({ kind: 'suspects', suspects }),
-      onNoSpace: () => this.#send({ kind: 'no-space' }),
-      onGroupsProblem: (problem) => this.#send({ kind: 'coordinator-problem', shard, problem }),
+      onOffline: (reason) => this.#cluster.offline(shard, reason),
+      onIsrProposals: this.#cluster.isrProposals,
+      onSuspects: this.#cluster.suspects,
+      onNoSpace: () => this.#cluster.noSpace(),
+      onGroupsProblem: (problem) => this.#cluster.coordinatorProblem(shard, problem),
     });
     this.#shards.set(shard, subsystem);
     const partitions = () => transactionPartitions(this.#gateway.operations.leaders);
@@ -136,15 +148,15 @@ export class DataThread {
         exists: (partition) => partitions().exists(partition),
         writeMarker: (partition, marker, done) => partitions().writeMarker(partition, marker, done),
       },
-      allocateProducer: () => this.#gateway.commands.allocateProducer(),
+      allocateProducer: () => this.#gateway.operations.commands.allocateProducer(),
       producerIdsStart: () => this.#gateway.watch.view.producerIdsStart,
       clock,
       settings: start.transactions,
       metricsBuffer: shardWiring.transactionsMetricsBuffer,
       logger: this.#log,
-      onProblem: (problem) => this.#send({ kind: 'coordinator-problem', shard, problem }),
+      onProblem: (problem) => this.#cluster.coordinatorProblem(shard, problem),
     });
-    for (const link of shardWiring.links) serveTransactions(link.transactions, transactions);
+    for (const link of shardWiring.links) new ThreadChannel(link.transactions).serve(transactions);
     this.#transactions.set(shard, transactions);
   }
 
@@ -166,70 +178,70 @@ export class DataThread {
       this.#log.info({ core, problem }, 'could not pin a data thread to its core; it will run on any core');
   }
 
-  receive(message: ToDataThread): void {
-    switch (message.kind) {
-      case 'assign':
-        this.#assign(message);
-        return;
-      case 'log-ends': {
-        const { id, shard, names } = message;
-        this.#send({ kind: 'log-ends', id, ends: this.#shards.get(shard)?.shard.roles.logEnds(names) ?? [] });
-        return;
-      }
-      case 'cleaning':
-        this.#serveCleaning(message);
-        return;
-      case 'handover':
-        return void this.#serveHandover(message);
-      case 'repair': {
-        const { id, shard, name, call } = message;
-        this.#shards.get(shard)?.shard.repair.call(name, call, (outcome) => this.#send({ kind: 'repair', id, outcome }));
-        return;
-      }
-      case 'roles':
-        this.#shards.get(message.update.shard)?.applyRoles(message.update);
-        return;
-      case 'view':
-        this.#applyView(message.change);
-        this.#send({ kind: 'view-applied', version: message.change.version });
-        return;
-      case 'peer-connection':
-        this.#adopt(message.connection);
-        return;
-      case 'pause-replication':
-        for (const { replication } of this.#shards.values()) replication.setPaused(message.isPaused);
-        this.#loop.wakeSoon();
-        return;
-      case 'service':
-        this.#gateway.services.attach(message.name, message.port);
-        return;
-      case 'tier':
-        this.#shards.get(message.shard)?.attachTier(message.port);
-        return;
-      case 'listen':
-        return void this.#listen(message.purpose);
-      case 'command-result':
-        this.gateways[0]?.commands.onResponse(message.id, message.result);
-        return;
-      case 'health':
-        this.#setHealth(message.health);
-        return;
-      case 'replica-usage': {
-        const replicas = [...this.#shards.values()].flatMap(({ shard }) => shard.replicaUsages());
-        this.#send({ kind: 'replica-usage', id: message.id, replicas });
-        return;
-      }
-      case 'list-connections':
-        return void this.#listConnections(message.id);
-      case 'drain':
-        return void this.#drain(message.reason, message.reconnectAfterMs);
-      case 'close':
-        return void this.#close();
-    }
+  #shard(shard: number): ShardSubsystem {
+    const subsystem = this.#shards.get(shard);
+    assert(subsystem !== undefined, `shard ${shard} is not on this thread`);
+    return subsystem;
+  }
+
+  /** Does nothing. Its response shows that the thread has opened its shards and gateways. */
+  opened(): void {
+    // The constructor has done the work.
+  }
+
+  assign(assignment: ShardAssignment, done: (results: readonly HostResult[]) => void): void {
+    this.#shard(assignment.shard).shard.assignments.assign(assignment, done);
+    this.#loop.wakeSoon();
+  }
+
+  applyRoles(update: RoleUpdate): void {
+    this.#shard(update.shard).applyRoles(update);
+  }
+
+  logEnds(shard: number, names: readonly PartitionName[]): readonly ReplicaLogEnd[] {
+    return this.#shard(shard).shard.roles.logEnds(names);
+  }
+
+  surveyCleaning(shard: number): readonly CompactedLog[] {
+    return this.#shard(shard).shard.cleaning.survey();
+  }
+
+  planCleaning(shard: number, log: CompactedLog): CleaningPlan | undefined {
+    return this.#shard(shard).shard.cleaning.plan(log);
+  }
+
+  endCleaning(shard: number, log: CompactedLog, planId: number, end: PlanEnd): boolean {
+    return this.#shard(shard).shard.cleaning.end(log, planId, end);
+  }
+
+  async handOver(shard: number, call: HandoverCall): Promise<HandoverResult> {
+    return this.#shard(shard).shard.handovers.serve(call);
+  }
+
+  /** Runs a step of the scrub or of a repair. */
+  repair(shard: number, name: PartitionName, call: RepairCall): Promise<StepOutcome> {
+    return new Promise((resolve) => this.#shard(shard).shard.repair.call(name, call, resolve));
+  }
+
+  pauseReplication(isPaused: boolean): void {
+    for (const { replication } of this.#shards.values()) replication.setPaused(isPaused);
+    this.#loop.wakeSoon();
+  }
+
+  attachService(name: ServiceName, port: MessagePort): void {
+    this.#gateway.services.attach(name, port);
+  }
+
+  attachTier(shard: number, port: MessagePort): void {
+    this.#shard(shard).attachTier(port);
+  }
+
+  replicaUsage(): readonly ReplicaUsage[] {
+    return [...this.#shards.values()].flatMap(({ shard }) => shard.replicaUsages());
   }
 
   /** Updates the coordinators before the gateways, so that a request routed to a coordinator always finds it. */
-  #applyView({ changed, removed, ...change }: ViewChange): void {
+  applyView({ changed, removed, ...change }: ViewChange): void {
     const topics = changed.map(({ route: { name, topicId, partitions } }) => ({
       name,
       topicId,
@@ -261,7 +273,7 @@ export class DataThread {
     this.#utilization = utilization;
     for (const { shard, store, groups, replication } of this.#shards.values()) {
       // The shard reports a leader's rejections at once, but does not see a follower's.
-      if (this.#isDiskFull && store.takeLackOfSpace()) this.#send({ kind: 'no-space' });
+      if (this.#isDiskFull && store.takeLackOfSpace()) this.#cluster.noSpace();
       shard.metricsSampler.sample(clock.monotonicMs());
       replication.sampleMetrics();
       groups.updateMetrics();
@@ -285,30 +297,11 @@ export class DataThread {
       ends: (yield* mapNested(shards, ({ shard }) => shard.endsOf(this.#lagTopics))).flat(),
       skipped: this.gateways.flatMap(({ skippedRecords }) => skippedRecords),
     };
-    this.#send({ kind: 'usage', usage });
+    this.#cluster.usage(usage);
   }
 
-  #assign({ number, assignment }: Extract<ToDataThread, { kind: 'assign' }>): void {
-    const { shard } = assignment;
-    this.#shards
-      .get(shard)
-      ?.shard.assignments.assign(assignment, (results) => this.#send({ kind: 'assigned', number, shard, results }));
-    this.#loop.wakeSoon();
-  }
-
-  #serveCleaning({ id, shard, call }: Extract<ToDataThread, { kind: 'cleaning' }>): void {
-    const cleaning = this.#shards.get(shard)?.shard.cleaning;
-    assert(cleaning !== undefined, `shard ${shard} is not on this thread`);
-    this.#send({ kind: 'cleaning', id, result: serveCleaning(cleaning, call) });
-  }
-
-  async #serveHandover({ id, shard, call }: Extract<ToDataThread, { kind: 'handover' }>): Promise<void> {
-    const handovers = this.#shards.get(shard)?.shard.handovers;
-    assert(handovers !== undefined, `shard ${shard} is not on this thread`);
-    this.#send({ kind: 'handover', id, result: await handovers.serve(call) });
-  }
-
-  #adopt(connection: AcceptedConnection): void {
+  /** Takes over a connection from another node, and closes its descriptor when it ends. */
+  adopt(connection: AcceptedConnection): void {
     const [gateway] = this.gateways;
     const shard = this.#shards.get(connection.plane.shard);
     if (connection.plane.kind === 'proxy' && gateway !== undefined) gateway.acceptProxy(connection);
@@ -316,12 +309,12 @@ export class DataThread {
     else discard(connection);
   }
 
-  async #listen(purpose: ListenPurpose): Promise<void> {
-    const addresses = await Promise.all(this.gateways.map((gateway) => gateway.listen(purpose)));
-    this.#send({ kind: 'listening', addresses });
+  /** Starts listening. Returns the addresses of each of the thread's gateways, or an error message. */
+  listen(purpose: ListenPurpose): Promise<readonly Result<GatewayAddresses, string>[]> {
+    return Promise.all(this.gateways.map((gateway) => gateway.listen(purpose)));
   }
 
-  #setHealth(condition: NodeHealth): void {
+  setHealth(condition: NodeHealth): void {
     this.#lagTopics = new Set(condition.groups.committed);
     for (const gateway of this.gateways) gateway.setHealth(condition);
     const isDiskFull = condition.produceRejection?.error === 'disk-full';
@@ -331,19 +324,18 @@ export class DataThread {
     this.#loop.wakeSoon();
   }
 
-  async #listConnections(id: number): Promise<void> {
-    const connections = await Promise.all(this.gateways.map((gateway) => gateway.sampleTraffic()));
-    this.#send({ kind: 'connections', id, connections: connections.flat() });
+  /** Returns the thread's busiest connections over the next second. */
+  async connections(): Promise<readonly ConnectionUsage[]> {
+    return (await Promise.all(this.gateways.map((gateway) => gateway.sampleTraffic()))).flat();
   }
 
-  async #drain(reason: string, reconnectAfterMs: number): Promise<void> {
+  async drain(reason: string, reconnectAfterMs: number): Promise<void> {
     for (const { groups } of this.#shards.values()) groups.drain();
     await Promise.all(this.gateways.map((gateway) => gateway.drain(reason, reconnectAfterMs)));
-    this.#send({ kind: 'drained' });
   }
 
-  /** Called after every gateway of the node has drained, so no requests are in flight. */
-  async #close(): Promise<void> {
+  /** Called after every gateway of the node has drained, so no requests are in flight. Returns the errors that occurred. */
+  async close(): Promise<readonly string[]> {
     this.#stopReporting();
     clearImmediate(this.#nextReportStep);
     this.#catalog.close();
@@ -351,7 +343,12 @@ export class DataThread {
     await Promise.all(this.gateways.map((gateway) => gateway.close()));
     this.#loop.stop();
     this.#stopWatching();
-    const problems = [...this.#shards.values()].flatMap((subsystem) => subsystem.close() ?? []);
-    this.#send({ kind: 'closed', problems });
+    return [...this.#shards.values()].flatMap((subsystem) => subsystem.close() ?? []);
   }
+}
+
+/** The batches that a share call has acquired. They move to the gateway's thread without a copy. */
+function acquiredBuffers(response: Result<unknown, Failure>, [call]: [ShareCall]): readonly ArrayBuffer[] {
+  const fetched = call.operation === 'acquire' && response.ok ? (response.value as readonly FetchedShare[]) : [];
+  return fetched.flatMap(({ result }) => (result.ok ? [result.value.batches.buffer as ArrayBuffer] : []));
 }

@@ -11,7 +11,4 @@ process.on('uncaughtException', exitOnFailure);
 const port = parentPort;
 assert(port !== null, 'this file must run as a worker thread of a node');
 // The thread starts well before it has any work. Its first message says what it hosts.
-port.once('message', (start: DataThreadStart) => {
-  const thread = new DataThread(start, systemClock(start.time), (message) => port.postMessage(message));
-  port.on('message', (message) => thread.receive(message));
-});
+port.once('message', (start: DataThreadStart) => new DataThread(start, systemClock(start.time), port));

@@ -1,26 +1,19 @@
-import type { MessagePort } from 'node:worker_threads';
 import type { Result } from '@millrace/common/result';
 import type { ClockStatus } from '@millrace/protocol/admin/cluster-status';
-import type { ReplicaUsage } from '@millrace/protocol/admin/node-usage';
 import type { BalanceCounts } from '@millrace/protocol/admin/rebalance';
 import type { Failure } from '@millrace/protocol/errors';
-import type { PartitionName } from '@millrace/protocol/ids';
-import type { ViewChange } from '../../cluster/view.js';
+import type { RecordViews } from '../../gateway/http/ports.js';
 import type { SkippedTotal } from '../../gateway/share/queue-events.js';
-import type { HostResult, ShardAssignment } from '../../model/assignment.js';
 import type { LogLevel } from '../../model/config/log-level.js';
-import type { ClusterCommands, ConnectionUsage, NodeCommands } from '../../model/ports.js';
-import type { IsrProposal, ReplicaLogEnd, RoleUpdate } from '../../model/replication.js';
+import type { ClusterCommands, NodeCommands } from '../../model/ports.js';
+import type { IsrProposal } from '../../model/replication.js';
 import type { ServiceName } from '../../model/services.js';
-import type { HandoverCall, HandoverResult } from '../../model/shard-moves.js';
 import type { TopicUsage } from '../../native/log.js';
-import type { AcceptedConnection } from '../../rpc/peer/hello.js';
-import type { RepairCall, StepOutcome, Suspect } from '../../shard/repair.js';
+import type { Suspect } from '../../shard/repair.js';
 import type { GroupLagInput, GroupLagReport } from '../health/group-lags.js';
-import type { CleaningCall } from './remote-cleaning.js';
 import type { LogLine } from './thread-log.js';
 
-// The messages that the cluster thread and the data threads exchange over their message ports.
+// What the cluster thread and the data threads tell each other. The cluster thread calls the public methods of `DataThread`.
 
 /** The node's current health and usage. */
 export interface NodeHealth {
@@ -66,12 +59,15 @@ export interface ThreadUsage extends GroupLagInput {
   readonly skipped: readonly SkippedTotal[];
 }
 
-export type CommandName = keyof ClusterCommands | keyof NodeCommands | 'decodeRecords' | 'requireService';
-
-export interface CommandCall {
-  readonly name: CommandName;
-  readonly args: readonly unknown[];
+/** The commands that the cluster thread carries out itself, without the controller. */
+export interface LocalCommands extends NodeCommands {
+  readonly decodeRecords: RecordViews['decode'];
+  /** Starts the service if it is not running. */
+  requireService(name: ServiceName): Promise<Result<void, Failure>>;
 }
+
+/** The commands that a gateway sends to the cluster thread. */
+export type GatewayCommands = ClusterCommands & LocalCommands;
 
 /** A starting node first opens its HTTP ports for its `status`, and later all ports for `clients`. */
 export type ListenPurpose = 'status' | 'clients';
@@ -83,50 +79,15 @@ export interface GatewayAddresses {
   readonly kafka: readonly string[];
 }
 
-export type ToDataThread =
-  | { readonly kind: 'assign'; readonly number: number; readonly assignment: ShardAssignment }
-  | { readonly kind: 'roles'; readonly update: RoleUpdate }
-  | { readonly kind: 'view'; readonly change: ViewChange }
-  | { readonly kind: 'peer-connection'; readonly connection: AcceptedConnection }
-  | { readonly kind: 'log-ends'; readonly id: number; readonly shard: number; readonly names: readonly PartitionName[] }
-  | { readonly kind: 'cleaning'; readonly id: number; readonly shard: number; readonly call: CleaningCall }
-  | { readonly kind: 'handover'; readonly id: number; readonly shard: number; readonly call: HandoverCall }
-  | {
-      readonly kind: 'repair';
-      readonly id: number;
-      readonly shard: number;
-      readonly name: PartitionName;
-      readonly call: RepairCall;
-    }
-  | { readonly kind: 'pause-replication'; readonly isPaused: boolean }
-  | { readonly kind: 'service'; readonly name: ServiceName; readonly port: MessagePort }
-  | { readonly kind: 'tier'; readonly shard: number; readonly port: MessagePort }
-  | { readonly kind: 'listen'; readonly purpose: ListenPurpose }
-  | { readonly kind: 'command-result'; readonly id: number; readonly result: Result<unknown, Failure> }
-  | { readonly kind: 'health'; readonly health: NodeHealth }
-  | { readonly kind: 'replica-usage'; readonly id: number }
-  | { readonly kind: 'list-connections'; readonly id: number }
-  | { readonly kind: 'drain'; readonly reason: string; readonly reconnectAfterMs: number }
-  | { readonly kind: 'close' };
-
-export type FromDataThread =
-  | { readonly kind: 'opened' }
-  | { readonly kind: 'assigned'; readonly number: number; readonly shard: number; readonly results: readonly HostResult[] }
-  | { readonly kind: 'view-applied'; readonly version: number }
-  | { readonly kind: 'listening'; readonly addresses: readonly Result<GatewayAddresses, string>[] }
-  | { readonly kind: 'usage'; readonly usage: ThreadUsage }
-  | { readonly kind: 'replica-usage'; readonly id: number; readonly replicas: readonly ReplicaUsage[] }
-  | { readonly kind: 'connections'; readonly id: number; readonly connections: readonly ConnectionUsage[] }
-  | { readonly kind: 'command'; readonly id: number; readonly call: CommandCall }
-  | { readonly kind: 'offline'; readonly shard: number; readonly reason: string }
-  | { readonly kind: 'isr-proposals'; readonly proposals: readonly IsrProposal[] }
-  | { readonly kind: 'log-ends'; readonly id: number; readonly ends: readonly ReplicaLogEnd[] }
-  | { readonly kind: 'cleaning'; readonly id: number; readonly result: unknown }
-  | { readonly kind: 'handover'; readonly id: number; readonly result: HandoverResult }
-  | { readonly kind: 'repair'; readonly id: number; readonly outcome: StepOutcome }
-  | { readonly kind: 'suspects'; readonly suspects: readonly Suspect[] }
-  | { readonly kind: 'no-space' }
-  | { readonly kind: 'coordinator-problem'; readonly shard: number; readonly problem: string }
-  | { readonly kind: 'log'; readonly line: LogLine }
-  | { readonly kind: 'drained' }
-  | { readonly kind: 'closed'; readonly problems: readonly string[] };
+/** The cluster thread, as a data thread calls it. */
+export interface ClusterThread {
+  /** Runs the method of `GatewayCommands` that has this name. */
+  command(name: string, args: readonly unknown[]): Promise<Result<unknown, Failure>>;
+  offline(shard: number, reason: string): void;
+  isrProposals(proposals: readonly IsrProposal[]): void;
+  noSpace(): void;
+  suspects(suspects: readonly Suspect[]): void;
+  coordinatorProblem(shard: number, problem: string): void;
+  log(line: LogLine): void;
+  usage(usage: ThreadUsage): void;
+}

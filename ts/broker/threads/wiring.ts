@@ -32,7 +32,7 @@ export interface LinkEndWiring {
   readonly memory: LinkMemory;
   /** Carries batches and read results that are too large for a ring. */
   readonly port: MessagePort;
-  /** Carries group requests when the two ends are on different threads. */
+  /** Carries group requests when the two ends are on different threads. They are few and small, so they need no ring. */
   readonly groups: MessagePort;
   /** The same for calls to transaction coordinators. */
   readonly transactions: MessagePort;
@@ -128,33 +128,13 @@ export function wire(plan: readonly ThreadPlan[], memory: MemoryPlan, serviceBuf
       followerRing: followerRings[shard] as RingMemory,
       links: links.flatMap((row) => {
         const link = row[shard];
-        if (link === undefined) return [];
-        const { memory, ports, groups, transactions, shares } = link;
-        return [
-          {
-            memory,
-            port: ports.port2,
-            groups: groups.port2,
-            transactions: transactions.port2,
-            shares: shares.port2,
-            doorbell: doorbellOf('gateways', memory.gateway),
-          },
-        ];
+        return link === undefined ? [] : [{ ...link.shardEnd, doorbell: doorbellOf('gateways', link.memory.gateway) }];
       }),
     })),
     gateways: thread.gateways.map((gateway) => ({
       gateway,
       metricsBuffer: gatewayBuffers[gateway] ?? createMetricsBuffer(gatewayMetricDefinitions),
-      links: (links[gateway] ?? []).map(({ memory, ports, groups, transactions, shares }) => {
-        return {
-          memory,
-          port: ports.port1,
-          groups: groups.port1,
-          transactions: transactions.port1,
-          shares: shares.port1,
-          doorbell: doorbellOf('shards', memory.shard),
-        };
-      }),
+      links: (links[gateway] ?? []).map((link) => ({ ...link.gatewayEnd, doorbell: doorbellOf('shards', link.memory.shard) })),
       hotRings: followerRings.map((last, shard) => [...links.flatMap((row) => row[shard]?.memory.batches ?? []), last]),
     })),
   }));
@@ -172,11 +152,18 @@ function createLink(gateway: number, shard: number, gatewaysCount: number, memor
     replies: ring(memory.replyRingCapacity, 0),
     responsesSizeMax: memory.responsesSizeMax,
   };
-  return {
+  const [large, groups, transactions, shares] = [
+    new MessageChannel(),
+    new MessageChannel(),
+    new MessageChannel(),
+    new MessageChannel(),
+  ];
+  const end = (side: 'port1' | 'port2') => ({
     memory: link,
-    ports: new MessageChannel(),
-    groups: new MessageChannel(),
-    transactions: new MessageChannel(),
-    shares: new MessageChannel(),
-  };
+    port: large[side],
+    groups: groups[side],
+    transactions: transactions[side],
+    shares: shares[side],
+  });
+  return { memory: link, gatewayEnd: end('port1'), shardEnd: end('port2') };
 }

@@ -3,37 +3,28 @@ import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { MillraceError } from '@millrace/client';
 import type { CloseInfo, Transport, TransportEvents } from '@millrace/client/internal/core/connection/transport';
 import type { Collected } from '@millrace/common/metrics/registry';
-import type { Result } from '@millrace/common/result';
-import { errors, type Failure, retryOf } from '@millrace/protocol/errors';
-import type { HttpResponse } from '../../gateway/http/message.js';
-import { PendingRequests } from '../threads/requests.js';
-import type { GatewayToService, ServiceToGateway } from './messages.js';
-
-type CallHandler = (method: string, args: readonly unknown[]) => Promise<Result<unknown, Failure>>;
+import { errors, retryOf } from '@millrace/protocol/errors';
+import { ThreadChannel } from '../../rpc/thread-channel.js';
+import type { GatewayForServices, ServiceThread } from './messages.js';
 
 const closedAbnormally: CloseInfo = { code: 1006, reason: '' };
 
-/** A service's links to the node's gateways. Runs on the service's thread. */
-export class GatewayLinks {
-  readonly #ports: readonly MessagePort[];
-  readonly #onCall: CallHandler;
+/** A service's client for the node's gateways. Runs on the service's thread. */
+export class GatewayClient {
+  readonly #gateways: readonly ThreadChannel<GatewayForServices>[];
   /** The gateway that gets this service's requests. Using one keeps their effects visible to each other. */
-  readonly #home: MessagePort | undefined;
-  readonly #restRequests = new PendingRequests<HttpResponse>();
-  readonly #topicRequests = new PendingRequests<Failure | undefined>();
+  readonly #home: ThreadChannel<GatewayForServices>;
 
-  constructor(ports: readonly MessagePort[], onCall: CallHandler) {
-    this.#ports = ports;
-    this.#onCall = onCall;
-    this.#home = ports[randomInt(ports.length)];
-    for (const port of ports) port.on('message', (message: GatewayToService) => void this.#receive(port, message));
+  constructor(ports: readonly MessagePort[], service: ServiceThread) {
+    this.#gateways = ports.map((port) => new ThreadChannel<GatewayForServices>(port, { keepsThreadAlive: true }).serve(service));
+    this.#home = this.#gateways[randomInt(ports.length)] as ThreadChannel<GatewayForServices>;
   }
 
   /** Opens a connection for the SDK. ts/gateway/websocket/in-process.ts is its other end. */
   dial(events: TransportEvents): Transport {
     const { port1: port, port2: remote } = new MessageChannel();
     let closed = closedAbnormally;
-    this.#home?.postMessage({ kind: 'connect', port: remote } satisfies ServiceToGateway, [remote]);
+    this.#home.send.accept(remote);
     port.on('message', (message: Uint8Array | CloseInfo) => {
       if (message instanceof Uint8Array) events.onMessage(message);
       else closed = message;
@@ -61,35 +52,20 @@ export class GatewayLinks {
       headers: Object.fromEntries(given.headers),
       body: new Uint8Array(await given.arrayBuffer()),
     };
-    const { status, headers, body } = await this.#restRequests.start((id) => this.#send({ kind: 'rest-request', id, request }));
+    const { status, headers, body } = await this.#home.call.serve(request);
     return new Response(body.length === 0 ? null : body, { status, headers });
   }
 
   async createServiceTopic(name: string): Promise<void> {
-    const failure = await this.#topicRequests.start((id) => this.#send({ kind: 'create-topic', id, name }));
-    if (failure === undefined || failure.error === 'topic-exists') return;
+    const created = await this.#home.call.createServiceTopic(name);
+    if (created.ok || created.error.error === 'topic-exists') return;
+    const failure = created.error;
     const reason = failure.message ?? errors[failure.error].text;
     throw new MillraceError(failure.error, `could not create ${name}: ${reason}`, retryOf(failure) !== 'never');
   }
 
   publishMetrics(metrics: readonly Collected[]): void {
     const collected = metrics.map(({ metric, samples }) => ({ metric, samples: [...samples] }));
-    for (const port of this.#ports) this.#send({ kind: 'metrics', collected }, port);
-  }
-
-  #send(message: ServiceToGateway, port = this.#home): void {
-    port?.postMessage(message);
-  }
-
-  async #receive(port: MessagePort, message: GatewayToService): Promise<void> {
-    const { id } = message;
-    switch (message.kind) {
-      case 'call':
-        return this.#send({ kind: 'call-result', id, result: await this.#onCall(message.method, message.args) }, port);
-      case 'rest-response':
-        return this.#restRequests.complete(id, message.response);
-      case 'topic-created':
-        return this.#topicRequests.complete(id, message.failure);
-    }
+    for (const { send } of this.#gateways) send.publishMetrics(collected);
   }
 }
