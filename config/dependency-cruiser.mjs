@@ -5,6 +5,8 @@ const [common, protocol, client, connect] = ['common', 'protocol', 'client', 'co
 const [ring, peer] = ['ts/rpc/ring', 'ts/rpc/peer'];
 /** The files directly in ts/rpc. */
 const rpc = 'ts/rpc(?=/[^/]+$)';
+/** Declares the type `ClusterCommands`, which is derived from the controller's commands. */
+const clusterCommands = 'ts/cluster/node(?=/admin-commands\\.ts$)';
 const coordinators = ['ts/coordinator/log', 'ts/coordinator/groups', 'ts/coordinator/transactions'];
 /** What every part of the node may import. */
 const base = [common, protocol, 'ts/model'];
@@ -24,16 +26,16 @@ const may = {
   'packages/console': [common, protocol, client, `${connect}/src/(api|control)`],
   'ts/model': base,
   'ts/native': base,
-  'ts/security': base,
+  'ts/security': [...base, clusterCommands],
   [rpc]: base,
   [ring]: base,
-  [peer]: [...base, 'ts/native'],
+  [peer]: [...base, 'ts/native', rpc],
   'ts/shard': [...base, 'ts/native', ring, peer],
   'ts/coordinator/log': base,
   'ts/coordinator/groups': [...base, 'ts/coordinator/log'],
-  'ts/coordinator/transactions': [...base, ...coordinators],
+  'ts/coordinator/transactions': [...base, ...coordinators, clusterCommands],
   'ts/cluster': [...base, 'ts/native', rpc, peer],
-  'ts/gateway': [...base, ring, 'ts/security'],
+  'ts/gateway': [...base, ring, 'ts/security', clusterCommands],
   'ts/broker': [...base, ...coordinators, 'ts/(native|rpc|shard|cluster|gateway|security)'],
   [serviceHost]: [...base, client],
   'ts/services/registry': [...base, serviceHost, 'ts/security'],
@@ -93,6 +95,11 @@ const rules = [
     name: 'on-the-public-sdk',
     from: { path: '^packages/(streams|connect)/' },
     to: { path: `^${client}/`, pathNot: `^${client}/src/(node/index|registry/node)\\.ts$` },
+  },
+  {
+    name: 'cluster-commands-as-a-type',
+    from: { path: '^ts/(gateway|security|coordinator)/' },
+    to: { path: '^ts/cluster/', dependencyTypesNot: ['type-only'] },
   },
   { name: 'no-cycles', from: {}, to: { circular: true } },
   { name: 'resolvable', from: {}, to: { couldNotResolve: true } },

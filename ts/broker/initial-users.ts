@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { retryOf } from '@millrace/protocol/errors';
-import type { ClusterCommands } from '../model/ports.js';
+import type { ClusterCommands } from '../cluster/node/admin-commands.js';
 import type { InitialUser } from '../model/security/users.js';
 import { parseInitialUsers } from '../security/initial-users.js';
 import type { NodeExit } from './log-directory.js';

@@ -4,8 +4,8 @@
 import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Logger } from 'pino';
-import { isRecoveryRequest, type RecoveryRequest } from '../cluster/quorum/recovery.js';
-import { parseJson } from '../rpc/peer/json.js';
+import { type RecoveryRequest, recoveryRequest } from '../cluster/quorum/recovery.js';
+import { parseJson } from '../rpc/schema.js';
 
 const pathOf = (data: string) => join(data, 'recover.json');
 
@@ -17,8 +17,7 @@ export function writeRecoveryRequest(data: string, request: RecoveryRequest): vo
 /** A file that is missing or damaged requests nothing. */
 export function readRecoveryRequest(data: string): RecoveryRequest | undefined {
   try {
-    const request = parseJson(readFileSync(pathOf(data)));
-    return isRecoveryRequest(request) ? (request as RecoveryRequest) : undefined;
+    return parseJson(recoveryRequest, readFileSync(pathOf(data)));
   } catch {
     return undefined;
   }

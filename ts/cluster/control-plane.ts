@@ -5,7 +5,7 @@ import type { HostResult, ShardAssignment } from '../model/assignment.js';
 import { noNode } from '../model/cluster.js';
 import { defaultFailureTimeouts, type FailureTimeouts } from '../model/config/failure-timeouts.js';
 import type { ExitReason } from '../model/exit-codes.js';
-import type { ClusterCommands, Random } from '../model/ports.js';
+import type { Random } from '../model/ports.js';
 import type { IsrProposal, ReplicaLogEnd, RoleUpdate } from '../model/replication.js';
 import type { HandoverCall, HandoverResult, ShardMove } from '../model/shard-moves.js';
 import type { Hello, Rejection, Welcome } from '../rpc/peer/hello.js';
@@ -15,11 +15,12 @@ import type { LocalUsage } from './balance/usage-collector.js';
 import { ControllerClient } from './controller/client.js';
 import { Controller } from './controller/controller.js';
 import { LongestLogElections } from './controller/longest-log-elections.js';
-import type { ControllerSettings } from './controller/requests.js';
+import type { ControllerSettings } from './controller/settings.js';
 import { TopicGrowth } from './controller/topic-growth.js';
 import type { Image } from './metadata/image.js';
 import type { Delta } from './metadata/reducer.js';
-import { AdminCommands } from './node/admin-commands.js';
+import type { ClusterCommands } from './node/admin-commands.js';
+import { createClusterCommands } from './node/admin-commands.js';
 import { CatchUp } from './node/catch-up.js';
 import { ClusterLog, type ClusterLogLine } from './node/cluster-log.js';
 import { ClusterTime, type ClusterTimeOptions } from './node/cluster-time.js';
@@ -257,7 +258,7 @@ export class ControlPlane {
       measureUsage: events.measureUsage,
       onLog: events.onLog,
     });
-    this.commands = new AdminCommands({
+    this.commands = createClusterCommands({
       nodeId,
       replica,
       client,

@@ -3,7 +3,7 @@ import type { TopicDefaults } from '@millrace/protocol/topic-config';
 import { metadataVersions } from '../model/cluster.js';
 import { defaultGroupConfigSettings } from '../model/config/group-config.js';
 import type { ControlPlaneEvents, ControlPlaneOptions } from './control-plane.js';
-import type { ControllerSettings } from './controller/requests.js';
+import type { ControllerSettings } from './controller/settings.js';
 import type { MetadataLog } from './raft/host.js';
 
 export interface SingleNode {

@@ -7,8 +7,8 @@ import type { ShardPort, SubmitStatus } from '../model/ports.js';
 import type { TransactionCall } from '../model/transactions.js';
 import type { RoutedPartition } from './routing.js';
 
-/** The calls for transactions and groups that a gateway makes to the node that leads a partition. */
-export type RemoteTransactionCall =
+/** The calls for groups, share partitions and transactions that a gateway forwards to the node that leads a partition. */
+export type ForwardedCall =
   | GroupCall
   | { readonly method: 'share'; readonly call: ShareCall }
   | { readonly method: 'writeMarker'; readonly marker: TransactionMarker }
@@ -19,14 +19,14 @@ export type RemoteTransactionCall =
 
 /** A shard of another node. */
 export interface RemoteShardPort extends ShardPort {
-  transactionCall<T>(handle: number, call: RemoteTransactionCall, done: (result: Result<T, Failure>) => void): SubmitStatus;
+  forward<T>(handle: number, call: ForwardedCall, done: (result: Result<T, Failure>) => void): SubmitStatus;
 }
 
 /** The partition must be led by another node. `done` may be called synchronously. */
 export function callRemote<T>(
   { route, calls }: RoutedPartition,
-  call: RemoteTransactionCall,
+  call: ForwardedCall,
   done: (result: Result<T, Failure>) => void,
 ): void {
-  calls.call<T>((port, onResult) => (port as RemoteShardPort).transactionCall(route.handle, call, onResult), done);
+  calls.call<T>((port, onResult) => (port as RemoteShardPort).forward(route.handle, call, onResult), done);
 }

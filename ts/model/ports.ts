@@ -1,14 +1,7 @@
 import type { Clock } from '@millrace/common/clock';
 import type { Result } from '@millrace/common/result';
 import type { ClockStatus } from '@millrace/protocol/admin/cluster-status';
-import type { NodeUsage, ReplicaSize } from '@millrace/protocol/admin/node-usage';
-import type {
-  Reassignment,
-  ReassignmentRequest,
-  ReassignmentResult,
-  ReplicationFactorChange,
-} from '@millrace/protocol/admin/reassignment';
-import type { RebalanceLimits, RebalancePreview, RebalanceStatus } from '@millrace/protocol/admin/rebalance';
+import type { Reassignment } from '@millrace/protocol/admin/reassignment';
 import type { NodeScrubStatus } from '@millrace/protocol/admin/scrub';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
@@ -16,20 +9,16 @@ import type { Isolation, Offset } from '@millrace/protocol/offset';
 import type { ProduceRules, TopicCompression } from '@millrace/protocol/produce-rules';
 import type { ProducerIdentity, TransactionMarker } from '@millrace/protocol/records/marker';
 import type { FindSchemaUses } from '@millrace/protocol/schema-ids';
-import type { Acl, AclFilter } from '@millrace/protocol/security/acl';
-import type { QuotaChange } from '@millrace/protocol/security/quotas';
 import type { TopicConfigs, TopicDefaults } from '@millrace/protocol/topic-config';
-import type { ClusterNode, DepartureRequest, LeaderElectionRequest, LeaderElectionResult, QuorumDescription } from './cluster.js';
+import type { ClusterNode } from './cluster.js';
 import type { GroupConfig, GroupConfigTable } from './config/group-config.js';
 import type { LogLevel } from './config/log-level.js';
 import type { NodeConfigs } from './config/node-configs.js';
 import type { NodeSetting } from './config/node-settings.js';
-import type { Assignments, ConfigChange } from './config/topic-changes.js';
+import type { Assignments } from './config/topic-changes.js';
 import type { Durability } from './config/topic-settings.js';
-import type { SubjectRevocation } from './security/revocations.js';
 import type { SecurityView } from './security/tables.js';
-import type { InitialUser, UserChange } from './security/users.js';
-import type { ReplicaShards, ShardMove } from './shard-moves.js';
+import type { ReplicaShards } from './shard-moves.js';
 
 export interface SystemClock extends Clock {
   /**
@@ -469,76 +458,6 @@ export interface NewTopic {
   /** Explicit replica assignment, as an alternative to `partitions` and `replicationFactor`. */
   readonly assignments?: Assignments;
   readonly configs: Readonly<Record<string, string>>;
-}
-
-/**
- * Commands for the controller. Each resolves once the change is committed and every gateway on this node routes by it.
- * Failures use the error table in errors.ts. A `validateOnly` request changes nothing, but fails as the real request would.
- */
-export interface ClusterCommands {
-  createTopic(topic: NewTopic, validateOnly: boolean): Promise<Result<TopicRoute, Failure>>;
-  /** Creates the internal `__consumer_offsets` topic from the broker settings. */
-  createOffsetsTopic(): Promise<Result<TopicRoute, Failure>>;
-  /** Creates the internal `__transaction_state` topic from the broker settings. */
-  createTransactionsTopic(): Promise<Result<TopicRoute, Failure>>;
-  /** Creates the internal `__audit_log` topic from the broker settings. */
-  createAuditTopic(): Promise<Result<TopicRoute, Failure>>;
-  /** Creates the topic in which a service keeps its state. */
-  createServiceTopic(name: string): Promise<Result<TopicRoute, Failure>>;
-  /** If `topicId` is given, the topic is deleted only if it has that ID. */
-  deleteTopic(name: string, topicId?: TopicId): Promise<Result<TopicId, Failure>>;
-  /** If `assignments` is given, it must have one entry per new partition. */
-  addPartitions(
-    name: string,
-    partitions: number,
-    validateOnly: boolean,
-    assignments?: Assignments,
-  ): Promise<Result<TopicRoute, Failure>>;
-  alterTopic(name: string, change: ConfigChange, validateOnly: boolean): Promise<Result<void, Failure>>;
-  /** Changes the cluster's defaults for topic configs. The names are those of broker settings, such as `log.retention.ms`. */
-  alterTopicDefaults(change: ConfigChange, validateOnly: boolean): Promise<Result<void, Failure>>;
-  /** The group need not exist. */
-  alterGroupConfigs(groupId: string, change: ConfigChange, validateOnly: boolean): Promise<Result<void, Failure>>;
-  /** Returns a result for each change. */
-  alterUsers(changes: readonly UserChange[]): Promise<Result<readonly Result<void, Failure>[], Failure>>;
-  /** Stores those of the users that the cluster has never stored before. */
-  storeInitialUsers(users: readonly InitialUser[]): Promise<Result<void, Failure>>;
-  /** Creates the key that signs tokens. Replacing it revokes all of them. */
-  createTokenKey(replacesExisting: boolean): Promise<Result<void, Failure>>;
-  revokeSubject(revocation: SubjectRevocation): Promise<Result<void, Failure>>;
-  /** Creates all of the ACLs or none. */
-  createAcls(acls: readonly Acl[]): Promise<Result<void, Failure>>;
-  /** Returns the deleted ACLs of each filter. */
-  deleteAcls(filters: readonly AclFilter[]): Promise<Result<readonly (readonly Acl[])[], Failure>>;
-  /** Applies all of the changes or none. */
-  alterQuotas(changes: readonly QuotaChange[], validateOnly: boolean): Promise<Result<void, Failure>>;
-  electLeaders(request: LeaderElectionRequest): Promise<Result<readonly LeaderElectionResult[], Failure>>;
-  /** Starts or cancels reassignments. It resolves once they are recorded, and not when they have completed. */
-  reassignPartitions(request: ReassignmentRequest): Promise<Result<readonly ReassignmentResult[], Failure>>;
-  /** Starts or undoes the drain or removal of a node. It resolves once that is recorded, and not when it has completed. */
-  setDeparture(request: DepartureRequest): Promise<Result<void, Failure>>;
-  /** Starts the reassignments that are needed, and returns their number. */
-  changeReplicationFactor(change: ReplicationFactorChange, validateOnly: boolean): Promise<Result<number, Failure>>;
-  /** Records all of the moves or none. A node that cannot carry one out takes it back, and logs why. */
-  moveToShards(moves: readonly ShardMove[]): Promise<Result<void, Failure>>;
-  /** The shard that the metadata gives each replica of the topic. */
-  describeShards(topic: string): Promise<Result<readonly ShardMove[], Failure>>;
-  /** The moves that would even out the replicas over each node's shards. */
-  planShardMoves(): Promise<Result<readonly ShardMove[], Failure>>;
-  /** Changes the configs of node-configs.ts for one node. */
-  alterNodeConfigs(nodeId: number, change: ConfigChange, validateOnly: boolean): Promise<Result<void, Failure>>;
-  describeQuorum(): Promise<Result<QuorumDescription, Failure>>;
-  /** The disks and the replication lag of the nodes that respond within two seconds. */
-  describeUsage(): Promise<Result<readonly NodeUsage[], Failure>>;
-  /** The size of each replica, on those nodes, of the partitions that are being reassigned. */
-  describeReassigningReplicas(): Promise<Result<readonly ReplicaSize[], Failure>>;
-  planRebalance(): Promise<Result<RebalancePreview, Failure>>;
-  describeRebalance(): Promise<Result<RebalanceStatus, Failure>>;
-  /** Resolves once the request is recorded. A limit that is absent keeps its current value, or gets the controller's default. */
-  startRebalance(limits: Partial<RebalanceLimits>): Promise<Result<void, Failure>>;
-  stopRebalance(): Promise<Result<void, Failure>>;
-  /** Allocates a producer ID that has never been used. */
-  allocateProducer(): Promise<Result<{ readonly producerId: number; readonly producerEpoch: number }, Failure>>;
 }
 
 /** Commands that apply to the receiving node and not to the whole cluster. */

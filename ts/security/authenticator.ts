@@ -4,10 +4,11 @@ import type { Failure } from '@millrace/protocol/errors';
 import type { ScramMechanism } from '@millrace/protocol/security/credentials';
 import type { Principal } from '@millrace/protocol/security/principal';
 import type { IssuedToken } from '@millrace/protocol/security/token-limits';
+import type { ClusterCommands } from '../cluster/node/admin-commands.js';
 import type { ClientCertificate } from '../model/config/listeners.js';
 import { type PrincipalMapping, parsePrincipalMapping } from '../model/config/principal-mapping.js';
 import { LogDeduplicator } from '../model/log-dedup.js';
-import type { ClusterCommands, DebugLog, SystemClock } from '../model/ports.js';
+import type { DebugLog, SystemClock } from '../model/ports.js';
 import type { AuditLog, Requester } from '../model/security/audit.js';
 import type {
   Authenticator,

@@ -1,8 +1,9 @@
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { type IssuedToken, parseTokenLimits } from '@millrace/protocol/security/token-limits';
+import type { ClusterCommands } from '../cluster/node/admin-commands.js';
 import { checkFeature } from '../model/metadata-features.js';
-import type { ClusterCommands, ClusterView, SystemClock } from '../model/ports.js';
+import type { ClusterView, SystemClock } from '../model/ports.js';
 import type { AuditLog, Requester } from '../model/security/audit.js';
 import { keyLimitsProblem } from '../model/security/key-limits.js';
 import type { Login, TokenRequest } from '../model/security/login.js';

@@ -26,7 +26,7 @@ function connectedShard() {
   /** Returns `sent`, or the error with which the call failed at once. */
   const start = async (...call: Parameters<typeof callOf>) => {
     let outcome = 'sent';
-    const status = shard.transactionCall(1, callOf(...call), (result) => {
+    const status = shard.forward(1, callOf(...call), (result) => {
       if (!result.ok) outcome = result.error.error;
     });
     await Promise.resolve();

@@ -139,8 +139,8 @@ class Harness implements Socket {
       heldMessages: new Budget(0),
       scheduler: quietScheduler({ cluster, clock }),
       operations: {
-        ...quietLoginOperations(cluster, cluster, clock),
-        ...quietAuthorization(cluster.security, cluster),
+        ...quietLoginOperations(cluster, cluster.commands, clock),
+        ...quietAuthorization(cluster.security, cluster.commands),
         administrationRefusal: () => undefined,
         routing,
         leaders,

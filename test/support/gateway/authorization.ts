@@ -1,9 +1,9 @@
+import type { ClusterCommands } from '../../../ts/cluster/node/admin-commands.js';
 import { createAuthorization } from '../../../ts/gateway/authorization/authorization.js';
 import { Quotas } from '../../../ts/gateway/operations/quotas.js';
 import { QuotaEnforcer } from '../../../ts/gateway/quotas/quota-enforcer.js';
 import type { AuthorizationSettings } from '../../../ts/gateway/settings.js';
 import { defaultSettings } from '../../../ts/gateway/settings.js';
-import type { ClusterCommands } from '../../../ts/model/ports.js';
 import { noAuditLog } from '../../../ts/model/security/audit.js';
 import type { SecurityView } from '../../../ts/model/security/tables.js';
 

@@ -4,17 +4,10 @@ import type { TopicId } from '@millrace/protocol/ids';
 import { produceRulesOf } from '@millrace/protocol/produce-rules';
 import type { Acl, AclFilter } from '@millrace/protocol/security/acl';
 import type { TopicConfigs } from '@millrace/protocol/topic-config';
+import type { ClusterCommands } from '../../../ts/cluster/node/admin-commands.js';
 import { GroupConfigTable } from '../../../ts/model/config/group-config.js';
 import type { ConfigChange } from '../../../ts/model/config/topic-changes.js';
-import type {
-  ClusterCommands,
-  ClusterView,
-  ClusterWatch,
-  NewTopic,
-  PartitionRoute,
-  SystemClock,
-  TopicRoute,
-} from '../../../ts/model/ports.js';
+import type { ClusterView, ClusterWatch, NewTopic, PartitionRoute, SystemClock, TopicRoute } from '../../../ts/model/ports.js';
 import { aclKey, aclOfKey, matchesFilter } from '../../../ts/model/security/acl-table.js';
 import { SecurityReplica } from '../../../ts/model/security/tables.js';
 
@@ -22,7 +15,9 @@ import { SecurityReplica } from '../../../ts/model/security/tables.js';
 
 type Changed = readonly { readonly name: string; readonly topicId: TopicId }[];
 
-export class MemoryCluster implements ClusterCommands, ClusterWatch {
+export class MemoryCluster implements Partial<ClusterCommands>, ClusterWatch {
+  /** Only the commands that tests use have to exist. */
+  readonly commands = this as Partial<ClusterCommands> as ClusterCommands;
   readonly topics = new Map<string, TopicRoute>();
   readonly configs = new Map<string, Record<string, string>>();
   autoCreateTopics = true;

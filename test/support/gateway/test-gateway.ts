@@ -172,7 +172,7 @@ export class TestGateway {
         coordinators: [],
         transactionCoordinators: [],
         shareHosts: [],
-        commands: this.cluster,
+        commands: this.cluster.commands,
         nodeCommands: {
           listConnections: async () => ok([]),
           scrub: async () => ok([]),

@@ -7,10 +7,11 @@ import { isNeededInIsr } from '../../cluster/commands/partition-rules.js';
 import type { ControlPlane } from '../../cluster/control-plane.js';
 import { noNode } from '../../model/cluster.js';
 import type { BrokerConfig } from '../../model/config/broker-config.js';
+import { type CallSchemas, matches } from '../../rpc/schema.js';
 import { type Suspect, unavailable } from '../../shard/repair.js';
 import { DroppedFiles } from './dropped-files.js';
 import { Limiter } from './limiter.js';
-import { batchesIn, isPeerRequest, type PeerRequest, saysIntact, statusIn } from './peer-requests.js';
+import { copyCall, peerRequest, statusCall, verifyCall } from './peer-requests.js';
 import { type OtherReplicas, Repairer } from './repairer.js';
 import { checksOf, type RunStep } from './replica-checks.js';
 import type { RepairReporter } from './reporter.js';
@@ -81,8 +82,9 @@ export class NodeRepair {
       run: this.#run,
       isWritable: ports.isWritable,
       othersOf: (name) => this.#othersOf(name),
-      copy: async (nodeId, name, offset) => batchesIn(await this.#ask(nodeId, { kind: 'copy', ...name, offset })),
-      isIntact: async (nodeId, name) => saysIntact(await this.#ask(nodeId, { kind: 'verify', ...name })),
+      copy: async (nodeId, name, offset) =>
+        Buffer.from((await this.#ask(nodeId, copyCall, { kind: 'copy', ...name, offset }))?.batches ?? '', 'base64'),
+      isIntact: async (nodeId, name) => (await this.#ask(nodeId, verifyCall, { kind: 'verify', ...name }))?.isIntact === true,
       request: (...request) => controlPlane.damagedReplicas.request(...request),
       replace: (name) => controlPlane.damagedReplicas.replace(name),
       onEvent: (event, repair) => {
@@ -133,9 +135,8 @@ export class NodeRepair {
     const statusOf = (nodeId: number) =>
       new Promise<NodeScrubStatus>((resolve) => {
         const cancel = clock.after(statusWaitMs, () => resolve({ nodeId }));
-        void (nodeId === this.#nodeId ? this.respond(request) : this.#ask(nodeId, request)).then((response) => {
+        void this.#ask(nodeId, statusCall, request).then((status) => {
           cancel();
-          const status = statusIn(response);
           resolve({ nodeId, ...(status && { status }) });
         });
       });
@@ -144,7 +145,7 @@ export class NodeRepair {
 
   /** Answers another node. */
   async respond(request: unknown): Promise<object> {
-    if (!isPeerRequest(request) || this.#early !== undefined || this.#isStopped) return {};
+    if (!matches(peerRequest, request) || this.#early !== undefined || this.#isStopped) return {};
     if (request.kind === 'copy') {
       const { batches = new Uint8Array() } = await this.#run(request, {
         step: 'copy',
@@ -185,8 +186,11 @@ export class NodeRepair {
     };
   }
 
-  #ask(nodeId: number, request: PeerRequest): Promise<unknown> {
-    return this.#ports.controlPlane.damagedReplicas.ask(nodeId, request);
+  /** Resolves with `undefined` if the node cannot be reached or does not serve the request. */
+  async #ask<Q, R>(nodeId: number, call: CallSchemas<Q, R>, request: NoInfer<Q>): Promise<R | undefined> {
+    const { damagedReplicas } = this.#ports.controlPlane;
+    const response = await (nodeId === this.#nodeId ? this.respond(request) : damagedReplicas.ask(nodeId, request));
+    return matches(call.response, response) ? response : undefined;
   }
 
   #othersOf({ topicId, partition }: PartitionName): OtherReplicas | undefined {

@@ -5,8 +5,7 @@ import { readFileSync } from 'node:fs';
 import { rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '@millrace/common/clock';
-import { isTopicId } from '@millrace/protocol/ids';
-import { isCount, isText, listOf, optional, parseJson, shape } from '../../rpc/peer/json.js';
+import { array, count, optional, parseJson, partitionName, text, typed } from '../../rpc/schema.js';
 import type { Suspect } from '../../shard/repair.js';
 import type { ScrubPosition } from './scrubber.js';
 
@@ -14,10 +13,10 @@ export interface ScrubState extends ScrubPosition {
   readonly suspects: readonly Suspect[];
 }
 
-const isState = shape({
-  completedAt: optional(isCount),
-  after: optional(isText),
-  suspects: listOf(shape({ topicId: (id) => isText(id) && isTopicId(id), partition: isCount, offset: isCount })),
+const scrubState = typed<ScrubState>({
+  completedAt: optional(count),
+  after: optional(text),
+  suspects: array(typed({ ...partitionName, offset: count })),
 });
 
 /** Changes are collected for this long, because a scrub may pass hundreds of replicas in a second. */
@@ -39,8 +38,7 @@ export class ScrubStateFile {
   /** A file that is missing or damaged counts as empty. */
   read(): ScrubState {
     try {
-      const state = parseJson(readFileSync(this.#path));
-      return isState(state) ? (state as ScrubState) : { suspects: [] };
+      return parseJson(scrubState, readFileSync(this.#path)) ?? { suspects: [] };
     } catch {
       return { suspects: [] };
     }

@@ -3,12 +3,12 @@ import type { NodeUsage, ReplicaSize } from '@millrace/protocol/admin/node-usage
 import type { BalanceCounts, RebalancePreview, RebalanceStatus } from '@millrace/protocol/admin/rebalance';
 import type { Failure } from '@millrace/protocol/errors';
 import { noNode } from '../../model/cluster.js';
-import { isCount, isRecord, optional, shape } from '../../rpc/peer/json.js';
+import { anything, boolean, count, optional, typed, unchecked } from '../../rpc/schema.js';
 import { withDeadline } from '../node/with-deadline.js';
 import { BackgroundPlanner } from './background-planner.js';
 import { Balancer } from './balancer.js';
 import { Drainer, type DrainerPorts } from './drainer.js';
-import { nodeUsages, replicaSizes, sizeDetails, UsageCollector, type UsagePorts } from './usage-collector.js';
+import { nodeUsages, replicaSizes, UsageCollector, type UsagePorts } from './usage-collector.js';
 
 export interface BalancingPorts extends Omit<DrainerPorts, 'planner'>, UsagePorts {
   controllerId(): number;
@@ -16,20 +16,23 @@ export interface BalancingPorts extends Omit<DrainerPorts, 'planner'>, UsagePort
 
 const statusWaitMs = 2000;
 
-const isProgress = shape({
-  movesCount: isCount,
-  runningCount: isCount,
-  doneCount: isCount,
-  skippedCount: isCount,
-  copySize: isCount,
-  doneSize: isCount,
-});
-const isStatus = shape({ isRunning: (value) => typeof value === 'boolean', progress: optional(isProgress) });
+export const rebalanceStatusCall = {
+  name: 'rebalanceStatus',
+  request: anything,
+  response: typed<RebalanceStatus>({
+    isRunning: boolean,
+    progress: optional(
+      typed({ movesCount: count, runningCount: count, doneCount: count, skippedCount: count, copySize: count, doneSize: count }),
+    ),
+    throttle: unchecked,
+    movesPerNodeMax: unchecked,
+  }),
+};
 
 /** The balancing subsystem of one node. Any node can report usage and show a plan, and only the controller moves anything. */
 export class Balancing {
   readonly #ports: BalancingPorts;
-  readonly #usage: UsageCollector;
+  readonly usage: UsageCollector;
   readonly #planner: BackgroundPlanner;
   readonly #balancer: Balancer;
   readonly #drainPlanner: BackgroundPlanner;
@@ -37,10 +40,10 @@ export class Balancing {
 
   constructor(ports: BalancingPorts) {
     this.#ports = ports;
-    this.#usage = new UsageCollector(ports);
-    this.#planner = new BackgroundPlanner(this.#usage, ports.clock, ports.image);
+    this.usage = new UsageCollector(ports);
+    this.#planner = new BackgroundPlanner(this.usage, ports.clock, ports.image);
     this.#balancer = new Balancer({ ...ports, planner: this.#planner });
-    this.#drainPlanner = new BackgroundPlanner(this.#usage, ports.clock, ports.image, 'drain');
+    this.#drainPlanner = new BackgroundPlanner(this.usage, ports.clock, ports.image, 'drain');
     this.#drainer = new Drainer({ ...ports, planner: this.#drainPlanner });
   }
 
@@ -63,21 +66,19 @@ export class Balancing {
     this.#drainPlanner.stop();
   }
 
-  /** Responds to another node's request. Returns false if the request is not about balancing. */
-  serve(name: string, body: unknown, respond: (body: unknown) => void): boolean {
-    const detail = sizeDetails.find((known) => isRecord(body) && body['detail'] === known);
-    if (name === 'usage' && detail !== undefined) this.#usage.report(detail, respond);
-    else if (name === 'rebalanceStatus') respond(this.#balancer.status);
-    else return false;
-    return true;
+  /** The progress as this node knows it. */
+  get status(): RebalanceStatus {
+    return this.#balancer.status;
   }
 
+  /** The disks and the replication lag of the nodes that respond within two seconds. */
   describeUsage(): Promise<Result<readonly NodeUsage[], Failure>> {
-    return new Promise((resolve) => this.#usage.collect('none', (reports) => resolve(ok(nodeUsages(reports)))));
+    return new Promise((resolve) => this.usage.collect('none', (reports) => resolve(ok(nodeUsages(reports)))));
   }
 
+  /** The size of each replica, on those nodes, of the partitions that are being reassigned. */
   describeReassigningReplicas(): Promise<Result<readonly ReplicaSize[], Failure>> {
-    return new Promise((resolve) => this.#usage.collect('reassigning', (reports) => resolve(ok(replicaSizes(reports)))));
+    return new Promise((resolve) => this.usage.collect('reassigning', (reports) => resolve(ok(replicaSizes(reports)))));
   }
 
   planRebalance(): Promise<Result<RebalancePreview, Failure>> {
@@ -94,8 +95,8 @@ export class Balancing {
     return new Promise((resolve) => {
       let status = local;
       const finish = withDeadline(clock, statusWaitMs, () => resolve(ok(status)));
-      const isSent = links.toNode(controller)?.request('rebalanceStatus', {}, (body) => {
-        if (isStatus(body)) status = body as RebalanceStatus;
+      const isSent = links.toNode(controller)?.request(rebalanceStatusCall, {}, (response) => {
+        status = response ?? local;
         finish();
       });
       if (isSent !== true) finish();

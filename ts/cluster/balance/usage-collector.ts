@@ -1,7 +1,7 @@
 import type { Clock } from '@millrace/common/clock';
 import type { DiskUsage, NodeUsage, ReplicaSize, ReplicaUsage } from '@millrace/protocol/admin/node-usage';
 import type { PartitionName, TopicId } from '@millrace/protocol/ids';
-import { type Check, isCount, listOf, recordOf, shape } from '../../rpc/peer/json.js';
+import { array, count, number, object, oneOf, pair, record, typed } from '../../rpc/schema.js';
 import type { Image } from '../metadata/image.js';
 import { withDeadline } from '../node/with-deadline.js';
 import type { ControlLinks } from '../quorum/links.js';
@@ -11,7 +11,7 @@ export interface LocalUsage extends DiskUsage {
 }
 
 /** The replicas whose sizes a report lists. */
-export const sizeDetails = ['none', 'reassigning', 'all'] as const;
+const sizeDetails = ['none', 'reassigning', 'all'] as const;
 type SizeDetail = (typeof sizeDetails)[number];
 
 export interface UsagePorts {
@@ -35,15 +35,20 @@ export interface UsageReport extends DiskUsage {
 
 export type UsageReports = ReadonlyMap<number, UsageReport>;
 
-const isPairs: Check = listOf((pair) => Array.isArray(pair) && pair.length === 2 && pair.every(isCount));
-const isReport = shape({
-  diskSize: isCount,
-  diskFree: isCount,
-  diskHeadroom: Number.isFinite,
-  dataSize: isCount,
-  lags: isPairs,
-  sizes: recordOf(isPairs),
-});
+const pairs = array(pair(count));
+
+export const usageCall = {
+  name: 'usage',
+  request: object({ detail: oneOf(...sizeDetails) }),
+  response: typed<UsageReport>({
+    diskSize: count,
+    diskFree: count,
+    diskHeadroom: number,
+    dataSize: count,
+    lags: pairs,
+    sizes: record(pairs),
+  }),
+};
 
 const responseWaitMs = 2000;
 
@@ -84,12 +89,12 @@ export class UsageCollector {
     const missing = new Set([this.#ports.nodeId, ...links.keys()]);
     const reports = new Map<number, UsageReport>();
     const finish = withDeadline(this.#ports.clock, responseWaitMs, () => done(new Map(reports)));
-    const onResponse = (nodeId: number, body: unknown) => {
-      if (isReport(body)) reports.set(nodeId, body as UsageReport);
+    const onResponse = (nodeId: number, report: UsageReport | undefined) => {
+      if (report !== undefined) reports.set(nodeId, report);
       if (missing.delete(nodeId) && missing.size === 0) finish();
     };
     for (const [nodeId, link] of links)
-      if (!link.request('usage', { detail }, (body) => onResponse(nodeId, body))) onResponse(nodeId, undefined);
+      if (!link.request(usageCall, { detail }, (report) => onResponse(nodeId, report))) onResponse(nodeId, undefined);
     this.report(detail, (report) => onResponse(this.#ports.nodeId, report));
   }
 }

@@ -12,7 +12,9 @@ import {
   matchesFilter,
   totalLength,
 } from '../../model/security/acl-table.js';
+import { anyObject, array, object } from '../../rpc/schema.js';
 import type { Image } from '../metadata/image.js';
+import { once } from './command.js';
 import type { Decision } from './decision.js';
 import { securityEntry } from './security-entries.js';
 
@@ -21,6 +23,12 @@ const { countMax, tableLengthMax, changesMax, filtersMax } = aclLimits;
  * The most comparisons of a filter with an ACL in one request. It allows 40 filters without a resource name on a full ACL table.
  */
 const comparisonsMax = 2_000_000;
+
+export const aclCommands = {
+  // A second copy could restore an ACL that was deleted in between.
+  createAcls: once(object({ acls: array<Acl>(anyObject) }), createAcls),
+  deleteAcls: once(object({ filters: array<AclFilter>(anyObject) }), deleteAcls),
+};
 
 /** Creates all of the ACLs or none. Creating one that exists is not an error. */
 export function createAcls(image: Image, { acls }: { readonly acls: readonly Acl[] }): Decision<undefined> {

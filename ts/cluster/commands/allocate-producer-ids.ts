@@ -1,5 +1,7 @@
 import { failed, ok } from '@millrace/common/result';
+import { object } from '../../rpc/schema.js';
 import type { Image } from '../metadata/image.js';
+import { repeatable, uint32 } from './command.js';
 import type { Decision } from './decision.js';
 
 /** The producer IDs from `first` (inclusive) to `end` (exclusive). */
@@ -9,6 +11,10 @@ export interface ProducerIds {
 }
 
 const blockSize = 1000;
+
+export const producerIdCommands = {
+  allocateProducerIds: repeatable(object({ nodeId: uint32 }), (image, { nodeId }) => allocateProducerIds(image, nodeId)),
+};
 
 /** Allocates a block of producer IDs to a node. IDs still unused when the node stops are skipped and never reissued. */
 export function allocateProducerIds(image: Image, nodeId: number): Decision<ProducerIds> {

@@ -8,12 +8,21 @@ import {
 } from '../../model/config/group-config.js';
 import type { ConfigChange } from '../../model/config/topic-changes.js';
 import { checkFeature } from '../../model/metadata-features.js';
+import { text, typed } from '../../rpc/schema.js';
 import type { Image } from '../metadata/image.js';
+import { configChange, once } from './command.js';
 import { areSameValues, type Decision } from './decision.js';
 
 /** Every thread of every node holds all group configs, so both their number and the length of their group IDs are limited. */
 const configuredGroupsMax = 10_000;
 const groupIdLengthMax = 1_000;
+
+export const groupConfigCommands = {
+  alterGroupConfigs: once(
+    typed<ConfigChange & { readonly groupId: string }>({ groupId: text, ...configChange }),
+    (image, body, { groupSettings }) => alterGroupConfigs(image, body, groupSettings),
+  ),
+};
 
 export function alterGroupConfigs(
   { groupConfigs, metadataVersion }: Image,

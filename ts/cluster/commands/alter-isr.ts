@@ -1,13 +1,20 @@
 import { ok } from '@millrace/common/result';
 import type { IsrProposal } from '../../model/replication.js';
+import { array, count, partitionName, typed } from '../../rpc/schema.js';
 import type { Image, PartitionImage } from '../metadata/image.js';
 import { hasDuplicates } from '../metadata/partition-state.js';
+import { nodeRun, once } from './command.js';
 import { type Decision, type NodeRun, nodeOfRun } from './decision.js';
 import { PartitionChanges } from './partition-changes.js';
 
 export interface AlterIsr extends NodeRun {
   readonly proposals: readonly IsrProposal[];
 }
+
+const proposal = typed<IsrProposal>({ ...partitionName, leaderEpoch: count, partitionEpoch: count, isr: array(typed(nodeRun)) });
+
+// The leader repeats its proposals itself.
+export const isrCommands = { alterIsr: once(typed<AlterIsr>({ ...nodeRun, proposals: array(proposal) }), alterIsr) };
 
 /**
  * Decides a leader's ISR proposals. One with stale epochs is ignored. Any other raises the partition epoch, even if it is

@@ -2,8 +2,17 @@ import { failed, ok } from '@millrace/common/result';
 import { isNodeConfigName, nodeConfigDocs } from '../../model/config/node-configs.js';
 import type { ConfigChange } from '../../model/config/topic-changes.js';
 import { checkFeature } from '../../model/metadata-features.js';
+import { typed } from '../../rpc/schema.js';
 import type { Image } from '../metadata/image.js';
+import { configChange, once, uint32 } from './command.js';
 import { areSameValues, type Decision } from './decision.js';
+
+export const nodeConfigCommands = {
+  alterNodeConfigs: once(
+    typed<ConfigChange & { readonly nodeId: number }>({ nodeId: uint32, ...configChange }),
+    alterNodeConfigs,
+  ),
+};
 
 export function alterNodeConfigs(
   image: Image,

@@ -15,7 +15,9 @@ import {
 } from '@millrace/protocol/topic-config';
 import type { Assignments, ConfigChange } from '../../model/config/topic-changes.js';
 import { settingsOf } from '../../model/config/topic-settings.js';
+import { array, number, optional, text, topicId, typed } from '../../rpc/schema.js';
 import type { Image, TopicImage } from '../metadata/image.js';
+import { configChange, once } from './command.js';
 import { areSameValues, type ClusterDefaults, clientTopicOfName, type Decision, topicOfName } from './decision.js';
 import { PartitionChanges } from './partition-changes.js';
 import { placePartitions } from './place.js';
@@ -27,6 +29,17 @@ export interface AlterTopic extends ConfigChange {
 }
 
 type NodeFeatures = Pick<ClusterDefaults, 'hasRemoteStorage'>;
+
+export const alterTopicCommands = {
+  alterTopic: once(typed<AlterTopic>({ name: text, ...configChange }), (image, body, { defaults }) =>
+    alterTopic(image, body, defaults),
+  ),
+  addPartitions: once(
+    typed<AddPartitions>({ name: text, partitions: number, assignments: optional(array(array(number))) }),
+    (image, body, { defaults }) => addPartitions(image, body, defaults),
+  ),
+  deleteTopic: once(typed<DeleteTopic>({ name: text, topicId: optional(topicId) }), deleteTopic),
+};
 
 export function alterTopic(image: Image, request: AlterTopic, node: NodeFeatures = {}): Decision<{ readonly topicId: TopicId }> {
   const topic = topicOfName(image, request.name);

@@ -1,13 +1,15 @@
 import { assert } from '@millrace/common/assert';
 import { failed, ok } from '@millrace/common/result';
 import type { TopicId } from '@millrace/protocol/ids';
-import { isInternalTopic, isServiceTopic } from '@millrace/protocol/internal-topics';
+import { auditTopic, isInternalTopic, isServiceTopic, offsetsTopic, transactionsTopic } from '@millrace/protocol/internal-topics';
 import { checkTopicConfigs, topicConfigsConflict } from '@millrace/protocol/topic-config';
 import { topicNameError } from '@millrace/protocol/topic-name';
 import type { Assignments } from '../../model/config/topic-changes.js';
 import { settingsOf } from '../../model/config/topic-settings.js';
 import { checkFeature } from '../../model/metadata-features.js';
+import { array, number, object, optional, record, text, topicId, typed } from '../../rpc/schema.js';
 import { collisionKey, type Image, stayingNodes } from '../metadata/image.js';
+import { repeatable } from './command.js';
 import type { ClusterDefaults, Decision } from './decision.js';
 import { placePartitions } from './place.js';
 import { checkTiering } from './tiering-rules.js';
@@ -24,6 +26,41 @@ export interface CreateTopic {
   /** A new ID of 16 random bytes that no topic has had before. */
   readonly topicId: TopicId;
 }
+
+/** The sender chooses the topic ID, so a repeated creation recognizes its own first copy. */
+function alreadyCreated(image: Image, id: TopicId): Decision<{ readonly topicId: TopicId }> | undefined {
+  return image.topics.has(id) || image.deleted.has(id) ? ok({ records: [], response: { topicId: id } }) : undefined;
+}
+
+const internalTopicCommand = (name: string, key: 'offsetsTopic' | 'transactionsTopic' | 'auditTopic') =>
+  repeatable(
+    object({ topicId }),
+    (image, { topicId }, settings) =>
+      alreadyCreated(image, topicId) ?? createInternalTopic(image, { ...settings[key], name, topicId }, settings.defaults),
+  );
+
+export const createTopicCommands = {
+  createTopic: repeatable(
+    typed<CreateTopic>({
+      name: text,
+      topicId,
+      partitions: optional(number),
+      replicationFactor: optional(number),
+      assignments: optional(array(array(number))),
+      configs: record(text),
+    }),
+    (image, body, { defaults }) => alreadyCreated(image, body.topicId) ?? createTopic(image, body, defaults),
+  ),
+  createOffsetsTopic: internalTopicCommand(offsetsTopic, 'offsetsTopic'),
+  createTransactionsTopic: internalTopicCommand(transactionsTopic, 'transactionsTopic'),
+  createAuditTopic: internalTopicCommand(auditTopic, 'auditTopic'),
+  // A service topic has the replication factor of the offsets topic.
+  createServiceTopic: repeatable(
+    object({ name: text, topicId }),
+    (image, { name, topicId }, settings) =>
+      alreadyCreated(image, topicId) ?? createServiceTopic(image, { ...settings.offsetsTopic, name, topicId }, settings.defaults),
+  ),
+};
 
 export function createTopic(
   image: Image,

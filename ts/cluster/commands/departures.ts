@@ -9,8 +9,11 @@ import { removingReplicas, targetReplicas } from '@millrace/protocol/admin/reass
 import type { Failure } from '@millrace/protocol/errors';
 import { type DepartureRequest, noNode } from '../../model/cluster.js';
 import { checkFeature } from '../../model/metadata-features.js';
+import { count, number, oneOf, optional, typed } from '../../rpc/schema.js';
+import { manualBalancing } from '../balance/settings.js';
 import { type Image, type NodeImage, type PartitionImage, stayingNodes, type TopicImage } from '../metadata/image.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
+import { repeatable } from './command.js';
 import type { ClusterDefaults, Decision } from './decision.js';
 import { raiseMetadataVersion } from './metadata-version.js';
 import { PartitionChanges } from './partition-changes.js';
@@ -21,6 +24,14 @@ interface Limits extends Pick<ClusterDefaults, 'partitionsMax'> {
   /** For a request that names none. 0 is unlimited. */
   readonly throttle: number;
 }
+
+export const departureCommands = {
+  /** Starts or undoes the drain or removal of a node. It resolves once that is recorded, and not when it has completed. */
+  setDeparture: repeatable(
+    typed<DepartureRequest>({ nodeId: count, departure: optional(oneOf('draining', 'removing')), throttle: optional(number) }),
+    (image, body, { defaults, balance = manualBalancing }) => setDeparture(image, body, { ...defaults, ...balance.limits }),
+  ),
+};
 
 /** Starts or undoes a node's departure. Repeating a request changes nothing, except for its throttle. */
 export function setDeparture(image: Image, request: DepartureRequest, limits: Limits): Decision<undefined> {

@@ -1,12 +1,24 @@
 import { ok } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { type LeaderElectionRequest, type LeaderElectionResult, noNode } from '../../model/cluster.js';
+import { array, number, oneOf, optional, text, typed } from '../../rpc/schema.js';
 import type { Image } from '../metadata/image.js';
+import { once } from './command.js';
 import type { Decision } from './decision.js';
 import { compareLogs, type ReportsOf } from './elect-longest-logs.js';
 import { PartitionChanges } from './partition-changes.js';
 
 type ElectionKind = LeaderElectionRequest['kind'];
+
+export const electionCommands = {
+  electLeaders: once(
+    typed<LeaderElectionRequest>({
+      kind: oneOf('preferred', 'unclean'),
+      partitions: optional(array(typed({ topic: text, partition: number }))),
+    }),
+    (image, body, _, reportsOf) => electLeaders(image, body, reportsOf),
+  ),
+};
 
 /** Runs the elections that an operator has requested. A request for all partitions omits those that need none. */
 export function electLeaders(

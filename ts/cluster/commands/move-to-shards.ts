@@ -4,12 +4,18 @@ import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { checkFeature } from '../../model/metadata-features.js';
 import type { ShardMove } from '../../model/shard-moves.js';
+import { array, count, object, text, typed } from '../../rpc/schema.js';
 import { replicaShard, shardsOfTopic } from '../assignments/shard-of.js';
 import type { Image } from '../metadata/image.js';
 import type { ReplicaShardsSet } from '../metadata/records/partitions.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
+import { once } from './command.js';
 import { clientTopicOfName, type Decision, topicOfName } from './decision.js';
 import { PartitionChanges } from './partition-changes.js';
+
+const shardMove = typed<ShardMove>({ topic: text, partition: count, nodeId: count, shard: count });
+
+export const shardMoveCommands = { moveToShards: once(object({ moves: array(shardMove) }), moveToShards) };
 
 /** Records all of the moves or none. Internal topics stay where they are, because their coordinators share their shards. */
 export function moveToShards(image: Image, { moves }: { readonly moves: readonly ShardMove[] }): Decision<undefined> {

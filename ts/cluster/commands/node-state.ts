@@ -3,11 +3,23 @@
 import { ok } from '@millrace/common/result';
 import type { NodeState } from '@millrace/protocol/admin/cluster-status';
 import type { PartitionName } from '@millrace/protocol/ids';
+import { array, boolean, object, partitionName, typed } from '../../rpc/schema.js';
 import type { Image } from '../metadata/image.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
+import { nodeRun, repeatable } from './command.js';
 import { type Decision, type NodeRun, nodeOfRun } from './decision.js';
 import { PartitionChanges } from './partition-changes.js';
 import type { PartitionDraft } from './partition-rules.js';
+
+export const nodeStateCommands = {
+  unfenceNode: repeatable(typed<NodeRun>(nodeRun), unfenceNode),
+  stopNode: repeatable(typed<NodeRun>(nodeRun), stopNode),
+  failReplicas: repeatable(
+    typed<FailReplicas>({ ...nodeRun, partitions: array(object(partitionName)), isDataLost: boolean }),
+    failReplicas,
+  ),
+  setDiskFull: repeatable(typed<SetDiskFull>({ ...nodeRun, isFull: boolean }), setDiskFull),
+};
 
 /** Fences nodes that have stopped or cannot be reached. They lose their leaderships and leave every ISR. */
 export function fenceNodes(image: Image, runs: readonly NodeRun[]): Decision<undefined> {

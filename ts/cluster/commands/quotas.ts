@@ -1,7 +1,9 @@
 import { failed, ok } from '@millrace/common/result';
 import { type QuotaChange, quotaChangeProblem, quotaKey, quotaLimits } from '@millrace/protocol/security/quotas';
 import { checkFeature } from '../../model/metadata-features.js';
+import { anyObject, array, object } from '../../rpc/schema.js';
 import type { Image } from '../metadata/image.js';
+import { once } from './command.js';
 import type { Decision } from './decision.js';
 import { securityEntry } from './security-entries.js';
 
@@ -12,6 +14,8 @@ const { entitiesMax, changesMax } = quotaLimits;
  * that the entity has no entry.
  */
 type StoredQuotas = string | undefined;
+
+export const quotaCommands = { alterQuotas: once(object({ changes: array<QuotaChange>(anyObject) }), alterQuotas) };
 
 /** Applies all of the changes, in order, or none. An entity is deleted with its last quota. */
 export function alterQuotas(image: Image, { changes }: { readonly changes: readonly QuotaChange[] }): Decision<undefined> {

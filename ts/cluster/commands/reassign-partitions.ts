@@ -10,10 +10,27 @@ import {
 import type { Failure } from '@millrace/protocol/errors';
 import { noNode } from '../../model/cluster.js';
 import { checkFeature } from '../../model/metadata-features.js';
+import { array, boolean, number, optional, text, typed } from '../../rpc/schema.js';
 import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
+import { once } from './command.js';
 import type { ClusterDefaults, Decision } from './decision.js';
 import { PartitionChanges } from './partition-changes.js';
 import { replicasOn } from './place.js';
+
+export const reassignmentCommands = {
+  /**
+   * Starts or cancels reassignments. It resolves once they are recorded, and not when they have completed. A second copy could
+   * restart a reassignment that was cancelled in between.
+   */
+  reassignPartitions: once(
+    typed<ReassignmentRequest>({
+      partitions: array(typed({ topic: text, partition: number, replicas: optional(array(number)) })),
+      throttle: optional(number),
+      allowsReplicationFactorChange: optional(boolean),
+    }),
+    (image, body, { defaults }) => reassignPartitions(image, body, defaults),
+  ),
+};
 
 /** Each partition succeeds or fails by itself. A new target replaces that of a reassignment in progress. */
 export function reassignPartitions(

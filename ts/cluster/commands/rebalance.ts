@@ -3,8 +3,20 @@
 import { failed, ok } from '@millrace/common/result';
 import { movesPerNodeLimit, type RebalanceLimits } from '@millrace/protocol/admin/rebalance';
 import { checkFeature } from '../../model/metadata-features.js';
+import { number, object, optional, typed } from '../../rpc/schema.js';
+import { manualBalancing } from '../balance/settings.js';
 import type { Image } from '../metadata/image.js';
+import { once } from './command.js';
 import type { Decision } from './decision.js';
+
+export const rebalanceCommands = {
+  /** Resolves once the request is recorded. A limit that is absent keeps its current value, or gets the controller's default. */
+  startRebalance: once(
+    typed<Partial<RebalanceLimits>>({ throttle: optional(number), movesPerNodeMax: optional(number) }),
+    (image, body, { balance = manualBalancing }) => startRebalance(image, body, balance.limits),
+  ),
+  stopRebalance: once(object({}), stopRebalance),
+};
 
 /** Starts a rebalance, or changes the limits of the running one. */
 export function startRebalance(image: Image, request: Partial<RebalanceLimits>, defaults: RebalanceLimits): Decision<undefined> {

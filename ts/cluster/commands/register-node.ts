@@ -6,9 +6,12 @@ import { nodeIdMax } from '../../model/config/broker-config.js';
 import { clusterTopicDefaults, topicDefaultsError } from '../../model/config/topic-defaults.js';
 import { hasFeature } from '../../model/metadata-features.js';
 import { encodeNodePolicy, type NodePolicy } from '../../model/security/node-policies.js';
+import { versionRange } from '../../rpc/peer/hello.js';
+import { array, boolean, count, oneOf, optional, record, text, typed, unchecked, union } from '../../rpc/schema.js';
 import { type Image, lastBrokerEpoch, type NodeImage, type SettingValues } from '../metadata/image.js';
 import { epochMax } from '../metadata/partition-state.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
+import { repeatable } from './command.js';
 import { areSameValues, type Decision } from './decision.js';
 import { raiseMetadataVersion } from './metadata-version.js';
 import { PartitionChanges } from './partition-changes.js';
@@ -33,6 +36,32 @@ export interface NodeRegistration
   /** `off` removes the node's recorded policy. Without a value the record stays, and keeps unsecured nodes from starting. */
   readonly security?: NodePolicy | 'off' | undefined;
 }
+
+export const registrationCommands = {
+  registerNode: repeatable(
+    typed<NodeRegistration>({
+      nodeId: count,
+      memberId: count,
+      runId: text,
+      directoryId: text,
+      startCount: count,
+      freshClusterId: text,
+      hasStoppedCleanly: optional(boolean),
+      mayHaveLostMetadata: optional(boolean),
+      rack: optional(text),
+      shardsCount: count,
+      version: text,
+      metadataVersions: versionRange,
+      peer: optional(text),
+      gateway: text,
+      kafka: array(text),
+      departure: unchecked,
+      topicDefaults: record(typed({ value: unchecked, given: array(typed({ name: text, value: text, isDynamic: unchecked })) })),
+      security: optional(union(oneOf('off'), typed<NodePolicy>({ superUsers: array(text), allowsEveryoneWithoutAcl: boolean }))),
+    }),
+    registerNode,
+  ),
+};
 
 /**
  * Ends the node's previous run and starts a new one, under a higher broker epoch. This is the first command of every run,

@@ -2,16 +2,21 @@
 // that has just verified its whole log.
 
 import { failed, ok } from '@millrace/common/result';
-import type { PartitionName } from '@millrace/protocol/ids';
 import { checkFeature } from '../../model/metadata-features.js';
+import { count, object, partitionName, type TypeOf } from '../../rpc/schema.js';
 import type { Image } from '../metadata/image.js';
-import { type Decision, type NodeRun, nodeOfRun } from './decision.js';
+import { nodeRun, once } from './command.js';
+import { type Decision, nodeOfRun } from './decision.js';
 import { PartitionChanges } from './partition-changes.js';
 import type { PartitionDraft } from './partition-rules.js';
 
-export interface RepairReplica extends NodeRun, PartitionName {
-  readonly source: number;
-}
+const repairReplica = object({ ...nodeRun, ...partitionName, source: count });
+type RepairReplica = TypeOf<typeof repairReplica>;
+
+export const repairCommands = {
+  handOverDamaged: once(repairReplica, handOverDamaged),
+  discardDamaged: once(repairReplica, discardDamaged),
+};
 
 /** Moves the leadership from the node's damaged replica to the source. */
 export function handOverDamaged(image: Image, request: RepairReplica): Decision<undefined> {

@@ -9,17 +9,22 @@ import {
 } from '@millrace/protocol/admin/reassignment';
 import { noNode } from '../../model/cluster.js';
 import { hasFeature } from '../../model/metadata-features.js';
+import { number, optional, text, typed } from '../../rpc/schema.js';
+import { internalReplication, type MinimumReplication } from '../controller/settings.js';
 import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
+import { once } from './command.js';
 import { type ClusterDefaults, type Decision, topicOfName } from './decision.js';
 import { replicasOn } from './place.js';
 import { reassignPartitions } from './reassign-partitions.js';
 import { cheapest, Tally } from './tally.js';
 
-/** The replication factor to which the controller raises an internal topic, and the setting that changes it. */
-export interface MinimumReplication {
-  readonly factor: number;
-  readonly setting: string;
-}
+export const replicationFactorCommands = {
+  changeReplicationFactor: once(
+    typed<ReplicationFactorChange>({ topic: text, replicationFactor: number, throttle: optional(number) }),
+    (image, body, settings) =>
+      changeReplicationFactor(image, body, settings.defaults, internalReplication(settings).get(body.topic)),
+  ),
+};
 
 /**
  * Changes every partition of the topic or none, and responds with the number of reassignments that it started. Repeating a

@@ -1,5 +1,6 @@
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
+import { scramMechanisms } from '@millrace/protocol/security/credentials';
 import { checkFeature } from '../../model/metadata-features.js';
 import {
   type Revocation,
@@ -20,17 +21,44 @@ import {
   userFailure,
   usersMax,
 } from '../../model/security/users.js';
+import {
+  anyObject,
+  array,
+  boolean,
+  count,
+  object,
+  oneOf,
+  optional,
+  type Schema,
+  type TypeOf,
+  text,
+  typed,
+  unchecked,
+  union,
+} from '../../rpc/schema.js';
 import type { Image } from '../metadata/image.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
+import { once, repeatable } from './command.js';
 import type { Decision } from './decision.js';
 import { securityEntry } from './security-entries.js';
 
 /** Random values from the sender of a command. The command stores those that it needs, and stays a pure function. */
-export interface FreshValues {
-  readonly userId: string;
-  readonly tokenKey: string;
-  readonly decoyKey: string;
-}
+const fresh = object({ userId: text, tokenKey: text, decoyKey: text });
+export type FreshValues = TypeOf<typeof fresh>;
+
+const userChange: Schema<UserChange> = union(
+  object({ name: text, kind: oneOf('create', 'replace', 'merge'), credentials: anyObject }),
+  object({ name: text, kind: oneOf('delete'), mechanism: optional(oneOf(...scramMechanisms)) }),
+);
+const initialUser = typed<InitialUser>({ name: text, id: text, firstId: unchecked, credentials: anyObject });
+
+export const userCommands = {
+  alterUsers: once(object({ changes: array(userChange), fresh }), alterUsers),
+  storeInitialUsers: repeatable(object({ users: array(initialUser), fresh }), storeInitialUsers),
+  createTokenKey: once(object({ replacesExisting: boolean, fresh }), createTokenKey),
+  // A second copy would revoke the tokens that were issued in between.
+  revokeSubject: once(typed<SubjectRevocation>({ name: text, subject: text, atMs: count, untilMs: count }), revokeSubject),
+};
 
 /** Applies the changes in order. Each succeeds or fails by itself. */
 export function alterUsers(

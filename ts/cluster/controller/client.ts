@@ -1,6 +1,6 @@
 import { failed } from '@millrace/common/result';
 import { errors, type Failure } from '@millrace/protocol/errors';
-import { isCount, isRecord, isText, optional, shape } from '../../rpc/peer/json.js';
+import { anything, count, keyIn, object, optional, result, type Schema, text, typed } from '../../rpc/schema.js';
 import type { ControlLinks } from '../quorum/links.js';
 import type { RaftHost } from '../raft/host.js';
 import type { Controller, ControllerResponse } from './controller.js';
@@ -16,14 +16,10 @@ interface Call {
   ticks: number;
 }
 
-const isFailure = shape({ error: (name) => isText(name) && Object.hasOwn(errors, name), message: optional(isText) });
-const isResult = (value: unknown) => isRecord(value) && (value['ok'] === true || isFailure(value['error']));
-const isResponse = shape({ result: isResult, index: isCount });
+const failure = object({ error: keyIn(errors), message: optional(text) }) as Schema<Failure>;
 
-/** Returns the response that arrived over a link, or `undefined` if it is missing or malformed. */
-export function responseOf<A>(body: unknown): ControllerResponse<A> | undefined {
-  return isResponse(body) ? (body as ControllerResponse<A>) : undefined;
-}
+/** The value of a success depends on the request, and is not checked. */
+export const controllerResponse = typed<ControllerResponse>({ result: result(anything, failure), index: count });
 
 /**
  * Sends this node's requests to the controller, whether that is this node or another. Requests wait during an election. One
@@ -96,7 +92,10 @@ export class ControllerClient {
     call.attempt = attempt;
     const { name, body } = call.request;
     if (this.#raft.state.isLeader) this.#local.handle(call.request, onResponse);
-    else if (this.#links.toMember(controller)?.request(name, body, (response) => onResponse(responseOf(response))) !== true)
+    else if (
+      this.#links.toMember(controller)?.request({ name, request: anything, response: controllerResponse }, body, onResponse) !==
+      true
+    )
       call.attempt = undefined;
   }
 

@@ -18,7 +18,8 @@ import { isAvailable, nextVoterChange, type QuorumState, removalObstacle } from 
 import type { RaftHost } from '../raft/host.js';
 import type { MetadataReplica } from '../raft/metadata-replica.js';
 import { CommandQueue, type QueuePorts } from './queue.js';
-import { type Admission, type ControllerRequest, type ControllerSettings, decide, type Joiner, type Offer } from './requests.js';
+import { type Admission, type ControllerRequest, decide, type Joiner, type Offer } from './requests.js';
+import type { ControllerSettings } from './settings.js';
 
 /** A request's result, and the index in the metadata log up to which a node must apply entries to see it. */
 export interface ControllerResponse<A = unknown> {

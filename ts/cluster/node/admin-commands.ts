@@ -1,16 +1,14 @@
 import { assert } from '@millrace/common/assert';
 import type { Clock } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';
-import type { ReassignmentRequest, ReassignmentResult, ReplicationFactorChange } from '@millrace/protocol/admin/reassignment';
 import type { Failure } from '@millrace/protocol/errors';
 import { type TopicId, topicIdOf } from '@millrace/protocol/ids';
 import type { Acl, AclFilter } from '@millrace/protocol/security/acl';
 import type { QuotaChange } from '@millrace/protocol/security/quotas';
-import type { DepartureRequest, LeaderElectionRequest, LeaderElectionResult, QuorumDescription } from '../../model/cluster.js';
+import type { QuorumDescription } from '../../model/cluster.js';
 import type { Assignments, ConfigChange } from '../../model/config/topic-changes.js';
 import { PacedQueue } from '../../model/paced-queue.js';
-import type { ClusterCommands, NewTopic, Random, TopicRoute } from '../../model/ports.js';
-import type { SubjectRevocation } from '../../model/security/revocations.js';
+import type { NewTopic, Random, TopicRoute } from '../../model/ports.js';
 import type { InitialUser, UserChange } from '../../model/security/users.js';
 import type { ShardMove } from '../../model/shard-moves.js';
 import type { Balancing } from '../balance/balancing.js';
@@ -20,7 +18,8 @@ import type { FreshValues } from '../commands/users.js';
 import type { ControllerClient } from '../controller/client.js';
 import { type NewProducer, ProducerIdBlock } from '../controller/producer-ids.js';
 import type { QueuePorts } from '../controller/queue.js';
-import { type BodyOf, type ControllerSettings, type DecisionName, decide, type ResultOf } from '../controller/requests.js';
+import { type BodyOf, type CommandName, clientCommands, decide, type ResultOf } from '../controller/requests.js';
+import type { ControllerSettings } from '../controller/settings.js';
 import type { Image } from '../metadata/image.js';
 import { reduce } from '../metadata/reducer.js';
 import type { MetadataPublisher } from '../publisher/publisher.js';
@@ -63,12 +62,108 @@ const shuttingDown: Failure = { error: 'shutting-down' };
 const smallCommandSizeMax = 8 << 10;
 const largeCommandsSizeMax = 16 << 20;
 
-type Validated<N extends DecisionName> = Result<{ readonly image: Image; readonly result: ResultOf<N> }, Failure>;
+type Validated<N extends CommandName> = Result<{ readonly image: Image; readonly result: ResultOf<N> }, Failure>;
 
-/** The commands of this node's clients. Each goes to the controller, and resolves once the nodes have published its result. */
-export class AdminCommands implements ClusterCommands {
+type Outcome<T> = Promise<Result<[T] extends [undefined] ? void : T, Failure>>;
+type ClientCommandName = keyof typeof clientCommands;
+type CustomCommands = ReturnType<typeof customCommands>;
+
+/**
+ * What a gateway can ask of the control plane. Each command of `clientCommands` is a method that takes its body, unless
+ * `customCommands` defines it. A command resolves once the change is committed and every gateway on this node routes by it.
+ * Failures use the error table in errors.ts. A `validateOnly` request changes nothing, but fails as the real request would.
+ */
+export type ClusterCommands = CustomCommands & {
+  readonly [N in Exclude<ClientCommandName, keyof CustomCommands>]: (
+    body: BodyOf<N>,
+    validateOnly?: boolean,
+  ) => Outcome<ResultOf<N>>;
+};
+
+export function createClusterCommands(ports: AdminCommandsPorts): ClusterCommands {
+  const sender = new CommandSender(ports);
+  const plain = (Object.keys(clientCommands) as ClientCommandName[]).map((name) => [
+    name,
+    (body: never, validateOnly?: boolean) => sender.send(name, body, validateOnly),
+  ]);
+  return { ...Object.fromEntries(plain), ...customCommands(sender, ports) };
+}
+
+/** The methods that build their command's body, convert its result, or only read. */
+function customCommands(sender: CommandSender, ports: AdminCommandsPorts) {
+  const { client, balancing, replica, random, nodeId } = ports;
+  const producerIds = new ProducerIdBlock(ports.capacity, (done) =>
+    client.call('allocateProducerIds', { nodeId }, ({ result }) => done(result)),
+  );
+  const freshText = (size: number) => Buffer.from(random.bytes(size)).toString('base64');
+  const fresh = (): FreshValues => ({ userId: freshText(12), tokenKey: freshText(32), decoyKey: freshText(32) });
+  const freshId = () => {
+    const topicId = topicIdOf(random.bytes(16));
+    assert(topicId !== undefined, 'the random source must return the requested number of bytes');
+    return topicId;
+  };
+  return {
+    createTopic: (topic: NewTopic, validateOnly: boolean) =>
+      sender.changeTopic('createTopic', { ...topic, topicId: freshId() }, validateOnly),
+    // The internal topics get their settings from the controller.
+    createOffsetsTopic: () => sender.changeTopic('createOffsetsTopic', { topicId: freshId() }),
+    createTransactionsTopic: () => sender.changeTopic('createTransactionsTopic', { topicId: freshId() }),
+    createAuditTopic: () => sender.changeTopic('createAuditTopic', { topicId: freshId() }),
+    /** Creates the topic in which a service keeps its state. */
+    createServiceTopic: (name: string) => sender.changeTopic('createServiceTopic', { name, topicId: freshId() }),
+    /** If `assignments` is given, it must have one entry per new partition. */
+    addPartitions: (name: string, partitions: number, validateOnly: boolean, assignments?: Assignments) =>
+      sender.changeTopic('addPartitions', { name, partitions, assignments }, validateOnly),
+    alterTopic: async (name: string, change: ConfigChange, validateOnly: boolean): Outcome<undefined> => {
+      const changed = await sender.changeTopic('alterTopic', { name, ...change }, validateOnly);
+      return changed.ok ? ok(undefined) : changed;
+    },
+    /** If `topicId` is given, the topic is deleted only if it has that ID. */
+    deleteTopic: async (name: string, topicId?: TopicId): Outcome<TopicId> => {
+      const deleted = await sender.run('deleteTopic', { name, topicId }, (result) => result.topicId);
+      return deleted.ok ? ok(deleted.value.topicId) : deleted;
+    },
+    /** The group need not exist. */
+    alterGroupConfigs: (groupId: string, change: ConfigChange, validateOnly: boolean) =>
+      sender.send('alterGroupConfigs', { groupId, ...change }, validateOnly),
+    /** Changes the configs of node-configs.ts for one node. */
+    alterNodeConfigs: (nodeId: number, change: ConfigChange, validateOnly: boolean) =>
+      sender.send('alterNodeConfigs', { nodeId, ...change }, validateOnly),
+    /** Returns a result for each change. */
+    alterUsers: (changes: readonly UserChange[]) => sender.send('alterUsers', { changes, fresh: fresh() }),
+    /** Stores those of the users that the cluster has never stored before. */
+    storeInitialUsers: (users: readonly InitialUser[]) => sender.send('storeInitialUsers', { users, fresh: fresh() }),
+    /** Creates the key that signs tokens. Replacing it revokes all of them. */
+    createTokenKey: (replacesExisting: boolean) => sender.send('createTokenKey', { replacesExisting, fresh: fresh() }),
+    /** Creates all of the ACLs or none. */
+    createAcls: (acls: readonly Acl[]) => sender.send('createAcls', { acls }),
+    /** Returns the deleted ACLs of each filter. */
+    deleteAcls: (filters: readonly AclFilter[]) => sender.send('deleteAcls', { filters }),
+    /** Applies all of the changes or none. */
+    alterQuotas: (changes: readonly QuotaChange[], validateOnly: boolean) =>
+      sender.send('alterQuotas', { changes }, validateOnly),
+    /** Records all of the moves or none. A node that cannot carry one out takes it back, and logs why. */
+    moveToShards: (moves: readonly ShardMove[]) => sender.send('moveToShards', { moves }),
+    stopRebalance: () => sender.send('stopRebalance', {}),
+    /** The shard that the metadata gives each replica of the topic. */
+    describeShards: async (topic: string) => describeShards(replica.image, topic),
+    /** The moves that would even out the replicas over each node's shards. */
+    planShardMoves: async (): Outcome<readonly ShardMove[]> => ok(planShardMoves(replica.image)),
+    describeQuorum: (): Outcome<QuorumDescription> =>
+      new Promise((resolve) => client.call('describeQuorum', {}, ({ result }) => resolve(result))),
+    describeUsage: () => balancing.describeUsage(),
+    describeReassigningReplicas: () => balancing.describeReassigningReplicas(),
+    planRebalance: () => balancing.planRebalance(),
+    describeRebalance: () => balancing.describeRebalance(),
+    /** Allocates a producer ID that has never been used. */
+    allocateProducer: (): Outcome<NewProducer> =>
+      new Promise((resolve) => (ports.isServing() ? producerIds.allocate(resolve) : resolve(failed(shuttingDown)))),
+  };
+}
+
+/** Sends the commands of this node's clients to the controller. Each resolves once the nodes have published its result. */
+class CommandSender {
   readonly #ports: AdminCommandsPorts;
-  readonly #producerIds: ProducerIdBlock;
   readonly #validations: PacedQueue;
   #runningCount = 0;
   #largeCommandsSize = 0;
@@ -76,173 +171,31 @@ export class AdminCommands implements ClusterCommands {
   constructor(ports: AdminCommandsPorts) {
     this.#ports = ports;
     this.#validations = new PacedQueue(ports.clock, ports.capacity);
-    this.#producerIds = new ProducerIdBlock(ports.capacity, (done) =>
-      ports.client.call('allocateProducerIds', { nodeId: ports.nodeId }, ({ result }) => done(result)),
-    );
   }
 
-  createTopic(topic: NewTopic, validateOnly: boolean): Promise<Result<TopicRoute, Failure>> {
-    return this.#changeTopic('createTopic', { ...topic, topicId: this.#freshTopicId() }, validateOnly);
+  send<N extends CommandName>(name: N, body: BodyOf<N>, validateOnly = false): Outcome<ResultOf<N>> {
+    const outcome = validateOnly
+      ? this.#validate(name, body).then((validated) => (validated.ok ? ok(validated.value.result) : validated))
+      : this.run(name, body);
+    return outcome as Outcome<ResultOf<N>>;
   }
 
-  createOffsetsTopic(): Promise<Result<TopicRoute, Failure>> {
-    return this.#changeTopic('createOffsetsTopic', { topicId: this.#freshTopicId() }, false);
-  }
-
-  createTransactionsTopic(): Promise<Result<TopicRoute, Failure>> {
-    return this.#changeTopic('createTransactionsTopic', { topicId: this.#freshTopicId() }, false);
-  }
-
-  createServiceTopic(name: string): Promise<Result<TopicRoute, Failure>> {
-    return this.#changeTopic('createServiceTopic', { name, topicId: this.#freshTopicId() }, false);
-  }
-
-  createAuditTopic(): Promise<Result<TopicRoute, Failure>> {
-    return this.#changeTopic('createAuditTopic', { topicId: this.#freshTopicId() }, false);
-  }
-
-  addPartitions(
-    name: string,
-    partitions: number,
-    validateOnly: boolean,
-    assignments?: Assignments,
-  ): Promise<Result<TopicRoute, Failure>> {
-    return this.#changeTopic('addPartitions', { name, partitions, assignments }, validateOnly);
-  }
-
-  async alterTopic(name: string, change: ConfigChange, validateOnly: boolean): Promise<Result<void, Failure>> {
-    const changed = await this.#changeTopic('alterTopic', { name, ...change }, validateOnly);
-    return changed.ok ? ok(undefined) : changed;
-  }
-
-  async deleteTopic(name: string, topicId?: TopicId): Promise<Result<TopicId, Failure>> {
-    const deleted = await this.#run('deleteTopic', { name, topicId }, (result) => result.topicId);
-    return deleted.ok ? ok(deleted.value.topicId) : deleted;
-  }
-
-  async alterTopicDefaults(change: ConfigChange, validateOnly: boolean): Promise<Result<void, Failure>> {
-    const result = validateOnly
-      ? await this.#validate('alterTopicDefaults', change)
-      : await this.#run('alterTopicDefaults', change);
-    return result.ok ? ok(undefined) : result;
-  }
-
-  async alterGroupConfigs(groupId: string, change: ConfigChange, validateOnly: boolean): Promise<Result<void, Failure>> {
-    const body = { groupId, ...change };
-    const result = validateOnly ? await this.#validate('alterGroupConfigs', body) : await this.#run('alterGroupConfigs', body);
-    return result.ok ? ok(undefined) : result;
-  }
-
-  alterUsers(changes: readonly UserChange[]): Promise<Result<readonly Result<void, Failure>[], Failure>> {
-    return this.#run('alterUsers', { changes, fresh: this.#freshValues() });
-  }
-
-  storeInitialUsers(users: readonly InitialUser[]): Promise<Result<void, Failure>> {
-    return this.#run('storeInitialUsers', { users, fresh: this.#freshValues() });
-  }
-
-  createTokenKey(replacesExisting: boolean): Promise<Result<void, Failure>> {
-    return this.#run('createTokenKey', { replacesExisting, fresh: this.#freshValues() });
-  }
-
-  revokeSubject(revocation: SubjectRevocation): Promise<Result<void, Failure>> {
-    return this.#run('revokeSubject', revocation);
-  }
-
-  async createAcls(acls: readonly Acl[]): Promise<Result<void, Failure>> {
-    const result = await this.#run('createAcls', { acls });
-    return result.ok ? ok(undefined) : result;
-  }
-
-  deleteAcls(filters: readonly AclFilter[]): Promise<Result<readonly (readonly Acl[])[], Failure>> {
-    return this.#run('deleteAcls', { filters });
-  }
-
-  async alterQuotas(changes: readonly QuotaChange[], validateOnly: boolean): Promise<Result<void, Failure>> {
-    const result = validateOnly ? await this.#validate('alterQuotas', { changes }) : await this.#run('alterQuotas', { changes });
-    return result.ok ? ok(undefined) : result;
-  }
-
-  electLeaders(request: LeaderElectionRequest): Promise<Result<readonly LeaderElectionResult[], Failure>> {
-    return this.#run('electLeaders', request);
-  }
-
-  reassignPartitions(request: ReassignmentRequest): Promise<Result<readonly ReassignmentResult[], Failure>> {
-    return this.#run('reassignPartitions', request);
-  }
-
-  setDeparture(request: DepartureRequest): Promise<Result<void, Failure>> {
-    return this.#run('setDeparture', request);
-  }
-
-  async changeReplicationFactor(change: ReplicationFactorChange, validateOnly: boolean): Promise<Result<number, Failure>> {
-    if (!validateOnly) return this.#run('changeReplicationFactor', change);
-    const validated = await this.#validate('changeReplicationFactor', change);
-    return validated.ok ? ok(validated.value.result) : validated;
-  }
-
-  moveToShards(moves: readonly ShardMove[]): Promise<Result<void, Failure>> {
-    return this.#run('moveToShards', { moves });
-  }
-
-  describeShards(topic: string): Promise<Result<readonly ShardMove[], Failure>> {
-    return Promise.resolve(describeShards(this.#ports.replica.image, topic));
-  }
-
-  planShardMoves(): Promise<Result<readonly ShardMove[], Failure>> {
-    return Promise.resolve(ok(planShardMoves(this.#ports.replica.image)));
-  }
-
-  async alterNodeConfigs(nodeId: number, change: ConfigChange, validateOnly: boolean): Promise<Result<void, Failure>> {
-    const body = { nodeId, ...change };
-    const result = validateOnly ? await this.#validate('alterNodeConfigs', body) : await this.#run('alterNodeConfigs', body);
-    return result.ok ? ok(undefined) : result;
-  }
-
-  describeQuorum(): Promise<Result<QuorumDescription, Failure>> {
-    return new Promise((resolve) => this.#ports.client.call('describeQuorum', {}, ({ result }) => resolve(result)));
-  }
-
-  describeUsage: ClusterCommands['describeUsage'] = () => this.#ports.balancing.describeUsage();
-  describeReassigningReplicas: ClusterCommands['describeReassigningReplicas'] = () =>
-    this.#ports.balancing.describeReassigningReplicas();
-  planRebalance: ClusterCommands['planRebalance'] = () => this.#ports.balancing.planRebalance();
-  describeRebalance: ClusterCommands['describeRebalance'] = () => this.#ports.balancing.describeRebalance();
-  startRebalance: ClusterCommands['startRebalance'] = (limits) => this.#run('startRebalance', limits);
-  stopRebalance: ClusterCommands['stopRebalance'] = () => this.#run('stopRebalance', {});
-
-  allocateProducer(): Promise<Result<NewProducer, Failure>> {
-    if (!this.#ports.isServing()) return Promise.resolve(failed(shuttingDown));
-    return new Promise((resolve) => this.#producerIds.allocate(resolve));
-  }
-
-  #freshValues(): FreshValues {
-    const random = (size: number) => Buffer.from(this.#ports.random.bytes(size)).toString('base64');
-    return { userId: random(12), tokenKey: random(32), decoyKey: random(32) };
-  }
-
-  #freshTopicId(): TopicId {
-    const topicId = topicIdOf(this.#ports.random.bytes(16));
-    assert(topicId !== undefined, 'the random source must return the requested number of bytes');
-    return topicId;
-  }
-
-  async #changeTopic<N extends TopicRequestName>(
+  async changeTopic<N extends TopicRequestName>(
     name: N,
     body: BodyOf<N>,
-    validateOnly: boolean,
+    validateOnly = false,
   ): Promise<Result<TopicRoute, Failure>> {
     const topicIdOf = (result: unknown) => (result as ResultOf<TopicRequestName>).topicId;
     if (validateOnly) {
       const validated = await this.#validate(name, body);
       return validated.ok ? this.#routeIn(validated.value.image, topicIdOf(validated.value.result)) : validated;
     }
-    const changed = await this.#run(name, body, topicIdOf);
+    const changed = await this.run(name, body, topicIdOf);
     return changed.ok ? this.#routeIn(this.#ports.replica.image, topicIdOf(changed.value)) : changed;
   }
 
   /** Decides a request on this node's own image, without committing it. */
-  #validate<N extends DecisionName>(name: N, body: BodyOf<N>): Promise<Validated<N>> {
+  #validate<N extends CommandName>(name: N, body: BodyOf<N>): Promise<Validated<N>> {
     return new Promise((resolve) => {
       const isAccepted = this.#validations.add(name, () => {
         try {
@@ -256,7 +209,7 @@ export class AdminCommands implements ClusterCommands {
     });
   }
 
-  #decideHere<N extends DecisionName>(name: N, body: BodyOf<N>): Validated<N> {
+  #decideHere<N extends CommandName>(name: N, body: BodyOf<N>): Validated<N> {
     const { replica, settings, isServing } = this.#ports;
     if (!isServing()) return failed(shuttingDown);
     const decision = decide(replica.image, { name, body }, settings);
@@ -274,7 +227,7 @@ export class AdminCommands implements ClusterCommands {
   }
 
   /** `topicIdOf` names the topic whose failure on one of this node's shards fails the command. */
-  #run<N extends DecisionName>(
+  run<N extends CommandName>(
     name: N,
     body: BodyOf<N>,
     topicIdOf: (result: ResultOf<N>) => TopicId | undefined = () => undefined,

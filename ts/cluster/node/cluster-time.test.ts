@@ -57,7 +57,7 @@ function clusterOf(errors: readonly number[], skewMaxMs = 10_000) {
     peer: { nodeId },
     request: (_name, _body, done) => {
       const body = at(nodeId).isOld ? { result: { ok: false } } : at(nodeId).time.tell();
-      after(world.roundTripMs, () => done(body));
+      after(world.roundTripMs, () => done(body as never));
       return true;
     },
   });

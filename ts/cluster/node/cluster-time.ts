@@ -12,7 +12,7 @@
 
 import type { Clock } from '@millrace/common/clock';
 import type { ClockStatus } from '@millrace/protocol/admin/cluster-status';
-import { isRecord } from '../../rpc/peer/json.js';
+import { anything, object } from '../../rpc/schema.js';
 import type { Link } from '../quorum/link.js';
 import { SteadyTime } from './steady-time.js';
 
@@ -33,6 +33,9 @@ export interface ClusterTimeOptions {
   systemMs(): number;
   onTime(time: NodeTime, status: ClockStatus): void;
 }
+
+/** A node of an older release responds without these fields, so `#ask` checks them. */
+export const timeCall = { name: 'time', request: anything, response: object({ systemMs: anything, agreedMs: anything }) };
 
 export type TimeLink = Pick<Link, 'request'> & { readonly peer: { readonly nodeId: number } };
 
@@ -153,15 +156,15 @@ export class ClusterTime {
     if (this.#asking.has(link)) return;
     const { clock } = this.#ports;
     const askedMs = clock.monotonicMs();
-    const isSent = link.request('time', {}, (body) => {
+    const isSent = link.request(timeCall, {}, (body) => {
       this.#asking.delete(link);
       const roundTripMs = clock.monotonicMs() - askedMs;
       // The other node read its clock at some moment of the round trip, so a slow response says too little.
-      if (!isRecord(body) || roundTripMs > Math.min(this.#options.skewMaxMs, confirmedForMs / 2)) return;
+      if (body === undefined || roundTripMs > Math.min(this.#options.skewMaxMs, confirmedForMs / 2)) return;
       const offsetOf = (ms: unknown) => (Number.isSafeInteger(ms) ? Number(ms) - askedMs - roundTripMs / 2 : undefined);
-      const offsetMs = offsetOf(body['systemMs']);
+      const offsetMs = offsetOf(body.systemMs);
       const isFirst = !this.#readings.has(link);
-      this.#readings.set(link, offsetMs === undefined ? null : { offsetMs, agreedOffsetMs: offsetOf(body['agreedMs']) });
+      this.#readings.set(link, offsetMs === undefined ? null : { offsetMs, agreedOffsetMs: offsetOf(body.agreedMs) });
       if (isFirst) this.review();
     });
     if (isSent) this.#asking.add(link);

@@ -1,6 +1,7 @@
 import type { Failure } from '@millrace/protocol/errors';
 import type { PartitionName } from '@millrace/protocol/ids';
 import { hasFeature } from '../../model/metadata-features.js';
+import { anything } from '../../rpc/schema.js';
 import type { ControllerClient } from '../controller/client.js';
 import type { MetadataPublisher } from '../publisher/publisher.js';
 import type { ControlLinks } from '../quorum/links.js';
@@ -17,6 +18,9 @@ export interface DamagedReplicasPorts {
   readonly publications: Publications;
 }
 
+/** Carries the requests of ts/broker/repair/peer-requests.ts, which has their schemas. */
+export const repairCall = { name: 'repair', request: anything, response: anything };
+
 /** What repair (ts/broker/repair) needs from the control plane. */
 export class DamagedReplicas {
   readonly #ports: DamagedReplicasPorts;
@@ -30,7 +34,7 @@ export class DamagedReplicas {
     const { links, replica } = this.#ports;
     const link = hasFeature(replica.image, 'repairing a replica') ? links.toNode(nodeId) : undefined;
     return new Promise((resolve) => {
-      if (link?.request('repair', body, resolve) !== true) resolve(undefined);
+      if (link?.request(repairCall, body, resolve) !== true) resolve(undefined);
     });
   }
 

@@ -2,17 +2,21 @@
 
 import type { Clock } from '@millrace/common/clock';
 import { failed } from '@millrace/common/result';
-import { isTopicId, type PartitionName } from '@millrace/protocol/ids';
+import type { PartitionName } from '@millrace/protocol/ids';
 import type { ReplicaLogEnd } from '../../model/replication.js';
-import { isCount, isText, listOf, optional, shape } from '../../rpc/peer/json.js';
-import type { Balancing } from '../balance/balancing.js';
+import { anything, array, boolean, count, integer, matches, object, optional, partitionName, typed } from '../../rpc/schema.js';
+import { type Balancing, rebalanceStatusCall } from '../balance/balancing.js';
+import { usageCall } from '../balance/usage-collector.js';
 import type { ControllerClient } from '../controller/client.js';
 import type { Controller, ControllerResponse } from '../controller/controller.js';
-import { controllerRequestOf, isPartitionNames } from '../controller/requests.js';
-import type { Link } from '../quorum/link.js';
+import { controllerRequestOf } from '../controller/requests.js';
+import { joinCall } from '../quorum/bootstrap.js';
+import type { Link, NodeCall } from '../quorum/link.js';
 import type { ControlLinks } from '../quorum/links.js';
-import { isRecoveryRequest, type QuorumRecovery, type RecoveryRequest } from '../quorum/recovery.js';
-import type { ClusterTime } from './cluster-time.js';
+import { type QuorumRecovery, recoverCall } from '../quorum/recovery.js';
+import { diskCall } from '../quorum/voter-disks.js';
+import { type ClusterTime, timeCall } from './cluster-time.js';
+import { repairCall } from './damaged-replicas.js';
 import type { Publications } from './publications.js';
 import { withDeadline } from './with-deadline.js';
 
@@ -33,18 +37,19 @@ export interface RequestServerPorts {
 /** How long a command waits for the other nodes. One that is slower will not be fenced for another two seconds. */
 const publishWaitMs = 1000;
 
-const isJoinRequest = shape({ memberId: isCount });
-const isPublishedRequest = shape({ index: isCount });
-const epochEnd = { leaderEpoch: Number.isSafeInteger, end: isCount };
-const isLogEnds = listOf(
-  shape({
-    topicId: (id) => isText(id) && isTopicId(id),
-    partition: isCount,
-    ...epochEnd,
-    earlierEpochs: optional(listOf(shape(epochEnd))),
-    hadHoles: optional((value) => typeof value === 'boolean'),
-  }),
-);
+const publishedCall = { name: 'published', request: object({ index: count }), response: anything };
+
+const epochEnd = { leaderEpoch: integer, end: count };
+const logEnd = typed<ReplicaLogEnd>({
+  ...partitionName,
+  ...epochEnd,
+  earlierEpochs: optional(array(typed(epochEnd))),
+  hadHoles: optional(boolean),
+});
+const logEndsCall = { name: 'logEnds', request: array(object(partitionName)), response: array(logEnd) };
+
+/** Responds with a value of the declared type, or with an empty response if the node has nothing to say. */
+type Respond<R> = (response: R | Record<string, never> | undefined) => void;
 
 /** Handles a request from another node. */
 export function serveRequest(
@@ -54,30 +59,38 @@ export function serveRequest(
   body: unknown,
   respond: (body: unknown) => void,
 ): void {
+  const { client, balancing, time, onRepairRequest } = ports;
+  const serves = <Q, R>(call: NodeCall<Q, R>, handle: (request: Q, done: Respond<R>) => void) => {
+    if (name !== call.name || !matches(call.request, body)) return false;
+    handle(body, respond);
+    return true;
+  };
   const { nodeId, runId } = link.peer;
-  if (name === 'join' && isJoinRequest(body)) {
-    // The joiner may know only this node's address, so this node asks the controller on its behalf.
-    ports.client.call('admit', { nodeId, runId, memberId: (body as { memberId: number }).memberId }, respond);
-  } else if (name === 'recover' && isRecoveryRequest(body)) {
-    respond(ports.recovery.respond(body as RecoveryRequest));
-  } else if (!ports.links.isToMember(link)) {
+  // The joiner may know only this node's address, so this node asks the controller on its behalf.
+  if (serves(joinCall, ({ memberId }, done) => client.call('admit', { nodeId, runId, memberId }, done))) return;
+  if (serves(recoverCall, (request, done) => done(ports.recovery.respond(request)))) return;
+  if (!ports.links.isToMember(link)) {
     link.close('it sent a request before it was a member');
-  } else if (name === 'published' && isPublishedRequest(body)) {
-    const done = withDeadline(ports.clock, publishWaitMs, () => respond({}));
-    ports.publications.wait((body as { index: number }).index, undefined, done);
-  } else if (name === 'time' && ports.time !== undefined) {
-    respond(ports.time.tell());
-  } else if (name === 'logEnds' && isPartitionNames(body)) {
-    ports.logEnds(body as readonly PartitionName[], respond);
-  } else if (name === 'disk') {
-    respond({ isSlow: ports.isDiskSlow?.() === true });
-  } else if (name === 'repair' && ports.onRepairRequest !== undefined) {
-    ports.onRepairRequest(body, respond);
-  } else if (!ports.balancing.serve(name, body, respond)) {
-    const request = controllerRequestOf(name, body);
-    if (request === undefined) respond(malformed(name));
-    else ports.controller.handle(request, respond);
+    return;
   }
+  const isServed =
+    serves(publishedCall, ({ index }, done) =>
+      ports.publications.wait(
+        index,
+        undefined,
+        withDeadline(ports.clock, publishWaitMs, () => done({})),
+      ),
+    ) ||
+    serves(logEndsCall, ports.logEnds) ||
+    serves(diskCall, (_, done) => done({ isSlow: ports.isDiskSlow?.() === true })) ||
+    serves(usageCall, ({ detail }, done) => balancing.usage.report(detail, done)) ||
+    serves(rebalanceStatusCall, (_, done) => done(balancing.status)) ||
+    (time !== undefined && serves(timeCall, (_, done) => done(time.tell()))) ||
+    (onRepairRequest !== undefined && serves(repairCall, onRepairRequest));
+  if (isServed) return;
+  const request = controllerRequestOf(name, body);
+  if (request === undefined) respond(malformed(name));
+  else ports.controller.handle(request, respond);
 }
 
 function malformed(name: string): ControllerResponse {
@@ -98,7 +111,7 @@ export function awaitOtherNodes(links: ControlLinks, clock: Clock, index: number
   const finish = withDeadline(clock, publishWaitMs, done);
   for (const link of [...waiting]) {
     const onResponse = () => waiting.delete(link) && waiting.size === 0 && finish();
-    if (!link.request('published', { index }, onResponse)) onResponse();
+    if (!link.request(publishedCall, { index }, onResponse)) onResponse();
   }
 }
 
@@ -108,8 +121,5 @@ export function requestLogEnds(
   names: readonly PartitionName[],
   done: (ends: readonly ReplicaLogEnd[] | undefined) => void,
 ): void {
-  const isSent = link?.request('logEnds', names, (body) =>
-    done(isLogEnds(body) ? (body as readonly ReplicaLogEnd[]) : undefined),
-  );
-  if (isSent !== true) done(undefined);
+  if (link?.request(logEndsCall, names, done) !== true) done(undefined);
 }

@@ -1,13 +1,18 @@
 import { noNode } from '../../model/cluster.js';
 import type { ExitReason } from '../../model/exit-codes.js';
-import { responseOf } from '../controller/client.js';
-import { type Admission, isAdmission, isOffer, type Offer } from '../controller/requests.js';
+import { count, matches, object } from '../../rpc/schema.js';
+import { controllerResponse } from '../controller/client.js';
+import type { ControllerResponse } from '../controller/controller.js';
+import { type Admission, admission, offer } from '../controller/requests.js';
 import { emptyImage } from '../metadata/image.js';
 import type { RaftHost } from '../raft/host.js';
 import type { MetadataReplica } from '../raft/metadata-replica.js';
 import type { ControlLinks } from './links.js';
 import { nodeOf, noMember } from './members.js';
 import type { ClusterKnowledge, RunIdentity } from './run-identity.js';
+
+/** Asks any member for admission. The result is an `Offer` or an `Admission`. */
+export const joinCall = { name: 'join', request: object({ memberId: count }), response: controllerResponse };
 
 /** How a node finds its cluster. With neither setting, a blank node founds a cluster of its own. */
 export interface BootstrapSettings {
@@ -256,17 +261,20 @@ export class Bootstrap {
     // Take turns, because one member may be cut off from the controller.
     const link = members[this.#ports.links.ticks % members.length];
     const request = { memberId: this.#offeredMemberId };
-    this.#isAsking = link?.request('join', request, (body) => this.#onAdmissionResponse(body)) === true;
+    this.#isAsking = link?.request(joinCall, request, (response) => this.#onAdmissionResponse(response?.result)) === true;
   }
 
-  #onAdmissionResponse(body: unknown): void {
-    const result = responseOf<Admission & Offer>(body)?.result;
-    if (result?.ok === true && isOffer(result.value) && result.value.offeredMemberId !== this.#offeredMemberId) {
+  #onAdmissionResponse(result: ControllerResponse['result'] | undefined): void {
+    if (result?.ok === true && matches(offer, result.value) && result.value.offeredMemberId !== this.#offeredMemberId) {
       this.#offeredMemberId = result.value.offeredMemberId;
       this.#askForAdmission();
       return;
     }
-    if (result?.ok === true && isAdmission(result.value) && nodeOf(result.value.memberId) === this.#ports.identity.nodeId) {
+    if (
+      result?.ok === true &&
+      matches(admission, result.value) &&
+      nodeOf(result.value.memberId) === this.#ports.identity.nodeId
+    ) {
       this.#admission = result.value;
       this.#raft.join(result.value.memberId);
       this.#needsAdmission = false;

@@ -5,7 +5,8 @@
 //   request    2 · JSON { id, name, body }
 //   response   3 · JSON { id, body }
 
-import { isCount, isRecord, isText, parseJson } from '../../rpc/peer/json.js';
+import { PendingRequests } from '../../rpc/pending-requests.js';
+import { anything, type CallSchemas, count, matches, object, parseJson } from '../../rpc/schema.js';
 import { type Channel, type OpenChannel, tickMs } from './network.js';
 import type { RunIdentity } from './run-identity.js';
 
@@ -15,6 +16,14 @@ const frameKinds = { ping: 0, raft: 1, request: 2, response: 3 } as const;
 const idleTicksMax = 10;
 /** Limit on unanswered requests in each direction. */
 const requestsMax = 4096;
+
+/** The declaration of a request that one node sends to another. */
+export interface NodeCall<Request, Response> extends CallSchemas<Request, Response> {
+  readonly name: string;
+}
+
+/** Only a request has a name. */
+const jsonFrame = object({ id: count, name: anything, body: anything });
 
 export interface LinkEvents {
   onRaftMessage(link: Link, message: Uint8Array): void;
@@ -27,8 +36,7 @@ export class Link {
   readonly peer: RunIdentity;
   readonly #channel: Channel;
   readonly #events: LinkEvents;
-  readonly #requests = new Map<number, (body: unknown) => void>();
-  #lastRequestId = 0;
+  readonly #requests = new PendingRequests<(body: unknown) => void>();
   #unansweredCount = 0;
   #idleTicks = 0;
   #silentTicks = 0;
@@ -53,11 +61,13 @@ export class Link {
     this.#send(frameKinds.raft, message);
   }
 
-  /** Calls `done` with the response, or with `undefined` if the link closes first. Returns false if nothing was sent. */
-  request(name: string, body: unknown, done: (body: unknown) => void): boolean {
-    if (this.#isClosed || this.#requests.size >= requestsMax) return false;
-    const id = ++this.#lastRequestId;
-    this.#requests.set(id, done);
+  /**
+   * Calls `done` with the response, or with `undefined` if that is malformed or the link closes first. A node that does not know
+   * the request responds with a `ControllerResponse` that has a failure. Returns false if nothing was sent.
+   */
+  request<Q, R>({ name, response }: NodeCall<Q, R>, body: NoInfer<Q>, done: (response: R | undefined) => void): boolean {
+    if (this.#isClosed || this.#requests.count >= requestsMax) return false;
+    const id = this.#requests.add((value) => done(matches(response, value) ? value : undefined));
     this.#send(frameKinds.request, Buffer.from(JSON.stringify({ id, name, body })));
     return true;
   }
@@ -72,9 +82,7 @@ export class Link {
     this.#isClosed = true;
     this.#channel.close(reason);
     this.#events.onClose(this, reason);
-    const requests = [...this.#requests.values()];
-    this.#requests.clear();
-    for (const done of requests) done(undefined);
+    for (const done of this.#requests.takeAll()) done(undefined);
   }
 
   #send(kind: number, ...parts: readonly Uint8Array[]): void {
@@ -87,14 +95,14 @@ export class Link {
     this.#silentTicks = 0;
     const [kind, rest] = [frame[0], frame.subarray(1)];
     if (kind === frameKinds.raft) this.#events.onRaftMessage(this, rest);
-    else if (kind !== frameKinds.ping && !this.#receiveJson(kind, parseJson(rest))) this.close('it sent a malformed frame');
+    else if (kind !== frameKinds.ping && !this.#receiveJson(kind, rest)) this.close('it sent a malformed frame');
   }
 
-  #receiveJson(kind: number | undefined, message: unknown): boolean {
-    if (!isRecord(message)) return false;
+  #receiveJson(kind: number | undefined, json: Uint8Array): boolean {
+    const message = parseJson(jsonFrame, json);
+    if (message === undefined) return false;
     const { id, name, body } = message;
-    if (!isCount(id)) return false;
-    if (kind === frameKinds.request && isText(name) && this.#unansweredCount < requestsMax) {
+    if (kind === frameKinds.request && typeof name === 'string' && this.#unansweredCount < requestsMax) {
       this.#unansweredCount += 1;
       this.#events.onRequest(this, name, body, (response) => {
         this.#unansweredCount -= 1;
@@ -102,10 +110,8 @@ export class Link {
       });
       return true;
     }
-    const done = this.#requests.get(id);
-    if (kind !== frameKinds.response || done === undefined) return false;
-    this.#requests.delete(id);
-    done(body);
-    return true;
+    const done = kind === frameKinds.response ? this.#requests.take(id) : undefined;
+    done?.(body);
+    return done !== undefined;
   }
 }

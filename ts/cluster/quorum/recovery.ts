@@ -11,7 +11,7 @@
 // with it the list of its topics, until the snapshot replaces it in one step.
 
 import type { LogPosition } from '../../native/raft.js';
-import { isCount, listOf, recordOf, shape } from '../../rpc/peer/json.js';
+import { array, count, object, record, type TypeOf, text, typed } from '../../rpc/schema.js';
 import {
   type HeldPartitions,
   heldPartitions,
@@ -28,20 +28,23 @@ import type { Link } from './link.js';
 import type { ControlLinks } from './links.js';
 import type { RunIdentity } from './run-identity.js';
 
-export interface RecoveryRequest {
+export const recoveryRequest = object({
   /** The cluster that has lost its quorum. A request for any other has no effect. */
-  readonly clusterId: string;
+  clusterId: text,
   /** The nodes that have lost their data, and that recovery does not wait for. */
-  readonly gone: readonly number[];
-}
-
-export const isRecoveryRequest = shape({ clusterId: (id) => typeof id === 'string', gone: listOf(isCount) });
+  gone: array(count),
+});
+export type RecoveryRequest = TypeOf<typeof recoveryRequest>;
 
 interface RecoveryResponse extends LogPosition {
   readonly held: HeldPartitions;
 }
 
-const isResponse = shape({ index: isCount, quorumEpoch: isCount, held: recordOf(listOf(isCount)) });
+export const recoverCall = {
+  name: 'recover',
+  request: recoveryRequest,
+  response: typed<RecoveryResponse>({ index: count, quorumEpoch: count, held: record(array(count)) }),
+};
 
 interface Participant extends RecoveryResponse, Pick<RunIdentity, 'nodeId' | 'memberId' | 'directoryId'> {}
 
@@ -140,7 +143,7 @@ export class QuorumRecovery {
   #ask(link: Link, request: RecoveryRequest): 'asked' {
     const responses = this.#responses;
     responses.set(link, 'asked');
-    link.request('recover', request, (body) => responses.set(link, isResponse(body) ? (body as RecoveryResponse) : 'refused'));
+    link.request(recoverCall, request, (response) => responses.set(link, response ?? 'refused'));
     return 'asked';
   }
 

@@ -1,8 +1,8 @@
 // What a node says about itself when it opens a control link, and the rules for accepting it.
 
 import type { ConsensusMember } from '../../native/raft.js';
-import { isVersionRange, type PeerIdentity, type Rejection, type VersionRange } from '../../rpc/peer/hello.js';
-import { isCount, isText, listOf, shape } from '../../rpc/peer/json.js';
+import { type PeerIdentity, type Rejection, type VersionRange, versionRange } from '../../rpc/peer/hello.js';
+import { array, count, matches, text, typed } from '../../rpc/schema.js';
 import type { Image } from '../metadata/image.js';
 import { newestMemberOf, nodeOf, noMember } from './members.js';
 
@@ -23,13 +23,13 @@ export interface RunIdentity {
   readonly metadataVersions: VersionRange;
 }
 
-const isRunDetails = shape({
-  memberId: isCount,
-  runId: isText,
-  directoryId: isText,
-  startCount: isCount,
-  quorum: listOf(isCount),
-  metadataVersions: isVersionRange,
+const runDetails = typed<Omit<RunIdentity, 'clusterId' | 'nodeId'>>({
+  memberId: count,
+  runId: text,
+  directoryId: text,
+  startCount: count,
+  quorum: array(count),
+  metadataVersions: versionRange,
 });
 
 /** The fields of a hello or a welcome that describe this run. */
@@ -42,8 +42,8 @@ export function introduce({ clusterId, nodeId, ...details }: RunIdentity): {
 
 /** The inverse of `introduce`. Returns `undefined` if the details are malformed. */
 export function runOf({ from, details }: { readonly from: PeerIdentity; readonly details?: unknown }): RunIdentity | undefined {
-  if (!isRunDetails(details)) return undefined;
-  const run = { ...(details as Omit<RunIdentity, 'clusterId' | 'nodeId'>), clusterId: from.clusterId, nodeId: from.nodeId };
+  if (!matches(runDetails, details)) return undefined;
+  const run = { ...details, clusterId: from.clusterId, nodeId: from.nodeId };
   return run.memberId === noMember || nodeOf(run.memberId) === run.nodeId ? run : undefined;
 }
 

@@ -1,6 +1,8 @@
-import { isRecord } from '../../rpc/peer/json.js';
+import { anything, boolean, object } from '../../rpc/schema.js';
 import type { RaftHost } from '../raft/host.js';
 import type { ControlLinks } from './links.js';
+
+export const diskCall = { name: 'disk', request: anything, response: object({ isSlow: boolean }) };
 
 /** What a node whose own disk is slow knows about the disks of the other voters. */
 export class VoterDisks {
@@ -21,8 +23,8 @@ export class VoterDisks {
     const voters = this.#raft.members.filter(({ isVoter }) => isVoter).map(({ member }) => member);
     const working = voters.filter((member) => member !== this.#raft.state.member && !this.#slowMembers.has(member));
     for (const member of voters) {
-      this.#links.toMember(member)?.request('disk', {}, (body) => {
-        if (isRecord(body) && body['isSlow'] === true) this.#slowMembers.add(member);
+      this.#links.toMember(member)?.request(diskCall, {}, (response) => {
+        if (response?.isSlow === true) this.#slowMembers.add(member);
         else this.#slowMembers.delete(member);
       });
     }

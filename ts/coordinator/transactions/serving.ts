@@ -1,6 +1,6 @@
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
-import type { ClusterCommands } from '../../model/ports.js';
+import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
 import type { AddedPartition, TransactionCall } from '../../model/transactions.js';
 import type { GuardedPorts } from '../log/loader.js';
 import { RequestTimeouts } from '../log/request-timeouts.js';

@@ -1,7 +1,7 @@
 import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
+import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
 import type { ConfigChange } from '../../model/config/topic-changes.js';
-import type { ClusterCommands } from '../../model/ports.js';
 import type { Access } from './access.js';
 
 export type AuditedCommands = Pick<
@@ -29,7 +29,7 @@ export function auditedCommands(commands: ClusterCommands, access: Access): Audi
   const audit = async <T>(
     change: string,
     details: object,
-    validateOnly: boolean,
+    validateOnly: boolean | undefined,
     running: Promise<Result<T, Failure>>,
     configs?: ConfigChange | Readonly<Record<string, string>>,
   ) => {

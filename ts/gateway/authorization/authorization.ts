@@ -1,5 +1,6 @@
 import type { ResourceType } from '@millrace/protocol/security/acl';
-import type { ClusterCommands, DebugLog } from '../../model/ports.js';
+import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
+import type { DebugLog } from '../../model/ports.js';
 import type { AuditLog } from '../../model/security/audit.js';
 import type { SecurityView } from '../../model/security/tables.js';
 import { Acls } from '../operations/acls.js';

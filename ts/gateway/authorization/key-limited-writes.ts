@@ -14,7 +14,7 @@ import { type ByteString, byteString, filterLimits, hasKey, type KeySet } from '
 import type { BatchHeader } from '@millrace/protocol/records/header';
 import { absent, RecordScan } from '@millrace/protocol/records/scan';
 import { isKeyLimited, type Principal } from '@millrace/protocol/security/principal';
-import type { ClusterCommands } from '../../model/ports.js';
+import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
 import type { SecurityView } from '../../model/security/tables.js';
 import { secretNames } from '../../model/security/users.js';
 import type { KeyCheck } from '../operations/topic-record-rules.js';

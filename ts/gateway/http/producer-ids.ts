@@ -1,5 +1,5 @@
 import type { Clock } from '@millrace/common/clock';
-import type { ClusterCommands } from '../../model/ports.js';
+import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
 
 export interface ProducerIdentity {
   readonly producerId: number;

@@ -3,7 +3,7 @@ import type { Failure } from '@millrace/protocol/errors';
 import { type Acl, type AclFilter, aclOperations, type Explanation, resourceTypes } from '@millrace/protocol/security/acl';
 import { type Action, actions } from '@millrace/protocol/security/actions';
 import type { Principal } from '@millrace/protocol/security/principal';
-import type { ClusterCommands } from '../../model/ports.js';
+import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
 import {
   aclFilterProblem,
   aclKey,

@@ -1,6 +1,6 @@
 import { failed } from '@millrace/common/result';
+import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
 import type { LeaderElectionRequest } from '../../model/cluster.js';
-import type { ClusterCommands } from '../../model/ports.js';
 import type { Access } from '../authorization/access.js';
 import { auditedCommands } from '../authorization/audited-commands.js';
 import type { Operations } from './operations.js';

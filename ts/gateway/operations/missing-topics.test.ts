@@ -1,7 +1,7 @@
 import { ok } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { expect, test } from 'vitest';
-import type { ClusterCommands } from '../../model/ports.js';
+import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
 import type { Routing } from '../routing.js';
 import { MissingTopics } from './missing-topics.js';
 

@@ -1,5 +1,5 @@
 import type { Failure } from '@millrace/protocol/errors';
-import type { ClusterCommands } from '../../model/ports.js';
+import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
 import { inRequest } from '../requests/queue.js';
 import type { Routing } from '../routing.js';
 import { inFlightMax } from './map-bounded.js';

@@ -1,5 +1,6 @@
 import type { Clock } from '@millrace/common/clock';
-import type { ClusterCommands, NodeCommands, NodeView } from '../../model/ports.js';
+import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
+import type { NodeCommands, NodeView } from '../../model/ports.js';
 import type { AuditLog } from '../../model/security/audit.js';
 import type { Authorizer } from '../../model/security/authorizer.js';
 import type { Authenticator } from '../../model/security/login.js';

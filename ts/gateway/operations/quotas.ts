@@ -11,7 +11,7 @@ import {
   quotaLimits,
   quotaNames,
 } from '@millrace/protocol/security/quotas';
-import type { ClusterCommands } from '../../model/ports.js';
+import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
 import type { SecurityView } from '../../model/security/tables.js';
 import type { Access } from '../authorization/access.js';
 

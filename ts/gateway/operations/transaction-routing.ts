@@ -1,8 +1,9 @@
 import { failed, type Result } from '@millrace/common/result';
 import type { ErrorName, Failure } from '@millrace/protocol/errors';
 import { transactionsTopic } from '@millrace/protocol/internal-topics';
+import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
 import { partitionOfGroup } from '../../model/groups/partition-of-group.js';
-import type { ClusterCommands, PartitionRoute } from '../../model/ports.js';
+import type { PartitionRoute } from '../../model/ports.js';
 import {
   partitionOfCall,
   producerIdentityProblem,

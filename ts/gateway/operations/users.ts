@@ -4,7 +4,8 @@ import type { Failure } from '@millrace/protocol/errors';
 import { scramMechanisms, type UserDescription } from '@millrace/protocol/security/credentials';
 import { networkOf } from '@millrace/protocol/security/host';
 import { subjectProblem } from '@millrace/protocol/security/token-limits';
-import type { ClusterCommands, SystemClock } from '../../model/ports.js';
+import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
+import type { SystemClock } from '../../model/ports.js';
 import type { AuditLog, Requester } from '../../model/security/audit.js';
 import type { SecurityView } from '../../model/security/tables.js';
 import {

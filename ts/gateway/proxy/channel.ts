@@ -2,8 +2,8 @@ import type { Clock } from '@millrace/common/clock';
 import type { FailureTimeouts } from '../../model/config/failure-timeouts.js';
 import type { CopyInto, DebugLog } from '../../model/ports.js';
 import { FrameStream, type FrameStreamLimits } from '../../rpc/peer/frame-stream.js';
-import { isRecord, parseJson } from '../../rpc/peer/json.js';
 import type { PeerSocket } from '../../rpc/peer/transport.js';
+import { jsonObject, parseJson } from '../../rpc/schema.js';
 import type { Header } from './protocol.js';
 
 export interface ProxyCounts {
@@ -103,10 +103,11 @@ export class Channel {
   #deliver(frame: Buffer): boolean {
     if (frame.length < sizeFieldSize) return false;
     const end = sizeFieldSize + frame.readUInt32BE();
-    const header = end > frame.length ? undefined : parseJson(frame.subarray(sizeFieldSize, end));
+    const header = end > frame.length ? undefined : parseJson(jsonObject, frame.subarray(sizeFieldSize, end));
     // A plain array, because receivers copy with `slice`, which on a Buffer does not copy.
     return (
-      isRecord(header) && this.#events.onMessage(header, new Uint8Array(frame.buffer, frame.byteOffset + end, frame.length - end))
+      header !== undefined &&
+      this.#events.onMessage(header, new Uint8Array(frame.buffer, frame.byteOffset + end, frame.length - end))
     );
   }
 

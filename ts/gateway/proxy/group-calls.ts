@@ -1,134 +1,168 @@
-// Checks the calls of a proxy connection that go to a group coordinator, and their results.
+// The schemas of the calls of a proxy connection that go to a group coordinator.
 
-import { isTopicId } from '@millrace/protocol/ids';
 import { parseScope } from '@millrace/protocol/security/token-limits';
-import type { ForwardedOperation, GroupCall } from '../../model/groups/group-calls.js';
+import type { ForwardedOperation } from '../../model/groups/group-calls.js';
 import { groupErrors } from '../../model/groups/group-errors.js';
-import { archiveCauses, type UnfinishedRange } from '../../model/groups/share-requests.js';
-import { type Check, isCount, isRecord, isText, listOf, optional, shape } from '../../rpc/peer/json.js';
-import { isDeliveredRanges } from './share-calls.js';
+import type { CommitGroupOffsets, FetchGroupOffsets, GroupOffset } from '../../model/groups/group-offsets.js';
+import type { GroupOperations, GroupRejection, ListedGroup } from '../../model/groups/group-requests.js';
+import { archiveCauses, type ShareState, type UnfinishedRange } from '../../model/groups/share-requests.js';
+import {
+  anyText,
+  array,
+  between,
+  boolean,
+  type CallTable,
+  count,
+  integer,
+  keyIn,
+  matches,
+  nothing,
+  object,
+  offset,
+  oneOf,
+  optional,
+  partitionName,
+  refine,
+  result,
+  text,
+  topicId,
+  typed,
+  unchecked,
+} from '../../rpc/schema.js';
+import { deliveredRange } from './share-calls.js';
 
-interface Checks {
-  readonly request: Check;
-  readonly result: Check;
-}
-
-/** For values that the coordinator judges before it stores them. */
-const isNumber: Check = (value) => Number.isSafeInteger(value);
-/** For values that the coordinator stores as they are. */
-const isInt32: Check = (value) => isCount(value) && value < 2 ** 31;
+/** For values that the coordinator stores as they are. It validates the values that are only declared as `integer`. */
+const int32 = between(0, 2 ** 31 - 1);
 /** An unpaired surrogate would not survive the round trip through the log. */
-const isName: Check = (value) => isText(value) && !/\p{Surrogate}/u.test(value);
-const isBoolean: Check = (value) => typeof value === 'boolean';
-const isNothing: Check = (value) => value === undefined;
-const isId: Check = (value) => isText(value) && isTopicId(value);
+const name = refine(text, (value) => !/\p{Surrogate}/u.test(value));
 
-const group = { groupId: isName };
-const member = { memberId: isName, memberEpoch: isNumber };
-const client = { clientId: isText, clientHost: isText };
-const partitions = { topicId: isId, partitions: listOf(isCount) };
-const isAssignment = listOf(shape({ ...partitions, topic: isText }));
-const isPrincipal = shape({ name: isText, host: isText, scope: optional((value) => parseScope(value).ok) });
-const isHeartbeat = shape({
+const group = { groupId: name };
+const member = { memberId: name, memberEpoch: integer };
+const client = { clientId: text, clientHost: text };
+const partitions = { topicId, partitions: array(count) };
+const assignment = array(object({ ...partitions, topic: text }));
+const heartbeat = typed<GroupOperations['consumerHeartbeat']['request']>({
   ...group,
   ...member,
   ...client,
-  instanceId: optional(isName),
-  rackId: optional(isText),
-  topics: optional(listOf(isText)),
-  regex: optional(isText),
-  principal: optional(isPrincipal),
-  assignor: optional(isText),
-  rebalanceTimeoutMs: optional(isNumber),
-  owned: optional(listOf(shape(partitions))),
+  instanceId: optional(name),
+  rackId: optional(text),
+  topics: optional(array(text)),
+  regex: optional(text),
+  principal: optional(
+    typed({
+      name: text,
+      host: text,
+      scope: optional(refine(unchecked, (value) => parseScope(value).ok)),
+      subject: unchecked,
+      expiresAtMs: unchecked,
+    }),
+  ),
+  assignor: optional(text),
+  rebalanceTimeoutMs: optional(integer),
+  owned: optional(array(typed(partitions))),
 });
-const isHeartbeatResult = shape({
+const heartbeatResult = typed<GroupOperations['consumerHeartbeat']['response']>({
   ...member,
-  heartbeatIntervalMs: isCount,
-  sessionTimeoutMs: isCount,
-  assignment: optional(isAssignment),
+  heartbeatIntervalMs: count,
+  sessionTimeoutMs: count,
+  assignment: optional(assignment),
 });
-const summary = { ...group, type: isText, state: isText };
+const summary = { ...group, type: anyText, state: anyText, protocolType: unchecked };
 
-const sharePartition = { topicId: isId, partition: isCount };
-const shareOffset = { ...sharePartition, topic: isText, startOffset: isCount };
-const isStorableRanges: Check = (value) =>
-  isDeliveredRanges(value) &&
-  (value as readonly UnfinishedRange[]).every(
-    ({ first, last, deliveryCount, delayMs = 0, archiveCause }) =>
-      isInt32(last - first + 1) &&
-      isInt32(deliveryCount) &&
-      isInt32(delayMs) &&
-      (archiveCause === undefined || archiveCauses.includes(archiveCause)),
-  );
-const isShareState = shape({
-  nextOffset: isCount,
-  unfinished: isStorableRanges,
-  leaderEpoch: optional(isInt32),
-  writtenAtMs: optional(isCount),
+const shareOffset = { ...partitionName, topic: text, startOffset: offset };
+const unfinishedRange = refine(
+  typed<UnfinishedRange>({
+    ...deliveredRange,
+    deliveryCount: int32,
+    delayMs: optional(int32),
+    archiveCause: optional(oneOf(...archiveCauses)),
+  }),
+  ({ first, last }) => matches(int32, last - first + 1),
+);
+const shareState = typed<ShareState>({
+  nextOffset: offset,
+  unfinished: array(unfinishedRange),
+  leaderEpoch: optional(int32),
+  writtenAtMs: optional(count),
 });
 
-const operations: Readonly<Record<ForwardedOperation, Checks>> = {
-  consumerHeartbeat: { request: isHeartbeat, result: isHeartbeatResult },
-  shareHeartbeat: { request: isHeartbeat, result: isHeartbeatResult },
-  awaitChange: { request: shape({ ...group, ...member, waitMs: isCount }), result: shape({ isChanged: isBoolean }) },
+const operations: CallTable<Pick<GroupOperations, ForwardedOperation>> = {
+  consumerHeartbeat: { request: heartbeat, response: heartbeatResult },
+  shareHeartbeat: { request: heartbeat, response: heartbeatResult },
+  awaitChange: { request: typed({ ...group, ...member, waitMs: count }), response: typed({ isChanged: boolean }) },
   overview: {
-    request: shape(group),
-    result: shape({
+    request: typed(group),
+    response: typed({
       ...summary,
-      assignor: isText,
-      members: listOf(shape({ ...member, ...client, instanceId: optional(isText), assignment: isAssignment })),
+      assignor: text,
+      groupEpoch: unchecked,
+      assignmentEpoch: unchecked,
+      members: array(
+        typed({
+          ...member,
+          ...client,
+          instanceId: optional(text),
+          assignment,
+          rackId: unchecked,
+          topics: unchecked,
+          regex: unchecked,
+          isClassic: unchecked,
+          targetAssignment: unchecked,
+        }),
+      ),
     }),
   },
-  deleteGroup: { request: shape(group), result: isNothing },
+  deleteGroup: { request: typed(group), response: nothing },
   describeShareOffsets: {
-    request: shape(group),
-    result: listOf(
-      shape({ ...shareOffset, finishedCount: isCount, postponedCount: optional(isCount), archivingCount: optional(isCount) }),
+    request: typed(group),
+    response: array(
+      typed({
+        ...shareOffset,
+        leaderEpoch: unchecked,
+        finishedCount: count,
+        postponedCount: optional(count),
+        archivingCount: optional(count),
+      }),
     ),
   },
   alterShareOffsets: {
-    request: shape({ ...group, offsets: listOf(shape(shareOffset)), isOnlyMissing: optional((value) => value === true) }),
-    result: isNothing,
+    request: typed({ ...group, offsets: array(typed(shareOffset)), isOnlyMissing: optional(oneOf(true)) }),
+    response: nothing,
   },
   openShareState: {
-    request: shape({ ...group, ...sharePartition, leaderEpoch: isInt32 }),
-    result: shape({ stateEpoch: isCount, state: optional(isShareState) }),
+    request: typed({ ...group, ...partitionName, leaderEpoch: int32 }),
+    response: typed({ stateEpoch: count, state: optional(shareState) }),
   },
   writeShareState: {
-    request: shape({ ...group, ...sharePartition, stateEpoch: isCount, version: isCount, state: isShareState }),
-    result: isNothing,
+    request: typed({ ...group, ...partitionName, stateEpoch: count, version: count, state: shareState }),
+    response: nothing,
   },
 };
 
-const isOffsets = listOf(
-  shape({ topic: isText, partition: isCount, offset: isCount, leaderEpoch: optional(isCount), metadata: optional(isText) }),
+const rejection = typed<GroupRejection>({ error: keyIn(groupErrors), message: optional(text), memberId: unchecked });
+
+/** The response to an operation is the coordinator's result, even if that is a rejection. */
+export const groupOperationCalls = Object.fromEntries(
+  Object.entries(operations).map(([name, { request, response }]) => [
+    name,
+    { request, response: result<unknown, GroupRejection>(response, rejection) },
+  ]),
 );
-const isProducer = shape({ transactionalId: isText, producerId: isNumber, producerEpoch: isNumber });
-const isSelection = listOf(shape({ topic: isText, partitions: optional(listOf(isCount)) }));
 
-const methods: Readonly<Record<Exclude<GroupCall['method'], 'groupOperation'>, Checks>> = {
-  listGroups: { request: shape({ partition: isCount }), result: listOf(shape(summary)) },
-  commitOffsets: {
-    request: shape({ ...group, offsets: isOffsets, member: optional(shape(member)), producer: optional(isProducer) }),
-    result: isNothing,
-  },
-  fetchOffsets: {
-    request: shape({ ...group, topics: optional(isSelection), allowsUnstable: optional(isBoolean) }),
-    result: isOffsets,
-  },
+const offsets = array(
+  typed<GroupOffset>({ topic: text, partition: count, offset: offset, leaderEpoch: optional(count), metadata: optional(text) }),
+);
+const producer = object({ transactionalId: text, producerId: integer, producerEpoch: integer });
+const commit = typed<CommitGroupOffsets>({ ...group, offsets, member: optional(typed(member)), producer: optional(producer) });
+const fetch = typed<FetchGroupOffsets>({
+  ...group,
+  topics: optional(array(typed({ topic: text, partitions: optional(array(count)) }))),
+  allowsUnstable: optional(boolean),
+});
+
+export const groupCalls = {
+  listGroups: { request: object({ request: object({ partition: count }) }), response: array(typed<ListedGroup>(summary)) },
+  commitOffsets: { request: object({ request: commit }), response: nothing },
+  fetchOffsets: { request: object({ request: fetch }), response: offsets },
 };
-
-const isRejection = shape({ error: (value) => isText(value) && Object.hasOwn(groupErrors, value), message: optional(isText) });
-
-export function isGroupCall({ method, operation, request }: Readonly<Record<string, unknown>>): boolean {
-  const [table, name]: [Readonly<Record<string, Checks>>, unknown] =
-    method === 'groupOperation' ? [operations, operation] : [methods, method];
-  return isText(name) && Object.hasOwn(table, name) && table[name]?.request(request) === true;
-}
-
-export function isGroupResult(call: GroupCall, value: unknown): boolean {
-  if (call.method !== 'groupOperation') return methods[call.method].result(value);
-  if (!isRecord(value)) return false;
-  return value['ok'] === true ? operations[call.operation].result(value['value']) : isRejection(value['error']);
-}

@@ -12,193 +12,204 @@
 //
 // The gateway stays within the window, so the leader never has to stop reading. Unknown header fields are ignored.
 
-import { errors, type Failure } from '@millrace/protocol/errors';
-import { isTopicId, type TopicId } from '@millrace/protocol/ids';
-import type { Isolation, Offset } from '@millrace/protocol/offset';
-import type { Batches, ReadResult, Tail, TransactionContext } from '../../model/ports.js';
-import { isCount, isRecord, isText } from '../../rpc/peer/json.js';
-import type { RemoteTransactionCall } from '../remote-calls.js';
-import { isGroupCall, isGroupResult } from './group-calls.js';
-import { isShareCall, isShareResult } from './share-calls.js';
-import { isCoordinatorCall, isMarker, isTransactionContext, isTransactionResult } from './transaction-calls.js';
+import type { Appended, Batches, FoundOffset, KnownProducer, PartitionDescription, ReadResult, Tail } from '../../model/ports.js';
+import {
+  anything,
+  array,
+  between,
+  boolean,
+  type CallSchemas,
+  count,
+  integer,
+  matches,
+  nothing,
+  number,
+  object,
+  offset,
+  oneOf,
+  optional,
+  partitionName,
+  refine,
+  type TypeOf,
+  text,
+  typed,
+  unchecked,
+  union,
+} from '../../rpc/schema.js';
+import type { EpochEnd } from '../operations/end-of-epoch.js';
+import type { ForwardedCall } from '../remote-calls.js';
+import { groupCalls, groupOperationCalls } from './group-calls.js';
+import { failure, fetchedSize, shareCalls } from './share-calls.js';
+import { coordinatorCalls, marker, openTransaction, transactionContext } from './transaction-calls.js';
 
 export type Header = Readonly<Record<string, unknown>>;
-
-/** A partition under one leader epoch. The leader serves a call only in that epoch. */
-export interface Target {
-  readonly topicId: TopicId;
-  readonly partition: number;
-  readonly leaderEpoch: number;
-}
-
-/** The methods of `ShardPort` that cross the connection, with their arguments. */
-export type Method =
-  | RemoteTransactionCall
-  | { readonly method: 'append'; readonly transaction?: TransactionContext | undefined; readonly expectedEnd?: Offset }
-  | { readonly method: 'describe' | 'producers' | 'watch' }
-  | { readonly method: 'read'; readonly offset: Offset; readonly sizeMax: number; readonly isolation?: Isolation | undefined }
-  | { readonly method: 'find'; readonly timestampMs: number; readonly isolation?: Isolation | undefined }
-  | { readonly method: 'epochEnd'; readonly epoch: number }
-  | { readonly method: 'raiseLogStart'; readonly to?: Offset | undefined };
-
-export type Call = { readonly kind: 'call'; readonly id: number; readonly target: Target } & Method;
-
-export type ToLeader =
-  /** Ends any earlier connection of the same gateway, whose writes could otherwise be stored after later ones. */
-  { readonly kind: 'start'; readonly gateway: number } | Call | { readonly kind: 'unwatch'; readonly id: number };
-
-/** What one connection may have in flight. A single call may exceed the sizes. */
-export interface Window {
-  readonly callsMax: number;
-  readonly appendSizeMax: number;
-  /** The sum of the reads' `sizeMax`. */
-  readonly readSizeMax: number;
-  /** The largest batch that the leader accepts. */
-  readonly batchSizeMax: number;
-}
-
-/** A `ReadResult` or `Tail`, whose batches follow the header. */
-export interface ReadHeader extends Omit<ReadResult, 'batches'>, Pick<Tail, 'isCommitted'> {
-  readonly batches?: Pick<Batches, 'base' | 'next' | 'leaderEpoch'> | undefined;
-}
-
-export type ToGateway =
-  | { readonly kind: 'window'; readonly window: Window }
-  | { readonly kind: 'result'; readonly id: number; readonly value?: unknown }
-  | { readonly kind: 'failure' | 'ended'; readonly id: number; readonly failure: Failure }
-  | { readonly kind: 'tail'; readonly id: number; readonly value: ReadHeader };
 
 /** The most bytes that a `read` call may ask for. */
 export const readSizeMax = 1 << 20;
 /** The most bytes that a frame holds apart from its batches. The longest header lists the aborted transactions of a read. */
 export const headerSizeMax = 2 << 20;
 
-const hasCounts = (value: unknown, ...names: readonly string[]): value is Header =>
-  isRecord(value) && names.every((name) => isCount(value[name]));
+/** A partition under one leader epoch. The leader serves a call only in that epoch. */
+const target = object({ ...partitionName, leaderEpoch: count });
+export type Target = TypeOf<typeof target>;
 
-const hasNumbers = (value: unknown, ...names: readonly string[]): value is Header =>
-  isRecord(value) && names.every((name) => Number.isFinite(value[name]));
+/** What one connection may have in flight. A single call may exceed the sizes. */
+const window = object({
+  callsMax: count,
+  appendSizeMax: count,
+  /** The sum of the reads' `sizeMax`. */
+  readSizeMax: count,
+  /** The largest batch that the leader accepts. */
+  batchSizeMax: count,
+});
+export type Window = TypeOf<typeof window>;
+
+/** A `ReadResult` or `Tail`, whose batches follow the header. */
+export interface ReadHeader extends Omit<ReadResult, 'batches'>, Pick<Tail, 'isCommitted'> {
+  readonly batches?: Pick<Batches, 'base' | 'next' | 'leaderEpoch'> | undefined;
+}
+
+const offsets = { logStart: offset, highWatermark: offset, lastStable: offset };
+const readHeader = typed<ReadHeader>({
+  ...offsets,
+  batches: optional(refine(typed({ base: offset, next: offset, leaderEpoch: number }), ({ base, next }) => base < next)),
+  aborted: optional(array(typed({ producerId: count, firstOffset: offset }))),
+  isCommitted: optional(boolean),
+});
+const description = typed<PartitionDescription>({
+  ...offsets,
+  isHighWatermarkKnown: unchecked,
+  logEnd: offset,
+  leaderEpoch: count,
+  size: count,
+  segmentsCount: count,
+  replication: optional(typed({ logEnd: unchecked, followers: array(typed({ nodeId: count, end: offset })) })),
+  compaction: optional(typed({ cleanedOffset: offset, dirtySize: count, isUncleanable: unchecked })),
+  tiering: optional(
+    typed({
+      localStartOffset: offset,
+      remoteEndOffset: offset,
+      remoteSize: count,
+      uploadLagSize: count,
+      isLogStartKnown: unchecked,
+    }),
+  ),
+});
+const isolation = optional(oneOf('read_uncommitted', 'read_committed'));
+const noArguments = object({});
+
+/** The methods of `ShardPort` that cross the connection. The fields of a request are in the header, beside `method`. */
+const shardCalls = {
+  append: {
+    request: refine(
+      object({ transaction: optional(transactionContext), expectedEnd: optional(offset) }),
+      ({ transaction, expectedEnd }) => transaction === undefined || expectedEnd === undefined,
+    ),
+    response: typed<Appended>({
+      base: offset,
+      next: offset,
+      logStart: offset,
+      leaderEpoch: number,
+      timestampMs: number,
+      durability: oneOf('fsync', 'buffered'),
+      isDuplicate: boolean,
+    }),
+  },
+  read: { request: object({ offset: offset, sizeMax: between(1, readSizeMax), isolation }), response: readHeader },
+  watch: { request: noArguments, response: readHeader },
+  find: {
+    request: object({ timestampMs: integer, isolation }),
+    response: union(nothing, typed<FoundOffset>({ offset: offset, timestampMs: number, leaderEpoch: number })),
+  },
+  epochEnd: { request: object({ epoch: integer }), response: typed<EpochEnd>({ end: offset, leaderEpoch: number }) },
+  describe: { request: noArguments, response: description },
+  raiseLogStart: { request: object({ to: optional(offset) }), response: offset },
+  producers: {
+    request: noArguments,
+    response: array(
+      typed<KnownProducer>({
+        producerId: number,
+        producerEpoch: number,
+        lastSequence: number,
+        timestampMs: number,
+        coordinatorEpoch: number,
+        transactionStart: unchecked,
+      }),
+    ),
+  },
+};
+
+const calls = {
+  ...shardCalls,
+  ...groupCalls,
+  writeMarker: { request: object({ marker }), response: anything },
+  openTransactions: { request: noArguments, response: array(openTransaction) },
+} satisfies Record<Exclude<Method['method'], keyof typeof operationCalls>, CallSchemas<unknown, unknown>>;
+
+/** The methods that carry one of several operations. */
+const operationCalls = { coordinate: coordinatorCalls, share: shareCalls, groupOperation: groupOperationCalls };
+const operationCall = object({ operation: text, request: anything });
+const anyMethod = object({ method: text, isolation, call: anything });
+
+export type Method =
+  | ForwardedCall
+  | {
+      [M in keyof typeof shardCalls]: { readonly method: M } & TypeOf<(typeof shardCalls)[M]['request']>;
+    }[keyof typeof shardCalls];
+
+const callHeader = object({ kind: oneOf('call'), id: count, target });
+export type Call = TypeOf<typeof callHeader> & Method;
+
+const notCall = union(
+  // Ends any earlier connection of the same gateway, whose writes could otherwise be stored after later ones.
+  object({ kind: oneOf('start'), gateway: count }),
+  object({ kind: oneOf('unwatch'), id: count }),
+);
+export type ToLeader = Call | TypeOf<typeof notCall>;
+
+const toGateway = union(
+  object({ kind: oneOf('result'), id: count, value: anything }),
+  object({ kind: oneOf('tail'), id: count, value: readHeader }),
+  object({ kind: oneOf('failure', 'ended'), id: count, failure }),
+  object({ kind: oneOf('window'), window }),
+);
+export type ToGateway = TypeOf<typeof toGateway>;
+
+/** Finds the schemas of a call, and the part of its header that is the request. An unknown call has no schemas. */
+function findCall(header: unknown): readonly [CallSchemas<unknown, unknown> | undefined, unknown] {
+  if (!matches(anyMethod, header)) return [undefined, undefined];
+  const operations = entryOf<Table<CallSchemas<unknown, unknown>>>(operationCalls, header.method);
+  if (operations === undefined) return [entryOf<CallSchemas<unknown, unknown>>(calls, header.method), header];
+  const call = header.method === 'groupOperation' ? header : header.call;
+  return matches(operationCall, call) ? [entryOf(operations, call.operation), call.request] : [undefined, undefined];
+}
+
+type Table<T> = Readonly<Record<string, T>>;
+
+const entryOf = <T>(table: Table<T>, name: string) => (Object.hasOwn(table, name) ? table[name] : undefined);
+
+export function isMethod(header: unknown): boolean {
+  const [schemas, request] = findCall(header);
+  return schemas !== undefined && matches(schemas.request, request);
+}
 
 export function isToLeader(header: Header): header is Header & ToLeader {
-  if (header['kind'] === 'start') return hasCounts(header, 'gateway');
-  if (header['kind'] === 'unwatch') return hasCounts(header, 'id');
-  return header['kind'] === 'call' && hasCounts(header, 'id') && isTarget(header['target']) && isMethod(header);
-}
-
-function isTarget(value: unknown): boolean {
-  return hasCounts(value, 'partition', 'leaderEpoch') && isText(value['topicId']) && isTopicId(value['topicId']);
-}
-
-export function isMethod(header: Header): boolean {
-  const { method, sizeMax, to, isolation = 'read_uncommitted' } = header;
-  if (isolation !== 'read_uncommitted' && isolation !== 'read_committed') return false;
-  switch (method) {
-    case 'append':
-      if (header['expectedEnd'] !== undefined) return hasCounts(header, 'expectedEnd') && header['transaction'] === undefined;
-      return header['transaction'] === undefined || isTransactionContext(header['transaction']);
-    case 'writeMarker':
-      return isMarker(header['marker']);
-    case 'coordinate':
-      return isCoordinatorCall(header['call']);
-    case 'share':
-      return isShareCall(header['call']);
-    case 'groupOperation':
-    case 'listGroups':
-    case 'commitOffsets':
-    case 'fetchOffsets':
-      return isGroupCall(header);
-    case 'openTransactions':
-    case 'describe':
-    case 'producers':
-    case 'watch':
-      return true;
-    case 'read':
-      return hasCounts(header, 'offset') && isCount(sizeMax) && sizeMax > 0 && sizeMax <= readSizeMax;
-    case 'find':
-      return Number.isSafeInteger(header['timestampMs']);
-    case 'epochEnd':
-      return Number.isSafeInteger(header['epoch']);
-    case 'raiseLogStart':
-      return to === undefined || isCount(to);
-    default:
-      return false;
-  }
+  return matches(callHeader, header) ? isMethod(header) : matches(notCall, header);
 }
 
 /** Checks all but the value of a result, which depends on the call: see `isResultOf`. */
 export function isToGateway(header: Header, batchesSize: number): header is Header & ToGateway {
-  const { kind, id, window, value, failure } = header;
-  if (kind === 'window') return hasCounts(window, 'callsMax', 'appendSizeMax', 'readSizeMax', 'batchSizeMax');
-  if (!isCount(id)) return false;
-  if (kind === 'tail') return isReadHeader(value, batchesSize);
-  return kind === 'result' || ((kind === 'failure' || kind === 'ended') && isFailure(failure));
+  return matches(toGateway, header) && (header.kind !== 'tail' || announcesBatches(header.value, batchesSize));
 }
 
 export function isResultOf(call: Method, value: unknown, batchesSize: number): boolean {
-  switch (call.method) {
-    case 'writeMarker':
-    case 'coordinate':
-    case 'openTransactions':
-      return isTransactionResult(call, value);
-    case 'share':
-      return isShareResult(call.call, value, batchesSize, isFailure);
-    case 'groupOperation':
-    case 'listGroups':
-    case 'commitOffsets':
-    case 'fetchOffsets':
-      return isGroupResult(call, value);
-    case 'append':
-      return hasCounts(value, 'base', 'next', 'logStart') && hasNumbers(value, 'leaderEpoch', 'timestampMs') && isStored(value);
-    case 'read':
-    case 'watch':
-      return isReadHeader(value, batchesSize);
-    case 'find':
-      return value === undefined || (hasCounts(value, 'offset') && hasNumbers(value, 'timestampMs', 'leaderEpoch'));
-    case 'epochEnd':
-      return hasCounts(value, 'end') && hasNumbers(value, 'leaderEpoch');
-    case 'describe':
-      return isDescription(value);
-    case 'raiseLogStart':
-      return isCount(value);
-    case 'producers':
-      return isListOf(value, (each) =>
-        hasNumbers(each, 'producerId', 'producerEpoch', 'lastSequence', 'timestampMs', 'coordinatorEpoch'),
-      );
-  }
+  const [schemas] = findCall(call);
+  if (schemas === undefined || !matches(schemas.response, value)) return false;
+  if (call.method === 'read' || call.method === 'watch') return announcesBatches(value as ReadHeader, batchesSize);
+  return call.method !== 'share' || call.call.operation !== 'acquire' || fetchedSize(value) === batchesSize;
 }
 
-function isStored({ durability, isDuplicate }: Header): boolean {
-  return (durability === 'fsync' || durability === 'buffered') && typeof isDuplicate === 'boolean';
-}
-
-function isReadHeader(value: unknown, batchesSize: number): boolean {
-  if (!hasCounts(value, 'logStart', 'highWatermark', 'lastStable')) return false;
-  const { batches, aborted = [], isCommitted = false } = value;
-  if (typeof isCommitted !== 'boolean' || !isListOf(aborted, (each) => hasCounts(each, 'producerId', 'firstOffset')))
-    return false;
-  if (batches === undefined) return batchesSize === 0;
-  if (batchesSize === 0 || !hasCounts(batches, 'base', 'next') || !hasNumbers(batches, 'leaderEpoch')) return false;
-  return (batches['base'] as number) < (batches['next'] as number);
-}
-
-function isDescription(value: unknown): boolean {
-  if (!hasCounts(value, 'logStart', 'highWatermark', 'lastStable', 'logEnd', 'leaderEpoch', 'size', 'segmentsCount'))
-    return false;
-  const { replication, compaction, tiering } = value;
-  if (tiering !== undefined && !hasCounts(tiering, 'localStartOffset', 'remoteEndOffset', 'remoteSize', 'uploadLagSize'))
-    return false;
-  if (compaction !== undefined && !hasCounts(compaction, 'cleanedOffset', 'dirtySize')) return false;
-  if (replication === undefined) return true;
-  return isRecord(replication) && isListOf(replication['followers'], (each) => hasCounts(each, 'nodeId', 'end'));
-}
-
-function isListOf(value: unknown, isItem: (item: unknown) => boolean): boolean {
-  return Array.isArray(value) && value.every(isItem);
-}
-
-function isFailure(value: unknown): boolean {
-  if (!isRecord(value)) return false;
-  const { error, message = '', retry = 'never', recordIndex = 0, leaderEpoch = 0 } = value;
-  const isRetry = retry === 'never' || retry === 'later' || retry === 'reconnect' || retry === 'refresh';
-  return isText(error) && Object.hasOwn(errors, error) && isText(message) && isRetry && [recordIndex, leaderEpoch].every(isCount);
+/** Whether the header describes batches exactly if some follow it. */
+function announcesBatches({ batches }: ReadHeader, batchesSize: number): boolean {
+  return (batches === undefined) === (batchesSize === 0);
 }

@@ -16,10 +16,11 @@ import type {
   SubmitStatus,
   Tail,
 } from '../../model/ports.js';
+import { PendingRequests } from '../../rpc/pending-requests.js';
 import type { Deadlines } from '../deadlines.js';
 import { offsetsOf } from '../isolation.js';
 import type { EpochEnd } from '../operations/end-of-epoch.js';
-import type { RemoteShardPort, RemoteTransactionCall } from '../remote-calls.js';
+import type { ForwardedCall, RemoteShardPort } from '../remote-calls.js';
 import {
   headerSizeMax,
   isMethod,
@@ -81,13 +82,12 @@ const unknownOutcome: Failure = { error: 'leader-changed' };
 export class RemoteShard implements RemoteShardPort {
   readonly #deadlines: Deadlines;
   readonly #targets = new Map<number, Target>();
-  readonly #pending = new Map<number, PendingCall>();
+  readonly #pending = new PendingRequests<PendingCall>();
   readonly #watchesByHandle = new Map<number, Watch>();
   readonly #watchesById = new Map<number, Watch>();
   readonly #inFlightSize = { append: 0, read: 0 };
   #connection: ShardConnection | undefined;
   #longPollsCount = 0;
-  #lastId = 0;
   #waiting: (() => void)[] = [];
 
   constructor(deadlines: Deadlines) {
@@ -95,7 +95,7 @@ export class RemoteShard implements RemoteShardPort {
   }
 
   get isInUse(): boolean {
-    return this.#pending.size > 0 || this.#watchesById.size > 0;
+    return this.#pending.count > 0 || this.#watchesById.size > 0;
   }
 
   addTarget(handle: number, target: Target): void {
@@ -105,7 +105,7 @@ export class RemoteShard implements RemoteShardPort {
   /** Called when these partitions have a new leader or leader epoch, or no longer exist. */
   removeTargets(handles: readonly number[]): void {
     for (const handle of handles) this.#targets.delete(handle);
-    const calls = [...this.#pending.values()].filter(({ handle }) => !this.#targets.has(handle));
+    const calls = this.#pending.all().filter(({ handle }) => !this.#targets.has(handle));
     const writes = calls.filter(({ method }) => method === 'append');
     const onDeadline = () => {
       for (const write of writes) complete(write, failed(unknownOutcome));
@@ -122,8 +122,7 @@ export class RemoteShard implements RemoteShardPort {
 
   onDisconnected(): void {
     this.#connection = undefined;
-    const calls = [...this.#pending.values()];
-    this.#pending.clear();
+    const calls = this.#pending.takeAll();
     this.#inFlightSize.append = 0;
     this.#inFlightSize.read = 0;
     this.#longPollsCount = 0;
@@ -145,7 +144,7 @@ export class RemoteShard implements RemoteShardPort {
     const call = this.#pending.get(message.id);
     if (call === undefined || (message.kind === 'result' && !isResultOf(call.request, message.value, batches.length)))
       return false;
-    this.#pending.delete(message.id);
+    this.#pending.take(message.id);
     this.#inFlightSize[poolOf(call)] -= call.size;
     if (isLongPoll(call.request)) this.#longPollsCount -= 1;
     if (call.method === 'watch') this.#onWatchResult(message.id, message.kind === 'result');
@@ -206,9 +205,9 @@ export class RemoteShard implements RemoteShardPort {
     return this.#call(handle, { method: 'producers' }, done);
   }
 
-  transactionCall<T>(handle: number, call: RemoteTransactionCall, done: Done<T>): SubmitStatus {
+  forward<T>(handle: number, call: ForwardedCall, done: Done<T>): SubmitStatus {
     // The other node closes the connection, which all clients share, if it receives a malformed or oversized call.
-    if (!isMethod({ ...call })) return reject(done, malformed);
+    if (!isMethod(call)) return reject(done, malformed);
     const isAdd = call.method === 'coordinate' && call.call.operation === 'add';
     if (isAdd && Buffer.byteLength(JSON.stringify(call)) > (this.#connection?.window.batchSizeMax ?? 0) + headerSizeMax / 2)
       return reject(done, tooManyPartitions);
@@ -220,9 +219,9 @@ export class RemoteShard implements RemoteShardPort {
   }
 
   watch(handle: number, tail: Watch['tail'], done: Done<PartitionOffsets>, ended?: Watch['ended']): SubmitStatus {
-    const id = this.#lastId + 1;
+    const id = this.#pending.lastId + 1;
     const status = this.#call(handle, { method: 'watch' }, done);
-    if (!this.#pending.has(id)) return status;
+    if (this.#pending.get(id) === undefined) return status;
     const watch = { id, handle, tail, ended, isOpen: false };
     this.#watchesByHandle.set(handle, watch);
     this.#watchesById.set(id, watch);
@@ -244,10 +243,9 @@ export class RemoteShard implements RemoteShardPort {
     if (target === undefined || connection === undefined) return reject(done, target === undefined ? moved : disconnected);
     const call: PendingCall = { handle, method: method.method, request: method, size, done: done as Done<unknown> };
     if (!this.#fits(call, connection.window)) return 'full';
-    const id = ++this.#lastId;
     // The call is sent first, so that it takes no part of the window if encoding it throws.
-    connection.send({ kind: 'call', id, target, ...method }, batches);
-    this.#pending.set(id, call);
+    connection.send({ kind: 'call', id: this.#pending.lastId + 1, target, ...method }, batches);
+    this.#pending.add(call);
     this.#inFlightSize[poolOf(call)] += size;
     if (isLongPoll(method)) this.#longPollsCount += 1;
     return 'accepted';
@@ -256,7 +254,7 @@ export class RemoteShard implements RemoteShardPort {
   /** Appends may take only half of the calls, so that writes that wait for a slow follower leave room for reads. */
   #fits(call: PendingCall, { callsMax, appendSizeMax, readSizeMax }: Window): boolean {
     const isAppend = call.method === 'append';
-    if (this.#pending.size >= (isAppend ? callsMax / 2 : callsMax)) return false;
+    if (this.#pending.count >= (isAppend ? callsMax / 2 : callsMax)) return false;
     const used = this.#inFlightSize[poolOf(call)];
     return call.size === 0 || used === 0 || used + call.size <= (isAppend ? appendSizeMax : readSizeMax);
   }

@@ -1,71 +1,91 @@
-// Checks the calls of a proxy connection that go to share partitions, and their results. The batches of an acquisition follow
+// The schemas of the calls of a proxy connection that go to share partitions. The batches of an acquisition follow
 // the header, which has their sizes in their place.
 
 import { ok, type Result } from '@millrace/common/result';
-import type { Failure } from '@millrace/protocol/errors';
-import { isTopicId } from '@millrace/protocol/ids';
+import { errors, type Failure } from '@millrace/protocol/errors';
 import { acknowledgeTypes, shareLimits } from '@millrace/protocol/shares';
 import type {
   Acknowledgement,
   DeliveredRange,
   FetchedShare,
-  ShareCall,
+  ShareCalls,
   SharedPartition,
   ShareMember,
 } from '../../model/groups/share-records.js';
-import { type Check, isCount, isRecord, isText, listOf, shape } from '../../rpc/peer/json.js';
+import {
+  array,
+  between,
+  boolean,
+  type CallSchemas,
+  type CallTable,
+  count,
+  keyIn,
+  nothing,
+  object,
+  offset,
+  oneOf,
+  optional,
+  partitionName,
+  refine,
+  result,
+  type Schema,
+  text,
+  typed,
+  unchecked,
+} from '../../rpc/schema.js';
 import { acknowledgementsProblem, memberProblem } from '../share/checks.js';
 
 interface FetchedHeader extends SharedPartition {
   readonly result: Result<{ readonly ranges: readonly DeliveredRange[]; readonly size: number }, Failure>;
 }
 
-const isBoolean: Check = (value) => typeof value === 'boolean';
-const isWithin =
-  (min: number, max: number): Check =>
-  (value) =>
-    isCount(value) && value >= min && value <= max;
+export const failure = typed<Failure>({
+  error: keyIn(errors),
+  message: optional(text),
+  retry: optional(oneOf('never', 'later', 'reconnect', 'refresh')),
+  recordIndex: optional(count),
+  leaderEpoch: optional(count),
+  expectedSequence: unchecked,
+});
 
-const member = { groupId: isText, memberId: isText };
-const partition = { topicId: (value: unknown) => isText(value) && isTopicId(value), partition: isCount };
-const isPartitions = listOf(shape(partition));
-const partitions = {
-  ...member,
-  partitions: (value: unknown) => isPartitions(value) && (value as unknown[]).length <= shareLimits.partitionsMax,
+export const deliveredRange = { first: offset, last: offset, deliveryCount: count };
+
+const member = { groupId: text, memberId: text };
+const partitions = { ...member, partitions: array(object(partitionName), shareLimits.partitionsMax) };
+const fromMember = <T extends ShareMember>(request: Schema<T>) => refine(request, (each) => memberProblem(each) === undefined);
+const acknowledgements = refine(
+  array(typed<Acknowledgement>({ type: oneOf(...acknowledgeTypes), first: unchecked, last: unchecked, delayMs: unchecked })),
+  (list) => acknowledgementsProblem(list) === undefined,
+);
+
+export const shareCalls: CallTable<Omit<ShareCalls, 'acquire'>> & {
+  readonly acquire: CallSchemas<ShareCalls['acquire']['request'], readonly FetchedHeader[]>;
+} = {
+  acquire: {
+    request: fromMember(
+      typed({
+        ...partitions,
+        recordsMax: between(1, shareLimits.recordsMax),
+        isRecordsMaxStrict: boolean,
+        sizeMax: between(1, shareLimits.sizeMax),
+        hasDeadLetterTopic: unchecked,
+      }),
+    ),
+    response: array(
+      typed({
+        ...partitionName,
+        result: result(object({ ranges: array(typed<DeliveredRange>(deliveredRange)), size: count }), failure),
+      }),
+    ),
+  },
+  wait: { request: fromMember(typed({ ...partitions, waitMs: count })), response: boolean },
+  acknowledge: { request: fromMember(typed({ ...member, ...partitionName, acknowledgements })), response: nothing },
+  release: { request: fromMember(typed({ ...member, ...partitionName })), response: nothing },
 };
-const isTyped = listOf(shape({ type: (value) => acknowledgeTypes.some((type) => type === value) }));
 
-export const isDeliveredRanges = listOf(shape({ first: isCount, last: isCount, deliveryCount: isCount }));
-
-const requests: Readonly<Record<ShareCall['operation'], Check>> = {
-  acquire: shape({
-    ...partitions,
-    recordsMax: isWithin(1, shareLimits.recordsMax),
-    isRecordsMaxStrict: isBoolean,
-    sizeMax: isWithin(1, shareLimits.sizeMax),
-  }),
-  wait: shape({ ...partitions, waitMs: isCount }),
-  acknowledge: shape({
-    ...member,
-    ...partition,
-    acknowledgements: (value) => isTyped(value) && acknowledgementsProblem(value as readonly Acknowledgement[]) === undefined,
-  }),
-  release: shape({ ...member, ...partition }),
-};
-
-export function isShareCall(call: unknown): boolean {
-  if (!isRecord(call)) return false;
-  const { operation, request } = call;
-  if (!isText(operation) || !Object.hasOwn(requests, operation)) return false;
-  return requests[operation as ShareCall['operation']](request) && memberProblem(request as ShareMember) === undefined;
-}
-
-export function isShareResult({ operation }: ShareCall, value: unknown, batchesSize: number, isFailure: Check): boolean {
-  if (operation !== 'acquire') return operation === 'wait' ? isBoolean(value) : value === undefined;
-  const isAcquired = shape({ ranges: isDeliveredRanges, size: isCount });
-  const result: Check = (each) => isRecord(each) && (each['ok'] ? isAcquired(each['value']) : isFailure(each['error']));
-  if (!listOf(shape({ ...partition, result }))(value)) return false;
-  return (value as FetchedHeader[]).reduce((sum, { result }) => sum + (result.ok ? result.value.size : 0), 0) === batchesSize;
+/** The bytes of batches that must follow the header of an acquisition. */
+export function fetchedSize(header: unknown): number {
+  return (header as readonly FetchedHeader[]).reduce((sum, { result }) => sum + (result.ok ? result.value.size : 0), 0);
 }
 
 export function splitFetched(fetched: readonly FetchedShare[]): {

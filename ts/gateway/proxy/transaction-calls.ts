@@ -1,70 +1,61 @@
-// Checks the transaction calls of a proxy connection, and their results.
+// The schemas of the transaction calls of a proxy connection.
 
 import { transactionStates } from '@millrace/protocol/admin/transaction-status';
-import { isTopicId } from '@millrace/protocol/ids';
-import type { TransactionOperation } from '../../model/transactions.js';
-import { type Check, isCount, isRecord, isText, listOf, optional, shape } from '../../rpc/peer/json.js';
-import type { RemoteTransactionCall } from '../remote-calls.js';
+import type { TransactionMarker } from '@millrace/protocol/records/marker';
+import type { TransactionContext } from '../../model/ports.js';
+import type { OpenPartitionTransaction, TransactionOperations } from '../../model/transactions.js';
+import {
+  array,
+  between,
+  boolean,
+  type CallTable,
+  count,
+  nothing,
+  number,
+  offset,
+  oneOf,
+  optional,
+  text,
+  topicId,
+  typed,
+} from '../../rpc/schema.js';
 
-const isNumber: Check = (value) => Number.isFinite(value);
-const isBoolean: Check = (value) => typeof value === 'boolean';
-const isNothing: Check = (value) => value === undefined;
-const isVersion: Check = (value) => value === 0 || value === 2;
-
-const id = { transactionalId: isText };
+const transactionVersion = oneOf(0, 2);
+const id = { transactionalId: text };
 /** These come from clients. `TransactionRouting` checks their range. */
-const identity = { producerId: isNumber, producerEpoch: isNumber };
-const partition = { topic: isText, partition: isNumber };
-const added = { ...partition, topicId: optional((value) => isText(value) && isTopicId(value)) };
-const state: Check = (value) => transactionStates.some((each) => each === value);
-const listed = { ...id, ...identity, state, timeoutMs: isNumber, startedMs: isNumber };
+const identity = { producerId: number, producerEpoch: number };
+const partition = { topic: text, partition: number };
+const added = { ...partition, topicId: optional(topicId) };
+const listed = { ...id, ...identity, state: oneOf(...transactionStates), timeoutMs: number, startedMs: number };
 
-const operations: Readonly<Record<TransactionOperation, { readonly request: Check; readonly response: Check }>> = {
-  init: { request: shape({ ...id, timeoutMs: isNumber, current: optional(shape(identity)) }), response: shape(identity) },
-  add: {
-    request: shape({ ...id, ...identity, transactionVersion: isVersion, partitions: listOf(shape(added)) }),
-    response: isNothing,
-  },
-  verify: { request: shape({ ...id, ...identity, ...added }), response: shape({ coordinatorEpoch: isCount }) },
+export const coordinatorCalls: CallTable<TransactionOperations> = {
+  init: { request: typed({ ...id, timeoutMs: number, current: optional(typed(identity)) }), response: typed(identity) },
+  add: { request: typed({ ...id, ...identity, transactionVersion, partitions: array(typed(added)) }), response: nothing },
+  verify: { request: typed({ ...id, ...identity, ...added }), response: typed({ coordinatorEpoch: count }) },
   end: {
-    request: shape({
-      ...id,
-      ...identity,
-      transactionVersion: isVersion,
-      isCommit: isBoolean,
-      waitsForMarkers: optional(isBoolean),
-    }),
-    response: shape(identity),
+    request: typed({ ...id, ...identity, transactionVersion, isCommit: boolean, waitsForMarkers: optional(boolean) }),
+    response: typed(identity),
   },
-  abort: { request: shape({ ...id, producer: optional(shape(identity)) }), response: isBoolean },
-  describe: { request: shape(id), response: shape({ ...listed, partitions: listOf(shape(partition)) }) },
-  list: { request: shape({ partition: isCount, producerId: optional(isNumber) }), response: listOf(shape(listed)) },
+  abort: { request: typed({ ...id, producer: optional(typed(identity)) }), response: boolean },
+  describe: { request: typed(id), response: typed({ ...listed, partitions: array(typed(partition)) }) },
+  list: { request: typed({ partition: count, producerId: optional(number) }), response: array(typed(listed)) },
 };
 
-export const isTransactionContext = shape({ ...id, transactionVersion: isVersion });
+export const transactionContext = typed<TransactionContext>({ ...id, transactionVersion });
 
-export const isMarker = shape({
-  producerId: isCount,
-  producerEpoch: (value) => isCount(value) && value < 2 ** 15,
-  coordinatorEpoch: (value) => isCount(value) && value < 2 ** 31,
-  isCommit: isBoolean,
-  transactionVersion: isVersion,
-  decidedMs: optional(isCount),
+export const marker = typed<TransactionMarker>({
+  producerId: count,
+  producerEpoch: between(0, 2 ** 15 - 1),
+  coordinatorEpoch: between(0, 2 ** 31 - 1),
+  isCommit: boolean,
+  transactionVersion,
+  decidedMs: optional(count),
 });
 
-export function isCoordinatorCall(call: unknown): boolean {
-  if (!isRecord(call)) return false;
-  const { operation, request } = call;
-  return (
-    isText(operation) && Object.hasOwn(operations, operation) && operations[operation as TransactionOperation].request(request)
-  );
-}
-
-const isOpenList = listOf(
-  shape({ ...partition, ...identity, firstOffset: isCount, highWatermark: isCount, startedMs: isNumber }),
-);
-
-export function isTransactionResult(call: RemoteTransactionCall, value: unknown): boolean {
-  if (call.method === 'coordinate') return operations[call.call.operation].response(value);
-  return call.method === 'writeMarker' || isOpenList(value);
-}
+export const openTransaction = typed<OpenPartitionTransaction>({
+  ...partition,
+  ...identity,
+  firstOffset: offset,
+  highWatermark: offset,
+  startedMs: number,
+});

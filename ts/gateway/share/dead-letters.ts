@@ -7,9 +7,10 @@ import { BatchPlan, batchOf, type NewRecord } from '@millrace/protocol/records/b
 import { layout } from '@millrace/protocol/records/header';
 import { recordAt } from '@millrace/protocol/records/iterate';
 import { effectiveConfig } from '@millrace/protocol/topic-config';
+import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
 import type { GroupConfig } from '../../model/config/group-config.js';
 import type { ArchiveCause } from '../../model/groups/share-requests.js';
-import type { ClusterCommands, ClusterView, PartitionDescription, SystemClock, TopicRoute } from '../../model/ports.js';
+import type { ClusterView, PartitionDescription, SystemClock, TopicRoute } from '../../model/ports.js';
 import type { Produce, ProduceResult } from '../operations/produce.js';
 import { SerialTasks } from '../operations/serial-tasks.js';
 import type { RoutedPartition, Routing } from '../routing.js';

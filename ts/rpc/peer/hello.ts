@@ -10,7 +10,20 @@
 // Unknown JSON fields are ignored, so a later release can add some without a new version.
 
 import { failed, ok, type Result } from '@millrace/common/result';
-import { isCount, isRecord, isText, parseJson } from './json.js';
+import {
+  anything,
+  between,
+  count,
+  jsonObject,
+  matches,
+  object,
+  oneOf,
+  optional,
+  parseJson,
+  type TypeOf,
+  text,
+  union,
+} from '../schema.js';
 
 /**
  * The versions of the peer protocol that this release speaks. A connection uses the highest that both ends speak.
@@ -18,51 +31,54 @@ import { isCount, isRecord, isText, parseJson } from './json.js';
  */
 export const peerVersions: VersionRange = { min: 2, max: 3 };
 
-export interface VersionRange {
-  readonly min: number;
-  readonly max: number;
-}
+export const versionRange = object({ min: count, max: count });
+export type VersionRange = TypeOf<typeof versionRange>;
 
-export interface PeerIdentity {
+const peerIdentity = object({
   /** Empty until the node has joined a cluster. */
-  readonly clusterId: string;
-  readonly nodeId: number;
+  clusterId: text,
+  nodeId: between(1, 2 ** 31 - 1),
   /** 0 until this run of the node is registered. */
-  readonly brokerEpoch: number;
-}
+  brokerEpoch: count,
+});
+export type PeerIdentity = TypeOf<typeof peerIdentity>;
 
 /** What a connection is for. The listener passes each kind to a different thread. */
-export type Plane =
-  /** Raft, heartbeats and forwarded commands, between two cluster threads. */
-  | { readonly kind: 'control' }
-  /** From the follower's shard `fromShard` to the leader's shard `shard`. */
-  | { readonly kind: 'replication'; readonly shard: number; readonly fromShard: number }
-  /** From a gateway to the leader's thread of shard `shard`, for WebSocket and REST clients. */
-  | { readonly kind: 'proxy'; readonly shard: number };
+const plane = union(
+  // Raft, heartbeats and forwarded commands, between two cluster threads.
+  object({ kind: oneOf('control') }),
+  // From the follower's shard `fromShard` to the leader's shard `shard`.
+  object({ kind: oneOf('replication'), shard: count, fromShard: count }),
+  // From a gateway to the leader's thread of shard `shard`, for WebSocket and REST clients.
+  object({ kind: oneOf('proxy'), shard: count }),
+);
+export type Plane = TypeOf<typeof plane>;
 
-export interface Hello {
-  readonly versions: VersionRange;
-  readonly from: PeerIdentity;
+const hello = object({
+  versions: versionRange,
+  from: peerIdentity,
   /** The node that the dialer expects at this address, or `noNode` for any. */
-  readonly to: number;
-  readonly plane: Plane;
+  to: count,
+  plane,
   /** Further data for the plane's owner, which validates it. */
-  readonly details?: unknown;
-}
+  details: anything,
+});
+export type Hello = TypeOf<typeof hello>;
+export const isHello = (value: unknown) => matches(hello, value);
 
-export interface Welcome {
-  readonly version: number;
-  readonly from: PeerIdentity;
-  readonly details?: unknown;
-}
+const welcome = object({ version: count, from: peerIdentity, details: anything });
+export type Welcome = TypeOf<typeof welcome>;
+export const isWelcome = (value: unknown) => matches(welcome, value);
 
-export interface Rejection {
+const rejection = object({
   /** A stable name, such as `wrong-cluster`. */
-  readonly rejected: string;
-  readonly message: string;
+  rejected: text,
+  message: text,
   /** With `recovered`, the cluster that the dialer should join. */
-  readonly clusterId?: string;
-}
+  clusterId: optional(text),
+});
+export type Rejection = TypeOf<typeof rejection>;
+export const isRejection = (value: unknown) => matches(rejection, value);
 
 /** A connection between two owners. The receiver must attach it, discard it or give it to native code (transport.ts). */
 export interface DetachedConnection {
@@ -102,8 +118,8 @@ export function decodeHandshake(bytes: Buffer): Result<Readonly<Record<string, u
   const size = bytes.readUInt32BE(magic.length);
   if (size > bodySizeMax) return failed(`its handshake has ${size} bytes, and at most ${bodySizeMax} are allowed`);
   if (bytes.length < headerSize + size) return ok(undefined);
-  const message = parseJson(bytes.subarray(headerSize, headerSize + size));
-  return isRecord(message) ? ok(message) : failed('its handshake is not a JSON object');
+  const message = parseJson(jsonObject, bytes.subarray(headerSize, headerSize + size));
+  return message !== undefined ? ok(message) : failed('its handshake is not a JSON object');
 }
 
 /** The bytes that follow a complete handshake message. */
@@ -115,33 +131,4 @@ export function afterHandshake(bytes: Buffer): Buffer {
 export function commonVersion(one: VersionRange, other: VersionRange): number | undefined {
   const version = Math.min(one.max, other.max);
   return version >= Math.max(one.min, other.min) ? version : undefined;
-}
-
-export function isVersionRange(value: unknown): value is VersionRange {
-  return isRecord(value) && isCount(value['min']) && isCount(value['max']);
-}
-
-export function isHello(value: unknown): value is Hello {
-  if (!isRecord(value)) return false;
-  return isVersionRange(value['versions']) && isIdentity(value['from']) && isCount(value['to']) && isPlane(value['plane']);
-}
-
-export function isWelcome(value: unknown): value is Welcome {
-  return isRecord(value) && isCount(value['version']) && isIdentity(value['from']);
-}
-
-export function isRejection(value: unknown): value is Rejection {
-  return isRecord(value) && isText(value['rejected']) && isText(value['message']) && isText(value['clusterId'] ?? '');
-}
-
-function isIdentity(value: unknown): value is PeerIdentity {
-  if (!isRecord(value)) return false;
-  const { clusterId, nodeId, brokerEpoch } = value;
-  return isText(clusterId) && isCount(nodeId) && nodeId > 0 && nodeId < 2 ** 31 && isCount(brokerEpoch);
-}
-
-function isPlane(value: unknown): value is Plane {
-  if (!isRecord(value)) return false;
-  const { kind, shard, fromShard } = value;
-  return kind === 'control' || (isCount(shard) && (kind === 'proxy' || (kind === 'replication' && isCount(fromShard))));
 }

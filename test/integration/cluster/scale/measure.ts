@@ -3,7 +3,7 @@
 import type { Image } from '../../../../ts/cluster/metadata/image.js';
 import { encodeRecords } from '../../../../ts/cluster/metadata/records/record.js';
 import { snapshotRecords } from '../../../../ts/cluster/metadata/snapshot.js';
-import type { ClusterCommands } from '../../../../ts/model/ports.js';
+import type { ClusterCommands } from '../../../../ts/cluster/node/admin-commands.js';
 import { LargeCluster, racksCount } from './large-cluster.js';
 import type { Cost } from './metered-process.js';
 
