@@ -31,7 +31,7 @@ import { type NodeDescription, Registration } from './node/registration.js';
 import { MetadataPublisher } from './publisher/publisher.js';
 import { Bootstrap, type BootstrapSettings } from './quorum/bootstrap.js';
 import { Campaigner } from './quorum/campaigner.js';
-import type { Link } from './quorum/link.js';
+import type { ControlLink } from './quorum/link.js';
 import { ControlLinks } from './quorum/links.js';
 import { nodeOf } from './quorum/members.js';
 import { type ControlNetwork, type OpenChannel, tickMs, ticksIn } from './quorum/network.js';
@@ -458,7 +458,7 @@ export class ControlPlane {
     this.#log.tick(this.#client.controller !== 0, this.obstacle, this.#links.failures);
   }
 
-  #step(link: Link, message: Uint8Array): void {
+  #step(link: ControlLink, message: Uint8Array): void {
     const failure = this.#links.isToMember(link) ? this.#replica.raft.step(link.peer.memberId, message) : undefined;
     if (failure?.code === 'log-went-back') this.#bootstrap.onReplaced(failure.message);
     else if (failure?.code === 'log-forked') this.#fatal('corruption', `${failure.message}. ${forkAdvice}`);

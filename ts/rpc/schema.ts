@@ -4,6 +4,7 @@
 // against a type that is declared elsewhere. Objects always accept unknown fields, because a later release may add some.
 
 import type { Result } from '@millrace/common/result';
+import { errors, type Failure } from '@millrace/protocol/errors';
 import { isTopicId, type TopicId } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
 import * as Type from 'typebox';
@@ -16,7 +17,7 @@ interface IsOptional {
   readonly '~optional': true;
 }
 
-/** A schema for every field of `T`. It must be optional exactly if the field is. */
+/** A schema for every field of `T`. It must be optional if and only if the field is. */
 type Fields<T> = { readonly [K in keyof T]-?: Schema<T[K]> & (undefined extends T[K] ? IsOptional : unknown) };
 
 type ObjectType<F> = { readonly [K in keyof F as F[K] extends IsOptional ? never : K]: TypeOf<F[K]> } & {
@@ -60,22 +61,34 @@ export const refine = <T>(schema: Schema<T>, isValid: (value: T) => boolean) =>
 /** An integer between two inclusive bounds. */
 export const between = (minimum: number, maximum: number) => withType<number>(Type.Integer({ minimum, maximum }));
 export const integer = between(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER);
+/** An integer that is not negative. */
 export const count = between(0, Number.MAX_SAFE_INTEGER);
 export const offset = withType<Offset>(count);
 export const number = withType<number>(Type.Number());
 export const boolean = withType<boolean>(Type.Boolean());
 export const text = withType<string>(Type.String());
+/** An absent value. */
 export const nothing = optional(withType<undefined>(Type.Undefined()));
 export const anything = optional(withType<unknown>(Type.Unknown()));
 export const jsonObject = withType<Readonly<Record<string, unknown>>>(Type.Object({}));
 export const topicId = withType<TopicId>(refine(text, isTopicId));
 export const partitionName = { topicId, partition: count };
+/** One of the keys of `table`. */
 export const keyIn = <T extends object>(table: T) => withType<keyof T>(refine(text, (key) => Object.hasOwn(table, key)));
 
 // These three stand for any declared type, but check less than it says. The receiver validates the value, or only passes it on.
 export const unchecked = anything as Schema<never> & IsOptional;
 export const anyObject = withType<never>(jsonObject);
 export const anyText = withType<never>(text);
+
+export const failure = typed<Failure>({
+  error: keyIn(errors),
+  message: optional(text),
+  retry: optional(oneOf('never', 'later', 'reconnect', 'refresh')),
+  recordIndex: optional(count),
+  leaderEpoch: optional(count),
+  expectedSequence: unchecked,
+});
 
 export const result = <T, E>(value: Schema<T>, error: Schema<E>) =>
   withType<Result<T, E>>(

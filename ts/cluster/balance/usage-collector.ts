@@ -1,7 +1,7 @@
 import type { Clock } from '@millrace/common/clock';
 import type { DiskUsage, NodeUsage, ReplicaSize, ReplicaUsage } from '@millrace/protocol/admin/node-usage';
 import type { PartitionName, TopicId } from '@millrace/protocol/ids';
-import { array, count, number, object, oneOf, pair, record, typed } from '../../rpc/schema.js';
+import { array, count, number, object, oneOf, pair, record, type TypeOf } from '../../rpc/schema.js';
 import type { Image } from '../metadata/image.js';
 import { withDeadline } from '../node/with-deadline.js';
 import type { ControlLinks } from '../quorum/links.js';
@@ -22,33 +22,23 @@ export interface UsagePorts {
   measureUsage(done: (usage: LocalUsage) => void): void;
 }
 
-type Pairs = readonly (readonly [number, number])[];
+const pairs = array(pair(count));
 
-/** A node's response to the request `usage`. */
-export interface UsageReport extends DiskUsage {
-  readonly dataSize: number;
+const usageReport = object({
+  diskSize: count,
+  diskFree: count,
+  diskHeadroom: number,
+  dataSize: count,
   /** For each follower node, the records that it lacks in the partitions that this node leads. */
-  readonly lags: Pairs;
+  lags: pairs,
   /** By topic ID, the number and size of each partition that was requested and has a replica on this node. */
-  readonly sizes: Readonly<Record<string, Pairs>>;
-}
+  sizes: record(pairs),
+});
+export type UsageReport = TypeOf<typeof usageReport>;
 
 export type UsageReports = ReadonlyMap<number, UsageReport>;
 
-const pairs = array(pair(count));
-
-export const usageCall = {
-  name: 'usage',
-  request: object({ detail: oneOf(...sizeDetails) }),
-  response: typed<UsageReport>({
-    diskSize: count,
-    diskFree: count,
-    diskHeadroom: number,
-    dataSize: count,
-    lags: pairs,
-    sizes: record(pairs),
-  }),
-};
+export const usageCall = { name: 'usage', request: object({ detail: oneOf(...sizeDetails) }), response: usageReport };
 
 const responseWaitMs = 2000;
 

@@ -13,9 +13,9 @@ import {
   topicConfigsConflict,
   unknownConfig,
 } from '@millrace/protocol/topic-config';
-import type { Assignments, ConfigChange } from '../../model/config/topic-changes.js';
+import type { ConfigChange } from '../../model/config/topic-changes.js';
 import { settingsOf } from '../../model/config/topic-settings.js';
-import { array, number, optional, text, topicId, typed } from '../../rpc/schema.js';
+import { array, number, object, optional, type TypeOf, text, topicId, typed } from '../../rpc/schema.js';
 import type { Image, TopicImage } from '../metadata/image.js';
 import { configChange, once } from './command.js';
 import { areSameValues, type ClusterDefaults, clientTopicOfName, type Decision, topicOfName } from './decision.js';
@@ -30,15 +30,26 @@ export interface AlterTopic extends ConfigChange {
 
 type NodeFeatures = Pick<ClusterDefaults, 'hasRemoteStorage'>;
 
+const newPartitions = object({
+  name: text,
+  /** The new total number of partitions. */
+  partitions: number,
+  /** Replica assignments for the new partitions only. */
+  assignments: optional(array(array(number))),
+});
+
+const topicDeletion = object({
+  name: text,
+  /** Guards against deleting a newer topic that has reused the name. */
+  topicId: optional(topicId),
+});
+
 export const alterTopicCommands = {
   alterTopic: once(typed<AlterTopic>({ name: text, ...configChange }), (image, body, { defaults }) =>
     alterTopic(image, body, defaults),
   ),
-  addPartitions: once(
-    typed<AddPartitions>({ name: text, partitions: number, assignments: optional(array(array(number))) }),
-    (image, body, { defaults }) => addPartitions(image, body, defaults),
-  ),
-  deleteTopic: once(typed<DeleteTopic>({ name: text, topicId: optional(topicId) }), deleteTopic),
+  addPartitions: once(newPartitions, (image, body, { defaults }) => addPartitions(image, body, defaults)),
+  deleteTopic: once(topicDeletion, deleteTopic),
 };
 
 export function alterTopic(image: Image, request: AlterTopic, node: NodeFeatures = {}): Decision<{ readonly topicId: TopicId }> {
@@ -146,17 +157,9 @@ function isFixed(topic: string, name: string): boolean {
   return !alterableInternalConfigs.has(key);
 }
 
-export interface AddPartitions {
-  readonly name: string;
-  /** The new total number of partitions. */
-  readonly partitions: number;
-  /** Replica assignments for the new partitions only. */
-  readonly assignments?: Assignments | undefined;
-}
-
 export function addPartitions(
   image: Image,
-  request: AddPartitions,
+  request: TypeOf<typeof newPartitions>,
   defaults: ClusterDefaults,
 ): Decision<{ readonly topicId: TopicId }> {
   const topic = clientTopicOfName(image, request.name);
@@ -168,13 +171,7 @@ export function addPartitions(
   return ok({ records: [{ type: 'topic-grown', topicId, partitions: request.partitions }, placed.value], response: { topicId } });
 }
 
-export interface DeleteTopic {
-  readonly name: string;
-  /** Guards against deleting a newer topic that has reused the name. */
-  readonly topicId?: TopicId | undefined;
-}
-
-export function deleteTopic(image: Image, request: DeleteTopic): Decision<{ readonly topicId: TopicId }> {
+export function deleteTopic(image: Image, request: TypeOf<typeof topicDeletion>): Decision<{ readonly topicId: TopicId }> {
   const topic = clientTopicOfName(image, request.name);
   if (!topic.ok) return topic;
   const { topicId } = topic.value;

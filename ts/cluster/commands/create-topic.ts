@@ -141,7 +141,7 @@ const configs = {
   'unclean.leader.election.enable': 'false',
 };
 
-export function createServiceTopic(
+function createServiceTopic(
   image: Image,
   request: Pick<CreateTopic, 'name' | 'topicId' | 'replicationFactor'>,
   defaults: ClusterDefaults,

@@ -2,8 +2,7 @@
 
 import { ok } from '@millrace/common/result';
 import type { NodeState } from '@millrace/protocol/admin/cluster-status';
-import type { PartitionName } from '@millrace/protocol/ids';
-import { array, boolean, object, partitionName, typed } from '../../rpc/schema.js';
+import { array, boolean, object, partitionName, type TypeOf, typed } from '../../rpc/schema.js';
 import type { Image } from '../metadata/image.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
 import { nodeRun, repeatable } from './command.js';
@@ -11,14 +10,19 @@ import { type Decision, type NodeRun, nodeOfRun } from './decision.js';
 import { PartitionChanges } from './partition-changes.js';
 import type { PartitionDraft } from './partition-rules.js';
 
+const diskState = object({ ...nodeRun, isFull: boolean });
+const failedReplicas = object({
+  ...nodeRun,
+  partitions: array(object(partitionName)),
+  /** Whether the replicas may lack records that they have acknowledged. */
+  isDataLost: boolean,
+});
+
 export const nodeStateCommands = {
   unfenceNode: repeatable(typed<NodeRun>(nodeRun), unfenceNode),
   stopNode: repeatable(typed<NodeRun>(nodeRun), stopNode),
-  failReplicas: repeatable(
-    typed<FailReplicas>({ ...nodeRun, partitions: array(object(partitionName)), isDataLost: boolean }),
-    failReplicas,
-  ),
-  setDiskFull: repeatable(typed<SetDiskFull>({ ...nodeRun, isFull: boolean }), setDiskFull),
+  failReplicas: repeatable(failedReplicas, failReplicas),
+  setDiskFull: repeatable(diskState, setDiskFull),
 };
 
 /** Fences nodes that have stopped or cannot be reached. They lose their leaderships and leave every ISR. */
@@ -57,12 +61,8 @@ function changeState(
   return ok({ records: [...records, ...changes.records], response: undefined });
 }
 
-export interface SetDiskFull extends NodeRun {
-  readonly isFull: boolean;
-}
-
 /** Records whether a node's disk is full. Its partitions get new epochs, because their roles and routes depend on that. */
-export function setDiskFull(image: Image, request: SetDiskFull): Decision<undefined> {
+export function setDiskFull(image: Image, request: TypeOf<typeof diskState>): Decision<undefined> {
   const { nodeId, isFull } = request;
   const node = nodeOfRun(image, request);
   if (node === undefined || (node.isDiskFull ?? false) === isFull) return ok({ records: [], response: undefined });
@@ -71,14 +71,8 @@ export function setDiskFull(image: Image, request: SetDiskFull): Decision<undefi
   return ok({ records: [{ type: 'node-disk-changed', nodeId, isFull }, ...changes.records], response: undefined });
 }
 
-export interface FailReplicas extends NodeRun {
-  readonly partitions: readonly PartitionName[];
-  /** Whether the replicas may lack records that they have acknowledged. */
-  readonly isDataLost: boolean;
-}
-
 /** Takes a running node's replicas out of service, because their shard or their files have failed. Repeating it changes nothing. */
-export function failReplicas(image: Image, request: FailReplicas): Decision<undefined> {
+export function failReplicas(image: Image, request: TypeOf<typeof failedReplicas>): Decision<undefined> {
   const { nodeId, isDataLost } = request;
   const changes = new PartitionChanges(image);
   for (const name of nodeOfRun(image, request) === undefined ? [] : request.partitions) {

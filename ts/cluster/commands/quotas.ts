@@ -18,7 +18,7 @@ type StoredQuotas = string | undefined;
 export const quotaCommands = { alterQuotas: once(object({ changes: array<QuotaChange>(anyObject) }), alterQuotas) };
 
 /** Applies all of the changes, in order, or none. An entity is deleted with its last quota. */
-export function alterQuotas(image: Image, { changes }: { readonly changes: readonly QuotaChange[] }): Decision<undefined> {
+function alterQuotas(image: Image, { changes }: { readonly changes: readonly QuotaChange[] }): Decision<undefined> {
   const failure = checkFeature(image, 'security');
   if (failure !== undefined) return failed(failure);
   const problem =

@@ -16,10 +16,11 @@ interface Call {
   ticks: number;
 }
 
-const failure = object({ error: keyIn(errors), message: optional(text) }) as Schema<Failure>;
+/** Only the name and the message of a failure are checked. */
+const controllerFailure = object({ error: keyIn(errors), message: optional(text) }) as Schema<Failure>;
 
 /** The value of a success depends on the request, and is not checked. */
-export const controllerResponse = typed<ControllerResponse>({ result: result(anything, failure), index: count });
+export const controllerResponse = typed<ControllerResponse>({ result: result(anything, controllerFailure), index: count });
 
 /**
  * Sends this node's requests to the controller, whether that is this node or another. Requests wait during an election. One

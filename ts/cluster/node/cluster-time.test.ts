@@ -1,6 +1,6 @@
 import { type ClockStatus, clockProblems } from '@millrace/protocol/admin/cluster-status';
 import { expect, test } from 'vitest';
-import { ClusterTime, type NodeTime, type TimeLink } from './cluster-time.js';
+import { ClusterTime, type NodeTime, type TimePeer } from './cluster-time.js';
 
 const epochMs = 1_700_000_000_000;
 const month = 30 * 86_400_000;
@@ -9,7 +9,7 @@ interface TestNode {
   errorMs: number;
   /** A node of an earlier release tells no time. */
   isOld: boolean;
-  links: TimeLink[];
+  links: TimePeer[];
   time: ClusterTime;
   found?: NodeTime;
   status?: ClockStatus;
@@ -53,7 +53,7 @@ function clusterOf(errors: readonly number[], skewMaxMs = 10_000) {
       if (nowMs >= endMs) return;
     }
   };
-  const linkTo = (nodeId: number): TimeLink => ({
+  const linkTo = (nodeId: number): TimePeer => ({
     peer: { nodeId },
     request: (_name, _body, done) => {
       const body = at(nodeId).isOld ? { result: { ok: false } } : at(nodeId).time.tell();

@@ -13,7 +13,7 @@
 import type { Clock } from '@millrace/common/clock';
 import type { ClockStatus } from '@millrace/protocol/admin/cluster-status';
 import { anything, object } from '../../rpc/schema.js';
-import type { Link } from '../quorum/link.js';
+import type { ControlLink } from '../quorum/link.js';
 import { SteadyTime } from './steady-time.js';
 
 /** The node's time, for all its threads. Add the monotonic time to an offset to get a wall-clock time. */
@@ -37,12 +37,12 @@ export interface ClusterTimeOptions {
 /** A node of an older release responds without these fields, so `#ask` checks them. */
 export const timeCall = { name: 'time', request: anything, response: object({ systemMs: anything, agreedMs: anything }) };
 
-export type TimeLink = Pick<Link, 'request'> & { readonly peer: { readonly nodeId: number } };
+export type TimePeer = Pick<ControlLink, 'request'> & { readonly peer: { readonly nodeId: number } };
 
 export interface ClusterTimePorts {
   readonly nodeId: number;
   readonly clock: Pick<Clock, 'monotonicMs' | 'after'>;
-  links(): readonly TimeLink[];
+  links(): readonly TimePeer[];
   /** The registered nodes, including those that are down. */
   nodesCount(): number;
   /** Whether the cluster is known to have no other node. */
@@ -63,8 +63,8 @@ export class ClusterTime {
   readonly #options: ClusterTimeOptions;
   readonly #ports: ClusterTimePorts;
   /** Null for a node of an earlier release, which does not tell its time. */
-  readonly #readings = new Map<TimeLink, Reading | null>();
-  readonly #asking = new WeakSet<TimeLink>();
+  readonly #readings = new Map<TimePeer, Reading | null>();
+  readonly #asking = new WeakSet<TimePeer>();
   #steady: SteadyTime;
   /** The cluster's time when it was last found. */
   #agreedOffsetMs: number | undefined;
@@ -152,7 +152,7 @@ export class ClusterTime {
     );
   }
 
-  #ask(link: TimeLink): void {
+  #ask(link: TimePeer): void {
     if (this.#asking.has(link)) return;
     const { clock } = this.#ports;
     const askedMs = clock.monotonicMs();

@@ -1,11 +1,11 @@
 import type { Failure } from '@millrace/protocol/errors';
 import type { PartitionName } from '@millrace/protocol/ids';
 import { hasFeature } from '../../model/metadata-features.js';
-import { anything } from '../../rpc/schema.js';
 import type { ControllerClient } from '../controller/client.js';
 import type { MetadataPublisher } from '../publisher/publisher.js';
 import type { ControlLinks } from '../quorum/links.js';
 import type { MetadataReplica } from '../raft/metadata-replica.js';
+import { repairCall } from './node-requests.js';
 import type { Publications } from './publications.js';
 import type { Registration } from './registration.js';
 
@@ -17,9 +17,6 @@ export interface DamagedReplicasPorts {
   readonly publisher: MetadataPublisher;
   readonly publications: Publications;
 }
-
-/** Carries the requests of ts/broker/repair/peer-requests.ts, which has their schemas. */
-export const repairCall = { name: 'repair', request: anything, response: anything };
 
 /** What repair (ts/broker/repair) needs from the control plane. */
 export class DamagedReplicas {

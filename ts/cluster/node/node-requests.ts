@@ -11,12 +11,11 @@ import type { ControllerClient } from '../controller/client.js';
 import type { Controller, ControllerResponse } from '../controller/controller.js';
 import { controllerRequestOf } from '../controller/requests.js';
 import { joinCall } from '../quorum/bootstrap.js';
-import type { Link, NodeCall } from '../quorum/link.js';
+import type { ControlLink, NodeCall } from '../quorum/link.js';
 import type { ControlLinks } from '../quorum/links.js';
 import { type QuorumRecovery, recoverCall } from '../quorum/recovery.js';
 import { diskCall } from '../quorum/voter-disks.js';
 import { type ClusterTime, timeCall } from './cluster-time.js';
-import { repairCall } from './damaged-replicas.js';
 import type { Publications } from './publications.js';
 import { withDeadline } from './with-deadline.js';
 
@@ -37,6 +36,9 @@ export interface RequestServerPorts {
 /** How long a command waits for the other nodes. One that is slower will not be fenced for another two seconds. */
 const publishWaitMs = 1000;
 
+/** Carries the requests of ts/broker/repair/peer-requests.ts, which has their schemas. */
+export const repairCall = { name: 'repair', request: anything, response: anything };
+
 const publishedCall = { name: 'published', request: object({ index: count }), response: anything };
 
 const epochEnd = { leaderEpoch: integer, end: count };
@@ -48,13 +50,13 @@ const logEnd = typed<ReplicaLogEnd>({
 });
 const logEndsCall = { name: 'logEnds', request: array(object(partitionName)), response: array(logEnd) };
 
-/** Responds with a value of the declared type, or with an empty response if the node has nothing to say. */
+/** Sends the response. An empty one means that this node cannot serve the request at present. */
 type Respond<R> = (response: R | Record<string, never> | undefined) => void;
 
 /** Handles a request from another node. */
 export function serveRequest(
   ports: RequestServerPorts,
-  link: Link,
+  link: ControlLink,
   name: string,
   body: unknown,
   respond: (body: unknown) => void,
@@ -117,7 +119,7 @@ export function awaitOtherNodes(links: ControlLinks, clock: Clock, index: number
 
 /** Asks another node where its replicas of these partitions end. The result is `undefined` if it does not say. */
 export function requestLogEnds(
-  link: Link | undefined,
+  link: ControlLink | undefined,
   names: readonly PartitionName[],
   done: (ends: readonly ReplicaLogEnd[] | undefined) => void,
 ): void {

@@ -25,24 +25,24 @@ export interface NodeCall<Request, Response> extends CallSchemas<Request, Respon
 /** Only a request has a name. */
 const jsonFrame = object({ id: count, name: anything, body: anything });
 
-export interface LinkEvents {
-  onRaftMessage(link: Link, message: Uint8Array): void;
+export interface ControlLinkEvents {
+  onRaftMessage(link: ControlLink, message: Uint8Array): void;
   /** `respond` must be called exactly once, unless the link is closed. */
-  onRequest(link: Link, name: string, body: unknown, respond: (body: unknown) => void): void;
-  onClose(link: Link, reason: string): void;
+  onRequest(link: ControlLink, name: string, body: unknown, respond: (body: unknown) => void): void;
+  onClose(link: ControlLink, reason: string): void;
 }
 
-export class Link {
+export class ControlLink {
   readonly peer: RunIdentity;
   readonly #channel: Channel;
-  readonly #events: LinkEvents;
+  readonly #events: ControlLinkEvents;
   readonly #requests = new PendingRequests<(body: unknown) => void>();
   #unansweredCount = 0;
   #idleTicks = 0;
   #silentTicks = 0;
   #isClosed = false;
 
-  constructor(peer: RunIdentity, open: OpenChannel, events: LinkEvents) {
+  constructor(peer: RunIdentity, open: OpenChannel, events: ControlLinkEvents) {
     this.peer = peer;
     this.#events = events;
     this.#channel = open({ onFrame: (frame) => this.#receive(frame), onClose: (reason) => this.close(reason) });

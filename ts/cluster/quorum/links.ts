@@ -3,7 +3,7 @@ import { noNode } from '../../model/cluster.js';
 import type { HandshakeFailure } from '../../rpc/peer/handshake.js';
 import type { Hello, Rejection, Welcome } from '../../rpc/peer/hello.js';
 import type { NodeImage } from '../metadata/image.js';
-import { Link, type LinkEvents } from './link.js';
+import { ControlLink, type ControlLinkEvents } from './link.js';
 import { nodeOf } from './members.js';
 import type { ControlNetwork, OpenChannel } from './network.js';
 import {
@@ -23,7 +23,7 @@ const retryMaxMs = 250;
 const aliveTicksMax = 15;
 const linksMax = 1024;
 
-export interface LinksEvents extends Omit<LinkEvents, 'onClose'> {
+export interface ControlLinksEvents extends Omit<ControlLinkEvents, 'onClose'> {
   knowledge(): ClusterKnowledge;
   /** A link has opened or closed, or an address has started or stopped refusing connections. */
   onChange(): void;
@@ -35,7 +35,7 @@ interface Target {
   /** `noNode` for the `--join` address. */
   nodeId: number;
   /** The link that was dialled. */
-  link?: Link | undefined;
+  link?: ControlLink | undefined;
   /** Set while a dial or the delay before one is running. */
   isBusy: boolean;
   retryMs: number;
@@ -52,43 +52,43 @@ export class ControlLinks {
   readonly silentTicksMax: number;
   readonly #network: ControlNetwork | undefined;
   readonly #clock: Clock;
-  readonly #events: LinksEvents;
+  readonly #events: ControlLinksEvents;
   readonly #targets = new Map<string, Target>();
-  readonly #links = new Set<Link>();
+  readonly #links = new Set<ControlLink>();
   /** The same links by node ID. Every tick looks up every node, and every Raft message its receiver. */
-  readonly #byNode = new Map<number, readonly Link[]>();
+  readonly #byNode = new Map<number, readonly ControlLink[]>();
   /** For each node that had a link as a member, the tick of its last frame on a link that is now closed. */
   readonly #lastHeardTicks = new Map<number, number>();
   #ticks = 0;
   #isClosed = false;
 
-  constructor(network: ControlNetwork | undefined, clock: Clock, silentTicksMax: number, events: LinksEvents) {
+  constructor(network: ControlNetwork | undefined, clock: Clock, silentTicksMax: number, events: ControlLinksEvents) {
     this.silentTicksMax = silentTicksMax;
     this.#network = network;
     this.#clock = clock;
     this.#events = events;
   }
 
-  get all(): readonly Link[] {
+  get all(): readonly ControlLink[] {
     return [...this.#links];
   }
 
   /** The links to other members of this node's cluster. */
-  get toMembers(): readonly Link[] {
+  get toMembers(): readonly ControlLink[] {
     const { own } = this.#events.knowledge();
     return this.all.filter(({ peer }) => areFellowMembers(own, peer));
   }
 
   /** Whether the link is one of `toMembers`. */
-  isToMember(link: Link): boolean {
+  isToMember(link: ControlLink): boolean {
     return this.#links.has(link) && areFellowMembers(this.#events.knowledge().own, link.peer);
   }
 
-  toMember(memberId: number): Link | undefined {
+  toMember(memberId: number): ControlLink | undefined {
     return this.#memberLinksTo(nodeOf(memberId)).find(({ peer }) => peer.memberId === memberId);
   }
 
-  toNode(nodeId: number): Link | undefined {
+  toNode(nodeId: number): ControlLink | undefined {
     return this.#memberLinksTo(nodeId)[0];
   }
 
@@ -177,11 +177,11 @@ export class ControlLinks {
     for (const link of this.all) link.close('this node is shutting down');
   }
 
-  #linksTo(nodeId: number): readonly Link[] {
+  #linksTo(nodeId: number): readonly ControlLink[] {
     return this.#byNode.get(nodeId) ?? [];
   }
 
-  #memberLinksTo(nodeId: number): readonly Link[] {
+  #memberLinksTo(nodeId: number): readonly ControlLink[] {
     return this.#linksTo(nodeId).filter((link) => this.isToMember(link));
   }
 
@@ -191,7 +191,7 @@ export class ControlLinks {
 
   #add(run: RunIdentity, open: OpenChannel, target?: Target): void {
     const { onRaftMessage, onRequest } = this.#events;
-    const link = new Link(run, open, { onRaftMessage, onRequest, onClose: () => this.#remove(link) });
+    const link = new ControlLink(run, open, { onRaftMessage, onRequest, onClose: () => this.#remove(link) });
     this.#links.add(link);
     this.#byNode.set(run.nodeId, [...this.#linksTo(run.nodeId), link]);
     if (target !== undefined) target.link = link;
@@ -199,7 +199,7 @@ export class ControlLinks {
     this.#events.onChange();
   }
 
-  #remove(link: Link): void {
+  #remove(link: ControlLink): void {
     const { nodeId } = link.peer;
     if (this.isToMember(link))
       this.#lastHeardTicks.set(nodeId, Math.max(this.#lastHeardTicks.get(nodeId) ?? 0, this.#ticks - link.silentTicks));

@@ -24,7 +24,7 @@ import {
 import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
 import type { ClusterLogLine } from '../node/cluster-log.js';
 import type { MetadataReplica } from '../raft/metadata-replica.js';
-import type { Link } from './link.js';
+import type { ControlLink } from './link.js';
 import type { ControlLinks } from './links.js';
 import type { RunIdentity } from './run-identity.js';
 
@@ -67,7 +67,7 @@ export class QuorumRecovery {
   readonly #ports: RecoveryPorts;
   #request: RecoveryRequest | undefined;
   /** `refused` comes from a node that has been serving since before the quorum was lost, or that runs an older release. */
-  #responses = new WeakMap<Link, RecoveryResponse | 'asked' | 'refused'>();
+  #responses = new WeakMap<ControlLink, RecoveryResponse | 'asked' | 'refused'>();
   #stored: { readonly lastIndex: number; readonly image: Image; readonly response: RecoveryResponse } | undefined;
   #obstacle = '';
   #settled = { nodes: '', ticks: 0 };
@@ -140,7 +140,7 @@ export class QuorumRecovery {
     return this.#stored;
   }
 
-  #ask(link: Link, request: RecoveryRequest): 'asked' {
+  #ask(link: ControlLink, request: RecoveryRequest): 'asked' {
     const responses = this.#responses;
     responses.set(link, 'asked');
     link.request(recoverCall, request, (response) => responses.set(link, response ?? 'refused'));

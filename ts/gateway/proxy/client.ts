@@ -6,26 +6,26 @@ import type { PartitionRoute, TopicRoute } from '../../model/ports.js';
 import { type RemoteRouting, remoteShard } from '../leaders.js';
 import type { RoutedPartition } from '../routing.js';
 import { type ProxySettings, queueLimitsOf } from './budgets.js';
-import { Link, type LinkPorts } from './link.js';
+import { LeaderConnection, type LeaderConnectionPorts } from './leader-connection.js';
 
-export interface ProxyClientPorts extends LinkPorts {
+export interface ProxyClientPorts extends LeaderConnectionPorts {
   /** The shard that holds a partition on a node with this many shards. */
   shardOf(topicId: TopicId, partition: number, shardsCount: number): number;
 }
 
 /** A partition in one leader epoch, which has been used through this gateway. */
 interface RemotePartition {
-  readonly link: Link;
+  readonly connection: LeaderConnection;
   /** Its handle is this gateway's own, and is never reused. */
   readonly route: PartitionRoute;
 }
 
-/** Routes the partitions that other nodes lead to one `Link` per remote shard. Runs on a gateway thread. */
+/** Routes the partitions that other nodes lead to one `LeaderConnection` per remote shard. Runs on a gateway thread. */
 export class ProxyClient implements RemoteRouting {
   readonly #settings: ProxySettings;
   readonly #ports: ProxyClientPorts;
   /** By node ID and shard. */
-  readonly #links = new Map<string, Link>();
+  readonly #connections = new Map<string, LeaderConnection>();
   readonly #partitions = new Map<TopicId, Map<number, RemotePartition>>();
   #lastHandle = 0;
   #isClosed = false;
@@ -38,7 +38,7 @@ export class ProxyClient implements RemoteRouting {
   find(topic: TopicRoute, route: PartitionRoute): Result<RoutedPartition, Failure> {
     if (this.#isClosed) return failed({ error: 'shutting-down' });
     const remote = this.#partitions.get(topic.topicId)?.get(route.partition) ?? this.#add(route);
-    if (remote?.link.ensureConnected() === true) return ok({ topic, route: remote.route, calls: remote.link.calls });
+    if (remote?.connection.ensureConnected() === true) return ok({ topic, route: remote.route, calls: remote.connection.calls });
     return failed({
       error: 'leader-not-available',
       message: `node ${route.leader}, the leader of the partition, is not reachable`,
@@ -47,21 +47,23 @@ export class ProxyClient implements RemoteRouting {
 
   /** Must be called after each change of the view, before `find`. Ends the calls that went to former leaders. */
   onViewChanged(changed: readonly { readonly topicId: TopicId }[]): void {
-    const ended = [...this.#links].filter(([, { node }]) => this.#runningNode(node.nodeId)?.brokerEpoch !== node.brokerEpoch);
-    for (const [key] of ended) this.#links.delete(key);
-    const endedLinks = new Set(ended.map(([, link]) => link));
+    const ended = [...this.#connections].filter(
+      ([, { node }]) => this.#runningNode(node.nodeId)?.brokerEpoch !== node.brokerEpoch,
+    );
+    for (const [key] of ended) this.#connections.delete(key);
+    const endedConnections = new Set(ended.map(([, connection]) => connection));
     const topicIds = ended.length > 0 ? [...this.#partitions.keys()] : changed.map(({ topicId }) => topicId);
-    const stale = topicIds.flatMap((topicId) => this.#takeStale(topicId, endedLinks));
+    const stale = topicIds.flatMap((topicId) => this.#takeStale(topicId, endedConnections));
     // The callbacks that run from here on may call `find`, so they come after all the bookkeeping.
-    for (const link of endedLinks) link.close('the node was fenced or has restarted');
-    for (const link of new Set(stale.map((each) => each.link))) {
-      link.port.removeTargets(stale.filter((each) => each.link === link).map(({ route }) => route.handle));
+    for (const connection of endedConnections) connection.close('the node was fenced or has restarted');
+    for (const connection of new Set(stale.map((each) => each.connection))) {
+      connection.port.removeTargets(stale.filter((each) => each.connection === connection).map(({ route }) => route.handle));
     }
   }
 
   close(): void {
     this.#isClosed = true;
-    for (const link of this.#links.values()) link.close('this node is shutting down');
+    for (const connection of this.#connections.values()) connection.close('this node is shutting down');
   }
 
   #runningNode(nodeId: number): ClusterNode | undefined {
@@ -72,29 +74,36 @@ export class ProxyClient implements RemoteRouting {
     const node = this.#runningNode(leader);
     if (node === undefined) return undefined;
     const moved = shards?.[leader] ?? node.shardsCount;
-    const link = this.#linkTo(node, moved < node.shardsCount ? moved : this.#ports.shardOf(topicId, partition, node.shardsCount));
+    const connection = this.#connectionTo(
+      node,
+      moved < node.shardsCount ? moved : this.#ports.shardOf(topicId, partition, node.shardsCount),
+    );
     const handle = ++this.#lastHandle;
-    link.port.addTarget(handle, { topicId, partition, leaderEpoch });
-    const remote = { link, route: { topicId, partition, shard: remoteShard, handle, leader, leaderEpoch, replicas, isr, elr } };
+    connection.port.addTarget(handle, { topicId, partition, leaderEpoch });
+    const remote = {
+      connection,
+      route: { topicId, partition, shard: remoteShard, handle, leader, leaderEpoch, replicas, isr, elr },
+    };
     this.#partitions.set(topicId, (this.#partitions.get(topicId) ?? new Map()).set(partition, remote));
     return remote;
   }
 
-  #linkTo(node: ClusterNode, shard: number): Link {
+  #connectionTo(node: ClusterNode, shard: number): LeaderConnection {
     const key = `${node.nodeId}/${shard}`;
-    const link =
-      this.#links.get(key) ?? new Link(node, shard, queueLimitsOf(this.#settings, this.#ports.cluster.view), this.#ports);
-    this.#links.set(key, link);
-    return link;
+    const connection =
+      this.#connections.get(key) ??
+      new LeaderConnection(node, shard, queueLimitsOf(this.#settings, this.#ports.cluster.view), this.#ports);
+    this.#connections.set(key, connection);
+    return connection;
   }
 
-  #takeStale(topicId: TopicId, endedLinks: ReadonlySet<Link>): readonly RemotePartition[] {
+  #takeStale(topicId: TopicId, endedConnections: ReadonlySet<LeaderConnection>): readonly RemotePartition[] {
     const partitions = this.#partitions.get(topicId);
     if (partitions === undefined) return [];
     const routes = this.#ports.cluster.view.topicById(topicId)?.partitions;
-    const stale = [...partitions.values()].filter(({ link, route }) => {
+    const stale = [...partitions.values()].filter(({ connection, route }) => {
       const now = routes?.[route.partition];
-      return now?.leader !== route.leader || now.leaderEpoch !== route.leaderEpoch || endedLinks.has(link);
+      return now?.leader !== route.leader || now.leaderEpoch !== route.leaderEpoch || endedConnections.has(connection);
     });
     for (const { route } of stale) partitions.delete(route.partition);
     if (partitions.size === 0) this.#partitions.delete(topicId);

@@ -20,6 +20,7 @@ import {
   boolean,
   type CallSchemas,
   count,
+  failure,
   integer,
   matches,
   nothing,
@@ -39,7 +40,7 @@ import {
 import type { EpochEnd } from '../operations/end-of-epoch.js';
 import type { ForwardedCall } from '../remote-calls.js';
 import { groupCalls, groupOperationCalls } from './group-calls.js';
-import { failure, fetchedSize, shareCalls } from './share-calls.js';
+import { fetchedSize, shareCalls } from './share-calls.js';
 import { coordinatorCalls, marker, openTransaction, transactionContext } from './transaction-calls.js';
 
 export type Header = Readonly<Record<string, unknown>>;

@@ -2,7 +2,7 @@
 // the header, which has their sizes in their place.
 
 import { ok, type Result } from '@millrace/common/result';
-import { errors, type Failure } from '@millrace/protocol/errors';
+import type { Failure } from '@millrace/protocol/errors';
 import { acknowledgeTypes, shareLimits } from '@millrace/protocol/shares';
 import type {
   Acknowledgement,
@@ -19,12 +19,11 @@ import {
   type CallSchemas,
   type CallTable,
   count,
-  keyIn,
+  failure,
   nothing,
   object,
   offset,
   oneOf,
-  optional,
   partitionName,
   refine,
   result,
@@ -38,15 +37,6 @@ import { acknowledgementsProblem, memberProblem } from '../share/checks.js';
 interface FetchedHeader extends SharedPartition {
   readonly result: Result<{ readonly ranges: readonly DeliveredRange[]; readonly size: number }, Failure>;
 }
-
-export const failure = typed<Failure>({
-  error: keyIn(errors),
-  message: optional(text),
-  retry: optional(oneOf('never', 'later', 'reconnect', 'refresh')),
-  recordIndex: optional(count),
-  leaderEpoch: optional(count),
-  expectedSequence: unchecked,
-});
 
 export const deliveredRange = { first: offset, last: offset, deliveryCount: count };
 

@@ -10,7 +10,7 @@ import { Channel, type ChannelPorts } from './channel.js';
 import { type Header, headerSizeMax, isToGateway, type ToLeader, type Window } from './protocol.js';
 import { RemoteShard } from './remote-shard.js';
 
-export interface LinkPorts extends ChannelPorts {
+export interface LeaderConnectionPorts extends ChannelPorts {
   /** The number of this gateway on its node. */
   readonly gateway: number;
   readonly cluster: ClusterWatch;
@@ -27,19 +27,19 @@ const idleHeartbeatsMax = 60;
 const frameSizeMax = 2 ** 30 + headerSizeMax;
 
 /** The connection from this gateway to one shard of one run of another node. It is dialled when a request needs it. */
-export class Link {
+export class LeaderConnection {
   readonly node: ClusterNode;
   readonly port: RemoteShard;
   readonly calls: ShardCalls;
   readonly #shard: number;
-  readonly #ports: LinkPorts;
+  readonly #ports: LeaderConnectionPorts;
   #state: 'down' | 'connecting' | 'up' | 'closed' = 'down';
   #channel: Channel | undefined;
   #redialAtMs = 0;
   #redialDelayMs = redialMs.min;
   #idleCount = 0;
 
-  constructor(node: ClusterNode, shard: number, queueLimits: CallLimits, ports: LinkPorts) {
+  constructor(node: ClusterNode, shard: number, queueLimits: CallLimits, ports: LeaderConnectionPorts) {
     this.node = node;
     this.port = new RemoteShard(ports.deadlines);
     this.calls = new ShardCalls(this.port, queueLimits, (error) =>
