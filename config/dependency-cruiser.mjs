@@ -101,13 +101,18 @@ const rules = [
     from: { path: '^ts/(gateway|security|coordinator)/' },
     to: { path: '^ts/cluster/', dependencyTypesNot: ['type-only'] },
   },
+  {
+    name: 'clients-do-not-load-typebox',
+    from: { path: '^packages/', pathNot: `^${protocol}/src/admin/operations/` },
+    to: { path: `^${protocol}/src/admin/operations/` },
+  },
   { name: 'no-cycles', from: {}, to: { circular: true } },
   { name: 'resolvable', from: {}, to: { couldNotResolve: true } },
   {
     name: 'runs-in-a-browser',
     from: {
-      path: `^(ts/model|${common}|${protocol}|${client}/src/(core|browser|react|registry)|${connect}/src/control|packages/console)/`,
-      pathNot: `(\\.test|\\.config|/registry/node)\\.ts$|^${common}/src/s3/`,
+      path: `^(ts/model|${common}|${protocol}|${client}/src/(core|browser|react|registry|admin|http)|${connect}/src/control|packages/console)/`,
+      pathNot: `(\\.test|\\.config|/(registry|admin|http)/node)\\.ts$|^${common}/src/s3/`,
     },
     to: { dependencyTypes: ['core'] },
   },

@@ -26,6 +26,7 @@ import { metricsByMirror, mirrorMetrics } from '#ts/services/mirror/metrics';
 import { registryMetrics } from '#ts/services/registry/metrics';
 import { tierMetrics } from '#ts/services/tiering/metrics';
 import { shardMetrics } from '#ts/shard/metrics';
+import { adminReference, adminTypes } from './admin-api.js';
 import { connectSettings } from './connect-settings.js';
 import { grafanaDashboard } from './dashboard.js';
 import { profileSchema } from './profile-schema.js';
@@ -36,6 +37,8 @@ const protocol = [join(root, 'proto'), 'millrace/v1/session.proto'] as const;
 
 const generators: Readonly<Record<string, () => string | Promise<string>>> = {
   'docs/BENCHMARKS.md': benchmarksPage,
+  'docs/generated/admin-operations.md': () =>
+    page('Admin operations', 'packages/protocol/src/admin/operations', adminReference()),
   'docs/generated/exit-codes.md': exitCodesPage,
   'docs/generated/commands.md': commandsPage,
   'docs/generated/broker-configs.md': brokerConfigsPage,
@@ -46,6 +49,7 @@ const generators: Readonly<Record<string, () => string | Promise<string>>> = {
   'docs/generated/topic-configs.md': topicConfigsPage,
   'examples/grafana-dashboard.json': grafanaDashboard,
   'hardware-profiles/schema.json': profileSchema,
+  'packages/protocol/src/admin/generated/api.ts': adminTypes,
   'packages/protocol/src/proto/generated/messages.js': () => protocolJavascript(...protocol),
   'packages/protocol/src/proto/generated/messages.d.ts': () => protocolTypes(...protocol),
 };

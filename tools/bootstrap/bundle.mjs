@@ -78,7 +78,7 @@ const externalFormats = {
 };
 
 /**
- * Takes the error classes from sdk.js, so that `instanceof` also works for the errors of sdk-registry.js.
+ * Takes the error classes from sdk.js, so that `instanceof` also works for the errors of sdk-admin.js and sdk-registry.js.
  * @type {import('esbuild').Plugin}
  */
 const sharedErrors = {
@@ -95,7 +95,7 @@ const sharedErrors = {
   },
 };
 
-/** Builds the browser SDK: `sdk.js`, `sdk-registry.js`, one file per codec and schema format, and zstd's WebAssembly module. */
+/** Builds the browser SDK: `sdk.js`, `sdk-admin.js`, `sdk-registry.js`, a file per codec and schema format, and `zstd.wasm`. */
 export async function buildBundle() {
   const stamp = inputs();
   const esbuild = await import('esbuild');
@@ -124,6 +124,7 @@ export async function buildBundle() {
   await esbuild.build({
     ...options,
     entryPoints: {
+      'sdk-admin': join(client, 'admin', 'browser.ts'),
       'sdk-registry': join(registry, 'browser.ts'),
       ...Object.fromEntries(Object.entries(formats).map(([name, path]) => [name, join(registry, path.replace(/js$/, 'ts'))])),
     },

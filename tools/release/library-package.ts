@@ -36,7 +36,7 @@ export function writeLibrary(name: (typeof publishedPackages)[number], target: s
     throw new PackagingError(`${problem.file?.fileName}: ${ts.flattenDiagnosticMessageText(problem.messageText, '\n')}`);
   // The compiler reads the declarations of generated JavaScript, and emits nothing for it.
   for (const { fileName } of program.getSourceFiles()) {
-    if (!fileName.startsWith(packages) || !fileName.includes('/generated/')) continue;
+    if (!fileName.startsWith(packages) || !/\/generated\/[^/]+\.d\.ts$/.test(fileName)) continue;
     for (const file of [fileName, fileName.replace(/\.d\.ts$/, '.js')]) cpSync(file, outputOf(file));
   }
   for (const bundled of bundleDependencies) {

@@ -1,6 +1,7 @@
 // The metadata version gates everything that a node of an older release would not understand: kinds of metadata records,
 // requests between nodes and new fields in them. The cluster raises it once all its nodes support the next one.
 
+import type { ClusterVersions } from '@millrace/protocol/admin/generated/api';
 import type { Failure } from '@millrace/protocol/errors';
 import type { ClusterNode } from './cluster.js';
 
@@ -48,14 +49,6 @@ export function checkMetadataVersion({ metadataVersion }: Versioned, needed: num
     error: 'unsupported-version',
     message: `${subject} needs metadata version ${needed}, but the cluster uses ${metadataVersion}; upgrade every node (see \`millrace cluster versions\`)`,
   };
-}
-
-/** Which release each node runs, and how far an upgrade has come. */
-export interface ClusterVersions extends Versioned {
-  /** All registered nodes. `metadataVersionMax` is the highest that the node's release and settings allow. */
-  readonly nodes: readonly { readonly nodeId: number; readonly version: string; readonly metadataVersionMax: number }[];
-  /** The features of the responding node's release that need a higher metadata version. */
-  readonly unavailableFeatures: readonly string[];
 }
 
 export function clusterVersions(cluster: Versioned & { readonly nodes: readonly ClusterNode[] }): ClusterVersions {

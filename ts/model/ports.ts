@@ -1,6 +1,7 @@
 import type { Clock } from '@millrace/common/clock';
 import type { Result } from '@millrace/common/result';
 import type { ClockStatus } from '@millrace/protocol/admin/cluster-status';
+import type { ConnectionUsage } from '@millrace/protocol/admin/generated/api';
 import type { Reassignment } from '@millrace/protocol/admin/reassignment';
 import type { NodeScrubStatus } from '@millrace/protocol/admin/scrub';
 import type { Failure } from '@millrace/protocol/errors';
@@ -470,22 +471,7 @@ export interface NodeCommands {
   scrub(starts: boolean): Promise<Result<readonly NodeScrubStatus[], Failure>>;
 }
 
-/** A client connection and its traffic over one second. */
-export interface ConnectionUsage {
-  readonly address: string;
-  readonly protocol: 'kafka' | 'websocket';
-  /** Such as `User:alice`. Absent until the client has logged in. */
-  readonly principal?: string | undefined;
-  /** The subject of the client's token, if it has one. */
-  readonly subject?: string | undefined;
-  /** The name that the client reported, if any. */
-  readonly client?: string | undefined;
-  /** Bytes received from the client. `sent` counts the bytes sent to it. */
-  readonly received: number;
-  readonly sent: number;
-  /** How long the client has not read any of its pending output, or 0 if no output is pending. */
-  readonly blockedMs: number;
-}
+export type { ConnectionUsage };
 
 export interface DebugLog {
   /** Logs diagnostic detail. It costs very little when debug logging is off. */

@@ -5,12 +5,7 @@ import type { Failure } from '@millrace/protocol/errors';
 import type { PartitionName } from '@millrace/protocol/ids';
 import type { HostedPartition, HostResult } from './assignment.js';
 
-export interface ShardMove {
-  readonly topic: string;
-  readonly partition: number;
-  readonly nodeId: number;
-  readonly shard: number;
-}
+export type { ShardMove } from '@millrace/protocol/admin/generated/api';
 
 /** The most moves in one request or plan. */
 export const shardMovesMax = 1000;

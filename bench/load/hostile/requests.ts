@@ -110,9 +110,11 @@ function protoType({ name, type, resolvedType }: protobuf.Field): Shape {
 interface JsonSchema {
   readonly type?: string | readonly string[];
   readonly properties?: Readonly<Record<string, JsonSchema>>;
+  readonly additionalProperties?: JsonSchema | false;
   readonly items?: JsonSchema;
   readonly enum?: readonly unknown[];
   readonly oneOf?: readonly JsonSchema[];
+  readonly anyOf?: readonly JsonSchema[];
 }
 
 interface Operation {
@@ -176,10 +178,11 @@ function deeplyNested(request: HostileRequest): HostileRequest {
 }
 
 function jsonShape(schema: JsonSchema): Shape {
-  const { type = 'string', properties, items = {}, enum: values, oneOf } = schema;
+  const { type = 'string', properties, items = {}, enum: values, anyOf, oneOf = anyOf } = schema;
   if (oneOf?.[0] !== undefined) return jsonShape(oneOf[0]);
   if (values !== undefined) return { kind: 'constant', value: values[0] };
-  if (properties !== undefined) return { kind: 'struct', fields: mapFields(Object.entries(properties), jsonShape) };
+  if (properties !== undefined && !schema.additionalProperties)
+    return { kind: 'struct', fields: mapFields(Object.entries(properties), jsonShape) };
   if (type.includes('array')) return { kind: 'list', item: jsonShape(items) };
   if (type.includes('object')) return { kind: 'map', item: { kind: 'string' } };
   if (type.includes('boolean')) return { kind: 'boolean' };

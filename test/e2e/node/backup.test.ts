@@ -229,9 +229,9 @@ describe('a compacted topic', () => {
     const replace = () => prices.write(client, [{ key: 'key', value: 'after' }]).then(compact);
     const actions = [undefined, () => prices.write(client, [{ key: 'key', value: 'before' }]), replace];
     const requestOnce = cluster.requestOnce.bind(cluster);
-    cluster.requestOnce = async (method, path) => {
+    cluster.requestOnce = async (attempt) => {
       await actions.shift()?.();
-      return requestOnce(method, path);
+      return requestOnce(attempt);
     };
     await backUp();
     await deleteAndRestore();

@@ -8,10 +8,8 @@ export { iterateRecords } from '@millrace/protocol/records/iterate';
 
 export const millrace = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url));
 
-/** @type {typeof import('../../../ts/cli/client/rest.js')} */
-export const { requestNode } = await load('cli/client/rest.js');
-/** @type {typeof import('../../../ts/cli/cluster/scrub-page.js')} */
-export const { requestScrub } = await load('cli/cluster/scrub-page.js');
+/** @type {typeof import('../../../ts/cli/client/admin.js')} */
+export const { adminAt } = await load('cli/client/admin.js');
 /** @type {typeof import('../../../bench/load/cluster/admin.js')} */
 export const admin = await load('bench/load/cluster/admin.js');
 /** @type {typeof import('../../../bench/load/cluster/ack-gaps.js')} */

@@ -1,6 +1,6 @@
 // Changes the cluster's membership at the start of each episode, so that votes and replicas move while its faults are active.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { requestNode } from './built.mjs';
+import { adminAt } from './built.mjs';
 
 const attemptsMax = 240;
 
@@ -23,20 +23,20 @@ export class Resizing {
     const rotated = [...this.#ids.slice(choice % this.#ids.length), ...this.#ids];
     this.drained = undone.length > 0 ? [] : rotated.slice(0, 2);
     await Promise.all([
-      ...undone.map((id) => this.#request('DELETE', id)),
-      ...this.drained.map((id) => this.#request('PUT', id)),
+      ...undone.map((id) => this.#request('undoDrain', id)),
+      ...this.drained.map((id) => this.#request('drainNode', id)),
     ]);
     return undone.length > 0 ? `undo the drain: nodes ${undone}` : `drain: nodes ${this.drained}`;
   }
 
-  /** Repeats the request while the cluster recovers from the previous episode. @param {'PUT' | 'DELETE'} method @param {number} nodeId */
+  /** Repeats the request while the cluster recovers from the previous episode. @param {'drainNode' | 'undoDrain'} method @param {number} nodeId */
   async #request(method, nodeId) {
-    const request = { method, path: `/api/v1/cluster/nodes/${nodeId}/drain` };
     let outcome = '';
     for (let attempt = 0; attempt < attemptsMax; attempt++, await sleep(250)) {
-      outcome = await requestNode(this.#access.gatewayOf(1 + (attempt % this.#ids.length)), request).then(() => '', String);
+      const admin = adminAt(this.#access.gatewayOf(1 + (attempt % this.#ids.length)));
+      outcome = await admin[method]({ node: nodeId }).then(() => '', String);
       if (outcome === '') return;
     }
-    throw new Error(`${method} of node ${nodeId}'s drain keeps failing: ${outcome}`);
+    throw new Error(`${method} for node ${nodeId} keeps failing: ${outcome}`);
   }
 }

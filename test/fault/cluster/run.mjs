@@ -5,7 +5,7 @@ import { writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { admin, monotonicMs, requestScrub, until } from './built.mjs';
+import { admin, adminAt, monotonicMs, until } from './built.mjs';
 import { Churn } from './churn.mjs';
 import { Clients } from './clients.mjs';
 import { findCompactedDifference } from './compacted.mjs';
@@ -184,9 +184,13 @@ export class Run {
   async #scrub() {
     const gateway = this.#nodes.access.gatewayOf(1);
     if (!(await this.#awaitRecovery())) return;
-    await this.#await(() => requestScrub(gateway, 'POST').then(() => undefined));
+    await this.#await(() =>
+      adminAt(gateway)
+        .startScrub()
+        .then(() => undefined),
+    );
     await this.#await(async () => {
-      const nodes = await requestScrub(gateway, 'GET');
+      const { nodes } = await adminAt(gateway).describeScrub();
       const busy = nodes.find(({ status }) => status?.damagedCount !== 0 || status.progress?.isRequested === true);
       return busy && `the scrub reports ${JSON.stringify(busy)}`;
     });

@@ -51,7 +51,7 @@ describe.each(httpTransports)('%s', (transport) => {
     expect([created.status, await json(created)]).toMatchObject([201, { name: 't', partitions: 2 }]);
     expect((await send('POST', '/api/v1/topics', { name: 't' })).status).toBe(409);
     expect(await json(send('POST', '/api/v1/topics', { name: 't', partitons: 2 }))).toMatchObject({
-      error: { message: 'unknown field partitons' },
+      error: { message: 'unknown field partitons; the fields are name, partitions, replicationFactor, configs, validateOnly' },
     });
     expect(await json(get('/api/v1/topics'))).toMatchObject({ topics: [{ name: 't' }] });
     expect(await json(get('/api/v1/topics/t'))).toMatchObject({

@@ -1,12 +1,12 @@
 import { setMaxListeners } from 'node:events';
 import { type Client, text } from '@millrace/client';
+import { adminClient } from '@millrace/client/admin';
 import type { ObjectStore } from '@millrace/common/s3/client';
 import { expect } from 'vitest';
 import { chunksOf, readManifest } from '../../../ts/services/backup/bucket/manifest.js';
 import { ClusterClient } from '../../../ts/services/backup/cluster-client.js';
 import { type Job, JobProgress } from '../../../ts/services/backup/job.js';
 import { keysOf } from '../s3/server.js';
-import { rest } from '../security/web-clients.js';
 
 export const fewCoordinators = ['--offsets-topic-num-partitions', '3', '--transaction-state-log-num-partitions', '3'];
 
@@ -18,11 +18,7 @@ export function jobOn(store: ObjectStore): Job & { readonly notices: readonly st
 }
 
 export function clusterOf({ admin }: Client, url: string): ClusterClient {
-  const send = async (method: string, path: string, json?: object) => {
-    const { status, body } = await rest(url, undefined, `${method} ${path}`, json);
-    return { status, text: JSON.stringify(body) };
-  };
-  return new ClusterClient(admin, send, new AbortController().signal);
+  return new ClusterClient(admin, adminClient(url, { retry: false }), new AbortController().signal);
 }
 
 /** The committed records of a partition. Fails if a transaction is open in it. */

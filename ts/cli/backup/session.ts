@@ -1,18 +1,17 @@
 // Connects a backup command to its bucket and its cluster.
 
 import { setMaxListeners } from 'node:events';
-import { MillraceError } from '@millrace/client';
 import { S3Client } from '@millrace/common/s3/client';
 import { isLostObject, S3Error } from '@millrace/common/s3/errors';
 import { type S3Address, s3SettingsOf } from '@millrace/common/s3/settings';
 import type { ExitReason } from '../../model/exit-codes.js';
-import { ClusterClient, type SendRequest } from '../../services/backup/cluster-client.js';
+import { ClusterClient } from '../../services/backup/cluster-client.js';
 import { BackupError, type Job, JobProgress } from '../../services/backup/job.js';
-import type { ClientOptions, GatewayAddress } from '../client/bootstrap.js';
-import { withClientOf, withGateway } from '../client/client-session.js';
+import { connectAdmin } from '../client/admin.js';
+import type { ClientOptions } from '../client/bootstrap.js';
+import { withClient } from '../client/client-session.js';
 import { printable } from '../client/columns.js';
 import { Progress } from '../client/progress.js';
-import { sendRequest } from '../client/rest.js';
 import type { Terminal } from '../command.js';
 import { UsageError } from '../usage-error.js';
 
@@ -40,9 +39,6 @@ export const bucketOnlyOptions = {
 } as const;
 
 type BucketOptions = Readonly<Partial<Record<'to' | 'from' | 'endpoint' | 'region', string | undefined>>>;
-
-/** Exported metadata with the maximum numbers of users and ACLs fits in this. */
-const requestLimits = { timeoutMs: 40_000, responseSizeMax: 64 << 20 };
 
 export function bucketAddressOf(options: BucketOptions, name: 'to' | 'from'): S3Address {
   const url = options[name];
@@ -85,26 +81,9 @@ export function withCluster(
   signal: AbortSignal,
   use: (cluster: ClusterClient) => Promise<ExitReason>,
 ): Promise<ExitReason> {
-  return withGateway(options, terminal, (address, others) =>
-    withClientOf([address, ...others], terminal, ({ admin }) => use(new ClusterClient(admin, senderOf(address, others), signal))),
+  return withClient(options, terminal, ({ admin }, addresses) =>
+    use(new ClusterClient(admin, connectAdmin(addresses, false), signal)),
   );
-}
-
-/** Moves on to the next address whenever a node is unavailable. */
-function senderOf(first: GatewayAddress, others: readonly GatewayAddress[]): SendRequest {
-  const addresses = [first, ...others];
-  let index = 0;
-  return async (method, path, body) => {
-    const next = (index + 1) % addresses.length;
-    try {
-      const response = await sendRequest(addresses[index] ?? first, { method, path, ...(body && { body }), ...requestLimits });
-      if (response.status === 503) index = next;
-      return response;
-    } catch (error) {
-      index = next;
-      throw new MillraceError('connection-failed', (error as Error).message, true);
-    }
-  };
 }
 
 function firstRetryNotifier(notify: Job['notify']): (method: string, error: S3Error | undefined) => void {

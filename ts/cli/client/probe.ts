@@ -1,10 +1,12 @@
-import type { IncomingHttpHeaders } from 'node:http';
+import { type IncomingHttpHeaders, request as requestPlain } from 'node:http';
+import { request as requestTls } from 'node:https';
 import { connect } from 'node:tls';
 import { speaksKafka } from '@millrace/client/internal/node/kafka-port';
+import { formatAddress } from '@millrace/common/quantities';
 import { rejectedHeader } from '@millrace/protocol/rejected-header';
+import { accessErrorIn, errorIn } from './admin.js';
 import type { GatewayAddress } from './bootstrap.js';
-import { requestGateway } from './http-request.js';
-import { accessErrorIn, parseJsonObject } from './rest.js';
+import { authorizationHeader } from './credentials.js';
 
 /** The kind of service found at an address. */
 export type ProbeResult =
@@ -71,7 +73,7 @@ export async function probe(address: GatewayAddress, signal?: AbortSignal): Prom
 
 /** A node explains a 503 in JSON or in plain text. A load balancer without a healthy node usually sends a page. */
 function outageText({ body, headers }: HttpResponse): string {
-  const { message } = Object(parseJsonObject(body)?.['error']);
+  const { message } = errorIn(body);
   const text = typeof message === 'string' ? message : headers['content-type']?.startsWith('text/plain') ? body : '';
   return (
     text
@@ -116,8 +118,11 @@ async function fetchGatewayInfo(address: GatewayAddress, signal: AbortSignal | u
 
 /** Returns the response, or an error code string if there was none. */
 function get(address: GatewayAddress, path: string, signal: AbortSignal | undefined): Promise<HttpResponse | string> {
+  const { host, port, ssl, auth } = address;
+  const headers = { ...authorizationHeader(auth), host: formatAddress({ host, port }) };
+  const options = { ...ssl, host, port, path, headers, agent: false, timeout: timeoutMs, signal };
   return new Promise((resolve) => {
-    const httpRequest = requestGateway(address, { path, timeout: timeoutMs, signal }, (reply) => {
+    const httpRequest = (ssl === undefined ? requestPlain : requestTls)(options, (reply) => {
       let body = '';
       reply.setEncoding('utf8').on('data', (text: string) => {
         body += text;

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ClusterStatus } from '@millrace/protocol/admin/cluster-status';
 import { noNode } from '../../model/cluster.js';
-import { requestAnyNode } from '../client/any-node.js';
+import { adminAtAny } from '../client/admin.js';
 import type { GatewayAddress } from '../client/bootstrap.js';
 import { counted } from '../client/columns.js';
 import type { Terminal } from '../command.js';
@@ -21,10 +21,10 @@ function healthProblems({ controllerId, nodes, counts }: Pick<ClusterStatus, 'co
 
 /** Resolves once the cluster has no such problem, and reports them on stderr meanwhile. */
 export async function awaitHealth(addresses: readonly GatewayAddress[], terminal: Terminal): Promise<void> {
+  const admin = adminAtAny(addresses);
   let reported = { text: '', atMs: -reportIntervalMs };
   for (;;) {
-    const status = await requestAnyNode(addresses, { method: 'GET', path: '/api/v1/cluster' });
-    const text = healthProblems(status as unknown as ClusterStatus).join(', ');
+    const text = healthProblems(await admin.describeCluster()).join(', ');
     if (text === '') return;
     if (text !== reported.text && performance.now() - reported.atMs >= reportIntervalMs) {
       terminal.error(`millrace: waiting: ${text}\n`);

@@ -5,10 +5,10 @@ import { MillraceError } from '@millrace/client';
 import { parseAddress } from '@millrace/common/quantities';
 import type { ClusterStatus, NodeStatus } from '@millrace/protocol/admin/cluster-status';
 import type { ExitReason } from '../../model/exit-codes.js';
+import { adminAt } from '../client/admin.js';
 import type { GatewayAddress } from '../client/bootstrap.js';
 import { counted } from '../client/columns.js';
 import { Progress } from '../client/progress.js';
-import { requestNode } from '../client/rest.js';
 import type { Positional, Terminal } from '../command.js';
 import { UsageError } from '../usage-error.js';
 
@@ -56,7 +56,7 @@ export class ClusterPoller {
   /** Asks the current node once, and adds the addresses of the nodes that it names. */
   async learnAddresses(): Promise<ClusterStatus> {
     const current = this.#addresses[0] as GatewayAddress;
-    const status = (await requestNode(current, { method: 'GET', path: '/api/v1/cluster' })) as unknown as ClusterStatus;
+    const status = await adminAt(current).describeCluster();
     for (const address of status.nodes.flatMap(({ gateway }) => parseAddress(gateway) ?? [])) {
       const isKnown = this.#addresses.some(({ host, port }) => host === address.host && port === address.port);
       if (!isKnown) this.#addresses = [...this.#addresses, { ...current, ...address }];

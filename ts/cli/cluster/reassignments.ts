@@ -1,26 +1,18 @@
 // What the commands that start, change and follow reassignments share.
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { ReassignmentList } from '@millrace/protocol/admin/reassignment';
+import type { PartitionResult, PartitionResults } from '@millrace/client/admin';
 import type { ExitReason } from '../../model/exit-codes.js';
-import { requestAnyNode } from '../client/any-node.js';
+import { adminAtAny } from '../client/admin.js';
 import type { GatewayAddress } from '../client/bootstrap.js';
 import { withClientOf } from '../client/client-session.js';
 import { counted, printable } from '../client/columns.js';
 import { Progress } from '../client/progress.js';
-import { type RestRequest, requestNode } from '../client/rest.js';
 import { existingTopic } from '../client/topics.js';
 import type { Terminal } from '../command.js';
 
 export type Addresses = readonly [GatewayAddress, ...GatewayAddress[]];
 
-interface PartitionResult {
-  readonly topic: string;
-  readonly partition: number;
-  readonly error?: { readonly message: string };
-}
-
-export const reassignmentsPath = '/api/v1/cluster/reassignments';
 const pollIntervalMs = 500;
 const mebibyte = 1 << 20;
 
@@ -48,16 +40,8 @@ export async function checkTopic(address: GatewayAddress, topic: string | undefi
   });
 }
 
-export function listRequest(topic: string | undefined) {
-  return {
-    method: 'GET',
-    path: topic === undefined ? reassignmentsPath : `${reassignmentsPath}?topic=${encodeURIComponent(topic)}`,
-  } as const;
-}
-
-/** Sends a change, prints the error of each partition that has one, and returns all results. */
-export async function changeReassignments(address: GatewayAddress, request: RestRequest, terminal: Terminal) {
-  const results = (await requestNode(address, request))['results'] as readonly PartitionResult[];
+/** Prints the error of each partition that has one, and returns all results. */
+export function printErrors({ results }: PartitionResults, terminal: Terminal): readonly PartitionResult[] {
   for (const { topic, partition, error } of results)
     if (error !== undefined) terminal.error(`millrace: ${printable(`${topic}-${partition}: ${error.message}`)}\n`);
   return results;
@@ -78,6 +62,7 @@ export function reportResults(
 
 /** Shows the progress until no partition of these topics is being reassigned. */
 export async function awaitReassignments(addresses: Addresses, topics: readonly string[], terminal: Terminal): Promise<void> {
+  const admin = adminAtAny(addresses);
   const startMs = performance.now();
   // A reassignment that has ended leaves the list, so its bytes are remembered here.
   const [peaks, remaining] = [new Map<string, number>(), new Map<string, number>()];
@@ -91,10 +76,7 @@ export async function awaitReassignments(addresses: Addresses, topics: readonly 
     for (let waiting = topics; waiting.length > 0; ) {
       const unfinished: string[] = [];
       for (const topic of waiting) {
-        const { count, totalBytes, copiedBytes } = (await requestAnyNode(
-          addresses,
-          listRequest(topic),
-        )) as unknown as ReassignmentList;
+        const { count, totalBytes, copiedBytes } = await admin.listReassignments({ topic });
         peaks.set(topic, Math.max(totalBytes, peaks.get(topic) ?? 0));
         remaining.set(topic, totalBytes - copiedBytes);
         if (count > 0) unfinished.push(topic);

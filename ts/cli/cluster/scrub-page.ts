@@ -1,14 +1,6 @@
 import { durationText } from '@millrace/common/quantities';
 import { type NodeScrubStatus, offsetsText, type ScrubStatus } from '@millrace/protocol/admin/scrub';
-import type { GatewayAddress } from '../client/bootstrap.js';
 import { columns, counted, sizeText } from '../client/columns.js';
-import { requestNode } from '../client/rest.js';
-
-/** Gets the status of every node. `POST` first starts a scrub on each. */
-export async function requestScrub(address: GatewayAddress, method: 'GET' | 'POST'): Promise<readonly NodeScrubStatus[]> {
-  const { nodes } = await requestNode(address, { method, path: '/api/v1/cluster/scrub', ...(method === 'POST' && { body: {} }) });
-  return nodes as readonly NodeScrubStatus[];
-}
 
 export function scrubPage(nodes: readonly NodeScrubStatus[], nowMs: number): string {
   const rows = nodes.map(({ nodeId, status }) => {

@@ -1,11 +1,9 @@
 import type { ExitReason } from '../../model/exit-codes.js';
 import { type ShardMove, shardMovesMax } from '../../model/shard-moves.js';
+import { adminAt } from '../client/admin.js';
 import type { GatewayAddress } from '../client/bootstrap.js';
 import { columns, counted } from '../client/columns.js';
-import { requestNode } from '../client/rest.js';
 import type { Terminal } from '../command.js';
-
-const path = '/api/v1/cluster/shard-moves';
 
 export function shardTable(replicas: readonly ShardMove[], lastHeading: string): string {
   return columns(
@@ -14,17 +12,14 @@ export function shardTable(replicas: readonly ShardMove[], lastHeading: string):
   );
 }
 
-export async function moveToShards(address: GatewayAddress, moves: readonly ShardMove[]): Promise<void> {
-  await requestNode(address, { method: 'POST', path, body: { moves } });
-}
-
 export async function rebalanceShards(
   address: GatewayAddress,
   { execute, json }: { readonly execute: boolean; readonly json: boolean },
   terminal: Terminal,
 ): Promise<ExitReason> {
-  const moves = (await requestNode(address, { method: 'GET', path: `${path}/plan` }))['moves'] as readonly ShardMove[];
-  if (execute && moves.length > 0) await moveToShards(address, moves);
+  const admin = adminAt(address);
+  const { moves } = await admin.planShardMoves();
+  if (execute && moves.length > 0) await admin.moveToShards({ moves });
   const more = moves.length === shardMovesMax ? '; run the command again for the rest' : '';
   const outcome = execute ? `moving ${counted(moves.length, 'replica')}${more}` : 'to run this plan, add --execute';
   if (json) terminal.out(`${JSON.stringify({ moves })}\n`);

@@ -1,4 +1,4 @@
-import type { NodeDescription } from '@millrace/client';
+import type { NodeReport } from '@millrace/client/admin';
 import { durationText } from '@millrace/common/quantities';
 import { type ClusterStatus, clockProblems, type NodeStatus } from '@millrace/protocol/admin/cluster-status';
 import type { NodeScrubStatus } from '@millrace/protocol/admin/scrub';
@@ -9,7 +9,7 @@ import { damageTable, droppedTable } from './scrub-page.js';
 export interface StatusReport {
   readonly cluster: ClusterStatus;
   /** The node that responded. */
-  readonly node: NodeDescription & { readonly isStarting?: boolean };
+  readonly node: NodeReport;
   /** Nodes whose gateway did not respond to this command. They are only checked while there is no controller. */
   readonly unreachable: readonly number[];
   readonly scrub: readonly NodeScrubStatus[];
@@ -132,7 +132,7 @@ function unhealthyTable({ unhealthy, counts }: ClusterStatus): string {
   return more > 0 ? `${table}and ${more} more; see millrace topic list\n` : table;
 }
 
-function nodeFacts(node: NodeDescription): string {
+function nodeFacts(node: NodeReport): string {
   return columns(
     [`node ${node.nodeId}`, node.isReady ? 'ready' : 'not ready'],
     [

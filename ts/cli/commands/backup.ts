@@ -1,7 +1,7 @@
 // The commands that start with `millrace backup`.
 
+import type { AdminApi } from '@millrace/client/admin';
 import { isLostObject } from '@millrace/common/s3/errors';
-import { type BackupStatus, backupsPath } from '@millrace/protocol/admin/backup';
 import { listFolders } from '../../services/backup/bucket/layout.js';
 import { type BackupSummary, chunksOf, findManifests, readManifest, summaryOf } from '../../services/backup/bucket/manifest.js';
 import { pruneBackups } from '../../services/backup/bucket/prune.js';
@@ -12,11 +12,11 @@ import { type RestoreResult, restoreBackup } from '../../services/backup/restore
 import { runRecordOf } from '../../services/backup/run-record.js';
 import { pruneText, schedulePage, timeText } from '../backup/pages.js';
 import { bucketAddressOf, bucketOnlyOptions, fromOptions, toOptions, withCluster, withJob } from '../backup/session.js';
+import { adminAt } from '../client/admin.js';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withGateway } from '../client/client-session.js';
 import { columns, counted, sizeText } from '../client/columns.js';
 import { parseRecord } from '../client/pairs.js';
-import { type RestRequest, requestNode } from '../client/rest.js';
 import { defineCommand, type Invocation } from '../command.js';
 import { parseTime } from '../consume/from.js';
 import { UsageError } from '../usage-error.js';
@@ -39,7 +39,7 @@ export const backupCreate = defineCommand({
         const creating = createBackup(job, cluster, { isFull: options.full, maxBytesPerSecond: options.rate });
         const run = runRecordOf(address.url, startedMs, await creating.catch((error: Error) => error));
         // The history is for information only, and the cluster may be the reason for the failure.
-        if (!job.signal.aborted) await cluster.requestOnce('POST', '/runs', run).catch(() => undefined);
+        if (!job.signal.aborted) await cluster.requestOnce((api) => api.recordBackupRun(run)).catch(() => undefined);
         const summary = summaryOf(await creating);
         output.out(options.json ? `${JSON.stringify(summary)}\n` : createdText(summary));
         const pruned = await pruneBackups(job, { keep: options.keep, clusterId: summary.clusterId });
@@ -172,8 +172,6 @@ export const backupPrune = defineCommand({
   },
 });
 
-const path = `${backupsPath}/schedule`;
-const timeoutMs = 40_000;
 const unitMs: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
 const options = {
@@ -195,25 +193,26 @@ export const backupSchedule = defineCommand({
   run({ options: given }, terminal) {
     const change = changeOf(given);
     return withGateway(given, terminal, async (address) => {
-      if (change !== undefined) await requestNode(address, { ...change, timeoutMs });
-      const status = (await requestNode(address, { method: 'GET', path: backupsPath, timeoutMs })) as unknown as BackupStatus;
+      const admin = adminAt(address);
+      await change?.(admin);
+      const status = await admin.describeBackups();
       terminal.out(given.json ? `${JSON.stringify(status)}\n` : schedulePage(status, Date.now()));
       return 'done';
     });
   },
 });
 
-function changeOf(given: Invocation<typeof options>['options']): RestRequest | undefined {
+function changeOf(given: Invocation<typeof options>['options']): ((admin: AdminApi) => Promise<void>) | undefined {
   const { to: url, endpoint, region, every = '1h', keep = 48, verify, rate, now, off } = given;
   if (off && (now || url !== undefined)) throw new UsageError('--off cannot be combined with --to or --now');
   if (url !== undefined) {
-    const body = { url, endpoint, region, intervalMs: parseInterval(every), keep, verify, maxBytesPerSecond: rate };
-    return { method: 'PUT', path, body };
+    const schedule = { url, endpoint, region, intervalMs: parseInterval(every), keep, verify, maxBytesPerSecond: rate };
+    return (admin) => admin.setBackupSchedule(schedule);
   }
   const stray = (['endpoint', 'region', 'every', 'keep', 'verify', 'rate'] as const).find((name) => given[name]);
   if (stray !== undefined) throw new UsageError(`--${stray} needs --to, because the schedule is replaced as a whole`);
-  if (off) return { method: 'DELETE', path };
-  return now ? { method: 'POST', path: `${path}/run`, body: {} } : undefined;
+  if (off) return (admin) => admin.deleteBackupSchedule();
+  return now ? (admin) => admin.startBackup() : undefined;
 }
 
 function parseInterval(text: string): number {

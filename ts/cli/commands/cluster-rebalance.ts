@@ -1,27 +1,18 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { AdminApi } from '@millrace/client/admin';
 import { durationText } from '@millrace/common/quantities';
-import {
-  movesPerNodeLimit,
-  partDone,
-  type RebalancePreview,
-  type RebalanceProgress,
-  type RebalanceStatus,
-} from '@millrace/protocol/admin/rebalance';
+import { movesPerNodeLimit, partDone, type RebalancePreview, type RebalanceProgress } from '@millrace/protocol/admin/rebalance';
 import type { ExitReason } from '../../model/exit-codes.js';
-import { requestAnyNode } from '../client/any-node.js';
-import { clientOptions, type GatewayAddress, jsonOption } from '../client/bootstrap.js';
+import { adminAt, adminAtAny } from '../client/admin.js';
+import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withGateway } from '../client/client-session.js';
 import { counted } from '../client/columns.js';
 import { Progress } from '../client/progress.js';
-import { requestNode } from '../client/rest.js';
 import { planPage } from '../cluster/plan-page.js';
 import { rebalanceShards } from '../cluster/shard-moves.js';
 import { defineCommand, type Terminal } from '../command.js';
 import { UsageError } from '../usage-error.js';
 
-const path = '/api/v1/cluster/rebalance';
-/** Planning for 200,000 partitions takes longer than the usual timeout. */
-const planRequest = { method: 'GET', path: `${path}/plan`, timeoutMs: 120_000 } as const;
 const pollIntervalMs = 250;
 
 export const command = defineCommand({
@@ -56,41 +47,37 @@ export const command = defineCommand({
       throw new UsageError('--shards cannot be combined with --stop, --throttle or --moves-per-node');
     return withGateway(options, terminal, async (address, others) => {
       if (options.shards) return rebalanceShards(address, options, terminal);
+      const admin = adminAt(address);
       if (stop) {
-        const response = await requestNode(address, { method: 'DELETE', path });
+        const response = await admin.stopRebalance();
         terminal.out(json ? `${JSON.stringify(response)}\n` : 'no further moves will start; those in progress continue\n');
         return 'done';
       }
-      const plan = (await requestNode(address, planRequest)) as unknown as RebalancePreview;
+      const plan = await admin.planRebalance();
       if (!json) terminal.out(planPage(plan));
       if (execute) {
-        await requestNode(address, { method: 'PUT', path, body: { throttle, movesPerNodeMax } });
-        return awaitBalance([address, ...others], plan, json, terminal);
+        await admin.startRebalance({ throttle, movesPerNodeMax });
+        return awaitBalance(adminAtAny([address, ...others]), plan, json, terminal);
       }
       if (json) terminal.out(`${JSON.stringify(plan)}\n`);
-      else terminal.out(await nextStep(address, plan));
+      else terminal.out(await nextStep(admin, plan));
       return 'done';
     });
   },
 });
 
-async function nextStep(address: GatewayAddress, { movesCount }: RebalancePreview): Promise<string> {
-  const { isRunning } = await requestNode(address, { method: 'GET', path });
-  if (isRunning === true) return 'a rebalance is running; follow it with --execute, or end it with --stop\n';
+async function nextStep(admin: AdminApi, { movesCount }: RebalancePreview): Promise<string> {
+  const { isRunning } = await admin.describeRebalance();
+  if (isRunning) return 'a rebalance is running; follow it with --execute, or end it with --stop\n';
   return movesCount === 0 ? '' : 'to run this plan, add --execute\n';
 }
 
 /** The outcome is judged by a new plan, which also covers moves that were skipped and a rebalance that was stopped. */
-async function awaitBalance(
-  addresses: readonly GatewayAddress[],
-  plan: RebalancePreview,
-  isJson: boolean,
-  terminal: Terminal,
-): Promise<ExitReason> {
+async function awaitBalance(admin: AdminApi, plan: RebalancePreview, isJson: boolean, terminal: Terminal): Promise<ExitReason> {
   const startMs = performance.now();
   if (plan.movesCount > 0) terminal.error('millrace: rebalancing; this continues after Ctrl-C, and --stop ends it\n');
-  await follow(addresses, startMs, terminal);
-  const { movesCount: remainingCount } = (await requestAnyNode(addresses, planRequest)) as unknown as RebalancePreview;
+  await follow(admin, startMs, terminal);
+  const { movesCount: remainingCount } = await admin.planRebalance();
   const elapsed = durationText(performance.now() - startMs);
   if (isJson) terminal.out(`${JSON.stringify({ ...plan, remainingCount })}\n`);
   else if (remainingCount === 0 && plan.movesCount > 0) terminal.out(`rebalanced in ${elapsed}\n`);
@@ -102,7 +89,7 @@ async function awaitBalance(
   return 'failed';
 }
 
-async function follow(addresses: readonly GatewayAddress[], startMs: number, terminal: Terminal): Promise<void> {
+async function follow(admin: AdminApi, startMs: number, terminal: Terminal): Promise<void> {
   let latest: RebalanceProgress | undefined;
   const snapshot = () => ({
     count: latest?.doneCount ?? 0,
@@ -112,7 +99,7 @@ async function follow(addresses: readonly GatewayAddress[], startMs: number, ter
   const bar = new Progress(terminal, snapshot, { unit: 'moves' });
   try {
     for (;;) {
-      const status = (await requestAnyNode(addresses, { method: 'GET', path })) as unknown as RebalanceStatus;
+      const status = await admin.describeRebalance();
       if (!status.isRunning) return;
       latest = status.progress ?? latest;
       await sleep(pollIntervalMs);

@@ -2,23 +2,27 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client, ElectionResult } from '@millrace/client';
+import type {
+  AdminApi,
+  ClusterVersions,
+  ConnectionUsage,
+  NodeScrubStatus,
+  NodeStatus,
+  ScrubProgress,
+} from '@millrace/client/admin';
 import { durationText, parseAddress } from '@millrace/common/quantities';
-import type { ClusterStatus, NodeStatus } from '@millrace/protocol/admin/cluster-status';
-import type { NodeScrubStatus, ScrubProgress } from '@millrace/protocol/admin/scrub';
 import { noNode } from '../../model/cluster.js';
 import { logLevels } from '../../model/config/log-level.js';
-import type { ClusterVersions } from '../../model/metadata-features.js';
-import type { ConnectionUsage } from '../../model/ports.js';
+import { adminAt } from '../client/admin.js';
 import { checkTableOptions, clientOptions, type GatewayAddress, jsonOption, tableOptions } from '../client/bootstrap.js';
 import { withClient, withGateway, withNode } from '../client/client-session.js';
 import { columns, counted, nodeIdText, plainRows, sizeText } from '../client/columns.js';
 import { probe } from '../client/probe.js';
 import { Progress } from '../client/progress.js';
-import { requestNode } from '../client/rest.js';
 import { checkedPartition, existingTopic } from '../client/topics.js';
 import { awaitHealth } from '../cluster/await-health.js';
 import { ClusterPoller, followDeparture, nodeArgument, nodeIdOf, noWaitOption } from '../cluster/departure.js';
-import { requestScrub, scrubPage } from '../cluster/scrub-page.js';
+import { scrubPage } from '../cluster/scrub-page.js';
 import { quorumCells, type StatusReport, stateOf, statusPage } from '../cluster/status-page.js';
 import { defineCommand, type Terminal } from '../command.js';
 import { UsageError } from '../usage-error.js';
@@ -51,11 +55,10 @@ export const clusterStatus = defineCommand({
 
 /** Uses REST, because a node that is starting or has been cut off for long accepts no WebSocket client. */
 async function requestReport(address: GatewayAddress): Promise<StatusReport> {
-  const get = (path: string): Promise<unknown> => requestNode(address, { method: 'GET', path, responseSizeMax: 16 << 20 });
-  const cluster = (await get('/api/v1/cluster')) as ClusterStatus;
+  const admin = adminAt(address);
+  const cluster = await admin.describeCluster();
   // A node of the previous release has no scrub.
-  const [described, scrub] = await Promise.all([get('/api/v1/node'), requestScrub(address, 'GET').catch(() => [])]);
-  const node = described as StatusReport['node'];
+  const [node, { nodes: scrub }] = await Promise.all([admin.describeNode(), admin.describeScrub().catch(() => ({ nodes: [] }))]);
   const others = cluster.nodes.filter(({ nodeId }) => nodeId !== node.nodeId);
   return { cluster, node, scrub, unreachable: cluster.controllerId === noNode ? await unreachableOf(others, address) : [] };
 }
@@ -96,8 +99,8 @@ export const clusterVersions = defineCommand({
   options: { ...jsonOption, ...clientOptions },
   run: ({ options }, terminal) =>
     withGateway(options, terminal, async (address) => {
-      const response = await requestNode(address, { method: 'GET', path: '/api/v1/cluster/versions' });
-      terminal.out(options.json ? `${JSON.stringify(response)}\n` : versionsPage(response as unknown as ClusterVersions));
+      const response = await adminAt(address).describeVersions();
+      terminal.out(options.json ? `${JSON.stringify(response)}\n` : versionsPage(response));
       return 'done';
     }),
 });
@@ -195,13 +198,13 @@ export const clusterDrain = defineCommand({
     const nodeId = nodeIdOf(positionals[0]);
     const { throttle, undo } = options;
     if (undo && throttle !== undefined) throw new UsageError('--undo takes no --throttle');
-    const path = `/api/v1/cluster/nodes/${nodeId}/drain`;
     const report = (state: string, text: string) => {
       terminal.out(options.json ? `${JSON.stringify({ nodeId, state })}\n` : `${text}\n`);
       return 'done' as const;
     };
     return withGateway(options, terminal, async (address, others) => {
-      await requestNode(address, undo ? { method: 'DELETE', path } : { method: 'PUT', path, body: { throttle } });
+      const admin = adminAt(address);
+      await (undo ? admin.undoDrain({ node: nodeId }) : admin.drainNode({ node: nodeId, throttle }));
       if (undo) return report('serving', `node ${nodeId} takes replicas again; millrace cluster rebalance moves some back to it`);
       if (options['no-wait']) return report('draining', `node ${nodeId} is draining`);
       const poller = new ClusterPoller([address, ...others]);
@@ -230,7 +233,7 @@ export const clusterRemove = defineCommand({
       const poller = new ClusterPoller([address, ...others]);
       // Learns the other nodes' addresses, because this one may be about to stop.
       if (!options['no-wait']) await poller.learnAddresses();
-      await requestNode(address, { method: 'DELETE', path: `/api/v1/cluster/nodes/${nodeId}` });
+      await adminAt(address).removeNode({ node: nodeId });
       if (options['no-wait']) return report('removing', `node ${nodeId} is being removed`);
       const outcome = await followDeparture({ poller, nodeId, isDone: (node) => node === undefined }, terminal);
       return outcome === 'done' ? report('removed', `node ${nodeId} is removed, and its ID cannot be used again`) : outcome;
@@ -254,8 +257,9 @@ export const clusterScrub = defineCommand({
   },
   run({ options }, terminal) {
     return withNode(options, terminal, async (address) => {
-      const first = await requestScrub(address, options.start ? 'POST' : 'GET');
-      const nodes = options.wait ? await untilSettled(address, first, terminal) : first;
+      const admin = adminAt(address);
+      const { nodes: first } = await (options.start ? admin.startScrub() : admin.describeScrub());
+      const nodes = options.wait ? await untilSettled(admin, first, terminal) : first;
       terminal.out(options.json ? `${JSON.stringify({ nodes })}\n` : scrubPage(nodes, Date.now()));
       return options.wait && nodes.some(({ status }) => status?.damagedCount !== 0) ? 'failed' : 'done';
     });
@@ -266,7 +270,7 @@ function isBusy({ status }: NodeScrubStatus): boolean {
   return status !== undefined && (status.progress?.isRequested === true || status.repairingCount > 0);
 }
 
-async function untilSettled(address: GatewayAddress, first: readonly NodeScrubStatus[], terminal: Terminal) {
+async function untilSettled(admin: AdminApi, first: readonly NodeScrubStatus[], terminal: Terminal) {
   const startMs = performance.now();
   /** Each node's latest progress. A node that has finished no longer reports any. */
   const seen = new Map<number, ScrubProgress>();
@@ -288,7 +292,7 @@ async function untilSettled(address: GatewayAddress, first: readonly NodeScrubSt
         if (current !== undefined) seen.set(nodeId, current);
       }
       await sleep(pollIntervalMs);
-      nodes = await requestScrub(address, 'GET');
+      nodes = (await admin.describeScrub()).nodes;
     }
     return nodes;
   } finally {
@@ -303,8 +307,7 @@ export const clusterConnections = defineCommand({
   run({ options }, terminal) {
     checkTableOptions(options);
     return withNode(options, terminal, async (address) => {
-      const response = await requestNode(address, { method: 'GET', path: '/api/v1/connections' });
-      const connections = response['connections'] as readonly ConnectionUsage[];
+      const { connections } = await adminAt(address).listConnections();
       if (options.json) terminal.out(`${JSON.stringify({ connections })}\n`);
       else if (options.tsv) terminal.out(plainRows(connections.map(toRawRow)));
       else
@@ -337,8 +340,6 @@ function userOf(principal = ''): string {
   return principal.replace(/^User:/, '');
 }
 
-const path = '/api/v1/node/log-level';
-
 export const clusterLogLevel = defineCommand({
   summary: "Show or change a running node's log level",
   example: 'millrace cluster log-level --set debug',
@@ -354,10 +355,8 @@ export const clusterLogLevel = defineCommand({
   run({ options }, terminal) {
     return withNode(options, terminal, async (address) => {
       const { set } = options;
-      const { level } = await requestNode(
-        address,
-        set === undefined ? { method: 'GET', path } : { method: 'PUT', path, body: { level: set } },
-      );
+      const admin = adminAt(address);
+      const { level } = await (set === undefined ? admin.getLogLevel() : admin.setLogLevel({ level: set }));
       if (options.json) terminal.out(`${JSON.stringify({ level })}\n`);
       else terminal.out(set === undefined ? `${level}\n` : `log level set to ${level} until the node restarts\n`);
       return 'done';

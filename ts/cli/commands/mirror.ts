@@ -2,22 +2,17 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type MirrorStatus, mirrorModes } from '@millrace/protocol/admin/mirror';
+import { adminAt, adminAtAny } from '../client/admin.js';
 import { clientOptions, type GatewayAddress, jsonOption } from '../client/bootstrap.js';
 import { warnOfClearText, withGateway } from '../client/client-session.js';
 import { columns, counted } from '../client/columns.js';
 import { Progress } from '../client/progress.js';
 import { defineCommand, type Terminal } from '../command.js';
-import {
-  changeMirror,
-  createMirror,
-  listMirrors,
-  mirrorName,
-  mirrorStatus as requestStatus,
-  statusFromAnyNode,
-} from '../mirror/requests.js';
 import { sourceOf, sourceOptions } from '../mirror/source-options.js';
 import { noMirrors, problemLine, statusPage } from '../mirror/status-page.js';
 import { UsageError } from '../usage-error.js';
+
+const mirrorName = { name: 'NAME', help: 'name of the mirror' };
 
 export const mirrorCreate = defineCommand({
   summary: 'Start copying topics into this cluster from Apache Kafka or another Millrace cluster',
@@ -43,7 +38,7 @@ export const mirrorCreate = defineCommand({
     const source = await sourceOf(options, terminal);
     if (source.sasl !== undefined || source.ssl?.key !== undefined) warnOfClearText(options, terminal, "the source's login");
     return withGateway(options, terminal, async (address) => {
-      const mirror = await createMirror(address, { name, mode, source, topics, groups, directOnly });
+      const mirror = await adminAt(address).createMirror({ name, mode, source, topics, groups, directOnly });
       terminal.out(
         options.json ? `${JSON.stringify(mirror)}\n` : `created mirror ${name}; follow it with millrace mirror status ${name}\n`,
       );
@@ -60,7 +55,7 @@ export const mirrorList = defineCommand({
   options: { ...jsonOption, ...clientOptions },
   run({ options }, terminal) {
     return withGateway(options, terminal, async (address) => {
-      const mirrors = await listMirrors(address);
+      const { mirrors } = await adminAt(address).listMirrors();
       const rows = mirrors.map((each) => [
         each.name,
         each.mode,
@@ -84,8 +79,9 @@ export const mirrorStatus = defineCommand({
   options: { ...jsonOption, ...clientOptions },
   run({ options, positionals: [name] }, terminal) {
     return withGateway(options, terminal, async (address) => {
-      const names = name === undefined ? (await listMirrors(address)).map((each) => each.name) : [name];
-      const mirrors = await Promise.all(names.map((each) => requestStatus(address, each)));
+      const admin = adminAt(address);
+      const names = name === undefined ? (await admin.listMirrors()).mirrors.map((each) => each.name) : [name];
+      const mirrors = await Promise.all(names.map((mirror) => admin.describeMirror({ mirror })));
       if (options.json) terminal.out(`${JSON.stringify(name === undefined ? { mirrors } : mirrors[0])}\n`);
       else terminal.out(mirrors.map(statusPage).join('\n') || noMirrors);
       return 'done';
@@ -100,7 +96,7 @@ export const mirrorPause = defineCommand({
   options: clientOptions,
   run({ options, positionals: [name = ''] }, terminal) {
     return withGateway(options, terminal, async (address) => {
-      await changeMirror(address, name, { action: 'pause' });
+      await adminAt(address).pauseMirror({ mirror: name });
       terminal.out(`paused mirror ${name}\n`);
       return 'done';
     });
@@ -117,7 +113,7 @@ export const mirrorResume = defineCommand({
   },
   run({ options, positionals: [name = ''] }, terminal) {
     return withGateway(options, terminal, async (address) => {
-      const { stoppedCount } = await changeMirror(address, name, { action: 'resume', acceptLoss: options['accept-loss'] });
+      const { stoppedCount } = await adminAt(address).resumeMirror({ mirror: name, acceptLoss: options['accept-loss'] });
       const exception = `, except for ${counted(stoppedCount, 'stopped partition')}; see millrace mirror status ${name}`;
       terminal.out(`resumed mirror ${name}${stoppedCount > 0 ? exception : ''}\n`);
       return 'done';
@@ -138,14 +134,14 @@ export const mirrorPromote = defineCommand({
   },
   run({ options, positionals: [name = ''] }, terminal) {
     return withGateway(options, terminal, async (address, others) => {
-      await changeMirror(address, name, { action: 'promote', force: options.force });
+      await adminAt(address).promoteMirror({ mirror: name, force: options.force });
       const { state, problems } = await follow([address, ...others], name, options.timeout * 1000, terminal);
       if (state === 'promoted') {
         terminal.out(`promoted mirror ${name}; its topics are writable\n`);
         return 'done';
       }
       // Left draining, the mirror would be promoted at some later time that the operator has not chosen.
-      if (state === 'draining') await changeMirror(address, name, { action: 'resume', acceptLoss: false });
+      if (state === 'draining') await adminAt(address).resumeMirror({ mirror: name, acceptLoss: false });
       const advice =
         problems.length > 0 ? "resolve the problems above, stop the source's producers" : "stop the source's producers";
       const outcome =
@@ -165,8 +161,9 @@ async function follow(
   timeoutMs: number,
   terminal: Terminal,
 ): Promise<MirrorStatus> {
+  const admin = adminAtAny(addresses);
   const startMs = performance.now();
-  let status = await statusFromAnyNode(addresses, name);
+  let status = await admin.describeMirror({ mirror: name });
   const total = status.lag ?? 0;
   let lowest = { lag: Number.POSITIVE_INFINITY, atMs: startMs };
   const progress = new Progress(terminal, () => {
@@ -178,7 +175,7 @@ async function follow(
       if (status.lag !== undefined && status.lag < lowest.lag) lowest = { lag: status.lag, atMs: performance.now() };
       if (performance.now() - lowest.atMs > timeoutMs) break;
       await sleep(pollIntervalMs);
-      status = await statusFromAnyNode(addresses, name);
+      status = await admin.describeMirror({ mirror: name });
     }
     return status;
   } finally {
@@ -193,7 +190,7 @@ export const mirrorDelete = defineCommand({
   options: clientOptions,
   run({ options, positionals: [name = ''] }, terminal) {
     return withGateway(options, terminal, async (address) => {
-      const { mode, state } = await changeMirror(address, name, { action: 'delete' });
+      const { mode, state } = await adminAt(address).deleteMirror({ mirror: name });
       const note = '; its topics stay read-only, and a new mirror of the same source continues them';
       terminal.out(`deleted mirror ${name}${mode === 'link' && state !== 'promoted' ? note : ''}\n`);
       return 'done';

@@ -3,17 +3,15 @@
 import { readFileSync } from 'node:fs';
 import { parseSize } from '@millrace/common/quantities';
 import type { ReassignmentList } from '@millrace/protocol/admin/reassignment';
+import { adminAt } from '../client/admin.js';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withClientOf, withGateway } from '../client/client-session.js';
 import { columns, counted, sizeText } from '../client/columns.js';
-import { requestNode } from '../client/rest.js';
 import {
   type Addresses,
   awaitReassignments,
-  changeReassignments,
   checkTopic,
-  listRequest,
-  reassignmentsPath,
+  printErrors,
   reportResults,
   startOptions,
   topicOption,
@@ -45,11 +43,7 @@ export const reassignmentStart = defineCommand({
       throw new UsageError('--file cannot be combined with --topic, --partition or --replicas');
     const partitions = file === undefined ? [targetOf(topic, partition, replicas)] : readPlan(file);
     return withGateway(options, terminal, async (address, others) => {
-      const results = await changeReassignments(
-        address,
-        { method: 'POST', path: reassignmentsPath, body: { partitions, throttle } },
-        terminal,
-      );
+      const results = printErrors(await adminAt(address).startReassignments({ partitions, throttle }), terminal);
       if (options['no-wait'] || results.some(({ error }) => error !== undefined))
         return reportResults(results, 'started', json, terminal);
       const outcome = await awaitTargets([address, ...others], partitions, terminal);
@@ -107,7 +101,7 @@ export const reassignmentList = defineCommand({
   options: { ...topicOption, ...jsonOption, ...clientOptions },
   run({ options }, terminal) {
     return withGateway(options, terminal, async (address) => {
-      const list = (await requestNode(address, listRequest(options.topic))) as unknown as ReassignmentList;
+      const list = await adminAt(address).listReassignments({ topic: options.topic });
       if (list.count === 0) await checkTopic(address, options.topic, terminal);
       terminal.out(options.json ? `${JSON.stringify(list)}\n` : describe(list));
       return 'done';
@@ -141,8 +135,7 @@ export const reassignmentThrottle = defineCommand({
     const throttle = parseSize(size);
     if (throttle === undefined) throw new UsageError(`SIZE must be a size such as 64MiB, not "${size}"`);
     return withGateway(options, terminal, async (address) => {
-      const request = { method: 'PUT', path: `${reassignmentsPath}/throttle`, body: { throttle, topic: options.topic } } as const;
-      const results = await changeReassignments(address, request, terminal);
+      const results = printErrors(await adminAt(address).throttleReassignments({ throttle, topic: options.topic }), terminal);
       if (results.length === 0) await checkTopic(address, options.topic, terminal);
       return reportResults(results, 'changed the throttle of', options.json, terminal);
     });
@@ -161,9 +154,9 @@ export const reassignmentCancel = defineCommand({
   run({ options }, terminal) {
     const { topic, partition } = options;
     if (topic === undefined && partition !== undefined) throw new UsageError('--partition requires --topic');
-    const body = partition === undefined ? { topic } : { partitions: [{ topic, partition }] };
+    const selection = topic === undefined || partition === undefined ? { topic } : { partitions: [{ topic, partition }] };
     return withGateway(options, terminal, async (address) => {
-      const results = await changeReassignments(address, { method: 'POST', path: `${reassignmentsPath}/cancel`, body }, terminal);
+      const results = printErrors(await adminAt(address).cancelReassignments(selection), terminal);
       if (results.length === 0) await checkTopic(address, topic, terminal);
       return reportResults(results, 'cancelled', options.json, terminal);
     });

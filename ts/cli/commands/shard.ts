@@ -1,10 +1,9 @@
 // The commands that start with `millrace shard`.
 
-import type { ShardMove } from '../../model/shard-moves.js';
+import { adminAt } from '../client/admin.js';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withGateway } from '../client/client-session.js';
-import { requestNode } from '../client/rest.js';
-import { moveToShards, shardTable } from '../cluster/shard-moves.js';
+import { shardTable } from '../cluster/shard-moves.js';
 import { defineCommand } from '../command.js';
 import { UsageError } from '../usage-error.js';
 
@@ -15,10 +14,8 @@ export const shardList = defineCommand({
   options: { ...jsonOption, ...clientOptions },
   run({ options, positionals: [topic = ''] }, terminal) {
     return withGateway(options, terminal, async (address) => {
-      const response = await requestNode(address, { method: 'GET', path: `/api/v1/topics/${encodeURIComponent(topic)}/shards` });
-      terminal.out(
-        options.json ? `${JSON.stringify(response)}\n` : shardTable(response['replicas'] as readonly ShardMove[], 'shard'),
-      );
+      const response = await adminAt(address).describeShards({ topic });
+      terminal.out(options.json ? `${JSON.stringify(response)}\n` : shardTable(response.replicas, 'shard'));
       return 'done';
     });
   },
@@ -41,7 +38,7 @@ export const shardMove = defineCommand({
       throw new UsageError('pass --partition, --node and --to');
     return withGateway(options, terminal, async (address) => {
       const move = { topic, partition, nodeId, shard };
-      await moveToShards(address, [move]);
+      await adminAt(address).moveToShards({ moves: [move] });
       terminal.out(
         options.json ? `${JSON.stringify(move)}\n` : `moving ${topic}-${partition} to shard ${shard} of node ${nodeId}\n`,
       );

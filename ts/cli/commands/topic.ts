@@ -8,11 +8,11 @@ import {
   type TopicDescription,
   type TopicDetails,
 } from '@millrace/client';
+import { adminAt } from '../client/admin.js';
 import { checkTableOptions, clientOptions, jsonOption, tableOptions } from '../client/bootstrap.js';
 import { withClient, withClientOf, withGateway } from '../client/client-session.js';
 import { columns, counted, nodeIdText, plainRows, sizeText } from '../client/columns.js';
 import { parseConfigChanges, parseRecord } from '../client/pairs.js';
-import { requestNode } from '../client/rest.js';
 import { existingTopic, withTopicSuggestion } from '../client/topics.js';
 import { type Addresses, awaitReassignments, startOptions } from '../cluster/reassignments.js';
 import { defineCommand } from '../command.js';
@@ -245,10 +245,9 @@ export const topicAlter = defineCommand({
       if (partitions !== undefined) await client.admin.createPartitions(name, partitions);
       return [...changed, ...(partitions === undefined ? [] : [`${partitions} partitions`])].join(', ');
     };
-    const replicate = async (client: Client, addresses: Addresses) => {
+    const replicate = async (client: Client, addresses: Addresses, replicationFactor: number) => {
       await existingTopic(client, name);
-      const path = `/api/v1/topics/${name}/replication-factor`;
-      await requestNode(addresses[0], { method: 'PUT', path, body: { replicationFactor, throttle } });
+      await adminAt(addresses[0]).changeReplicationFactor({ topic: name, replicationFactor, throttle });
       if (options['no-wait']) return `changing to replication factor ${replicationFactor}; see millrace reassignment list`;
       await awaitReassignments(addresses, [name], terminal);
       const topic = await existingTopic(client, name);
@@ -261,7 +260,8 @@ export const topicAlter = defineCommand({
     };
     return withGateway(options, terminal, (address, others) =>
       withClientOf([address, ...others], terminal, async (client) => {
-        const run = () => (replicationFactor === undefined ? alter(client) : replicate(client, [address, ...others]));
+        const run = () =>
+          replicationFactor === undefined ? alter(client) : replicate(client, [address, ...others], replicationFactor);
         const done = await withTopicSuggestion(client, name, run);
         const [topic] = await client.admin.listTopics([name]);
         terminal.out(options.json ? `${JSON.stringify(topic ?? null)}\n` : `altered ${name}: ${done}\n`);

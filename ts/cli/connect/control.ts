@@ -4,14 +4,13 @@ import {
   ConnectorRequestError,
   ControlClient,
   type GroupOverview,
-  type PostToNode,
 } from '@millrace/connect/internal/control/control-client';
 import { defaultGroup } from '@millrace/connect/internal/control/status';
 import type { ExitReason } from '../../model/exit-codes.js';
+import { adminAt } from '../client/admin.js';
 import { clientOptions, type GatewayAddress } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { printable } from '../client/columns.js';
-import { requestNode } from '../client/rest.js';
 import { type Command, defineCommand, type Terminal } from '../command.js';
 import type { OptionTable, OptionValues } from '../options.js';
 
@@ -31,10 +30,9 @@ export function withControl(
   use: (control: ControlClient) => Promise<string>,
 ): Promise<ExitReason> {
   return withClient(options, terminal, async (client, [address]) => {
-    const post: PostToNode = (path, body) => requestNode(address as GatewayAddress, { method: 'POST', path, body });
     const notice = setTimeout(() => terminal.error('millrace: waiting for the workers…\n'), waitingNoticeMs);
     try {
-      terminal.out(await use(new ControlClient(client, options.group, post)));
+      terminal.out(await use(new ControlClient(client, options.group, adminAt(address as GatewayAddress))));
       return 'done';
     } catch (error) {
       return report(error, terminal);

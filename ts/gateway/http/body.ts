@@ -1,5 +1,4 @@
 import { failed, ok, type Result } from '@millrace/common/result';
-import type { ConfigChange } from '../../model/config/topic-changes.js';
 import type { HttpRequest } from './message.js';
 
 export type Fields = Readonly<Record<string, unknown>>;
@@ -44,7 +43,7 @@ function fieldProblem(fields: Fields, checks: Checks): string | undefined {
 }
 
 /** A check for an object with these fields. */
-export function isObjectOf<C extends Checks>(checks: C): Check<Checked<C>> {
+function isObjectOf<C extends Checks>(checks: C): Check<Checked<C>> {
   return (value): value is Checked<C> => isFields(value) && fieldProblem(value, checks) === undefined;
 }
 
@@ -77,27 +76,4 @@ export function isNonNegativeInteger(value: unknown): value is number {
 /** Whether the value is an optional boolean. An absent flag means false. */
 export function isFlag(value: unknown): value is boolean | undefined {
   return value === undefined || typeof value === 'boolean';
-}
-
-/**
- * Converts a JSON object of configs to strings. Numbers and booleans are stringified. Numbers beyond 2^53 have already lost
- * precision in parsing, so they must be sent as strings.
- */
-export function stringMap(value: unknown): Readonly<Record<string, string>> | undefined {
-  if (!isFields(value)) return undefined;
-  const entries = Object.entries(value);
-  const isText = (each: unknown) => ['string', 'boolean'].includes(typeof each) || isExact(each);
-  if (!entries.every(([, each]) => isText(each))) return undefined;
-  return Object.fromEntries(entries.map(([name, each]) => [name, String(each)]));
-}
-
-/** Parses the fields `set` and `reset` of a request that changes configs. Returns an error message on failure. */
-export function configChangeOf({ set: given, reset = [] }: Fields): Result<ConfigChange, string> {
-  const set = stringMap(given ?? {});
-  if (set !== undefined && Array.isArray(reset) && reset.every((name) => typeof name === 'string')) return ok({ set, reset });
-  return failed('set must be an object with string values, and reset an array of config names');
-}
-
-function isExact(value: unknown): boolean {
-  return typeof value === 'number' && Math.abs(value) <= Number.MAX_SAFE_INTEGER;
 }

@@ -20,6 +20,7 @@ import {
   connectTopicsOf,
   ownerActions,
   ticketLifetimeMs,
+  toManageConnectors,
 } from '@millrace/protocol/admin/connect';
 import type { Failure } from '@millrace/protocol/errors';
 import { type Action, actions } from '@millrace/protocol/security/actions';
@@ -28,6 +29,7 @@ import type { Principal } from '@millrace/protocol/security/principal';
 import { findUser, secretNames } from '../../model/security/users.js';
 import { Access } from '../authorization/access.js';
 import type { Caller } from '../authorization/caller.js';
+import { type AdminHandlers, mapped } from './admin/handler.js';
 import { callerWithHeader } from './authentication.js';
 import { checkedBody, isFields, isFlag, isListOf, isText, optional } from './body.js';
 import type { HttpRequest, HttpResponse } from './message.js';
@@ -138,8 +140,17 @@ function rejected(cause: Failure): HttpResponse {
 }
 
 const named = (action: Action): Action => ({ ...action, isNamedByClient: true });
-const toManage = (group: string) => named(actions.produce(connectTopicsOf(group).control));
 const toRunWorker = (group: string) => named(actions.addPartitions(connectTopicsOf(group).control));
+
+/** Creates the signing keys if the cluster has none yet. */
+async function beginCall(context: RouteContext, group: string): Promise<Result<ConnectCall, Failure>> {
+  if (!context.access.isEnforced) return failed({ error: 'security-disabled' });
+  const call = new ConnectCall(context, group);
+  const created = call.hasKeys ? undefined : await context.operations.commands.createTokenKey(false);
+  if (created?.ok === false) return created;
+  if (call.hasKeys) return ok(call);
+  return failed({ error: 'timed-out', message: 'the key for Connect is missing; finish upgrading the nodes' });
+}
 
 function connectRoute(
   step: ConnectStep,
@@ -152,28 +163,22 @@ function connectRoute(
     isForApplications: true,
     path: `/api/v1/connect/{group}/${step}`,
     summary,
-    access: ({ group = '' }) => [step === 'tickets' ? toManage(group) : toRunWorker(group)],
+    access: ({ group = '' }) => [toRunWorker(group)],
     parameters: [{ name: 'group', in: 'path', description: 'The group of the Connect workers', type: 'string' }],
     body: { 'application/json': objectOf(fields) },
     replies: { 200: { description: "The result, or a rejection of the worker's caller", schema: { type: 'object' } } },
     handle: async (context, request, { group = '' }) => {
-      if (!context.access.isEnforced) return failure({ error: 'security-disabled' });
-      const call = new ConnectCall(context, group);
-      const created = call.hasKeys ? undefined : await context.operations.commands.createTokenKey(false);
-      if (created?.ok === false) return failure(created.error);
-      if (call.hasKeys) return handle(call, request);
-      return failure({ error: 'timed-out', message: 'the key for Connect is missing; finish upgrading the nodes' });
+      const call = await beginCall(context, group);
+      return call.ok ? handle(call.value, request) : failure(call.error);
     },
   };
 }
 
-function issueTicket(call: ConnectCall, request: HttpRequest): HttpResponse {
-  const body = checkedBody(request, { request: isText });
-  if (!body.ok) return badRequest(body.error);
-  const { caller, operations } = call.context;
-  const claims = { ...claimsOf(caller), expiresAtMs: operations.clock.wallMs() + ticketLifetimeMs };
-  return json(200, { ticket: call.seal('ticket', hash('sha256', body.value.request), claims) });
-}
+export const issueConnectTicket: AdminHandlers['issueConnectTicket'] = ({ group, request }, context) =>
+  mapped(beginCall(context, group), (call) => {
+    const claims = { ...claimsOf(context.caller), expiresAtMs: context.operations.clock.wallMs() + ticketLifetimeMs };
+    return { ticket: call.seal('ticket', hash('sha256', request), claims) };
+  });
 
 async function identifyByHeader(call: ConnectCall, authorization: string, address: string): Promise<Result<Claims, Failure>> {
   const host = canonicalHost(address);
@@ -197,7 +202,9 @@ async function logIn(call: ConnectCall, request: HttpRequest): Promise<HttpRespo
   if (!claims.ok) return rejected(claims.error);
   const { principal, user } = claims.value;
   const access = call.accessOf(claims.value);
-  const denial = access.check(isReadOnly ? named(actions.consume(connectTopicsOf(call.group).status)) : toManage(call.group));
+  const denial = access.check(
+    isReadOnly ? named(actions.consume(connectTopicsOf(call.group).status)) : toManageConnectors(call.group),
+  );
   if (denial !== undefined) return rejected(denial);
   const caller: ConnectCaller = {
     principal: principal.name,
@@ -252,7 +259,6 @@ function isFlat(value: unknown): value is object {
 const boolean = { type: 'boolean' };
 
 export const connectRoutes: readonly Route[] = [
-  connectRoute('tickets', 'Get proof of who sends a request to Connect workers', { request: string }, issueTicket),
   connectRoute('key', 'For workers: get the key that signs their connectors', {}, (call) => json(200, { key: call.workerKey() })),
   connectRoute(
     'logins',

@@ -11,27 +11,16 @@ import type { Operations } from '../operations/operations.js';
 import type { RequestScheduler } from '../requests/scheduler.js';
 import type { GatewaySettings } from '../settings.js';
 import type { Subscriptions } from '../subscriptions/subscriptions.js';
-import { aclRoutes } from './acls.js';
+import { adminRoutes } from './admin/routes.js';
 import type { Admission } from './admission.js';
 import { authenticate } from './authentication.js';
-import { backupStepRoutes } from './backup-steps.js';
-import { backupRoutes } from './backups.js';
-import { electLeaders, getCluster, getVersions } from './cluster.js';
 import { connectRoutes } from './connect.js';
-import { listConnections } from './connections.js';
-import { departureRoutes } from './departures.js';
-import { groupRoutes } from './groups.js';
-import { getLogLevel, setLogLevel } from './log-level.js';
-import { loginRoutes } from './login.js';
 import type { HttpRequest, HttpResponse } from './message.js';
-import { mirrorRoutes } from './mirrors.js';
-import { healthz, metrics, node, readyz } from './node.js';
+import { healthz, metrics, readyz } from './node.js';
 import { openapiDocument, openapiRoute } from './openapi.js';
 import { type RecordViews, type StaticFiles, sdkFiles } from './ports.js';
 import { RestProducer } from './producer.js';
-import { quotaRoutes, withinQuotas } from './quotas.js';
-import { reassignmentRoutes } from './reassignments.js';
-import { rebalanceRoutes } from './rebalance.js';
+import { withinQuotas } from './quotas.js';
 import { getLatestRecord, produceRecords, readRecords } from './records.js';
 import { registryReadRoutes } from './registry/read-routes.js';
 import { failureAt, isRegistryPath, registryError } from './registry/responses.js';
@@ -40,12 +29,7 @@ import { registrySubjectRoutes } from './registry/subject-routes.js';
 import { securityHeaders, text } from './responses.js';
 import type { Route, RoutePorts } from './route.js';
 import { serveInTurn } from './scheduling.js';
-import { getScrub, startScrub } from './scrub.js';
-import { shardMoveRoutes } from './shard-moves.js';
 import { staticFile } from './static.js';
-import { alterTopic, createTopic, deleteTopic, getTopic, listTopics } from './topics.js';
-import { transactionRoutes } from './transactions.js';
-import { userRoutes } from './users.js';
 import { writeTransaction } from './write-transaction.js';
 
 export interface HttpOptions {
@@ -79,36 +63,19 @@ export class HttpHandler {
     this.#scheduler = scheduler;
     this.#files = ports.files;
     const openapi = openapiRoute(() => openapiDocument(this.routes, ports.node.version));
-    const topics = [listTopics, createTopic, getTopic, alterTopic, deleteTopic];
-    const nodeRoutes = [healthz, readyz, metrics, openapi, node, listConnections, getLogLevel, setLogLevel];
     this.routes = [
-      ...nodeRoutes,
-      getScrub,
-      startScrub,
-      ...loginRoutes,
-      getCluster,
-      getVersions,
-      electLeaders,
-      ...reassignmentRoutes,
-      ...shardMoveRoutes,
-      ...backupRoutes,
-      ...backupStepRoutes,
-      ...rebalanceRoutes,
-      ...departureRoutes,
-      ...topics,
+      healthz,
+      readyz,
+      metrics,
+      openapi,
       produceRecords,
       readRecords,
       getLatestRecord,
       writeTransaction,
-      ...mirrorRoutes,
-      ...transactionRoutes,
-      ...groupRoutes,
+      ...adminRoutes,
       ...registryReadRoutes,
       ...registrySubjectRoutes,
       ...registrySettingRoutes,
-      ...userRoutes,
-      ...aclRoutes,
-      ...quotaRoutes,
       ...connectRoutes,
     ];
     this.#patterns = this.routes.map((route) => ({ route, segments: route.path.split('/') }));

@@ -1,8 +1,6 @@
 import { expositionType } from '@millrace/common/metrics/exposition';
 import { actions } from '@millrace/protocol/security/actions';
-import { isIsolated } from '../../model/cluster-health.js';
-import { withGatewaysFor } from '../../model/config/listeners.js';
-import { json, text } from './responses.js';
+import { text } from './responses.js';
 import type { Route } from './route.js';
 
 export const healthz: Route = {
@@ -43,34 +41,4 @@ export const metrics: Route = {
   access: () => [actions.describeCluster],
   replies: { 200: { description: 'Prometheus text format', type: 'text/plain' } },
   handle: (context) => text(200, context.metrics(), expositionType),
-};
-
-export const node: Route = {
-  method: 'GET',
-  path: '/api/v1/node',
-  summary: 'Get the version, health and load of this node',
-  isStatus: true,
-  access: () => [actions.describeCluster],
-  replies: { 200: { description: 'The node status', schema: { type: 'object' } } },
-  handle: ({ operations }, { transport }) => {
-    const { clusterId, nodeId, nodes } = operations.routing.view;
-    const reasons = operations.node.notReadyReasons();
-    return json(200, {
-      nodeId,
-      clusterId,
-      nodes: withGatewaysFor(transport, nodes),
-      version: operations.node.version,
-      uptimeMs: Math.floor(operations.node.uptimeMs()),
-      isReady: reasons.length === 0,
-      reasons,
-      isStarting: operations.node.isStarting(),
-      isIsolated: isIsolated(operations.routing.view),
-      offline: operations.node.offlineCounts(),
-      shards: operations.routing.shards.length,
-      ...operations.counts(),
-      dataSize: operations.node.dataSize(),
-      diskFree: operations.node.diskFree(),
-      logLevel: operations.node.logLevel(),
-    });
-  },
 };

@@ -1,22 +1,7 @@
+import { failure, object } from '@millrace/protocol/admin/operations/schema';
 import type { HttpResponse } from './message.js';
 import { encodedJson } from './responses.js';
 import type { Route } from './route.js';
-
-const errorSchema = {
-  type: 'object',
-  properties: {
-    error: {
-      type: 'object',
-      required: ['name', 'code', 'retry', 'message'],
-      properties: {
-        name: { type: 'string' },
-        code: { type: 'integer' },
-        retry: { enum: ['never', 'later', 'reconnect', 'refresh'] },
-        message: { type: 'string' },
-      },
-    },
-  },
-};
 
 /** Generates the OpenAPI 3.1 document for the REST API from its routes. */
 export function openapiDocument(routes: readonly Route[], version: string): object {
@@ -33,7 +18,7 @@ export function openapiDocument(routes: readonly Route[], version: string): obje
     // The empty entry stands for a cluster with security off, a client certificate or an anonymous client.
     security: [{}, { token: [] }, { password: [] }],
     components: {
-      schemas: { Failure: errorSchema },
+      schemas: { Failure: extensible(object({ error: failure })) },
       securitySchemes: {
         token: { type: 'http', scheme: 'bearer', bearerFormat: 'JWT' },
         password: { type: 'http', scheme: 'basic' },
@@ -50,11 +35,11 @@ function operation({ method, path, summary, parameters = [], body, replies, erro
   return {
     operationId: `${method.toLowerCase()}${path.replaceAll(/[{}]/g, '').replaceAll(/[/.](\w?)/g, (_, first: string) => first.toUpperCase())}`,
     summary,
-    parameters: parameters.map(({ name, in: location, description, type, isRepeatable }) => ({
+    parameters: parameters.map(({ name, in: location, description, type, isRequired, isRepeatable }) => ({
       name,
       in: location,
       description,
-      required: location === 'path',
+      required: location === 'path' || isRequired === true,
       schema: isRepeatable ? { type: 'array', items: { type } } : { type },
     })),
     ...(body === undefined ? {} : { requestBody: { required: true, content: content(body) } }),
@@ -67,7 +52,12 @@ function content(schemas: Readonly<Record<string, object>>): object {
 }
 
 function response({ description, type = 'application/json', schema = { type: 'string' } }: Route['replies'][number]): object {
-  return { description, content: { [type]: { schema } } };
+  return { description, content: { [type]: { schema: extensible(schema) } } };
+}
+
+/** The schema without its ban on other fields, because a later release may add fields to a response. */
+function extensible(schema: object): object {
+  return JSON.parse(JSON.stringify(schema, (key, value) => (key === 'additionalProperties' && !value ? undefined : value)));
 }
 
 /** Any client may ask for the document, so it is built and encoded only once. */

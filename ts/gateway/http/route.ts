@@ -1,5 +1,5 @@
+import type { AdminOperation, HttpMethod } from '@millrace/protocol/admin/operations/schema';
 import type { Failure } from '@millrace/protocol/errors';
-import type { Action } from '@millrace/protocol/security/actions';
 import type { Access } from '../authorization/access.js';
 import type { Caller } from '../authorization/caller.js';
 import type { Operations } from '../operations/operations.js';
@@ -9,8 +9,6 @@ import type { Subscriptions } from '../subscriptions/subscriptions.js';
 import type { HttpRequest, HttpResponse } from './message.js';
 import type { RecordViews } from './ports.js';
 import type { RestProducer } from './producer.js';
-
-export type Method = 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
 
 /** The dependencies that all requests share. */
 export interface RoutePorts {
@@ -36,38 +34,26 @@ export interface RouteContext extends RoutePorts {
   readonly rejection: Failure | undefined;
 }
 
-/**
- * test/e2e/security/web-matrix.test.ts checks every route's rule against a running node.
- * - A function returns the actions that the request needs. If one is denied, the handler never sees the request.
- * - `per-resource`: the handler checks each resource through `context.access`.
- * - `public`: served even to a client that would otherwise be told to log in.
- */
-type AccessRule = 'public' | 'per-resource' | ((path: Readonly<Record<string, string>>) => readonly Action[]);
-
 export interface Parameter {
   readonly name: string;
   readonly in: 'path' | 'query';
   readonly description: string;
-  readonly type: 'string' | 'integer';
+  readonly type: 'string' | 'integer' | 'boolean';
+  /** A parameter in the path always is. */
+  readonly isRequired?: boolean | undefined;
   readonly isRepeatable?: true;
 }
 
 /** One REST endpoint: its handler and its description in /openapi.json. */
-export interface Route {
-  readonly method: Method;
+export interface Route extends Pick<AdminOperation, 'summary' | 'access' | 'isStatus' | 'isForApplications'> {
+  readonly method: HttpMethod;
   /** `{name}` matches one path segment. */
   readonly path: string;
-  readonly summary: string;
-  readonly access: AccessRule;
-  /** Served, like a public route, also while the node serves no clients. It must change nothing and show no records. */
-  readonly isStatus?: true;
-  /** Served on every listener. Other routes are administration (../authorization/administration.ts). */
-  readonly isForApplications?: true;
   /** The quota that the request's body, or else the response's, counts against. */
   readonly quota?: ByteQuota;
   readonly parameters?: readonly Parameter[];
   /** Request body schemas, by content type. */
-  readonly body?: Readonly<Record<string, object>>;
+  readonly body?: Readonly<Record<string, object>> | undefined;
   readonly replies: Readonly<Record<number, { readonly description: string; readonly type?: string; readonly schema?: object }>>;
   /** Describes the errors, if they do not have the usual shape. */
   readonly errorReply?: Route['replies'][number];

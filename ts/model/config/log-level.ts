@@ -1,5 +1,6 @@
-/** Log levels, from least to most verbose. */
-export const logLevels = ['fatal', 'error', 'warn', 'info', 'debug', 'trace'] as const;
+import { logLevels } from '@millrace/protocol/admin/cluster-status';
+
+export { logLevels };
 
 export type LogLevel = (typeof logLevels)[number];
 

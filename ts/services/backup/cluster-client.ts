@@ -1,15 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Admin, type FetchBatchesOptions, MillraceError, type StoredBatches } from '@millrace/client';
-import { errorForName } from '@millrace/client/internal/core/errors';
+import { type Admin, AuthorizationError, type FetchBatchesOptions, MillraceError, type StoredBatches } from '@millrace/client';
+import type { AdminApi } from '@millrace/client/admin';
 import { backoffMs } from '@millrace/common/backoff';
-import { backupsPath } from '@millrace/protocol/admin/backup';
-import { type ErrorName, errors } from '@millrace/protocol/errors';
+import type { ErrorName } from '@millrace/protocol/errors';
 import { BackupError } from './job.js';
-
-type Method = 'GET' | 'POST' | 'PUT' | 'DELETE';
-
-/** Sends one REST request to some node. Throws a retriable error if the node cannot be reached. */
-export type SendRequest = (method: Method, path: string, body?: object) => Promise<{ status: number; text: string }>;
 
 const onlySuperUsers = 'only a super user may make or restore backups; log in as one with --user';
 const outageMsMax = 120_000;
@@ -30,12 +24,13 @@ export function isTransient(error: unknown): boolean {
 /** A job's access to the cluster. It waits through elections and restarts for up to two minutes. */
 export class ClusterClient {
   readonly #admin: Admin;
-  readonly #send: SendRequest;
+  readonly #api: AdminApi;
   readonly #signal: AbortSignal;
 
-  constructor(admin: Admin, send: SendRequest, signal: AbortSignal) {
+  /** `api` must not retry by itself. */
+  constructor(admin: Admin, api: AdminApi, signal: AbortSignal) {
     this.#admin = admin;
-    this.#send = send;
+    this.#api = api;
     this.#signal = signal;
   }
 
@@ -53,20 +48,18 @@ export class ClusterClient {
     }
   }
 
-  /** Calls a route below /api/v1/backups. */
-  request<T>(method: Method, path: string, body?: object): Promise<T> {
-    return this.call(() => this.requestOnce<T>(method, path, body));
+  /** Like `call`, for the REST operations that backups need. */
+  request<T>(attempt: (api: AdminApi) => Promise<T>): Promise<T> {
+    return this.call(() => this.requestOnce(attempt));
   }
 
-  async requestOnce<T>(method: Method, path: string, body?: object): Promise<T> {
-    const { status, text } = await this.#send(method, backupsPath + path, body);
-    if (status === 200) return JSON.parse(text);
-    const { name, message } = Object(text.startsWith('{') && JSON.parse(text).error);
-    if (String(name).endsWith('-authorization-failed')) throw new BackupError(onlySuperUsers);
-    if (Object.hasOwn(errors, name)) throw errorForName(name, message);
-    const problem = `${method} ${backupsPath}${path} returned HTTP ${status}`;
-    if (status === 503) throw errorForName('overloaded', problem);
-    throw new BackupError(`${problem}: ${status === 404 ? 'the node is too old for backups; upgrade it' : (message ?? text)}`);
+  async requestOnce<T>(attempt: (api: AdminApi) => Promise<T>): Promise<T> {
+    try {
+      return await attempt(this.#api);
+    } catch (error) {
+      if (error instanceof AuthorizationError) throw new BackupError(onlySuperUsers);
+      throw error;
+    }
   }
 
   fetchBatches(options: FetchBatchesOptions): Promise<StoredBatches> {

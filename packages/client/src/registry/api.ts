@@ -1,5 +1,5 @@
 import { aBoolean, aCount, checkOptions } from '../core/arguments.js';
-import type { RegistryHttp } from './http.js';
+import type { HttpClient } from '../http/client.js';
 import {
   type CompatibilityLevel,
   type RegistryMode,
@@ -44,10 +44,10 @@ function toWire(definition: SchemaDefinition): object {
 
 /** The requests of Confluent's Schema Registry API. Nothing is cached. */
 export class RegistryApi {
-  readonly #http: RegistryHttp;
+  readonly #http: HttpClient;
 
   /** Internal. Use `schemaRegistry`. */
-  constructor(http: RegistryHttp) {
+  constructor(http: HttpClient) {
     this.#http = http;
   }
 

@@ -11,7 +11,7 @@ import {
   TimeoutError,
   UnknownTopicError,
 } from '@millrace/client';
-import { connectPath } from '@millrace/protocol/admin/connect';
+import type { AdminApi } from '@millrace/protocol/admin/generated/api';
 import type { FieldError } from '../api/config.js';
 import {
   type ApiRequest,
@@ -69,18 +69,16 @@ const actions = {
 
 export type ConnectorAction = keyof typeof actions;
 
-/** Sends a POST request to a node with the client's credentials, and returns the JSON of a successful response. */
-export type PostToNode = (path: string, body: object) => Promise<unknown>;
-
 export class ControlClient {
-  readonly #post: PostToNode;
+  readonly #admin: AdminApi;
   readonly #client: Client;
   readonly #group: string;
   readonly #closing = new AbortController();
   #table: Table<string, unknown> | undefined;
 
-  constructor(client: Client, group: string, post: PostToNode) {
-    this.#post = post;
+  /** `admin` must have the same credentials as `client`. */
+  constructor(client: Client, group: string, admin: AdminApi) {
+    this.#admin = admin;
     this.#client = client;
     this.#group = group;
   }
@@ -154,7 +152,7 @@ export class ControlClient {
   }
 
   async #ticketFor(request: string): Promise<string> {
-    return String(Object(await this.#post(connectPath(this.#group, 'tickets'), { request })).ticket);
+    return (await this.#admin.issueConnectTicket({ group: this.#group, request })).ticket;
   }
 
   async #statusTable(): Promise<Table<string, unknown>> {

@@ -2,7 +2,7 @@ import type { Client } from '@millrace/client';
 import { ControlClient, type GroupOverview } from '@millrace/connect/internal/control/control-client';
 import { defaultGroup, topicsOf } from '@millrace/connect/internal/control/status';
 import { signal } from '@preact/signals';
-import { jsonOf, request } from '../live/http.js';
+import { quickAdmin } from '../live/http.js';
 import { type Loaded, loadFailure, loading, ready } from '../live/loaded.js';
 import { startPolling } from '../live/polling.js';
 
@@ -19,7 +19,7 @@ export class ConnectorsMonitor {
 
   constructor(client: Client, group = defaultGroup) {
     this.group = group;
-    this.control = new ControlClient(client, group, async (path, json) => jsonOf(await request(path, { method: 'POST', json })));
+    this.control = new ControlClient(client, group, quickAdmin());
     this.#client = client;
   }
 

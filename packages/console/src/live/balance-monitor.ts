@@ -3,8 +3,7 @@ import type { ReassignmentList } from '@millrace/protocol/admin/reassignment';
 import type { RebalanceStatus } from '@millrace/protocol/admin/rebalance';
 import type { NodeScrubStatus } from '@millrace/protocol/admin/scrub';
 import { type ReadonlySignal, signal } from '@preact/signals';
-import { reassignmentsPath, rebalancePath } from './cluster-api.js';
-import { follow } from './follow.js';
+import { follow, poll } from './http.js';
 import { type Loaded, loading } from './loaded.js';
 
 const progressIntervalMs = 1_000;
@@ -39,10 +38,10 @@ export class BalanceMonitor {
 
   start(): () => void {
     const stops = [
-      follow('/api/v1/cluster/usage', usageIntervalMs, this.#usage),
-      follow('/api/v1/cluster/scrub', usageIntervalMs, this.#scrub),
-      follow(rebalancePath, progressIntervalMs, this.#rebalance),
-      follow(reassignmentsPath, progressIntervalMs, this.#reassignments),
+      follow(() => poll('describeUsage'), usageIntervalMs, this.#usage),
+      follow(() => poll('describeScrub'), usageIntervalMs, this.#scrub),
+      follow(() => poll('describeRebalance'), progressIntervalMs, this.#rebalance),
+      follow(() => poll('listReassignments'), progressIntervalMs, this.#reassignments),
     ];
     return () => {
       for (const stop of stops) stop();

@@ -3,7 +3,7 @@ import { computed, type ReadonlySignal, signal } from '@preact/signals';
 import { hashOf, type Route, routeOf } from '../route.js';
 import type { Action } from '../shortcuts.js';
 import { GatewayConnection } from './gateway-connection.js';
-import { jsonOf, poll } from './http.js';
+import { poll } from './http.js';
 import { isDenial, type Loaded, loadFailure, loading, ready } from './loaded.js';
 import { NodeMonitor } from './node-monitor.js';
 import { startPolling } from './polling.js';
@@ -28,7 +28,7 @@ class ClusterMonitor {
 
   async #poll(): Promise<void> {
     try {
-      this.#status.value = ready(await jsonOf<ClusterStatus>(await poll('/api/v1/cluster')));
+      this.#status.value = ready(await poll('describeCluster'));
     } catch (error) {
       // The last known status lists the other nodes, which the user needs most when this one is down.
       if (this.#status.value.is !== 'ready' || isDenial(error)) this.#status.value = loadFailure(error);

@@ -1,10 +1,14 @@
 // The console's HTTP requests. Its token is kept in the tab's session storage and attached by this code, never as a cookie. A
 // request that another site makes the browser send therefore carries no credentials.
 
-import { isDenial } from './loaded.js';
+import { type AdminApi, type AdminClientOptions, type AdminResponse, adminClient } from '@millrace/client/admin';
+import { isDenial, type Loaded, loadFailure, ready } from './loaded.js';
+import { startPolling } from './polling.js';
 
 const tokenKey = 'millrace.token';
-const defaultTimeoutMs = 5_000;
+const pollTimeoutMs = 5_000;
+/** A change may wait for an election, and the plan for a large cluster takes seconds. */
+const actionTimeoutMs = 120_000;
 
 export function storedToken(): string | undefined {
   try {
@@ -20,47 +24,60 @@ export function storeToken(token: string | undefined): void {
   else if (storedToken() !== undefined) sessionStorage.removeItem(tokenKey);
 }
 
-interface RequestOptions {
-  readonly method?: string;
-  readonly json?: object;
-  /** Replaces the stored token. */
-  readonly authorization?: string;
-  readonly timeoutMs?: number;
-}
-
-export function request(path: string, options: RequestOptions = {}): Promise<Response> {
-  const { method = 'GET', json, authorization, timeoutMs = defaultTimeoutMs } = options;
-  const headers = new Headers(json && { 'content-type': 'application/json' });
+/** The admin API of the node that served this page, by default with the stored token. */
+export function admin(options: AdminClientOptions = {}): AdminApi {
   const token = storedToken();
-  if (authorization !== undefined || token !== undefined) headers.set('authorization', authorization ?? `Bearer ${token}`);
-  const body = json === undefined ? null : JSON.stringify(json);
-  return fetch(path, { method, headers, body, signal: AbortSignal.timeout(timeoutMs), cache: 'no-store' });
+  return adminClient(location.origin, {
+    auth: token ? { token } : undefined,
+    requestTimeoutMs: actionTimeoutMs,
+    retry: false,
+    ...options,
+  });
 }
 
-/** Returns the JSON body, or throws the node's error with its name as `code`. */
-export async function jsonOf<T>(response: Response): Promise<T> {
-  if (response.ok) return (await response.json()) as T;
-  throw await errorOf(response);
+/** Like `admin`, for requests that must not keep the page waiting. */
+export const quickAdmin = (options?: AdminClientOptions) => admin({ requestTimeoutMs: pollTimeoutMs, ...options });
+
+/** Gets a page that is not part of the admin API. */
+export function getPage(path: '/readyz' | '/metrics'): Promise<Response> {
+  const token = storedToken();
+  const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
+  return fetch(path, { headers, signal: AbortSignal.timeout(pollTimeoutMs), cache: 'no-store' });
 }
 
-async function errorOf(response: Response): Promise<Error> {
-  const { error } = (await response.json().catch(() => ({}))) as { error?: { name: string; message: string } };
-  return Object.assign(new Error(error?.message ?? `the node returned HTTP ${response.status}`), { code: error?.name });
+const denials = new Map<string, unknown>();
+
+/** Runs a request that is repeated. After a denial the node is not asked again until the page is reloaded, because it audits each one. */
+async function unlessDenied<T>(key: string, request: () => Promise<T>): Promise<T> {
+  if (denials.has(key)) throw denials.get(key);
+  try {
+    return await request();
+  } catch (error) {
+    if (isDenial(error)) denials.set(key, error);
+    throw error;
+  }
 }
 
-/** By path. It keeps the error and not the response, whose body becomes unreadable when the request's timeout fires. */
-const denials = new Map<string, Error>();
+export function pollMetrics(): Promise<string> {
+  return unlessDenied('/metrics', async () => {
+    const response = await getPage('/metrics');
+    if (response.ok) return response.text();
+    const { error } = (await response.json().catch(() => ({}))) as { error?: { name: string } };
+    throw Object.assign(new Error(`the node returned HTTP ${response.status}`), { code: error?.name });
+  });
+}
 
-/**
- * A GET that is repeated. Throws the node's error unless it succeeds. After a denial the node is not asked again until the page
- * is reloaded, because it audits each one.
- */
-export async function poll(path: string): Promise<Response> {
-  const denial = denials.get(path);
-  if (denial !== undefined) throw denial;
-  const response = await request(path);
-  if (response.ok) return response;
-  const error = await errorOf(response);
-  if (isDenial(error)) denials.set(path, error);
-  throw error;
+/** Calls an operation that a view repeats. */
+export function poll<Name extends keyof AdminApi>(
+  name: Name,
+  ...request: Parameters<AdminApi[Name]>
+): Promise<AdminResponse<Name>> {
+  return unlessDenied(JSON.stringify([name, request]), () => Reflect.apply(quickAdmin()[name], undefined, request));
+}
+
+/** Keeps `target` at the latest result of `load`, or its failure. Returns a function that stops the polling. */
+export function follow<T>(load: () => Promise<T>, intervalMs: number, target: { value: Loaded<T> }): () => void {
+  return startPolling(intervalMs, async () => {
+    target.value = await load().then(ready, loadFailure);
+  });
 }

@@ -1,21 +1,11 @@
+import type { NodeReport } from '@millrace/client/admin';
 import { type ReadonlySignal, signal } from '@preact/signals';
 import { buckets, parseExposition, total } from '../metrics/exposition.js';
 import { History } from '../metrics/history.js';
 import { bucketsBetween, type CounterSample, quantile, rateBetween } from '../metrics/rates.js';
-import { jsonOf, poll, request } from './http.js';
+import { getPage, poll, pollMetrics } from './http.js';
 import { type Loaded, loadFailure, loading, ready } from './loaded.js';
 import { startPolling } from './polling.js';
-
-/** The fields of GET /api/v1/node that the console shows. */
-export interface NodeInfo {
-  readonly nodeId: number;
-  readonly clusterId: string;
-  readonly version: string;
-  readonly uptimeMs: number;
-  readonly shards: number;
-  readonly dataSize: number;
-  readonly diskFree: number;
-}
 
 export interface Readiness {
   readonly isReady: boolean;
@@ -45,7 +35,7 @@ const averagedPolls = 4;
 
 /** Polls the node's health and metrics every second. */
 export class NodeMonitor {
-  readonly #facts = signal<Loaded<NodeInfo>>(loading);
+  readonly #facts = signal<Loaded<NodeReport>>(loading);
   readonly #readiness = signal<Loaded<Readiness>>(loading);
   readonly #throughput = signal(History.of(2, pointsMax));
   readonly #latency = signal(History.of(2, pointsMax));
@@ -54,7 +44,7 @@ export class NodeMonitor {
   #samples: readonly { readonly received: CounterSample; readonly sent: CounterSample }[] = [];
   #produced: ReadonlyMap<number, number> | undefined;
 
-  get facts(): ReadonlySignal<Loaded<NodeInfo>> {
+  get facts(): ReadonlySignal<Loaded<NodeReport>> {
     return this.#facts;
   }
 
@@ -84,7 +74,7 @@ export class NodeMonitor {
 
   async #pollReadiness(): Promise<void> {
     try {
-      const response = await request('/readyz');
+      const response = await getPage('/readyz');
       const lines = (await response.text()).split('\n').filter((line) => line !== '');
       this.#readiness.value = ready({ isReady: response.ok, reasons: response.ok ? [] : lines });
     } catch (error) {
@@ -94,7 +84,7 @@ export class NodeMonitor {
 
   async #pollInfo(): Promise<void> {
     try {
-      this.#facts.value = ready(await jsonOf<NodeInfo>(await poll('/api/v1/node')));
+      this.#facts.value = ready(await poll('describeNode'));
     } catch (error) {
       this.#facts.value = loadFailure(error);
     }
@@ -102,7 +92,7 @@ export class NodeMonitor {
 
   async #pollMetrics(): Promise<void> {
     try {
-      this.#recordMetrics(await (await poll('/metrics')).text());
+      this.#recordMetrics(await pollMetrics());
     } catch {
       this.#recordGap();
     }

@@ -1,12 +1,6 @@
 import { anonymousName } from '@millrace/protocol/security/principal';
 import { type ReadonlySignal, signal } from '@preact/signals';
-import { jsonOf, request, storedToken, storeToken } from './http.js';
-
-interface Identity {
-  readonly isSecurityEnabled: boolean;
-  readonly principal: string;
-  readonly mustLogIn: boolean;
-}
+import { quickAdmin, storedToken, storeToken } from './http.js';
 
 /** `principal` is undefined if security is off. `reason` says why the login page is shown, if that is not obvious. */
 export type SessionState =
@@ -14,7 +8,6 @@ export type SessionState =
   | { readonly is: 'active'; readonly principal: string | undefined }
   | { readonly is: 'logged-out'; readonly reason: string };
 
-const identityPath = '/api/v1/identity';
 const lifetimeMs = 8 * 3_600_000;
 const ended = 'Your session has ended. Log in again.';
 
@@ -37,8 +30,8 @@ export class Session {
 
   /** Resolves with false if the user must log in first. If the node does not respond, the WebSocket finds out later. */
   async check(): Promise<boolean> {
-    const identity = await request(identityPath)
-      .then(jsonOf<Identity>)
+    const identity = await quickAdmin()
+      .describeIdentity()
       .catch(() => undefined);
     if (identity?.mustLogIn) this.onRejected();
     else this.#state.value = { is: 'active', principal: identity?.isSecurityEnabled ? identity.principal : undefined };
@@ -47,14 +40,12 @@ export class Session {
 
   /** Exchanges the password for a token. The password itself is not kept. */
   async logIn(username: string, password: string): Promise<void> {
-    const pair = String.fromCharCode(...new TextEncoder().encode(`${username}:${password}`));
-    const options = { method: 'POST', json: { lifetimeMs }, authorization: `Basic ${btoa(pair)}` };
-    const { token } = await jsonOf<{ readonly token: string }>(await request('/api/v1/tokens', options));
+    const { token } = await quickAdmin({ auth: { username, password } }).issueToken({ lifetimeMs });
     this.#reloadWith(token);
   }
 
   async logInWithToken(token: string): Promise<void> {
-    const { mustLogIn } = await jsonOf<Identity>(await request(identityPath, { authorization: `Bearer ${token}` }));
+    const { mustLogIn } = await quickAdmin({ auth: { token } }).describeIdentity();
     if (mustLogIn) throw new Error('the token is invalid or has expired');
     this.#reloadWith(token);
   }

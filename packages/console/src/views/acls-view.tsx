@@ -1,9 +1,11 @@
 import { type Acl, type AclOperation, clusterResourceName, patternTypes } from '@millrace/protocol/security/acl';
 import { aclWarnings, principalFromInput, whyAclNeverMatches } from '@millrace/protocol/security/acl-mistakes';
 import { useSignal } from '@preact/signals';
-import { createAcl, deleteAcl, listAcls, listUsers } from '../live/security-api.js';
+import { admin, poll } from '../live/http.js';
 import { Field } from '../parts/field.js';
 import { SecurityList } from './security-list.js';
+
+const listAcls = async (): Promise<readonly Acl[]> => (await poll('listAcls')).acls;
 
 /** The operations that some request needs, for each type of resource. */
 const operationsByType: Readonly<Record<string, readonly AclOperation[]>> = {
@@ -34,7 +36,7 @@ export function AclsView() {
       load={listAcls}
       create={(field) => createUnlessUseless(aclIn(field))}
       warningsFor={(field) => warningsAbout(aclIn(field))}
-      remove={deleteAcl}
+      remove={(acl) => admin().deleteAcls(acl)}
     >
       <AclFields />
     </SecurityList>
@@ -46,11 +48,14 @@ const prefixOption = 'the pattern "prefixed"';
 async function createUnlessUseless(acl: Acl): Promise<void> {
   const reason = whyAclNeverMatches(acl, prefixOption);
   if (reason !== undefined) throw new Error(reason);
-  await createAcl(acl);
+  await admin().createAcls({ acls: [acl] });
 }
 
 async function warningsAbout(acl: Acl): Promise<readonly string[]> {
-  const users = await listUsers().catch(() => undefined);
+  const users = await poll('listUsers').then(
+    ({ users }) => users,
+    () => undefined,
+  );
   const userNames = users?.map(({ name }) => name);
   return aclWarnings([acl], userNames, prefixOption);
 }

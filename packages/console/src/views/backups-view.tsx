@@ -1,10 +1,9 @@
-import { type BackupRun, type BackupStatus, backupsPath } from '@millrace/protocol/admin/backup';
+import type { BackupRun, BackupStatus } from '@millrace/protocol/admin/backup';
 import { useSignal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
 import { counted, size } from '../format/numbers.js';
 import { dateTime, duration } from '../format/times.js';
-import { startBackup } from '../live/cluster-api.js';
-import { follow } from '../live/follow.js';
+import { admin, follow, poll } from '../live/http.js';
 import { type Loaded, loading, messageOf } from '../live/loaded.js';
 import { Bar } from '../parts/bar.js';
 import { Empty, Loading } from '../parts/empty.js';
@@ -17,9 +16,14 @@ const intervalMs = 1000;
 export function BackupsView() {
   const app = useConsole();
   const status = useSignal<Loaded<BackupStatus>>(loading);
-  useEffect(() => follow(backupsPath, intervalMs, status), [status]);
+  useEffect(() => follow(() => poll('describeBackups'), intervalMs, status), [status]);
   const loaded = status.value;
-  const onStart = async () => app.notify(await startBackup().then(() => 'Started a backup.', messageOf));
+  const onStart = async () =>
+    app.notify(
+      await admin()
+        .startBackup()
+        .then(() => 'Started a backup.', messageOf),
+    );
   return (
     <section aria-labelledby="backups-title">
       <div class="bar">

@@ -1,7 +1,7 @@
 import type { NodeStatus } from '@millrace/protocol/admin/cluster-status';
 import { counted } from '../format/numbers.js';
 import { throttleField } from '../forms/throttle.js';
-import { drainNode, undoDrain } from '../live/cluster-api.js';
+import { admin } from '../live/http.js';
 import { messageOf } from '../live/loaded.js';
 import { ThrottleField } from '../parts/field.js';
 import { ActionDialog } from './action-dialog.js';
@@ -17,10 +17,12 @@ export function DrainButton({ node, onDrain }: { readonly node: NodeStatus; onDr
   const { nodeId, departure } = node;
   const what = departure === 'removing' ? 'removal' : 'drain';
   const undo = () =>
-    undoDrain(nodeId).then(
-      () => app.notify(`Node ${nodeId} takes replicas again. A rebalance gives it its share.`),
-      (error) => app.notify(`Failed to undo the ${what} of node ${nodeId}: ${messageOf(error)}`),
-    );
+    admin()
+      .undoDrain({ node: nodeId })
+      .then(
+        () => app.notify(`Node ${nodeId} takes replicas again. A rebalance gives it its share.`),
+        (error) => app.notify(`Failed to undo the ${what} of node ${nodeId}: ${messageOf(error)}`),
+      );
   return departure === undefined ? (
     <button type="button" aria-label={`Drain node ${nodeId}`} onClick={() => onDrain(node)}>
       Drain…
@@ -35,7 +37,7 @@ export function DrainButton({ node, onDrain }: { readonly node: NodeStatus; onDr
 export function DrainDialog({ node: { nodeId, replicas, leaders } }: { readonly node: NodeStatus }) {
   const app = useConsole();
   const drain = async (field: (name: string) => string) => {
-    await drainNode(nodeId, throttleField(field('throttle')));
+    await admin().drainNode({ node: nodeId, ...throttleField(field('throttle')) });
     app.close();
     app.notify(`Node ${nodeId} is draining.`);
   };

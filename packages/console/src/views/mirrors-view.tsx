@@ -1,16 +1,14 @@
-import { type MirrorState, type MirrorStatus, type MirrorSummary, problemText } from '@millrace/protocol/admin/mirror';
+import { type MirrorState, type MirrorStatus, problemText } from '@millrace/protocol/admin/mirror';
 import { useSignal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
 import { count } from '../format/numbers.js';
-import { jsonOf, poll } from '../live/http.js';
-import { type Loaded, loadFailure, loading, ready } from '../live/loaded.js';
-import { startPolling } from '../live/polling.js';
+import { follow, poll } from '../live/http.js';
+import { type Loaded, loading } from '../live/loaded.js';
 import { Empty, Loading } from '../parts/empty.js';
 import { Fact } from '../parts/fact.js';
 import { Headings } from '../parts/headings.js';
 import { hashOf } from '../route.js';
 
-const path = '/api/v1/mirrors';
 const pollIntervalMs = 2_000;
 const problemsShownMax = 10;
 const stateStyles: Partial<Readonly<Record<MirrorState, string>>> = { running: 'connected', promoted: '' };
@@ -19,16 +17,13 @@ const problemTitles = { stopped: 'Stopped.', retrying: 'Retrying.', warning: 'Wa
 const countOrDash = (value: number | undefined) => (value === undefined ? '–' : count(value));
 
 async function loadMirrors(): Promise<readonly MirrorStatus[]> {
-  const { mirrors } = await jsonOf<{ mirrors: MirrorSummary[] }>(await poll(path));
-  return Promise.all(mirrors.map(async ({ name }) => jsonOf<MirrorStatus>(await poll(`${path}/${name}`))));
+  const { mirrors } = await poll('listMirrors');
+  return Promise.all(mirrors.map(({ name }) => poll('describeMirror', { mirror: name })));
 }
 
 export function MirrorsView() {
   const mirrors = useSignal<Loaded<readonly MirrorStatus[]>>(loading);
-  const refresh = async () => {
-    mirrors.value = await loadMirrors().then(ready, loadFailure);
-  };
-  useEffect(() => startPolling(pollIntervalMs, refresh), []);
+  useEffect(() => follow(loadMirrors, pollIntervalMs, mirrors), []);
   const loaded = mirrors.value;
   return (
     <section aria-labelledby="mirrors-title">

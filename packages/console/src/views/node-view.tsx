@@ -1,7 +1,7 @@
+import type { NodeReport } from '@millrace/client/admin';
 import type { ComponentChildren } from 'preact';
 import { count, latency, size, sizeRate } from '../format/numbers.js';
 import { duration } from '../format/times.js';
-import type { NodeInfo } from '../live/node-monitor.js';
 import { Chart } from '../parts/chart.js';
 import { Empty, Loading } from '../parts/empty.js';
 import { useConsole } from './context.js';
@@ -86,7 +86,7 @@ function Reasons() {
   );
 }
 
-function Facts({ facts }: { readonly facts: NodeInfo }) {
+function Facts({ facts }: { readonly facts: NodeReport }) {
   const clients = useConsole().node.clients.value;
   return (
     <div class="scroll fit">

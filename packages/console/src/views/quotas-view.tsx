@@ -2,7 +2,7 @@ import { parseSize } from '@millrace/common/quantities';
 import { type QuotaEntity, type QuotaName, quotaNames } from '@millrace/protocol/security/quotas';
 import { useSignal } from '@preact/signals';
 import { count, sizeRate } from '../format/numbers.js';
-import { listQuotas, setQuota } from '../live/security-api.js';
+import { admin, poll } from '../live/http.js';
 import { Field } from '../parts/field.js';
 import { SecurityList } from './security-list.js';
 
@@ -50,7 +50,7 @@ export function QuotasView() {
 }
 
 async function loadQuotas(): Promise<readonly Quota[]> {
-  return (await listQuotas()).flatMap(({ entity, values, isNodeDefault = false }) =>
+  return (await poll('listQuotas')).quotas.flatMap(({ entity, values, isNodeDefault = false }) =>
     Object.entries(values).map(([name, value]) => ({ entity, name: name as QuotaName, value, isNodeDefault })),
   );
 }
@@ -121,4 +121,9 @@ function QuotaFields() {
       )}
     </>
   );
+}
+
+/** The value `null` removes the quota. */
+function setQuota(entity: QuotaEntity, name: string, value: number | null): Promise<void> {
+  return admin().setQuotas({ entity, values: { [name]: value } });
 }

@@ -1,7 +1,7 @@
 import type { ReassignmentList, ReassignmentProgress } from '@millrace/protocol/admin/reassignment';
 import { useSignal } from '@preact/signals';
 import { count, counted, size, sizeRate } from '../format/numbers.js';
-import { cancelReassignments } from '../live/cluster-api.js';
+import { admin } from '../live/http.js';
 import type { Loaded } from '../live/loaded.js';
 import { Bar } from '../parts/bar.js';
 import { Headings } from '../parts/headings.js';
@@ -98,9 +98,12 @@ function Row({ row, onCancel }: { readonly row: ReassignmentProgress; onCancel()
 function CancelDialog({ reassignment }: { readonly reassignment: ReassignmentProgress | undefined }) {
   const app = useConsole();
   const cancel = async () => {
-    const cancelledCount = await cancelReassignments(reassignment);
+    const only = reassignment && [{ topic: reassignment.topic, partition: reassignment.partition }];
+    const { results } = await admin().cancelReassignments({ partitions: only });
+    const failed = results.find(({ error }) => error !== undefined);
+    if (failed !== undefined) throw new Error(`${failed.topic}-${failed.partition}: ${failed.error?.message}`);
     app.close();
-    app.notify(`Cancelled ${counted(cancelledCount, 'reassignment')}.`);
+    app.notify(`Cancelled ${counted(results.length, 'reassignment')}.`);
   };
   const title = reassignment === undefined ? 'Cancel all reassignments' : `Cancel the reassignment of ${nameOf(reassignment)}`;
   return (

@@ -9,7 +9,7 @@ import { useSignal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
 import { count, counted, size, sizeRate } from '../format/numbers.js';
 import { throttleField } from '../forms/throttle.js';
-import { planRebalance, startRebalance, stopRebalance } from '../live/cluster-api.js';
+import { admin } from '../live/http.js';
 import { type Loaded, loadFailure, loading, messageOf, ready } from '../live/loaded.js';
 import { Bar } from '../parts/bar.js';
 import { Fact } from '../parts/fact.js';
@@ -23,14 +23,15 @@ export function RebalanceDialog() {
   const app = useConsole();
   const loaded = useSignal<Loaded<RebalancePreview>>(loading);
   useEffect(() => {
-    void planRebalance()
+    void admin()
+      .planRebalance()
       .then(ready, loadFailure)
       .then((plan) => {
         loaded.value = plan;
       });
   }, [loaded]);
   const start = async (field: (name: string) => string) => {
-    await startRebalance(throttleField(field('throttle')));
+    await admin().startRebalance(throttleField(field('throttle')));
     app.close();
     app.notify('The rebalance has started.');
   };
@@ -94,10 +95,12 @@ function change({ before, after }: PlannedNode, key: keyof NodeShare, format: (v
 export function RunningRebalance({ status: { progress, throttle } }: { readonly status: RebalanceStatus }) {
   const app = useConsole();
   const stop = () =>
-    stopRebalance().then(
-      () => app.notify('No further moves will start. Those in progress continue.'),
-      (error) => app.notify(`Failed to stop the rebalance: ${messageOf(error)}`),
-    );
+    admin()
+      .stopRebalance()
+      .then(
+        () => app.notify('No further moves will start. Those in progress continue.'),
+        (error) => app.notify(`Failed to stop the rebalance: ${messageOf(error)}`),
+      );
   return (
     <>
       <div class="bar">

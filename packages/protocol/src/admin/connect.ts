@@ -1,6 +1,9 @@
 // What Connect workers and their clients exchange with a secured node. ts/gateway/http/connect.ts explains the steps.
 
-export type ConnectStep = 'tickets' | 'key' | 'logins' | 'checks' | 'changes';
+import { type Action, actions } from '../security/actions.js';
+
+/** The routes that only workers call. */
+export type ConnectStep = 'key' | 'logins' | 'checks' | 'changes';
 
 export function connectPath(group: string, step: ConnectStep): string {
   return `/api/v1/connect/${encodeURIComponent(group)}/${step}`;
@@ -8,6 +11,10 @@ export function connectPath(group: string, step: ConnectStep): string {
 
 export function connectTopicsOf(group: string) {
   return { configs: `${group}-configs`, offsets: `${group}-offsets`, status: `${group}-status`, control: `${group}-control` };
+}
+
+export function toManageConnectors(group: string): Action {
+  return { ...actions.produce(connectTopicsOf(group).control), isNamedByClient: true };
 }
 
 export const ticketLifetimeMs = 45_000;

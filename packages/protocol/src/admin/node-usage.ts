@@ -1,6 +1,9 @@
 // Disk usage and replication lag, which only each node itself knows.
 
 import type { PartitionName } from '../ids.js';
+import type { NodeUsage } from './generated/api.js';
+
+export type { NodeUsage } from './generated/api.js';
 
 /** One replica, as its shard sees it. */
 export interface ReplicaUsage extends PartitionName {
@@ -9,20 +12,7 @@ export interface ReplicaUsage extends PartitionName {
   readonly lags?: readonly (readonly [nodeId: number, records: number])[];
 }
 
-export interface DiskUsage {
-  readonly diskSize: number;
-  readonly diskFree: number;
-  /** Bytes left before the node rejects produce requests. */
-  readonly diskHeadroom: number;
-}
-
-export interface NodeUsage extends DiskUsage {
-  readonly nodeId: number;
-  /** Bytes in all the node's replicas. */
-  readonly dataSize: number;
-  /** Records that the node's followers lack, summed over their partitions. */
-  readonly replicationLag: number;
-}
+export type DiskUsage = Pick<NodeUsage, 'diskSize' | 'diskFree' | 'diskHeadroom'>;
 
 export interface ReplicaSize extends PartitionName {
   readonly nodeId: number;

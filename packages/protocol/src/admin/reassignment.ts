@@ -2,6 +2,8 @@
 
 import type { Failure } from '../errors.js';
 
+export type { ReassignmentList, ReassignmentProgress } from './generated/api.js';
+
 /**
  * A change of a partition's replicas that is in progress. Until it ends, the partition has the replicas of both lists: those
  * of `target` first, then the rest.
@@ -72,25 +74,4 @@ export interface ReplicationFactorChange {
   readonly replicationFactor: number;
   /** See `Reassignment.throttle`. */
   readonly throttle?: number | undefined;
-}
-
-/** A reassignment in progress, as operators see it. */
-export interface ReassignmentProgress extends Reassignment {
-  readonly topic: string;
-  readonly partition: number;
-  readonly adding: readonly number[];
-  readonly removing: readonly number[];
-  /** The replicas of `target` that are not in sync. The reassignment is waiting for them. */
-  readonly catchingUp: readonly number[];
-  /** The leader's size, once for each new replica. It grows while producers write. */
-  readonly totalBytes: number;
-  readonly copiedBytes: number;
-}
-
-export interface ReassignmentList {
-  /** The totals also cover the reassignments that are not listed. */
-  readonly count: number;
-  readonly totalBytes: number;
-  readonly copiedBytes: number;
-  readonly reassignments: readonly ReassignmentProgress[];
 }

@@ -1,29 +1,15 @@
 // Rebalance plans, as the planner makes them and as the CLI and the console show them.
 
-/** One reassignment. If `to` has the same nodes as `from`, only the preferred leader changes and nothing is copied. */
-export interface PlannedMove {
-  readonly topic: string;
-  readonly partition: number;
-  readonly from: readonly number[];
-  readonly to: readonly number[];
-  /** The partition's size, times the number of new replicas. */
-  readonly copySize: number;
-}
+import type { PlannedMove, PlannedNode, RebalanceProgress } from './generated/api.js';
 
-export interface NodeShare {
-  readonly replicas: number;
-  /** The number of partitions of which the node is the preferred leader. */
-  readonly leaders: number;
-  /** Bytes in all the node's replicas. */
-  readonly size: number;
-}
-
-export interface PlannedNode {
-  readonly nodeId: number;
-  readonly rack?: string | undefined;
-  readonly before: NodeShare;
-  readonly after: NodeShare;
-}
+export type {
+  NodeShare,
+  PlannedMove,
+  PlannedNode,
+  RebalancePreview,
+  RebalanceProgress,
+  RebalanceStatus,
+} from './generated/api.js';
 
 /** A partition that keeps a replica on a node that was to be emptied. */
 export interface StuckPartition {
@@ -40,16 +26,6 @@ export interface RebalancePlan {
   readonly stuck: readonly StuckPartition[];
 }
 
-/** What a rebalance would do if it started now. */
-export interface RebalancePreview extends Pick<RebalancePlan, 'moves' | 'nodes'> {
-  /** The totals of the whole plan. `moves` may list only a part of it. */
-  readonly movesCount: number;
-  readonly copiesCount: number;
-  readonly copySize: number;
-  /** The nodes that the plan leaves as they are. */
-  readonly excluded: readonly { readonly nodeId: number; readonly reason: string }[];
-}
-
 export interface RebalanceLimits {
   /** The most bytes per second that a node sends, or receives, for the moves. 0 means unlimited. */
   readonly throttle: number;
@@ -58,24 +34,6 @@ export interface RebalanceLimits {
 }
 
 export const movesPerNodeLimit = 1000;
-
-export interface RebalanceProgress {
-  readonly movesCount: number;
-  readonly runningCount: number;
-  /** Moves that have ended. This includes the skipped ones. */
-  readonly doneCount: number;
-  /** Moves that were cancelled, or that a change of the cluster has made impossible. */
-  readonly skippedCount: number;
-  readonly copySize: number;
-  /** The part of `copySize` that belongs to moves that have ended. */
-  readonly doneSize: number;
-}
-
-export interface RebalanceStatus extends Partial<RebalanceLimits> {
-  readonly isRunning: boolean;
-  /** Absent while the controller is planning. A new controller plans again, and counts from zero. */
-  readonly progress?: RebalanceProgress | undefined;
-}
 
 /** What a node has done for balance since it started, in its terms as the controller. */
 export interface BalanceCounts {

@@ -1,7 +1,7 @@
 import type { Action } from '@millrace/protocol/security/actions';
 import type { HttpRequest } from '../message.js';
 import { text } from '../responses.js';
-import type { Method, Parameter, Route } from '../route.js';
+import type { Parameter, Route } from '../route.js';
 import { integer, objectOf, string } from '../schemas.js';
 import { RegistryCall } from './call.js';
 import { type ParameterName, parameterDescriptions } from './parameters.js';
@@ -21,7 +21,11 @@ export interface Endpoint {
 
 const errorSchema = objectOf({ error_code: integer, message: string });
 
-export function endpoint(method: Method, path: string, { summary, needs, query = [], body, returns, handle }: Endpoint): Route {
+export function endpoint(
+  method: Route['method'],
+  path: string,
+  { summary, needs, query = [], body, returns, handle }: Endpoint,
+): Route {
   const inPath = [...path.matchAll(/{(\w+)}/g)].map(([, name]) => parameter(name as ParameterName, 'path'));
   return {
     method,

@@ -5,7 +5,6 @@
 // is gone, or a leader has changed, the cut is void and another is taken.
 
 import type { PartitionUsage } from '@millrace/client';
-import type { ExportedMetadata } from '@millrace/protocol/admin/backup';
 import type { StoredBatch } from '@millrace/protocol/records/batches';
 import { isReadOnlyTopic } from '../../../model/read-only.js';
 import type { ChunkIndex, Manifest, PartitionIndex, TopicBackup } from '../bucket/manifest.js';
@@ -64,10 +63,7 @@ export class ClusterCopy {
     const epochsBefore = await readLeaderEpochs(cluster);
     const cut = await takeCut(cluster);
     // Settings and schemas are read after the cut, so they are at least as new as the records that need them.
-    const [topics, metadata] = await Promise.all([
-      describeSourceTopics(cluster),
-      cluster.request<ExportedMetadata>('GET', '/metadata'),
-    ]);
+    const [topics, metadata] = await Promise.all([describeSourceTopics(cluster), cluster.request((api) => api.exportMetadata())]);
     const [changed] = await this.#copyAll(topics, cut);
     if (changed !== undefined) {
       return { obstacle: `${changed} loses records within seconds; raise its min.compaction.lag.ms or its retention` };

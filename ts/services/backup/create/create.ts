@@ -29,7 +29,7 @@ const noChunks: ChunkIndex = { topics: [] };
 /** Makes one backup. It builds on the newest run in the bucket, whether or not that one finished. */
 export async function createBackup(job: Job, cluster: ClusterClient, options: CreateOptions = {}): Promise<Manifest> {
   // This fails before anything is uploaded if the user is no super user, or if a node is too old.
-  await cluster.request('GET', '/pending-commits');
+  await cluster.request((api) => api.listPendingCommits());
   const id = newRunId((job.wallMs ?? Date.now)(), (await listFolders(job, 'checkpoints', 'manifests')).at(-1)?.id);
   const lease = await Lease.acquire(job, id);
   try {

@@ -72,7 +72,7 @@ export async function takeCut(cluster: ClusterClient): Promise<Cut> {
 async function waitForCommits(cluster: ClusterClient): Promise<void> {
   let awaited: ReadonlySet<string> | undefined;
   await cluster.call(async () => {
-    const { commits } = await cluster.requestOnce<{ commits: readonly string[] }>('GET', '/pending-commits');
+    const { commits } = await cluster.requestOnce((api) => api.listPendingCommits());
     awaited = new Set(commits.filter((commit) => awaited?.has(commit) ?? true));
     if (awaited.size === 0) return;
     throw errorForName('timed-out', `${awaited.size} transactions cannot finish their commit; check \`millrace txn list\``);

@@ -40,7 +40,7 @@ export async function restoreGroups(job: Job, cluster: ClusterClient, groups: re
   await forEachConcurrently(groups, groupsInFlightMax, async (group) => {
     try {
       for (const offsets of slicesOf(group.offsets, offsetsPerRequestMax))
-        await cluster.request('POST', '/groups', { ...group, offsets });
+        await cluster.request((api) => api.restoreGroup({ ...group, offsets }));
       count++;
     } catch (error) {
       if (!hasCode(error, 'non-empty-group', 'group-id-not-found')) throw error;

@@ -22,10 +22,10 @@ const itemsPerRequestMax = 400;
 
 /** Adds the users, ACLs, quotas and group configs of a backup. Whatever the cluster already has stays as it is. */
 async function restoreMetadata(job: Job, cluster: ClusterClient, saved: ExportedMetadata): Promise<void> {
-  const present = await cluster.request<ExportedMetadata>('GET', '/metadata');
+  const present = await cluster.request((api) => api.exportMetadata());
   await restoreAcls(job, cluster, saved);
   const users = missing(saved.users, present.users, ({ name }) => name);
-  for (const some of slicesOf(users, itemsPerRequestMax)) await cluster.request('POST', '/users', { users: some });
+  for (const some of slicesOf(users, itemsPerRequestMax)) await cluster.request((api) => api.restoreUsers({ users: some }));
   const keptNames = missing(saved.users, users, ({ name }) => name).map(({ name }) => name);
   if (keptNames.length > 0) job.notify(`these users already exist, and keep their current passwords: ${keptNames.join(', ')}`);
   for (const { groupId, configs } of missing(saved.groupConfigs, present.groupConfigs, (each) => each.groupId)) {
@@ -61,7 +61,7 @@ async function restoreSchemas(job: Job, cluster: ClusterClient, source: Partitio
   const reader = new BackupReader(job, { excludedCommits: [] });
   const crcs = new Map<number, number>();
   for await (const batches of reader.read(source)) for (const { header } of batches) crcs.set(header.baseOffset, header.crc);
-  await cluster.request('PUT', '/schemas-topic', {});
+  await cluster.request((api) => api.createSchemasTopic());
   await checkSameHistory(cluster, crcs, source.endOffset);
   await new PartitionImport(cluster, target).run(reader, source, new JobProgress());
   // A client may have registered a schema in the meantime.
@@ -98,20 +98,20 @@ export interface RestoreResult {
 const partitionsInFlightMax = 8;
 
 export async function restoreBackup(job: Job, cluster: ClusterClient, options: RestoreOptions = {}): Promise<RestoreResult> {
-  const statePath = `/restores/${restoreIdOf(job, options)}`;
-  const earlier = await findEarlierAttempt(cluster, statePath);
+  const id = restoreIdOf(job, options);
+  const earlier = await findEarlierAttempt(cluster, id);
   if (earlier !== undefined) job.notify(`resuming the unfinished restore of backup ${earlier.backupId}`);
   const manifest = await chooseBackup(job, { ...options, backupId: earlier?.backupId ?? options.backupId });
-  const plan = planRestore(manifest, options, await cluster.request('GET', '/retention-defaults'));
+  const plan = planRestore(manifest, options, await cluster.request((api) => api.describeRetentionDefaults()));
   const topics = new TargetTopics(job, cluster, plan.topics);
   await topics.check(earlier);
   notifyOfDifferences(job, manifest, plan, options);
   for (const log of plan.schemas?.partitions ?? []) await restoreSchemas(job, cluster, log);
 
   const state = earlier ?? { backupId: manifest.id, topicIds: [] };
-  await cluster.request('PUT', statePath, state);
+  await cluster.request((api) => api.recordRestore({ id, ...state }));
   const targets = await topics.create(state);
-  await cluster.request('PUT', statePath, { ...state, topicIds: targets.map(({ topicId }) => topicId) });
+  await cluster.request((api) => api.recordRestore({ id, ...state, topicIds: targets.map(({ topicId }) => topicId) }));
 
   const unfinished = targets.filter(({ isFinished }) => !isFinished);
   const reader = new BackupReader(job, manifest, options.untilMs);
@@ -123,7 +123,7 @@ export async function restoreBackup(job: Job, cluster: ClusterClient, options: R
   );
   if (plan.isWholeCluster) await restoreMetadata(job, cluster, manifest);
   await topics.open(unfinished);
-  await cluster.request('DELETE', statePath);
+  await cluster.request((api) => api.endRestore({ id }));
   const timeMs = Math.min(manifest.timeMs, options.untilMs ?? manifest.timeMs);
   return { backupId: manifest.id, timeMs, topics: plan.topics.map(({ name }) => name), groups };
 }
@@ -135,8 +135,8 @@ function restoreIdOf({ store }: Job, { backupId, topics = [], newName, untilMs }
 }
 
 /** An attempt whose topics have all been deleted was given up. */
-async function findEarlierAttempt(cluster: ClusterClient, statePath: string): Promise<RestoreState | undefined> {
-  const { restore } = await cluster.request<{ restore?: RestoreState }>('GET', statePath);
+async function findEarlierAttempt(cluster: ClusterClient, id: string): Promise<RestoreState | undefined> {
+  const { restore } = await cluster.request((api) => api.describeRestore({ id }));
   if (restore === undefined || restore.topicIds.length === 0) return restore;
   const topics = await cluster.call((admin) => admin.listTopics());
   return topics.some(({ topicId }) => restore.topicIds.includes(topicId)) ? restore : undefined;

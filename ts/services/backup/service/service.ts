@@ -3,7 +3,9 @@
 
 import { setMaxListeners } from 'node:events';
 import { isDeepStrictEqual } from 'node:util';
+import { createAdminClient } from '@millrace/client/internal/admin/client';
 import { errorForName } from '@millrace/client/internal/core/errors';
+import { sendWith } from '@millrace/client/internal/http/client';
 import { S3Client } from '@millrace/common/s3/client';
 import { S3Error, s3ErrorKinds } from '@millrace/common/s3/errors';
 import { s3SettingsOf } from '@millrace/common/s3/settings';
@@ -21,7 +23,7 @@ import { StateTopic } from '../../state-topic.js';
 import type { Manifest } from '../bucket/manifest.js';
 import { pruneBackups } from '../bucket/prune.js';
 import { verifyBackup } from '../bucket/verify.js';
-import { ClusterClient, type SendRequest } from '../cluster-client.js';
+import { ClusterClient } from '../cluster-client.js';
 import { createBackup } from '../create/create.js';
 import { type Job, JobProgress, repeatEvery } from '../job.js';
 import { runRecordOf } from '../run-record.js';
@@ -44,7 +46,9 @@ async function runScheduledBackup(
   });
   const job: Job = { store, signal, progress, wallMs, notify: (message) => log.warn({ url: schedule.url }, message) };
   try {
-    const cluster = new ClusterClient(client.admin, senderOf(context), signal);
+    // The service's `fetch` ignores the address.
+    const api = createAdminClient('localhost', { retry: false }, sendWith(context.fetch));
+    const cluster = new ClusterClient(client.admin, api, signal);
     const manifest = await createBackup(job, cluster, { isFull: needsFullBackup, maxBytesPerSecond: schedule.maxBytesPerSecond });
     const [problem] = schedule.verify ? await verifyBackup({ ...job, progress: new JobProgress() }, manifest) : [];
     if (problem !== undefined) throw new S3Error('damaged', `${problem.message}; the next backup uploads everything again`);
@@ -57,14 +61,6 @@ async function runScheduledBackup(
   } finally {
     store.close();
   }
-}
-
-function senderOf({ fetch }: ServiceContext): SendRequest {
-  return async (method, path, body) => {
-    const content = body && { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
-    const response = await fetch(path, { method, ...content });
-    return { status: response.status, text: await response.text() };
-  };
 }
 
 const tickMs = 250;

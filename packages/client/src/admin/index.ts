@@ -1,0 +1,4 @@
+// The public types that the Node and browser entry points share.
+
+export type * from '@millrace/protocol/admin/generated/api';
+export type { AdminClientOptions, FailedResponse } from './client.js';

@@ -1,0 +1,143 @@
+// The HTTP client of the schema registry and the admin API: logins, timeouts, retries and failover between addresses.
+
+import { systemClock } from '@millrace/common/clock';
+import { aNumber, checkRange, requestTimeoutMsMax } from '../core/arguments.js';
+import type { ConnectOptions, GatewayAddresses } from '../core/client.js';
+import { anAuthOption, CredentialSource, checkAuthOptions } from '../core/connection/credentials.js';
+import { gatewayUrls } from '../core/connection/gateway-url.js';
+import { anSslOption } from '../core/connection/ssl.js';
+import { withRetries } from '../core/context.js';
+import { ConnectionError, type MillraceError, ProtocolError, reasonOf } from '../core/errors.js';
+
+export type HttpOptions = Pick<ConnectOptions, 'ssl' | 'auth' | 'requestTimeoutMs'>;
+
+export const httpOptionsShape = { ssl: anSslOption, auth: anAuthOption, requestTimeoutMs: aNumber };
+
+export interface HttpRequest {
+  readonly method: string;
+  readonly headers: Record<string, string>;
+  readonly body: string | null;
+  readonly signal: AbortSignal;
+}
+
+export interface HttpResponse {
+  readonly status: number;
+  readonly text: string;
+}
+
+/** Sends one HTTP request. If no connection could be made, the error that it throws may say so with `isUnsent`. */
+export type Send = (url: string, request: HttpRequest) => Promise<HttpResponse>;
+
+/** The API that a client calls. */
+interface HttpApi {
+  /** For error messages, such as "the schema registry". */
+  readonly name: string;
+  /** Where a gateway serves the API. A URL with a path of its own is taken as the API's base URL. */
+  readonly basePath: string;
+  errorFrom(url: URL, response: HttpResponse): MillraceError;
+}
+
+interface RetryPolicy {
+  /** The limit for all attempts together. */
+  readonly timeoutMs: number;
+  readonly attemptTimeoutMs: number;
+  readonly isRetriable?: (error: MillraceError) => boolean;
+}
+
+export const defaultAttemptTimeoutMs = 10_000;
+const retries = { clock: systemClock, random: Math.random, retryBackoff: { initialMs: 50, maxMs: 2_000 } };
+
+/** Sends requests to one of several addresses, with the client's credentials. */
+export class HttpClient {
+  readonly #api: HttpApi;
+  readonly #urls: readonly string[];
+  readonly #send: Send;
+  readonly #credentials: CredentialSource | undefined;
+  readonly #timeoutMs: number;
+  /** The index of the address to try next. It moves on after a failure. */
+  #index = 0;
+
+  constructor(addresses: GatewayAddresses, options: HttpOptions, send: Send, api: HttpApi) {
+    if (options.auth !== undefined) checkAuthOptions(options.auth);
+    this.#urls = gatewayUrls(addresses, Boolean(options.ssl)).map((url) =>
+      url.replace(/^ws/, 'http').replace(/\/v1$/, api.basePath).replace(/\/$/, ''),
+    );
+    this.#api = api;
+    this.#send = send;
+    this.#timeoutMs = checkRange('requestTimeoutMs', options.requestTimeoutMs ?? 30_000, 1, requestTimeoutMsMax);
+    this.#credentials = options.auth && new CredentialSource(options.auth, systemClock, this.#timeoutMs);
+  }
+
+  /** Returns the response's JSON. By default it retries until the request timeout, so the request must be safe to repeat. */
+  request<T>(method: string, path: string, json?: object, signal?: AbortSignal, policy?: RetryPolicy): Promise<T> {
+    const { timeoutMs = this.#timeoutMs, attemptTimeoutMs = defaultAttemptTimeoutMs, isRetriable } = policy ?? {};
+    const attempt = async () => {
+      signal?.throwIfAborted();
+      const index = this.#index;
+      const url = `${this.#urls[index]}${path}`;
+      const exchange = () => this.#exchange(url, method, json, Math.min(timeoutMs, attemptTimeoutMs));
+      try {
+        const response = await exchange();
+        // The token may have expired, in which case the provider has a newer one.
+        const isExpired = response.status === 401 && this.#credentials?.isRenewable;
+        return this.#parse(new URL(url), isExpired ? await exchange() : response) as T;
+      } catch (error) {
+        if ((error as MillraceError).retriable) this.#index = (index + 1) % this.#urls.length;
+        throw error;
+      }
+    };
+    return withRetries(retries, timeoutMs, attempt, isRetriable);
+  }
+
+  #parse(url: URL, response: HttpResponse): unknown {
+    if (response.status >= 300) throw this.#api.errorFrom(url, response);
+    const json = parseJson(response.text);
+    if (json !== undefined || response.status === 204) return json;
+    throw new ProtocolError('unexpected-reply', `${url.host}${url.pathname} did not return JSON`, false, 'check the address');
+  }
+
+  async #exchange(url: string, method: string, json: object | undefined, timeoutMs: number): Promise<HttpResponse> {
+    const credentials = await this.#credentials?.get();
+    const headers: Record<string, string> = json ? { 'content-type': 'application/json' } : {};
+    if (credentials && 'token' in credentials) headers['authorization'] = `Bearer ${credentials.token}`;
+    if (credentials && 'password' in credentials && credentials.password) {
+      const { username, password } = credentials.password;
+      const bytes = new TextEncoder().encode(`${username}:${password}`);
+      headers['authorization'] = `Basic ${btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''))}`;
+    }
+    try {
+      const signal = AbortSignal.timeout(Math.ceil(timeoutMs));
+      const response = await this.#send(url, { method, headers, body: json ? JSON.stringify(json) : null, signal });
+      if (response.status === 401) this.#credentials?.discard(credentials);
+      return response;
+    } catch (cause) {
+      const message = `cannot reach ${this.#api.name} at ${new URL(url).host}: ${reasonOf(cause)}`;
+      const hint = 'check that the gateway is running at that address';
+      throw Object.assign(new ConnectionError('connection-failed', message, true, hint), { cause });
+    }
+  }
+}
+
+/** Whether the request certainly did not reach a server. A browser does not tell. */
+export function wasNotSent({ cause }: MillraceError): boolean {
+  return Object(cause).isUnsent === true;
+}
+
+/** Makes a `Send` of a function like `fetch`. */
+export function sendWith(
+  fetch: (url: string, request: HttpRequest) => Promise<{ status: number; text(): Promise<string> }>,
+): Send {
+  return async (url, request) => {
+    const response = await fetch(url, request);
+    return { status: response.status, text: await response.text() };
+  };
+}
+
+/** Returns `undefined` if the text is not JSON. */
+export function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}

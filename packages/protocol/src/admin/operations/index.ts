@@ -1,0 +1,20 @@
+import { backupOperations } from './backups.js';
+import { clusterOperations } from './cluster.js';
+import { groupOperations, transactionOperations } from './groups.js';
+import { mirrorOperations } from './mirrors.js';
+import { replicaOperations } from './replicas.js';
+import type { AdminOperations } from './schema.js';
+import { securityOperations } from './security.js';
+import { topicOperations } from './topics.js';
+
+/** Every admin operation, by the name of its SDK method. CONTRIBUTING.md shows how to add one. */
+export const adminOperations: AdminOperations = {
+  ...clusterOperations,
+  ...replicaOperations,
+  ...topicOperations,
+  ...groupOperations,
+  ...transactionOperations,
+  ...mirrorOperations,
+  ...backupOperations,
+  ...securityOperations,
+};

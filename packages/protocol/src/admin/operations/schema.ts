@@ -1,0 +1,137 @@
+// What an admin operation is declared with. The gateway validates requests against these schemas, and `npm run generate` turns
+// them into ../generated/api.ts. Clients import only that file, so they never load TypeBox.
+
+import type { TProperties, TSchema } from 'typebox';
+import * as Type from 'typebox';
+import type { Action } from '../../security/actions.js';
+
+export type HttpMethod = 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
+
+/**
+ * test/e2e/security/web-matrix.test.ts checks every route's rule against a running node.
+ * - A function returns the actions that the request needs. If one is denied, the handler never sees the request.
+ * - `per-resource`: the handler checks each resource through `context.access`.
+ * - `public`: served even to a client that would otherwise be told to log in.
+ */
+export type AccessRule = 'public' | 'per-resource' | ((path: Readonly<Record<string, string>>) => readonly Action[]);
+
+/** A request is one object, with the parameters and the fields of the body. */
+export interface AdminOperation {
+  /** `{name}` matches one path segment. */
+  readonly route: `${HttpMethod} /api/v1/${string}`;
+  readonly summary: string;
+  readonly access: AccessRule;
+  /** Those that the path does not name are in the query. */
+  readonly parameters?: TProperties;
+  /** Rejects unknown and repeated query parameters, which are otherwise ignored. */
+  readonly isQueryStrict?: true;
+  /** If this is absent, a body is ignored. */
+  readonly body?: TSchema;
+  /** Accepts an empty body in place of `{}`. */
+  readonly isBodyOptional?: true;
+  /** By default, an empty object. */
+  readonly response?: TSchema;
+  /** The HTTP status of a success, by default 200. A request with `validateOnly` always gets 200. */
+  readonly status?: 201 | 202 | 204;
+  /** What the operation's own error statuses mean. */
+  readonly errors?: Readonly<Record<number, string>>;
+  /** Whether a client may send the request again if the outcome is unknown. A GET always is repeatable. */
+  readonly isRepeatable?: true;
+  /** How long a client waits for a response, by default 10 seconds. */
+  readonly timeoutMs?: number;
+  /** Served, like a public route, also while the node serves no clients. It must change nothing and show no records. */
+  readonly isStatus?: true;
+  /** Served on every listener. Other routes are administration (ts/gateway/authorization/administration.ts). */
+  readonly isForApplications?: true;
+}
+
+export type AdminOperations = Readonly<Record<string, AdminOperation>>;
+
+/** The parts of JSON Schema that the functions below produce. */
+export interface JsonSchema {
+  readonly type?: string | readonly string[];
+  readonly title?: string;
+  readonly description?: string;
+  readonly format?: string;
+  readonly enum?: readonly string[];
+  readonly anyOf?: readonly JsonSchema[];
+  readonly properties?: Readonly<Record<string, JsonSchema>>;
+  readonly required?: readonly string[];
+  readonly additionalProperties?: JsonSchema | false;
+  readonly propertyNames?: JsonSchema;
+  readonly items?: JsonSchema;
+  readonly minItems?: number;
+  readonly maxLength?: number;
+  readonly minimum?: number;
+}
+
+const described = (description?: string) => (description === undefined ? {} : { description });
+
+export const optional = Type.Optional;
+export const string = (description?: string, options?: object) => Type.String({ ...described(description), ...options });
+export const password = string(undefined, { format: 'password' });
+export const boolean = (description?: string) => Type.Boolean(described(description));
+export const number = (description?: string) => Type.Number(described(description));
+export const integer = (description?: string) => Type.Integer(described(description));
+
+/** An integer in a request. JSON numbers beyond 2^53 have lost precision. */
+export const count = (description?: string, minimum = 0) =>
+  Type.Integer({ ...described(description), minimum, maximum: Number.MAX_SAFE_INTEGER });
+
+export const integers = (...names: readonly string[]) => Object.fromEntries(names.map((name) => [name, integer()]));
+export const optionalFields = (names: readonly string[], schema: TSchema) =>
+  Object.fromEntries(names.map((name) => [name, optional(schema)]));
+
+export const oneOf = (choices: readonly string[], description?: string) => Type.Enum([...choices], described(description));
+export const union = (schemas: TSchema[], description?: string) => Type.Union(schemas, described(description));
+export const nullable = (schema: { readonly type: string }) => Type.Unsafe({ ...schema, type: [schema.type, 'null'] });
+
+export const array = (items: TSchema, description?: string, options?: object) =>
+  Type.Array(items, { ...described(description), ...options });
+
+/** In a request, other fields are rejected. A response may gain fields in a later release. */
+export const object = (properties: TProperties, description?: string) =>
+  Type.Object(properties, { ...described(description), additionalProperties: false });
+
+/** An object whose values are alike. By default, it may have any names. */
+export const map = (values: TSchema, description?: string, names?: readonly string[]) =>
+  Type.Object({}, { ...described(description), additionalProperties: values, ...(names && { propertyNames: oneOf(names) }) });
+
+/** An object that becomes an interface with this name. */
+export const named = (title: string, properties: TProperties, description?: string) =>
+  Type.Object(properties, { title, ...described(description), additionalProperties: false });
+
+/**
+ * A value that the handler checks, because other protocols share the rule or it has a more specific message. The gateway only
+ * checks it against `checked`. The types and the OpenAPI document show `shown`.
+ */
+export const checkedByHandler = (shown: TSchema, checked: TSchema = Type.Unknown()) =>
+  Type.Unsafe({ ...checked, toJSON: () => shown });
+
+export const anyObject = map(Type.Unknown());
+export const nodeIds = (description?: string) => array(integer(), description);
+export const topicName = string('Name of the topic');
+export const topicPartition = { topic: string(), partition: count() };
+export const validateOnly = optional(boolean('Checks the request and changes nothing'));
+
+export const failure = named('ErrorDetails', {
+  name: string(),
+  code: integer(),
+  retry: oneOf(['never', 'later', 'reconnect', 'refresh']),
+  message: string(),
+});
+
+export const partitionResults = named('PartitionResults', {
+  results: array(named('PartitionResult', { ...topicPartition, error: optional(failure) }, 'It has no error if it succeeded')),
+});
+
+/** A number beyond 2^53 has lost precision in parsing, so it must be sent as a string. */
+const exactNumber = Type.Number({ minimum: Number.MIN_SAFE_INTEGER, maximum: Number.MAX_SAFE_INTEGER });
+
+export const configValues = nullable(map(union([string(), boolean(), exactNumber]), 'Configs, by their Kafka names'));
+
+export const configChange = {
+  set: optional(configValues),
+  reset: optional(array(string(), 'Configs to reset to their defaults')),
+  validateOnly,
+};

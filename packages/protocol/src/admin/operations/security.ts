@@ -1,0 +1,211 @@
+// Logins, tokens, users, ACLs and quotas. The WebSocket and Kafka handlers share the rules for the values of ACLs, quotas and
+// token limits, so those are checked by the handlers.
+
+import { aclFields, aclOperations, patternTypes, permissions, resourceTypes } from '../../security/acl.js';
+import { actions } from '../../security/actions.js';
+import { scramMechanisms } from '../../security/credentials.js';
+import { entityFields, quotaNames } from '../../security/quotas.js';
+import { toManageConnectors } from '../connect.js';
+import * as is from './schema.js';
+
+const resource = { resourceType: is.oneOf(resourceTypes), patternType: is.oneOf(patternTypes), resourceName: is.string() };
+const operation = is.oneOf(aclOperations);
+const principal = is.string('Such as User:alice');
+const keys = is.optionalFields(['keys', 'keyPrefixes'], is.array(is.string()));
+const scopeEntry = is.object({ ...resource, operation, ...keys });
+const limitedTopics = is.array(
+  is.union([is.string(), is.object({ topic: is.string(), ...keys })]),
+  'Limits the token to these topics, or to some of their keys',
+);
+
+export const acl = is.object({ ...resource, principal, host: is.string(), operation, permission: is.oneOf(permissions) });
+const acls = is.object({ acls: is.array(acl) });
+
+const newAcl = is.object({
+  resourceType: is.checkedByHandler(resource.resourceType),
+  patternType: is.optional(is.checkedByHandler(is.oneOf(patternTypes, 'By default, literal'))),
+  resourceName: is.optional(is.checkedByHandler(is.string('An ACL on the cluster needs no name'))),
+  principal: is.checkedByHandler(principal),
+  host: is.optional(is.checkedByHandler(is.string('An IP address. By default, * for all'))),
+  operation: is.checkedByHandler(operation),
+  permission: is.optional(is.checkedByHandler(is.oneOf(permissions, 'By default, allow'))),
+});
+
+/** Ignoring a misspelled parameter would widen the filter of a deletion. */
+const aclFilter = {
+  parameters: {
+    ...is.optionalFields(aclFields, is.string('Selects the ACLs with exactly this value')),
+    patternType: is.optional(is.string('literal, prefixed, or match for every pattern that covers resourceName')),
+  },
+  isQueryStrict: true,
+} as const;
+
+const entity = is.object(is.optionalFields(entityFields, is.nullable(is.string())), 'A null name means the default');
+
+export const quotaEntry = is.object({ entity, values: is.map(is.number(), undefined, quotaNames) });
+
+const userName = is.object({ name: is.string() });
+const ofUser = {
+  access: () => [actions.alterCluster],
+  parameters: { user: is.string('Name of the user, without User:') },
+  response: userName,
+  errors: { 404: 'The user does not exist' },
+};
+
+export const securityOperations: is.AdminOperations = {
+  describeIdentity: {
+    route: 'GET /api/v1/identity',
+    summary: 'Get the principal that the credentials of this request belong to',
+    access: 'public',
+    isForApplications: true,
+    response: is.named('Identity', {
+      isSecurityEnabled: is.boolean(),
+      principal: is.string('User:ANONYMOUS if the credentials are missing or invalid'),
+      mustLogIn: is.boolean('True if other routes would respond with 401 to these credentials'),
+      expiresAtMs: is.optional(is.integer()),
+      subject: is.optional(is.string()),
+      scope: is.optional(is.array(scopeEntry)),
+      isIsolated: is.optional(is.boolean('True if this node is cut off from its cluster. Absent if mustLogIn')),
+      outage: is.optional(is.string('Why the node serves only its status at present. Absent if it serves clients')),
+    }),
+  },
+  issueToken: {
+    route: 'POST /api/v1/tokens',
+    summary: "Issue a token for the caller's own principal. It can never do more than that principal",
+    access: 'per-resource',
+    isForApplications: true,
+    body: is.object({
+      lifetimeMs: is.optional(is.count("15 minutes by default. Cut to token.max.lifetime.ms and to the caller's own login")),
+      subject: is.optional(
+        is.checkedByHandler(is.string('Names the holder of a limited token, which gets its own quotas and can be revoked')),
+      ),
+      ...is.optionalFields(['readTopics', 'writeTopics'], is.checkedByHandler(limitedTopics)),
+      scope: is.optional(
+        is.checkedByHandler(is.array(scopeEntry, 'Limits the token to these operations. An empty list permits nothing')),
+      ),
+      allowKafka: is.optional(is.boolean('Lets a token with a scope log in on Kafka listeners too')),
+    }),
+    response: is.object({ token: is.string('A JWT'), expiresAtMs: is.integer() }),
+    status: 201,
+    isRepeatable: true,
+  },
+  revokeSubject: {
+    route: 'POST /api/v1/tokens/revocations',
+    summary: 'Revoke the tokens that one subject has now, and end the connections that use them',
+    access: 'per-resource',
+    isForApplications: true,
+    body: is.object({
+      subject: is.string(),
+      user: is.optional(is.string("The user that issued the tokens. By default the caller's")),
+    }),
+  },
+  revokeTokens: {
+    route: 'DELETE /api/v1/tokens',
+    summary: 'Revoke every token that this cluster has issued, and end the connections that use them',
+    access: () => [actions.alterCluster],
+  },
+  issueConnectTicket: {
+    route: 'POST /api/v1/connect/{group}/tickets',
+    summary: 'Get proof of who sends a request to Connect workers',
+    access: ({ group = '' }) => [toManageConnectors(group)],
+    isForApplications: true,
+    parameters: { group: is.string('The group of the Connect workers') },
+    body: is.object({ request: is.string() }),
+    response: is.object({ ticket: is.string() }),
+    isRepeatable: true,
+  },
+  listUsers: {
+    route: 'GET /api/v1/users',
+    summary: "List the cluster's users, in order of their names",
+    access: () => [actions.describeCluster],
+    response: is.object({
+      users: is.array(
+        is.object({
+          name: is.string(),
+          credentials: is.array(is.object({ mechanism: is.oneOf(scramMechanisms), iterations: is.integer() })),
+        }),
+      ),
+    }),
+  },
+  createUser: {
+    route: 'POST /api/v1/users',
+    summary: 'Create a user that can log in with a password over every protocol',
+    access: () => [actions.alterCluster],
+    body: is.object({ name: is.string(), password: is.password }),
+    response: userName,
+    status: 201,
+    errors: { 409: 'The user already exists' },
+  },
+  setUserPassword: {
+    ...ofUser,
+    route: 'PUT /api/v1/users/{user}/password',
+    summary: "Change a user's password, and end its connections and tokens",
+    body: is.object({ password: is.password }),
+  },
+  deleteUser: {
+    ...ofUser,
+    route: 'DELETE /api/v1/users/{user}',
+    summary: 'Delete a user, and end its connections and tokens. Its ACLs stay',
+  },
+  listAcls: {
+    ...aclFilter,
+    route: 'GET /api/v1/acls',
+    summary: 'List the ACLs that match a filter',
+    access: () => [actions.describeCluster],
+    response: acls,
+  },
+  createAcls: {
+    route: 'POST /api/v1/acls',
+    summary: 'Create ACLs, which may exist already. If one is invalid, none is created',
+    access: () => [actions.alterCluster],
+    body: is.object({ acls: is.array(newAcl) }),
+    response: acls,
+    status: 201,
+    isRepeatable: true,
+  },
+  deleteAcls: {
+    ...aclFilter,
+    route: 'DELETE /api/v1/acls',
+    summary: 'Delete the ACLs that match a filter, which must have at least one field, and return them',
+    access: () => [actions.alterCluster],
+    response: acls,
+  },
+  explainAccess: {
+    route: 'GET /api/v1/acls/explain',
+    summary: 'Say whether a principal, which need not exist, may perform an operation on a resource, and why',
+    access: () => [actions.describeCluster],
+    parameters: {
+      principal,
+      operation: is.checkedByHandler(is.oneOf(aclOperations.filter((name) => name !== 'all'))),
+      resourceType: is.checkedByHandler(resource.resourceType),
+      resourceName: is.optional(is.string('If absent, the question is about at least one resource of the type')),
+      host: is.optional(is.string("The principal's IP address. By default, that of this request")),
+    },
+    isQueryStrict: true,
+    response: is.object({ isAllowed: is.boolean(), reason: is.string(), acl: is.optional(acl), message: is.string() }),
+  },
+  listQuotas: {
+    route: 'GET /api/v1/quotas',
+    summary: 'List the quotas of users, client ids and addresses',
+    access: () => [actions.describeClusterConfigs],
+    response: is.object({
+      quotas: is.array(
+        is.object({
+          ...quotaEntry.properties,
+          isNodeDefault: is.optional(is.boolean('Marks the quota.default settings of the node that responds')),
+        }),
+      ),
+    }),
+  },
+  setQuotas: {
+    route: 'PATCH /api/v1/quotas',
+    summary: 'Set or remove quotas of one entity, and keep its others',
+    access: () => [actions.alterClusterConfigs],
+    body: is.object({
+      entity: is.checkedByHandler(entity),
+      values: is.checkedByHandler(is.object(is.optionalFields(quotaNames, is.nullable(is.number())), 'null removes a quota')),
+    }),
+    status: 204,
+    isRepeatable: true,
+  },
+};

@@ -1,0 +1,79 @@
+import { actions } from '../../security/actions.js';
+import { partitionHealths } from '../cluster-status.js';
+import { partitionStatus } from './cluster.js';
+import * as is from './schema.js';
+
+const summary = is.named('TopicSummary', {
+  name: is.string(),
+  topicId: is.string(),
+  durability: is.oneOf(['fsync', 'buffered']),
+  partitions: is.integer(),
+  replicationFactor: is.optional(is.integer()),
+  minInSyncReplicas: is.integer(),
+  health: is.oneOf(partitionHealths, 'The health of its worst partition'),
+});
+
+const partitionReport = is.named(
+  'PartitionReport',
+  {
+    ...partitionStatus,
+    ...is.optionalFields(['logStart', 'lastStable', 'highWatermark', 'size', 'segments'], is.integer()),
+    followers: is.optional(is.array(is.object(is.integers('nodeId', 'lag')))),
+    compaction: is.optional(is.object({ ...is.integers('cleanedOffset', 'dirtySize'), isUncleanable: is.boolean() })),
+    tiering: is.optional(is.object(is.integers('localStartOffset', 'remoteEndOffset', 'remoteSize', 'uploadLagSize'))),
+  },
+  'Offsets, sizes and followers are absent if the partition has no leader, or if its leader did not respond',
+);
+
+const ofTopic = { parameters: { topic: is.topicName }, errors: { 404: 'The topic does not exist' } };
+
+export const topicOperations: is.AdminOperations = {
+  listTopics: {
+    route: 'GET /api/v1/topics',
+    summary: 'List the topics',
+    access: 'per-resource',
+    isForApplications: true,
+    response: is.object({ topics: is.array(summary) }),
+  },
+  createTopic: {
+    route: 'POST /api/v1/topics',
+    summary: 'Create a topic',
+    access: 'per-resource',
+    body: is.object({
+      name: is.string(),
+      partitions: is.optional(is.count()),
+      replicationFactor: is.optional(is.count()),
+      configs: is.optional(is.configValues),
+      validateOnly: is.validateOnly,
+    }),
+    response: summary,
+    status: 201,
+  },
+  describeTopic: {
+    ...ofTopic,
+    route: 'GET /api/v1/topics/{topic}',
+    summary: 'Describe a topic: its configs, and the leaders, replicas, offsets and sizes of its partitions',
+    access: ({ topic = '' }) => [actions.describeTopic(topic)],
+    isForApplications: true,
+    response: is.named('TopicReport', {
+      ...summary.properties,
+      partitions: is.array(partitionReport),
+      configs: is.array(is.object({ name: is.string(), value: is.string(), source: is.string() })),
+    }),
+  },
+  alterTopic: {
+    ...ofTopic,
+    route: 'PATCH /api/v1/topics/{topic}',
+    summary: 'Change the configs of a topic or add partitions',
+    access: 'per-resource',
+    body: is.object({ ...is.configChange, partitions: is.optional(is.count('The new total number of partitions')) }),
+    response: summary,
+  },
+  deleteTopic: {
+    ...ofTopic,
+    route: 'DELETE /api/v1/topics/{topic}',
+    summary: 'Delete a topic and all of its records',
+    access: ({ topic = '' }) => [actions.deleteTopic(topic)],
+    response: is.object({ topicId: is.string() }),
+  },
+};

@@ -1,0 +1,90 @@
+import { AuthenticationError, AuthorizationError } from '@millrace/client';
+import { type AdminApi, adminClient } from '@millrace/client/admin';
+import { adminOperations } from '@millrace/protocol/admin/operations/index';
+import { Ajv2020 } from 'ajv/dist/2020.js';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import type { RunningNode } from '../../support/node-process.mjs';
+import { startSecuredNode } from '../../support/security/secured-node.js';
+import { rest, userAuth } from '../../support/security/web-clients.js';
+
+type Responses = Record<string, { content: Record<string, { schema: object }> }>;
+
+let node: RunningNode;
+/** A super user's client, which checks each response against the node's OpenAPI document. */
+let admin: AdminApi;
+
+beforeAll(async () => {
+  node = await startSecuredNode(['--offsets-topic-num-partitions', '1']);
+  const { body } = await rest(node.url, undefined, 'GET /openapi.json');
+  const { paths } = body as { paths: Record<string, Record<string, { responses: Responses }>> };
+  const ajv = new Ajv2020({ allowUnionTypes: true, validateFormats: false });
+  // The first address is dead.
+  const methods = Object.entries(adminClient(['127.0.0.1:1', node.url], { auth: userAuth('admin') })).map(([name, call]) => {
+    const { route = '', status = 200 } = adminOperations[name] ?? {};
+    const [method = '', path = ''] = route.split(' ');
+    const schema = paths[path]?.[method.toLowerCase()]?.responses[status]?.content['application/json']?.schema ?? false;
+    const checked = async (request: unknown) => {
+      const response = await call(request);
+      expect(ajv.validate(schema, response ?? {}), `${name}: ${ajv.errorsText()}`).toBe(true);
+      return response;
+    };
+    return [name, checked];
+  });
+  admin = Object.fromEntries(methods);
+  await admin.createTopic({ name: 'orders', partitions: 2, configs: { 'retention.ms': 60_000 } });
+});
+afterAll(() => node.kill('SIGKILL'));
+
+test('describes the cluster and the node, and changes the log level', async () => {
+  expect(await admin.describeCluster()).toMatchObject({ controllerId: 1, nodes: [{ nodeId: 1, state: 'active' }] });
+  expect(await admin.describeVersions()).toMatchObject({ unavailableFeatures: [] });
+  expect(await admin.describeUsage()).toMatchObject({ nodes: [{ nodeId: 1 }] });
+  await admin.setLogLevel({ level: 'warn' });
+  expect(await admin.describeNode()).toMatchObject({ nodeId: 1, logLevel: 'warn' });
+  expect(await admin.describeTopic({ topic: 'orders' })).toMatchObject({ partitions: [{ highWatermark: 0 }, {}] });
+});
+
+test('reassigns, rebalances, drains, moves between shards and scrubs', async () => {
+  const partitions = [0, 9].map((partition) => ({ topic: 'orders', partition, replicas: [1] }));
+  const { results } = await admin.startReassignments({ partitions, throttle: 1024 });
+  expect(results.map(({ error }) => error?.name)).toEqual([undefined, 'unknown-partition']);
+  expect(await admin.listReassignments({ topic: 'orders' })).toMatchObject({ count: 0 });
+  expect(await admin.cancelReassignments()).toEqual({ results: [] });
+  expect(await admin.planRebalance()).toMatchObject({ movesCount: 0 });
+  expect(await admin.startRebalance({ throttle: 0 })).toEqual({ isRunning: true });
+  expect(await admin.stopRebalance()).toEqual({ isRunning: false });
+  await expect(admin.drainNode({ node: 99 })).rejects.toThrow('99');
+
+  const { replicas } = await admin.describeShards({ topic: 'orders' });
+  const moves = replicas.slice(0, 1).map((replica) => ({ ...replica, shard: (replica.shard + 1) % 3 }));
+  expect(await admin.moveToShards({ moves })).toEqual({ moves });
+  expect(await admin.startScrub()).toMatchObject({ nodes: [{ nodeId: 1, status: { damagedCount: 0 } }] });
+});
+
+test('reaches the mirror and backup services', async () => {
+  expect(await admin.listMirrors()).toEqual({ mirrors: [] });
+  await expect(admin.pauseMirror({ mirror: 'east' })).rejects.toMatchObject({ code: 'unknown-mirror' });
+  await admin.recordBackupRun({ url: 's3://bucket/a', startedMs: 1, durationMs: 2, backupId: 'first' });
+  expect(await admin.describeBackups()).toMatchObject({ runs: [{ backupId: 'first' }] });
+  expect((await admin.exportMetadata()).users.map(({ name }) => name)).toContain('alice');
+});
+
+test('a user may call what its ACLs allow, with a password or a token', async () => {
+  const alice = adminClient(node.url, { auth: userAuth('alice') });
+  await expect(alice.describeRebalance()).rejects.toBeInstanceOf(AuthorizationError);
+  await admin.createAcls({ acls: [{ resourceType: 'cluster', principal: 'User:alice', operation: 'describe' }] });
+  const withToken = adminClient(node.url, { auth: { token: async () => (await alice.issueToken()).token } });
+  await expect.poll(() => withToken.describeRebalance()).toMatchObject({ isRunning: false });
+  await expect(withToken.startScrub()).rejects.toBeInstanceOf(AuthorizationError);
+  await expect(adminClient(node.url).describeCluster()).rejects.toBeInstanceOf(AuthenticationError);
+  await admin.setQuotas({ entity: { user: 'bob' }, values: { producer_byte_rate: 1024 } });
+  expect((await admin.listQuotas()).quotas).toContainEqual({ entity: { user: 'bob' }, values: { producer_byte_rate: 1024 } });
+});
+
+test("an invalid request throws the node's message, which names the field", async () => {
+  await expect(admin.drainNode({ node: 'one' as never })).rejects.toThrow('node must be an integer');
+  await expect(admin.startRebalance({ throtle: 1 } as never)).rejects.toMatchObject({
+    name: 'InvalidArgumentError',
+    message: 'unknown field throtle; the fields are throttle, movesPerNodeMax',
+  });
+});

@@ -1,0 +1,52 @@
+import { AuthenticationError, AuthorizationError, ConnectionError, MillraceError, ServerError } from '@millrace/client';
+import { type AdminApi, adminClient, type FailedResponse } from '@millrace/client/admin';
+import { parseJson } from '@millrace/client/internal/http/client';
+import { formatAddress } from '@millrace/common/quantities';
+import type { GatewayAddress } from './bootstrap.js';
+
+/** The admin API of one node. Each call makes one attempt. */
+export function adminAt(address: GatewayAddress): AdminApi {
+  return withPlainErrors(connectAdmin([address], false));
+}
+
+/** For a command that follows long work: a call tries each address in turn, through restarts and elections of up to 30 s. */
+export function adminAtAny(addresses: readonly GatewayAddress[]): AdminApi {
+  return withPlainErrors(connectAdmin(addresses, true));
+}
+
+export function connectAdmin(addresses: readonly GatewayAddress[], retry: boolean): AdminApi {
+  const { ssl = false, auth } = addresses[0] ?? {};
+  return adminClient(addresses.map(formatAddress), { ssl, retry, ...(auth && { auth }) });
+}
+
+/** Replaces the SDK's errors, whose hints are for programs and whose codes would make a rejected request a usage error. */
+function withPlainErrors(admin: AdminApi): AdminApi {
+  const methods = Object.entries(admin).map(([name, call]) => [
+    name,
+    (request: unknown) => call(request).catch((error: Error) => Promise.reject(plainError(error))),
+  ]);
+  return Object.fromEntries(methods);
+}
+
+function plainError(error: Error): Error {
+  if (error instanceof ConnectionError && error.code === 'connection-failed') return new MillraceError(error.code, error.reason);
+  const { host, status, text = '' }: Partial<FailedResponse> = Object(error.cause);
+  if (status === undefined) return error;
+  const { name, message = text.trim() } = errorIn(text);
+  if (status === 404 && name === undefined)
+    return new ServerError('unknown-error', `${host} does not support this operation; the node is older than this CLI`);
+  if (status === 400 || status === 404) return new ServerError('invalid-request', message);
+  return accessErrorIn(text) ?? new ServerError('unknown-error', `${host} returned HTTP ${status}: ${message}`);
+}
+
+export function errorIn(body: string): { readonly name?: string; readonly message?: string } {
+  return Object(Object(parseJson(body)).error);
+}
+
+/** Returns the error if the response body is a gateway's rejection of a login, or its denial of a request. */
+export function accessErrorIn(body: string): MillraceError | undefined {
+  const { name, message } = errorIn(body);
+  if (name === 'authentication-failed' || name === 'too-many-logins') return new AuthenticationError(name, String(message));
+  const isDenial = name === 'cluster-authorization-failed' || name === 'topic-authorization-failed';
+  return isDenial ? new AuthorizationError(name, String(message)) : undefined;
+}

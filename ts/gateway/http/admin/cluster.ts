@@ -1,0 +1,59 @@
+import { ok } from '@millrace/common/result';
+import type { DepartureRequest } from '../../../model/cluster.js';
+import { isIsolated } from '../../../model/cluster-health.js';
+import { withGatewaysFor } from '../../../model/config/listeners.js';
+import { clusterVersions } from '../../../model/metadata-features.js';
+import { auditedCommands } from '../../authorization/audited-commands.js';
+import { visibleCluster, visibleDamage } from '../../authorization/web-rules.js';
+import { electLeaders } from '../../operations/elect-leaders.js';
+import { describeCluster } from '../../operations/metadata.js';
+import { type AdminContext, type AdminHandlers, audited, mapped, partitionResults } from './handler.js';
+
+function setDeparture({ operations, access }: AdminContext, request: DepartureRequest) {
+  return mapped(auditedCommands(operations.commands, access).setDeparture(request), () => ({ nodeId: request.nodeId }));
+}
+
+function scrub({ operations, access }: AdminContext, starts: boolean) {
+  return mapped(operations.nodeCommands.scrub(starts), (nodes) => ({ nodes: visibleDamage(access, nodes) }));
+}
+
+export const clusterHandlers = {
+  async describeCluster(_, { operations, access, transport }) {
+    const cluster = visibleCluster(access, await describeCluster(operations));
+    return ok({ ...cluster, nodes: withGatewaysFor(transport, cluster.nodes), clocks: operations.node.clocks() });
+  },
+  describeVersions: (_, { operations }) => ok(clusterVersions(operations.routing.view)),
+  describeUsage: (_, { operations }) => mapped(operations.commands.describeUsage(), (nodes) => ({ nodes })),
+  describeNode(_, { operations: { node, routing, counts }, transport }) {
+    const { clusterId, nodeId, nodes } = routing.view;
+    const reasons = node.notReadyReasons();
+    return ok({
+      nodeId,
+      clusterId,
+      nodes: withGatewaysFor(transport, nodes),
+      version: node.version,
+      uptimeMs: Math.floor(node.uptimeMs()),
+      isReady: reasons.length === 0,
+      reasons,
+      isStarting: node.isStarting(),
+      isIsolated: isIsolated(routing.view),
+      offline: node.offlineCounts(),
+      shards: routing.shards.length,
+      ...counts(),
+      dataSize: node.dataSize(),
+      diskFree: node.diskFree(),
+      logLevel: node.logLevel(),
+    });
+  },
+  listConnections: (_, { operations }) => mapped(operations.nodeCommands.listConnections(), (connections) => ({ connections })),
+  getLogLevel: (_, { operations }) => ok({ level: operations.node.logLevel() }),
+  setLogLevel: (request, { operations, access }) =>
+    mapped(audited(access, 'set-log-level', request, operations.nodeCommands.setLogLevel(request.level)), () => request),
+  electLeaders: ({ type: kind = 'preferred', partitions }, { operations, access }) =>
+    mapped(electLeaders(operations, access, { kind, ...(partitions && { partitions }) }), partitionResults),
+  drainNode: ({ node, throttle }, context) => setDeparture(context, { nodeId: node, departure: 'draining', throttle }),
+  undoDrain: ({ node }, context) => setDeparture(context, { nodeId: node, departure: undefined }),
+  removeNode: ({ node }, context) => setDeparture(context, { nodeId: node, departure: 'removing' }),
+  describeScrub: (_, context) => scrub(context, false),
+  startScrub: (_, context) => audited(context.access, 'start-scrub', {}, scrub(context, true)),
+} satisfies Partial<AdminHandlers>;

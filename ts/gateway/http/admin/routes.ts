@@ -1,0 +1,99 @@
+// Makes a REST route of each admin operation, from its declaration in packages/protocol and its handler in this folder.
+
+import { failed, ok, type Result } from '@millrace/common/result';
+import { adminOperations } from '@millrace/protocol/admin/operations/index';
+import { type AdminOperation, type HttpMethod, type JsonSchema, object } from '@millrace/protocol/admin/operations/schema';
+import { type Fields, jsonBody } from '../body.js';
+import type { HttpRequest } from '../message.js';
+import { badRequest, failure, json } from '../responses.js';
+import type { Route } from '../route.js';
+import { backupHandlers } from './backups.js';
+import { clusterHandlers } from './cluster.js';
+import { groupHandlers } from './groups.js';
+import type { AdminHandlers } from './handler.js';
+import { mirrorHandlers } from './mirrors.js';
+import { replicaHandlers } from './replicas.js';
+import { securityHandlers } from './security.js';
+import { topicHandlers } from './topics.js';
+import { findProblem } from './validation.js';
+
+const handlers: AdminHandlers = {
+  ...clusterHandlers,
+  ...replicaHandlers,
+  ...topicHandlers,
+  ...groupHandlers,
+  ...mirrorHandlers,
+  ...backupHandlers,
+  ...securityHandlers,
+};
+
+export const adminRoutes: readonly Route[] = Object.entries(adminOperations).map(([name, operation]) => {
+  const { route, body, response = object({}), status = 200, errors = {} } = operation;
+  const [method, path] = route.split(' ') as [HttpMethod, string];
+  const parameters: JsonSchema = object(operation.parameters ?? {});
+  const success = { description: (response as JsonSchema).description ?? 'Success', schema: response };
+  return {
+    ...operation,
+    method,
+    path,
+    parameters: Object.entries(parameters.properties ?? {}).map(([name, { description = '', type }]) => ({
+      name,
+      in: path.includes(`{${name}}`) ? 'path' : 'query',
+      description,
+      type: type === 'integer' || type === 'boolean' ? type : 'string',
+      isRequired: parameters.required?.includes(name),
+    })),
+    body: body && { 'application/json': body },
+    replies: {
+      [status]: success,
+      ...Object.fromEntries(Object.entries(errors).map(([code, description]) => [code, { description }])),
+    },
+    handle: async (context, request, segments) => {
+      const given = parseParameters(operation, parameters, request, segments);
+      if (!given.ok) return badRequest(given.error);
+      const fields = parseBody(operation, request);
+      if (!fields.ok) return badRequest(fields.error);
+      // The schemas that the request has passed are those that the handler's types were generated from.
+      const checked = { ...fields.value, ...given.value } as never;
+      const result = await handlers[name as keyof AdminHandlers](checked, { ...context, transport: request.transport });
+      if (!result.ok) return failure(result.error);
+      if (status === 204) return { status, headers: {}, body: '' };
+      return json(fields.value['validateOnly'] ? 200 : status, operation.response === undefined ? {} : result.value);
+    },
+  };
+});
+
+function parseParameters(
+  { isQueryStrict }: AdminOperation,
+  schema: JsonSchema,
+  { query }: HttpRequest,
+  segments: Readonly<Record<string, string>>,
+): Result<Fields, string> {
+  const { properties = {} } = schema;
+  if (isQueryStrict) {
+    const [known, names] = [Object.keys(properties), [...query.keys()]];
+    const unknown = names.find((name) => !known.includes(name));
+    if (unknown !== undefined)
+      return failed(`unknown parameter ${unknown.slice(0, 100)}; the parameters are ${known.join(', ')}`);
+    if (new Set(names).size < names.length) return failed('a parameter may be given only once');
+  }
+  const values: Record<string, unknown> = {};
+  for (const [name, { type }] of Object.entries(properties)) {
+    const text = segments[name] ?? query.get(name);
+    if (text === null) continue;
+    if (type === 'integer' && /^\d+$/.test(text)) values[name] = Number(text);
+    else values[name] = type === 'boolean' && (text === 'true' || text === 'false') ? text === 'true' : text;
+  }
+  return validated(schema, values);
+}
+
+function parseBody({ body, isBodyOptional }: AdminOperation, request: HttpRequest): Result<Fields, string> {
+  if (body === undefined || (isBodyOptional && request.body.length === 0)) return ok({});
+  const parsed = jsonBody(request);
+  return parsed.ok ? validated(body, parsed.value) : parsed;
+}
+
+function validated(schema: JsonSchema, fields: Fields): Result<Fields, string> {
+  const problem = findProblem(schema, fields);
+  return problem === undefined ? ok(fields) : failed(problem);
+}

@@ -1,0 +1,76 @@
+import { failed, ok } from '@millrace/common/result';
+import { worstHealth } from '@millrace/protocol/admin/cluster-status';
+import type { TopicSummary } from '@millrace/protocol/admin/generated/api';
+import { replicationFactorOf } from '@millrace/protocol/admin/reassignment';
+import { actions } from '@millrace/protocol/security/actions';
+import { partitionStatus } from '../../../model/cluster-health.js';
+import type { TopicRoute } from '../../../model/ports.js';
+import { auditedCommands } from '../../authorization/audited-commands.js';
+import { visibleConfigs, visibleTopics } from '../../authorization/web-rules.js';
+import { describeTopic } from '../../operations/describe-topic.js';
+import { type AdminHandlers, mapped, toConfigChange } from './handler.js';
+
+const summaryOf = (topic: TopicRoute): TopicSummary => ({
+  name: topic.name,
+  topicId: topic.topicId,
+  durability: topic.durability,
+  partitions: topic.partitions.length,
+  replicationFactor: topic.partitions[0] && replicationFactorOf(topic.partitions[0]),
+  minInSyncReplicas: topic.minInSyncReplicas,
+  health: worstHealth(topic.partitions.map((route) => partitionStatus(topic, route))),
+});
+
+export const topicHandlers = {
+  listTopics: (_, { operations, access }) =>
+    ok({ topics: visibleTopics(access, [...operations.routing.view.topics()]).map(summaryOf) }),
+  createTopic({ name, partitions, replicationFactor, configs, validateOnly = false }, { operations, access }) {
+    const denial = access.check(actions.createTopic(name));
+    if (denial !== undefined) return failed(denial);
+    const topic = {
+      name,
+      configs: toConfigChange({ set: configs }).set,
+      ...(partitions === undefined ? {} : { partitions }),
+      ...(replicationFactor === undefined ? {} : { replicationFactor }),
+    };
+    return mapped(auditedCommands(operations.commands, access).createTopic(topic, validateOnly), summaryOf);
+  },
+  describeTopic: ({ topic }, { operations, access }) =>
+    new Promise((resolve) => {
+      describeTopic(operations, topic, (result) => {
+        if (!result.ok) return resolve(result);
+        const partitions = result.value.topic.partitions.map((route) => {
+          const { segmentsCount, ...usage } = result.value.usage.get(route.partition) ?? { segmentsCount: undefined };
+          return { ...partitionStatus(result.value.topic, route), ...usage, segments: segmentsCount };
+        });
+        resolve(ok({ ...summaryOf(result.value.topic), partitions, configs: visibleConfigs(access, operations.node, topic) }));
+      });
+    }),
+  async alterTopic({ topic, partitions, validateOnly = false, ...configs }, { operations, access }) {
+    const change = toConfigChange(configs);
+    const changesConfigs = Object.keys(change.set).length > 0 || change.reset.length > 0;
+    const denial = access.checkAll([
+      // The response describes the topic, even if nothing is changed.
+      partitions === undefined ? actions.describeTopic(topic) : actions.addPartitions(topic),
+      ...(changesConfigs ? [actions.alterTopicConfigs(topic)] : []),
+    ]);
+    if (denial !== undefined) return failed(denial);
+    const commands = auditedCommands(operations.commands, access);
+    if (partitions !== undefined) {
+      // Validate the partition count first, so that a rejected request changes nothing.
+      const validated = await commands.addPartitions(topic, partitions, true);
+      if (!validated.ok) return validated;
+    }
+    if (changesConfigs) {
+      const altered = await commands.alterTopic(topic, change, validateOnly);
+      if (!altered.ok) return altered;
+    }
+    if (partitions !== undefined && !validateOnly) {
+      const grown = await commands.addPartitions(topic, partitions, false);
+      if (!grown.ok) return grown;
+    }
+    const now = operations.routing.topic(topic);
+    return now === undefined ? failed({ error: 'unknown-topic' }) : ok(summaryOf(now));
+  },
+  deleteTopic: ({ topic }, { operations, access }) =>
+    mapped(auditedCommands(operations.commands, access).deleteTopic(topic), (topicId) => ({ topicId })),
+} satisfies Partial<AdminHandlers>;
