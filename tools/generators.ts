@@ -15,7 +15,6 @@ import { repairMetrics } from '#ts/broker/repair/metrics';
 import { serviceMetrics } from '#ts/broker/services/metrics';
 import { threadMetrics } from '#ts/broker/threads/thread-metrics';
 import { commandHelp } from '#ts/cli/help';
-import { registry } from '#ts/cli/registry';
 import { coordinatorMetrics } from '#ts/coordinator/groups/metrics';
 import { transactionMetrics } from '#ts/coordinator/transactions/metrics';
 import { gatewayMetricDefinitions } from '#ts/gateway/metric-definitions';
@@ -27,6 +26,7 @@ import { registryMetrics } from '#ts/services/registry/metrics';
 import { tierMetrics } from '#ts/services/tiering/metrics';
 import { shardMetrics } from '#ts/shard/metrics';
 import { adminReference, adminTypes } from './admin-api.js';
+import { commandRegistry, findCommands } from './command-registry.js';
 import { connectSettings } from './connect-settings.js';
 import { grafanaDashboard } from './dashboard.js';
 import { profileSchema } from './profile-schema.js';
@@ -52,6 +52,7 @@ const generators: Readonly<Record<string, () => string | Promise<string>>> = {
   'packages/protocol/src/admin/generated/api.ts': adminTypes,
   'packages/protocol/src/proto/generated/messages.js': () => protocolJavascript(...protocol),
   'packages/protocol/src/proto/generated/messages.d.ts': () => protocolTypes(...protocol),
+  'ts/cli/registry.ts': commandRegistry,
 };
 
 /** Produces all generated files, as a map from repository path to content. */
@@ -138,8 +139,8 @@ function rangeOf([first, last]: Versions): string {
 }
 
 async function commandsPage(): Promise<string> {
-  const sections = registry.map(async ({ commandName, load }) => {
-    const command = await load();
+  const sections = findCommands().map(async ({ commandName, file, exported }) => {
+    const command = (await import(`#ts/cli/commands/${file}`))[exported];
     return `## millrace ${commandName}\n\n\`\`\`\n${commandHelp(commandName, command, true)}\`\`\`\n`;
   });
   return page('Commands', 'ts/cli/commands', (await Promise.all(sections)).join('\n'));

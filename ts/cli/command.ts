@@ -67,6 +67,13 @@ export interface Command {
   bind(args: readonly string[]): (terminal: Terminal) => Promise<ExitReason>;
 }
 
+export interface CommandEntry {
+  /** The command name, one or two words such as "doctor" or "log verify". */
+  readonly commandName: string;
+  /** Commands are loaded on demand, so that unused ones do not slow down a node's cold start. */
+  load(): Promise<Command>;
+}
+
 export function defineCommand<const T extends OptionTable>(definition: Definition<T>): Command {
   const { summary, example, options, positionals = [], sections = [] } = definition;
   return {

@@ -22,6 +22,7 @@ const run = (command: string, args: readonly string[], cwd: string) => execFileS
 
 const program = `
 import { connect, json, text, MillraceError, type RecordMetadata, version } from '@millrace/client';
+import { adminClient, type RebalancePreview } from '@millrace/client/admin';
 import { schemaRegistry } from '@millrace/client/registry';
 import { useKey, useStream, useTable } from '@millrace/client/react';
 import { startBroker } from '@millrace/client/testing';
@@ -31,6 +32,9 @@ export const useNumbers = (): (number | undefined)[] => [
   useKey('t', 'k', { valueDeserializer: (bytes) => bytes?.length ?? 0 }).value,
   useStream('t', { valueDeserializer: json.deserialize<number> }).records[0]?.value,
 ];
+export const plan: Promise<RebalancePreview> = adminClient().planRebalance();
+// @ts-expect-error The node is required.
+export const drained = adminClient().drainNode({ throttle: 1 });
 export const decoded: bigint = schemaRegistry().deserializer<bigint>()(null);
 export async function roundTrip(url: string): Promise<readonly [RecordMetadata, string | null]> {
   const client = await connect(url, { connectTimeoutMs: 1 });
@@ -90,6 +94,7 @@ test('npm installs the package by folder path outside the clone, and the SDK and
     const { loadFormat } = await import('./node_modules/@millrace/client/lib/registry/load.js');
     for (const type of ['AVRO', 'PROTOBUF', 'JSON']) await loadFormat(type);
     schemaRegistry().deserializer();
+    (await import('@millrace/client/admin')).adminClient();
     console.log(await connect('127.0.0.1:1', { connectTimeoutMs: 1 }).catch(({ code }) => code));`;
   expect(run(process.execPath, ['--input-type=module', '-e', script], project)).toBe('connection-failed\n');
 });

@@ -13,17 +13,14 @@ export type AuditedCommands = Pick<
   | 'alterTopicDefaults'
   | 'alterGroupConfigs'
   | 'electLeaders'
-  | 'setDeparture'
   | 'alterNodeConfigs'
   | 'reassignPartitions'
-  | 'changeReplicationFactor'
-  | 'moveToShards'
 >;
 
 /** The most partitions that one event names. */
 const listedMax = 10;
 
-/** Wraps the commands so that each is audited as a change by this request. It authorizes nothing. */
+/** Wraps the commands that several protocols share, so that each is audited as a change by this request. It authorizes nothing. */
 export function auditedCommands(commands: ClusterCommands, access: Access): AuditedCommands {
   /** `configs` is recorded only after a success. A rejected config may be a password that was meant for another product. */
   const audit = async <T>(
@@ -59,11 +56,6 @@ export function auditedCommands(commands: ClusterCommands, access: Access): Audi
       audit('alter-topic-defaults', {}, validateOnly, commands.alterTopicDefaults(change, validateOnly), change),
     alterGroupConfigs: (group, change, validateOnly) =>
       audit('alter-group-configs', { group }, validateOnly, commands.alterGroupConfigs(group, change, validateOnly), change),
-    setDeparture: (request) => {
-      const { nodeId, departure, throttle } = request;
-      const change = departure === undefined ? 'undo-drain' : departure === 'draining' ? 'drain-node' : 'remove-node';
-      return audit(change, { nodeId, throttle }, false, commands.setDeparture(request));
-    },
     alterNodeConfigs: (nodeId, change, validateOnly) =>
       audit('alter-node-configs', { nodeId }, validateOnly, commands.alterNodeConfigs(nodeId, change, validateOnly), change),
     reassignPartitions: (request) => {
@@ -71,9 +63,6 @@ export function auditedCommands(commands: ClusterCommands, access: Access): Audi
       const details = { partitionsCount: partitions.length, partitions: partitions.slice(0, listedMax), throttle };
       return audit('reassign-partitions', details, false, commands.reassignPartitions(request));
     },
-    changeReplicationFactor: (change, validateOnly) =>
-      audit('change-replication-factor', change, validateOnly, commands.changeReplicationFactor(change, validateOnly)),
-    moveToShards: (moves) => audit('move-to-shards', { movesCount: moves.length }, false, commands.moveToShards(moves)),
     electLeaders: (request) =>
       audit(
         'elect-leaders',

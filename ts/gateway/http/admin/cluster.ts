@@ -3,14 +3,14 @@ import type { DepartureRequest } from '../../../model/cluster.js';
 import { isIsolated } from '../../../model/cluster-health.js';
 import { withGatewaysFor } from '../../../model/config/listeners.js';
 import { clusterVersions } from '../../../model/metadata-features.js';
-import { auditedCommands } from '../../authorization/audited-commands.js';
 import { visibleCluster, visibleDamage } from '../../authorization/web-rules.js';
 import { electLeaders } from '../../operations/elect-leaders.js';
 import { describeCluster } from '../../operations/metadata.js';
 import { type AdminContext, type AdminHandlers, audited, mapped, partitionResults } from './handler.js';
 
-function setDeparture({ operations, access }: AdminContext, request: DepartureRequest) {
-  return mapped(auditedCommands(operations.commands, access).setDeparture(request), () => ({ nodeId: request.nodeId }));
+function setDeparture({ operations, access }: AdminContext, change: string, request: DepartureRequest) {
+  const { nodeId, throttle } = request;
+  return mapped(audited(access, change, { nodeId, throttle }, operations.commands.setDeparture(request)), () => ({ nodeId }));
 }
 
 function scrub({ operations, access }: AdminContext, starts: boolean) {
@@ -51,9 +51,10 @@ export const clusterHandlers = {
     mapped(audited(access, 'set-log-level', request, operations.nodeCommands.setLogLevel(request.level)), () => request),
   electLeaders: ({ type: kind = 'preferred', partitions }, { operations, access }) =>
     mapped(electLeaders(operations, access, { kind, ...(partitions && { partitions }) }), partitionResults),
-  drainNode: ({ node, throttle }, context) => setDeparture(context, { nodeId: node, departure: 'draining', throttle }),
-  undoDrain: ({ node }, context) => setDeparture(context, { nodeId: node, departure: undefined }),
-  removeNode: ({ node }, context) => setDeparture(context, { nodeId: node, departure: 'removing' }),
+  drainNode: ({ node, throttle }, context) =>
+    setDeparture(context, 'drain-node', { nodeId: node, departure: 'draining', throttle }),
+  undoDrain: ({ node }, context) => setDeparture(context, 'undo-drain', { nodeId: node, departure: undefined }),
+  removeNode: ({ node }, context) => setDeparture(context, 'remove-node', { nodeId: node, departure: 'removing' }),
   describeScrub: (_, context) => scrub(context, false),
   startScrub: (_, context) => audited(context.access, 'start-scrub', {}, scrub(context, true)),
 } satisfies Partial<AdminHandlers>;

@@ -2,7 +2,6 @@ import { failed } from '@millrace/common/result';
 import type { PartitionTarget } from '@millrace/protocol/admin/reassignment';
 import type { RebalanceLimits } from '@millrace/protocol/admin/rebalance';
 import { shardMovesMax } from '../../../model/shard-moves.js';
-import { auditedCommands } from '../../authorization/audited-commands.js';
 import { ofVisibleTopics } from '../../authorization/web-rules.js';
 import {
   describeReassignments,
@@ -43,8 +42,9 @@ export const replicaHandlers = {
   throttleReassignments: ({ topic, throttle }, context) => reassign(context, runningTargets(context, topic), throttle),
   changeReplicationFactor({ topic, replicationFactor, throttle, validateOnly = false }, { operations, access }) {
     const change = { topic, replicationFactor, throttle: throttle || undefined };
-    const changing = auditedCommands(operations.commands, access).changeReplicationFactor(change, validateOnly);
-    return mapped(changing, (reassignedCount) => ({ reassignedCount }));
+    const changing = operations.commands.changeReplicationFactor(change, validateOnly);
+    const outcome = validateOnly ? changing : audited(access, 'change-replication-factor', change, changing);
+    return mapped(outcome, (reassignedCount) => ({ reassignedCount }));
   },
   planRebalance: (_, { operations, access }) =>
     mapped(operations.commands.planRebalance(), (plan) => ({
@@ -65,6 +65,7 @@ export const replicaHandlers = {
   moveToShards({ moves }, { operations, access }) {
     if (moves.length > shardMovesMax)
       return failed({ error: 'limit-exceeded', message: `a request may have at most ${shardMovesMax} moves` });
-    return mapped(auditedCommands(operations.commands, access).moveToShards(moves), () => ({ moves }));
+    const moving = audited(access, 'move-to-shards', { movesCount: moves.length }, operations.commands.moveToShards(moves));
+    return mapped(moving, () => ({ moves }));
   },
 } satisfies Partial<AdminHandlers>;
