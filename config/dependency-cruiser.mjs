@@ -53,6 +53,7 @@ const exceptions = [
   { from: 'ts/services/backup/restore/groups\\.', also: coordinators },
   { from: 'ts/cli/(commands/backup\\.|backup/)', also: ['ts/services/backup'] },
   { from: 'ts/coordinator/log/clock-jumps\\.', also: ['ts/coordinator/groups/machine'] },
+  { from: 'ts/gateway/http/admin/', also: [rpc] },
   { from: 'ts/gateway/proxy/', also: [rpc, peer] },
   { from: 'ts/cli/commands/(start|cluster-recover)\\.', also: ['ts/broker'] },
   { from: 'ts/cli/(commands/(doctor|tune)\\.|doctor/|tune/)', also: ['ts/native'] },

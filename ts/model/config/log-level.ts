@@ -4,10 +4,6 @@ export { logLevels };
 
 export type LogLevel = (typeof logLevels)[number];
 
-export function isLogLevel(value: unknown): value is LogLevel {
-  return logLevels.some((level) => level === value);
-}
-
 /** Whether a message of severity `line` is logged when the configured level is `level`. */
 export function isLevelEnabled(level: LogLevel, line: LogLevel): boolean {
   return logLevels.indexOf(line) <= logLevels.indexOf(level);

@@ -3,13 +3,7 @@
 import { durationText } from '@millrace/common/quantities';
 import type { ClockStatus, ClusterStatus } from './generated/api.js';
 
-export type {
-  ClockStatus,
-  ClusterStatus,
-  NodeStatus,
-  QuorumMemberStatus,
-  QuorumStatus,
-} from './generated/api.js';
+export type { ClockStatus, ClusterStatus, NodeStatus, QuorumStatus } from './generated/api.js';
 
 /**
  * `active` nodes may lead partitions and join in-sync replica sets. A `stopping` node has handed over what it could and

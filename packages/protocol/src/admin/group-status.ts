@@ -11,7 +11,6 @@ export type {
   GroupSummary,
   OffsetChange,
   PartitionSelection,
-  TopicPartitions,
 } from './generated/api.js';
 
 export type ResetTarget = GroupReset['to'];

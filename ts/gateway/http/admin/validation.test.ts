@@ -16,7 +16,7 @@ test.each([
   ],
   ['startReassignments', { partitions: [], throttle: 2 ** 53 }, `throttle must be ${aCount}`],
   ['startReassignments', { partitions: [], throttle: null }, `throttle must be ${aCount}`],
-  ['startReassignments', { partitions: [7] }, 'partitions[0] must be an object with topic and partition and replicas'],
+  ['startReassignments', { partitions: [7] }, 'partitions[0] must be an object with topic, partition, replicas'],
   ['cancelReassignments', { partitions: [target] }, 'unknown field partitions[0].replicas; the fields are topic, partition'],
   ['createTopic', { name: 't', configs: { 'a\nb': [] } }, expect.stringContaining('configs.a\nb must be a string, or true or')],
   ['createTopic', { name: 't', configs: { 'retention.ms': 2 ** 63 } }, expect.stringContaining('configs.retention.ms must be')],

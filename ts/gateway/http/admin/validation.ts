@@ -1,16 +1,9 @@
 import { suggestion } from '@millrace/common/nearest';
 import type { JsonSchema } from '@millrace/protocol/admin/operations/schema';
-import { Compile, type Validator } from 'typebox/schema';
+import { matches, type Schema } from '../../../rpc/schema.js';
 import { isFields, unknownField } from '../body.js';
 
-/** Each schema is compiled on first use, so that startup does not pay for it. */
-const validators = new Map<JsonSchema, Validator>();
-
-function isValid(schema: JsonSchema, value: unknown): boolean {
-  const validator = validators.get(schema) ?? Compile(schema as object);
-  validators.set(schema, validator);
-  return validator.Check(value);
-}
+const isValid = (schema: JsonSchema, value: unknown): boolean => matches(schema as Schema<unknown>, value);
 
 /**
  * Describes the first part of `value` that does not match the schema, if any. `path` is the value's place in the request. The
@@ -52,7 +45,7 @@ function expected(given: JsonSchema): string {
   if (anyOf !== undefined) return anyOf.map(expected).join(', or ');
   const range = minimum === undefined ? '' : ` from ${minimum === Number.MIN_SAFE_INTEGER ? '-(2^53 - 1)' : minimum} to 2^53 - 1`;
   const texts: Readonly<Record<string, string>> = {
-    object: required === undefined ? 'an object' : `an object with ${required.join(' and ')}`,
+    object: required === undefined ? 'an object' : `an object with ${required.join(', ')}`,
     array: minItems === undefined ? 'an array' : 'an array that is not empty',
     string: maxLength === undefined ? 'a string' : `a string of at most ${maxLength} characters`,
     integer: `an integer${range}`,
