@@ -2,7 +2,7 @@ import { generateKeyPairSync, type KeyObject, randomBytes, sign, X509Certificate
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { isIPv4 } from 'node:net';
 import { join } from 'node:path';
-import { der, derTrue, oid, sequence, time } from '../../ts/security/der.js';
+import { der, derTrue, oid, sequence, time } from './der.js';
 
 // Generates X.509 certificates for tests, including expired ones and ones with any subject.
 

@@ -1,5 +1,5 @@
 // The certificate authority of `millrace init`. It writes X.509 certificates (RFC 5280) with ECDSA P-256 keys, which every
-// Kafka client and browser accepts. Keys and signatures come from node:crypto.
+// Kafka client and browser accepts. Keys and signatures come from node:crypto, and the encoding from @peculiar/asn1-x509.
 
 import {
   createHash,
@@ -14,30 +14,46 @@ import {
 import { isIP } from 'node:net';
 import { isHostName } from '@millrace/common/quantities';
 import { failed, ok, type Result } from '@millrace/common/result';
-import { der, derTrue, oid, sequence, time } from './der.js';
-import { encodeNameConstraints, parseRange } from './name-constraints.js';
+import { AsnConvert, OctetString } from '@peculiar/asn1-schema';
+import * as x509 from '@peculiar/asn1-x509';
+import { parseRange } from './name-constraints.js';
 
 const dayMs = 86_400_000;
 const authorityDays = 3650;
 /** The longest validity that macOS and iOS accept for a server. */
 const certificateDays = 825;
 
-const ecdsaWithSha256 = sequence(oid('2a8648ce3d040302'));
-const extendedUsages = { server: oid('2b06010505070301'), client: oid('2b06010505070302') };
+const commonNameType = '2.5.4.3';
+const ecdsaWithSha256 = new x509.AlgorithmIdentifier({ algorithm: '1.2.840.10045.4.3.2' });
+const extendedUsages = { server: x509.id_kp_serverAuth, client: x509.id_kp_clientAuth };
 
-const extension = (id: string, value: Buffer) => sequence(oid(id), der(0x04, value));
-const criticalExtension = (id: string, value: Buffer) => sequence(oid(id), derTrue, der(0x04, value));
+const extension = (extnID: string, value: object, { critical } = { critical: false }) =>
+  new x509.Extension({ extnID, critical, extnValue: new OctetString(AsnConvert.serialize(value)) });
+const critical = { critical: true };
 const extensions = {
   /** With a path length of 0, so that no further authority can be derived from it. */
-  isAuthority: criticalExtension('551d13', sequence(derTrue, der(0x02, Buffer.of(0)))),
-  isNoAuthority: criticalExtension('551d13', sequence()),
-  signsCertificates: criticalExtension('551d0f', der(0x03, Buffer.of(1, 0x06))),
-  signsHandshakes: criticalExtension('551d0f', der(0x03, Buffer.of(7, 0x80))),
-  permittedNames: (names: readonly string[]) => criticalExtension('551d1e', encodeNameConstraints(names)),
-  subjectKeyId: (key: KeyObject) => extension('551d0e', der(0x04, keyIdOf(key))),
-  authorityKeyId: (key: KeyObject) => extension('551d23', sequence(der(0x80, keyIdOf(key)))),
-  hosts: (hosts: readonly string[]) => extension('551d11', sequence(...hosts.map(alternativeName))),
-  usages: (usages: readonly Usage[]) => extension('551d25', sequence(...usages.map((usage) => extendedUsages[usage]))),
+  isAuthority: extension(x509.id_ce_basicConstraints, new x509.BasicConstraints({ cA: true, pathLenConstraint: 0 }), critical),
+  isNoAuthority: extension(x509.id_ce_basicConstraints, new x509.BasicConstraints(), critical),
+  signsCertificates: extension(
+    x509.id_ce_keyUsage,
+    new x509.KeyUsage(x509.KeyUsageFlags.keyCertSign | x509.KeyUsageFlags.cRLSign),
+    critical,
+  ),
+  signsHandshakes: extension(x509.id_ce_keyUsage, new x509.KeyUsage(x509.KeyUsageFlags.digitalSignature), critical),
+  permittedNames(names: readonly string[]) {
+    const subtrees = names.map((name) => new x509.GeneralSubtree({ base: generalName(name, 'range') }));
+    const constraints = new x509.NameConstraints({ permittedSubtrees: new x509.GeneralSubtrees(subtrees) });
+    return extension(x509.id_ce_nameConstraints, constraints, critical);
+  },
+  subjectKeyId: (key: KeyObject) => extension(x509.id_ce_subjectKeyIdentifier, new x509.SubjectKeyIdentifier(keyIdOf(key))),
+  authorityKeyId(key: KeyObject) {
+    const keyIdentifier = new x509.KeyIdentifier(keyIdOf(key));
+    return extension(x509.id_ce_authorityKeyIdentifier, new x509.AuthorityKeyIdentifier({ keyIdentifier }));
+  },
+  hosts: (hosts: readonly string[]) =>
+    extension(x509.id_ce_subjectAltName, new x509.SubjectAlternativeName(hosts.map((host) => generalName(host, 'address')))),
+  usages: (usages: readonly Usage[]) =>
+    extension(x509.id_ce_extKeyUsage, new x509.ExtendedKeyUsage(usages.map((usage) => extendedUsages[usage]))),
 };
 
 type Usage = keyof typeof extendedUsages;
@@ -130,25 +146,30 @@ const newKeys = () => generateKeyPairSync('ec', { namedCurve: 'P-256' });
 const pemOf = (certificate: X509Certificate, key: KeyObject) => `${certificate}${key.export({ type: 'pkcs8', format: 'pem' })}`;
 const publicKeyInfo = (key: KeyObject) => key.export({ type: 'spki', format: 'der' });
 const keyIdOf = (key: KeyObject) => createHash('sha256').update(publicKeyInfo(key)).digest().subarray(0, 20);
-const nameOf = ({ commonName }: Party) => sequence(der(0x31, sequence(oid('550403'), der(0x0c, commonName))));
+const toArrayBuffer = (bytes: Uint8Array) => new Uint8Array(bytes).buffer;
+
+function distinguishedName({ commonName }: Party): x509.Name {
+  const value = new x509.AttributeValue({ utf8String: commonName });
+  return new x509.Name([new x509.RelativeDistinguishedName([new x509.AttributeTypeAndValue({ type: commonNameType, value })])]);
+}
 
 /** `issuer` has a private key, and `subject` a public one. */
-function signCertificate(issuer: Party, subject: Party, [fromMs, toMs]: readonly [number, number], others: readonly Buffer[]) {
-  const version3 = der(0xa0, der(0x02, Buffer.of(2)));
-  const serialNumber = der(0x02, Buffer.of(1), randomBytes(16));
-  // Valid since yesterday, for hosts whose clock is behind.
-  const validity = sequence(time(fromMs - dayMs), time(toMs));
-  const body = sequence(
-    version3,
-    serialNumber,
-    ecdsaWithSha256,
-    nameOf(issuer),
-    validity,
-    nameOf(subject),
-    publicKeyInfo(subject.key),
-    der(0xa3, sequence(...others, extensions.subjectKeyId(subject.key))),
-  );
-  return new X509Certificate(sequence(body, ecdsaWithSha256, der(0x03, Buffer.of(0), sign('sha256', body, issuer.key))));
+function signCertificate(issuer: Party, subject: Party, [fromMs, toMs]: readonly [number, number], others: x509.Extension[]) {
+  const tbsCertificate = new x509.TBSCertificate({
+    version: x509.Version.v3,
+    // The first byte keeps the number positive.
+    serialNumber: toArrayBuffer(Buffer.of(1, ...randomBytes(16))),
+    signature: ecdsaWithSha256,
+    issuer: distinguishedName(issuer),
+    // Valid since yesterday, for hosts whose clock is behind.
+    validity: new x509.Validity({ notBefore: new Date(fromMs - dayMs), notAfter: new Date(toMs) }),
+    subject: distinguishedName(subject),
+    subjectPublicKeyInfo: AsnConvert.parse(publicKeyInfo(subject.key), x509.SubjectPublicKeyInfo),
+    extensions: new x509.Extensions([...others, extensions.subjectKeyId(subject.key)]),
+  });
+  const signatureValue = toArrayBuffer(sign('sha256', Buffer.from(AsnConvert.serialize(tbsCertificate)), issuer.key));
+  const certificate = new x509.Certificate({ tbsCertificate, signatureAlgorithm: ecdsaWithSha256, signatureValue });
+  return new X509Certificate(Buffer.from(AsnConvert.serialize(certificate)));
 }
 
 /** Whether the text is an IP address without a zone, or a host name. */
@@ -156,7 +177,12 @@ export function isCertifiableHost(host: string): boolean {
   return isIP(host) > 0 ? !host.includes('%') : isHostName(host);
 }
 
-function alternativeName(host: string): Buffer {
-  const range = parseRange(host);
-  return range === undefined ? der(0x82, host) : der(0x87, range.address);
+/** A host name, or else an IP address, which a name constraint gives as a range. */
+function generalName(name: string, form: 'address' | 'range'): x509.GeneralName {
+  const range = parseRange(name);
+  if (range === undefined) return new x509.GeneralName({ dNSName: name });
+  const { address, bits } = range;
+  // The library does not read every notation, so it gets the address in full.
+  const text = address.length === 4 ? address.join('.') : address.toString('hex').replace(/.{4}(?!$)/g, '$&:');
+  return new x509.GeneralName({ iPAddress: form === 'range' ? `${text}/${bits}` : text });
 }

@@ -3,7 +3,6 @@
 
 import { isIP } from 'node:net';
 import { defaultPeerName } from '../model/config/tls-config.js';
-import { der, sequence } from './der.js';
 
 /**
  * Must include both a DNS name and an IP range. In X.509, a type of name that no constraint mentions is not restricted at all.
@@ -58,13 +57,4 @@ function ipv6Bytes(address: string): Buffer {
   const halves = new URL(`http://[${address}]`).hostname.slice(1, -1).split('::');
   const [head = '', tail = ''] = halves.map((half) => half.replace(/(\w+):?/g, (_, group: string) => group.padStart(4, '0')));
   return Buffer.from(head + tail.padStart(32 - head.length, '0'), 'hex');
-}
-
-/** The value of the certificate's extension. */
-export function encodeNameConstraints(permitted: readonly string[]): Buffer {
-  const subtrees = permitted.map((name) => {
-    const range = parseRange(name);
-    return sequence(range === undefined ? der(0x82, name) : der(0x87, range.address, range.mask));
-  });
-  return sequence(der(0xa0, ...subtrees));
 }
