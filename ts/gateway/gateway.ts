@@ -4,8 +4,8 @@ import { createMetricsBuffer, type MetricsBuffer, valuesIn } from '@millrace/com
 import type { MetricsRegistry } from '@millrace/common/metrics/registry';
 import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
-import type { ClusterCommands } from '../cluster/node/admin-commands.js';
 import { networkOf } from '@millrace/protocol/security/host';
+import type { ClusterCommands } from '../cluster/node/admin-commands.js';
 import type { GroupCoordinator } from '../model/groups/group-ports.js';
 import type { ShareHost } from '../model/groups/share-records.js';
 import type {

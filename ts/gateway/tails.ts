@@ -80,16 +80,16 @@ export class Tails {
 
   /** A watched partition's offsets as of the shard's last tick. `undefined` if it is not watched. */
   ends(routed: RoutedPartition): PartitionOffsets | undefined {
-    return this.#watches.get(keyOf(routed))?.newestEnds();
+    return this.#watches.get(watchKey(routed))?.newestEnds();
   }
 
   /** Whether the partition has exactly one follower. If so, that follower may forgo notifications without affecting others. */
   hasOneFollower(routed: RoutedPartition): boolean {
-    return this.#watches.get(keyOf(routed))?.followers.size === 1;
+    return this.#watches.get(watchKey(routed))?.followers.size === 1;
   }
 
   follow(routed: RoutedPartition, follower: TailFollower): void {
-    const key = keyOf(routed);
+    const key = watchKey(routed);
     const existing = this.#watches.get(key);
     if (existing !== undefined) {
       existing.add(follower);
@@ -108,7 +108,7 @@ export class Tails {
   }
 
   unfollow(routed: RoutedPartition, follower: TailFollower): void {
-    const key = keyOf(routed);
+    const key = watchKey(routed);
     const watch = this.#watches.get(key);
     if (watch?.remove(follower) === true) this.#closeIfUnused(key, watch);
   }
@@ -118,7 +118,7 @@ export class Tails {
    * still current when the follower returns.
    */
   pause(routed: RoutedPartition, follower: TailFollower): void {
-    const watch = this.#watches.get(keyOf(routed));
+    const watch = this.#watches.get(watchKey(routed));
     if (watch?.remove(follower) === true) watch.sweepsLeft = 2;
   }
 
@@ -218,6 +218,6 @@ export class Tails {
 const shardsMax = 256;
 
 // The key is a number for speed: a fetch of thousands of partitions looks up one key for each.
-function keyOf({ route }: RoutedPartition): number {
+function watchKey({ route }: RoutedPartition): number {
   return route.handle * (shardsMax + 1) + route.shard - remoteShard;
 }

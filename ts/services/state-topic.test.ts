@@ -1,5 +1,5 @@
 import { MillraceError } from '@millrace/client';
-import { sleep } from '@millrace/client/internal/core/context';
+import { sleep } from '@millrace/common/async';
 import { systemClock } from '@millrace/common/clock';
 import { BatchHeader, recordsOf } from '@millrace/protocol/records/header';
 import { type BatchRecord, iterateRecords } from '@millrace/protocol/records/iterate';

@@ -9,8 +9,7 @@
 
 import { randomUUID } from 'node:crypto';
 import { type FetchResult, json, LimitExceededError, MillraceError, TimeoutError, text } from '@millrace/client';
-import { sleep } from '@millrace/client/internal/core/context';
-import { backoffMs } from '@millrace/common/backoff';
+import { backoffMs, sleep } from '@millrace/common/async';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
 import { batchOf } from '@millrace/protocol/records/build';
@@ -136,7 +135,7 @@ export class StateTopic<Value> {
   async #beforeAttempt(attempt: number, deadlineMs: number): Promise<void> {
     const { clock } = this.#ports;
     if (clock.monotonicMs() >= deadlineMs) throw this.#timeout();
-    if (attempt > 0) await sleep(clock, backoffMs(backoff, attempt - 1, Math.random));
+    if (attempt > 0) await sleep(clock, backoffMs(backoff, attempt - 1));
   }
 
   #until(condition: () => boolean): Promise<void> {

@@ -1,11 +1,11 @@
 import { assert } from '@millrace/common/assert';
 import type { Failure } from '@millrace/protocol/errors';
-import type { PartitionName, TopicId } from '@millrace/protocol/ids';
+import { type PartitionName, partitionIdKey, type TopicId } from '@millrace/protocol/ids';
 import type { HostedPartition, HostResult, ShardAssignment } from '../model/assignment.js';
 import type { LogStore, PartitionState, StoreFailure } from '../native/log.js';
 import { failureOfStore } from './failures.js';
 import type { Operations } from './operations.js';
-import { keyOf, Partition } from './partition.js';
+import { Partition } from './partition.js';
 import type { Removals } from './removals.js';
 import type { RequestIds } from './request-ids.js';
 import type { Roles } from './roles.js';
@@ -83,7 +83,7 @@ export class AssignmentHandler {
   #add({ handle, topic, index }: PartitionState): void {
     const partition = new Partition(this.#store, handle, { topicId: topic as TopicId, partition: index });
     this.#byHandle.set(handle, partition);
-    this.#byName.set(keyOf(partition.name), partition);
+    this.#byName.set(partitionIdKey(partition.name), partition);
     this.#roles.added(partition);
   }
 
@@ -95,7 +95,7 @@ export class AssignmentHandler {
     const pending = new PendingAssignment(() => {
       done([...host.map((name) => this.#resultFor(name, pending)), ...pending.unremoved]);
     });
-    const isNew = (name: PartitionName) => !this.#byName.has(keyOf(name));
+    const isNew = (name: PartitionName) => !this.#byName.has(partitionIdKey(name));
     const fresh = host.filter(isNew);
     const known = host.filter((hosted) => !isNew(hosted));
     for (const hosted of known) this.#change(hosted, pending);
@@ -106,7 +106,7 @@ export class AssignmentHandler {
   }
 
   #configureTiering(name: PartitionName, settings: HostedPartition['tiering']): void {
-    const partition = this.#byName.get(keyOf(name));
+    const partition = this.#byName.get(partitionIdKey(name));
     if (partition === undefined) return;
     if (settings === undefined) partition.tier = undefined;
     else if (partition.tier !== undefined) partition.tier.settings = settings;
@@ -117,14 +117,14 @@ export class AssignmentHandler {
   }
 
   handleOf(name: PartitionName): number | undefined {
-    return this.#byName.get(keyOf(name))?.handle;
+    return this.#byName.get(partitionIdKey(name))?.handle;
   }
 
   /** Called when a partition has left for another shard. */
   released(name: PartitionName): void {
     this.#configureTiering(name, undefined);
     this.#byHandle.delete(this.handleOf(name) ?? -1);
-    this.#byName.delete(keyOf(name));
+    this.#byName.delete(partitionIdKey(name));
     this.#roles.deleted(name);
   }
 
@@ -141,14 +141,14 @@ export class AssignmentHandler {
   /** The partitions of these topics that the shard holds but is not to host. */
   #leftovers(topics: ReadonlySet<TopicId>, host: readonly PartitionName[]): readonly PartitionName[] {
     if (topics.size === 0) return [];
-    const hosted = new Set(host.map(keyOf));
+    const hosted = new Set(host.map(partitionIdKey));
     return [...this.#byName].flatMap(([key, { name }]) => (topics.has(name.topicId) && !hosted.has(key) ? [name] : []));
   }
 
   #resultFor({ topicId, partition: index }: PartitionName, { failures }: PendingAssignment): HostResult {
-    const partition = this.#byName.get(keyOf({ topicId, partition: index }));
+    const partition = this.#byName.get(partitionIdKey({ topicId, partition: index }));
     const name = { topicId, partition: index };
-    const failure = failures.get(keyOf({ topicId, partition: index }));
+    const failure = failures.get(partitionIdKey({ topicId, partition: index }));
     if (partition === undefined) return { ...name, failure: failure ?? { error: 'storage-failed' } };
     const { handle } = partition;
     // A damaged partition would read as empty, and consumers at a later offset would start over.
@@ -168,7 +168,7 @@ export class AssignmentHandler {
       // The files of an earlier replica may still be waiting for their removal.
       const failure: Failure = { error: 'storage-failed', message: created.error.message, retry: 'later' };
       for (const name of hosted) {
-        if (created.error.code === 'busy') pending.failures.set(keyOf(name), failure);
+        if (created.error.code === 'busy') pending.failures.set(partitionIdKey(name), failure);
         this.#ended(requestId);
       }
       return;
@@ -182,12 +182,12 @@ export class AssignmentHandler {
   }
 
   #change({ topicId, partition: index, settings, compaction }: HostedPartition, pending: PendingAssignment): void {
-    const partition = this.#byName.get(keyOf({ topicId, partition: index }));
+    const partition = this.#byName.get(partitionIdKey({ topicId, partition: index }));
     assert(partition !== undefined, 'the partition is known');
     const { handle } = partition;
     const failure = this.#store.configure(handle, settings) ?? this.#store.configureCompaction(handle, compaction);
     if (failure !== undefined) {
-      pending.failures.set(keyOf({ topicId, partition: index }), { error: 'storage-failed', message: failure.message });
+      pending.failures.set(partitionIdKey({ topicId, partition: index }), { error: 'storage-failed', message: failure.message });
       return;
     }
     if (this.#store.partition(handle)?.durability !== settings.durability) {
@@ -196,11 +196,11 @@ export class AssignmentHandler {
   }
 
   #remove({ topicId, partition: index }: PartitionName, pending: PendingAssignment): void {
-    const partition = this.#byName.get(keyOf({ topicId, partition: index }));
+    const partition = this.#byName.get(partitionIdKey({ topicId, partition: index }));
     this.#roles.deleted({ topicId, partition: index });
     // Recovery has already applied the deletion.
     if (partition === undefined) return;
-    this.#byName.delete(keyOf({ topicId, partition: index }));
+    this.#byName.delete(partitionIdKey({ topicId, partition: index }));
     this.#byHandle.delete(partition.handle);
     partition.tier = undefined;
     pending.expect(1);
@@ -213,7 +213,7 @@ export class AssignmentHandler {
   #operate({ handle, topicId, index }: Partition, operation: 'fsync' | 'buffered', pending: PendingAssignment): void {
     pending.expect(1);
     this.#operations.start(handle, operation, 0, (failure) => {
-      if (failure !== undefined) pending.failures.set(keyOf({ topicId, partition: index }), failureOfStore(failure));
+      if (failure !== undefined) pending.failures.set(partitionIdKey({ topicId, partition: index }), failureOfStore(failure));
       pending.end();
     });
   }
@@ -227,7 +227,7 @@ export class AssignmentHandler {
     const partition = this.#byHandle.get(handle);
     if (partition !== undefined) {
       const reported = this.#onCreateFailed(partition, failureOfStore(failure));
-      this.#creations.get(requestId)?.pending.failures.set(keyOf(partition.name), reported);
+      this.#creations.get(requestId)?.pending.failures.set(partitionIdKey(partition.name), reported);
     }
     this.#ended(requestId);
   }
@@ -237,7 +237,7 @@ export class AssignmentHandler {
    * Producers to other partitions are unaffected until one of their own appends runs out of space.
    */
   #onCreateFailed({ topicId, index, handle }: Partition, failure: Failure): Failure {
-    this.#byName.delete(keyOf({ topicId, partition: index }));
+    this.#byName.delete(partitionIdKey({ topicId, partition: index }));
     this.#byHandle.delete(handle);
     this.#roles.dropped({ topicId, partition: index });
     const isFull = failure.error === 'disk-full';

@@ -1,7 +1,7 @@
-import type { PartitionName } from '@millrace/protocol/ids';
+import { type PartitionName, partitionIdKey } from '@millrace/protocol/ids';
 import { offset } from '@millrace/protocol/offset';
 import type { CleaningPlan, DirtyLog, StoreCleaning } from '../native/cleaning.js';
-import { keyOf, type Partition } from './partition.js';
+import type { Partition } from './partition.js';
 
 /** A replica of a compacted partition. */
 export interface CompactedLog extends PartitionName, DirtyLog {}
@@ -56,6 +56,6 @@ export class Cleaning {
   /** The handle may belong to another partition by now. */
   #find(log: CompactedLog): Partition | undefined {
     const partition = this.#partitions.get(log.handle);
-    return partition !== undefined && keyOf(partition.name) === keyOf(log) ? partition : undefined;
+    return partition !== undefined && partitionIdKey(partition.name) === partitionIdKey(log) ? partition : undefined;
   }
 }

@@ -1,11 +1,10 @@
 import type { Clock } from '@millrace/common/clock';
 import { failed, ok } from '@millrace/common/result';
-import type { PartitionName, TopicId } from '@millrace/protocol/ids';
+import { type PartitionName, partitionIdKey, type TopicId } from '@millrace/protocol/ids';
 import type { HostedPartition } from '../model/assignment.js';
 import type { HandoverCall, HandoverResult } from '../model/shard-moves.js';
 import type { LogStore } from '../native/log.js';
 import type { AssignmentHandler } from './assignment-handler.js';
-import { keyOf } from './partition.js';
 import type { RequestIds } from './request-ids.js';
 
 /** Why a step has failed. */
@@ -46,8 +45,8 @@ export class Handovers {
     if (step === 'release') return resultOf(await this.#release(name));
     if (step === 'forget') return resultOf(await this.#request((requestId) => handovers.forget(requestId, name)));
     if (step === 'end') return resultOf(handovers.end(name));
-    const checkpoint = this.#checkpoints.get(keyOf(name));
-    this.#checkpoints.delete(keyOf(name));
+    const checkpoint = this.#checkpoints.get(partitionIdKey(name));
+    this.#checkpoints.delete(partitionIdKey(name));
     return resultOf(await checkpoint);
   }
 
@@ -60,7 +59,7 @@ export class Handovers {
   tick(): void {
     if (this.#pending.size === 0) return;
     for (const { requestId, topicId, partition = 0, hasFailed } of this.#ports.store.handovers.takeSteps())
-      this.ended(requestId ?? keyOf({ topicId: topicId as TopicId, partition }), hasFailed ? wentOffline : undefined);
+      this.ended(requestId ?? partitionIdKey({ topicId: topicId as TopicId, partition }), hasFailed ? wentOffline : undefined);
   }
 
   deadlineMs(): number {
@@ -82,7 +81,7 @@ export class Handovers {
 
   async #adopt(hosted: HostedPartition): Promise<HandoverResult> {
     const { store, assignments } = this.#ports;
-    const key = keyOf(hosted);
+    const key = partitionIdKey(hosted);
     const checkpoint = new Promise<StepFailure | undefined>((resolve) => this.#pending.set(key, resolve));
     let handle = -1;
     const failure = await this.#request((requestId) => {

@@ -12,8 +12,6 @@ export interface Notified {
 
 type Store = Pick<LogStore, 'watchPartition' | 'partition' | 'cleaning'>;
 
-export const keyOf = ({ topicId, partition }: PartitionName) => `${topicId}-${partition}`;
-
 /**
  * A partition that has a replica on this shard, and what waits for its high watermark. The store owns the partition's offsets.
  * Used only on the shard's thread.

@@ -1,5 +1,6 @@
 import type { Clock } from '@millrace/common/clock';
 import type { MetricsBuffer } from '@millrace/common/metrics/buffer';
+import { partitionIdKey } from '@millrace/protocol/ids';
 import type { FailureTimeouts } from '../model/config/failure-timeouts.js';
 import type { DebugLog } from '../model/ports.js';
 import type { PartitionRole, RoleUpdate } from '../model/replication.js';
@@ -9,7 +10,6 @@ import { dialPeer } from '../rpc/peer/dial.js';
 import type { AcceptedConnection } from '../rpc/peer/hello.js';
 import { detach, discard, type PeerTls } from '../rpc/peer/transport.js';
 import { LeaderDialer } from './leader-dialer.js';
-import { keyOf } from './partition.js';
 import { ReplicationMetrics } from './replication-metrics.js';
 
 export interface ShardLog extends DebugLog {
@@ -93,18 +93,18 @@ export class Replication {
 
   #setLeaderShard(role: PartitionRole): void {
     if (role.hasLeaderMoved && role.replicas.length > 1 && !role.isRemoved) {
-      this.#movedLeaders.add(keyOf(role));
+      this.#movedLeaders.add(partitionIdKey(role));
       this.#open().setLeaderShard(role, role.leaderShard);
-    } else if (this.#movedLeaders.size > 0 && this.#movedLeaders.delete(keyOf(role))) {
+    } else if (this.#movedLeaders.size > 0 && this.#movedLeaders.delete(partitionIdKey(role))) {
       this.#native?.setLeaderShard(role, undefined);
     }
   }
 
   #setWhenFull(role: PartitionRole): void {
     if (role.whenFull !== undefined && role.replicas.length > 1 && !role.isRemoved) {
-      this.#neededWhenFull.add(keyOf(role));
+      this.#neededWhenFull.add(partitionIdKey(role));
       this.#open().setWhenFull(role, role.whenFull);
-    } else if (this.#neededWhenFull.size > 0 && this.#neededWhenFull.delete(keyOf(role))) {
+    } else if (this.#neededWhenFull.size > 0 && this.#neededWhenFull.delete(partitionIdKey(role))) {
       this.#native?.setWhenFull(role, 'pause');
     }
   }

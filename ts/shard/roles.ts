@@ -1,8 +1,8 @@
-import type { PartitionName } from '@millrace/protocol/ids';
+import { type PartitionName, partitionIdKey } from '@millrace/protocol/ids';
 import { noNode } from '../model/cluster.js';
 import type { IsrProposal, PartitionRole, ReplicaLogEnd, RoleUpdate } from '../model/replication.js';
 import type { LogStore } from '../native/log.js';
-import { keyOf, type Partition } from './partition.js';
+import type { Partition } from './partition.js';
 
 export interface RolesPorts {
   readonly store: Pick<LogStore, 'setRole' | 'setActiveNodes' | 'takeIsrProposals' | 'partition' | 'extent' | 'epochEnd'>;
@@ -48,7 +48,7 @@ export class Roles {
     // The nodes go first, so that a follower that was just fenced is not proposed again when its removal is applied.
     this.#ports.store.setActiveNodes(nodes.filter(({ state }) => state === 'active'));
     for (const role of roles) {
-      const key = keyOf(role);
+      const key = partitionIdKey(role);
       const partition = this.#byName.get(key);
       if (partition !== undefined) this.#assign(partition, role);
       if (role.isRemoved) {
@@ -62,7 +62,7 @@ export class Roles {
 
   /** Called when the store has a new partition. */
   added(partition: Partition): void {
-    const key = keyOf(partition.name);
+    const key = partitionIdKey(partition.name);
     this.#byName.set(key, partition);
     const role = this.#roles.get(key);
     if (role !== undefined) this.#assign(partition, role);
@@ -70,13 +70,13 @@ export class Roles {
 
   /** Called when a partition could not be created. */
   dropped(name: PartitionName): void {
-    this.#byName.delete(keyOf(name));
+    this.#byName.delete(partitionIdKey(name));
   }
 
   /** Called when a partition is deleted, whether or not it was ever created here. */
   deleted(name: PartitionName): void {
     this.dropped(name);
-    const key = keyOf(name);
+    const key = partitionIdKey(name);
     const due = this.#removalsDue.get(key) ?? 0;
     if (due === 0) this.#roles.delete(key);
     if (due > 1) this.#removalsDue.set(key, due - 1);
@@ -84,12 +84,12 @@ export class Roles {
   }
 
   partitionOf(name: PartitionName): Partition | undefined {
-    return this.#byName.get(keyOf(name));
+    return this.#byName.get(partitionIdKey(name));
   }
 
   /** Stops a follower from replicating, and withholds its roles until `resume` or its deletion. Returns false on a leader. */
   suspend(name: PartitionName): boolean {
-    const [partition, role] = [this.partitionOf(name), this.#roles.get(keyOf(name))];
+    const [partition, role] = [this.partitionOf(name), this.#roles.get(partitionIdKey(name))];
     if (partition === undefined || role === undefined || role.leader === this.#nodeId) return false;
     this.#assign(partition, { ...role, leader: noNode, isr: [] });
     this.#suspended.add(partition);
@@ -103,12 +103,12 @@ export class Roles {
   }
 
   resume(name: PartitionName): void {
-    const [partition, role] = [this.partitionOf(name), this.#roles.get(keyOf(name))];
+    const [partition, role] = [this.partitionOf(name), this.#roles.get(partitionIdKey(name))];
     if (partition !== undefined && role !== undefined && this.#suspended.delete(partition)) this.#assign(partition, role);
   }
 
   #assign(partition: Partition, role: PartitionRole): void {
-    if (this.#removalsDue.has(keyOf(role))) return;
+    if (this.#removalsDue.has(partitionIdKey(role))) return;
     if (this.#suspended.has(partition)) return;
     const { store, onRoleRejected } = this.#ports;
     const failure = store.setRole(partition.handle, this.#nodeId, role);
@@ -133,7 +133,7 @@ export class Roles {
   /** The ends of these replicas. One that is missing or damaged is reported as empty, so that any other is preferred. */
   logEnds(names: readonly PartitionName[]): readonly ReplicaLogEnd[] {
     return names.map(({ topicId, partition }) => {
-      const handle = this.#byName.get(keyOf({ topicId, partition }))?.handle;
+      const handle = this.#byName.get(partitionIdKey({ topicId, partition }))?.handle;
       const state = handle === undefined ? undefined : this.#ports.store.partition(handle);
       if (handle === undefined || state === undefined) return { topicId, partition, leaderEpoch: -1, end: 0 };
       const { lastBatchEpoch: leaderEpoch, end, hadHoles } = state;

@@ -11,3 +11,6 @@ export function ok<T>(value: T): { readonly ok: true; readonly value: T } {
 export function failed<E>(error: E): { readonly ok: false; readonly error: E } {
   return { ok: false, error };
 }
+
+/** The message of a thrown value. */
+export const messageOf = (error: unknown) => (error instanceof Error ? error.message : String(error));

@@ -27,3 +27,9 @@ export interface TopicPartition {
   readonly topic: string;
   readonly partition: number;
 }
+
+/** Kafka's notation for a partition, such as `orders-3`. It also serves as a key in maps. */
+export const partitionKey = ({ topic, partition }: TopicPartition) => `${topic}-${partition}`;
+
+/** A key for maps that tells a partition from that of a deleted topic with the same name. */
+export const partitionIdKey = ({ topicId, partition }: PartitionName) => `${topicId}-${partition}`;

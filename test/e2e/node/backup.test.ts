@@ -1,6 +1,6 @@
 import { type Client, connect } from '@millrace/client';
 import { errorForName } from '@millrace/client/internal/core/errors';
-import { deferred } from '@millrace/common/deferred';
+import { deferred } from '@millrace/common/async';
 import { isInternalTopic } from '@millrace/protocol/internal-topics';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
 import { keys } from '../../../ts/services/backup/bucket/layout.js';

@@ -10,7 +10,7 @@ import {
   type ServeOptions,
   text,
 } from '@millrace/client';
-import { deferred } from '@millrace/common/deferred';
+import { deferred } from '@millrace/common/async';
 import { afterAll, beforeAll, expect, expectTypeOf, onTestFinished, test, vi } from 'vitest';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll } from '../../support/node-process.mjs';

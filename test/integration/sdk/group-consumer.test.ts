@@ -1,5 +1,5 @@
 import { CommitFailedError, TransactionAbortedError } from '@millrace/client/internal/core/index';
-import { deferred } from '@millrace/common/deferred';
+import { deferred } from '@millrace/common/async';
 import { describe, expect, test, vi } from 'vitest';
 import { until } from './model-client.js';
 import { joinModelGroup } from './model-group.js';

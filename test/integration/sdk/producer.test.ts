@@ -1,7 +1,7 @@
 import { codecLoaders } from '@millrace/client/internal/core/compression/loaders';
 import type { Producer } from '@millrace/client/internal/core/producer/producer';
 import { json, text } from '@millrace/client/internal/core/serde';
-import { deferred } from '@millrace/common/deferred';
+import { deferred } from '@millrace/common/async';
 import { decodeClientMessage, decodeServerMessage } from '@millrace/protocol/proto/messages';
 import { expect, test, vi } from 'vitest';
 import { connectToModel, sleep, until } from './model-client.js';

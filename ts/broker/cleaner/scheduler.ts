@@ -1,8 +1,7 @@
 import type { Clock } from '@millrace/common/clock';
-import type { TopicId } from '@millrace/protocol/ids';
+import { partitionIdKey, type TopicId } from '@millrace/protocol/ids';
 import type { CleaningPlan, PassReport } from '../../native/cleaning.js';
 import type { CompactedLog, PlanEnd } from '../../shard/cleaning.js';
-import { keyOf } from '../../shard/partition.js';
 
 /** One shard's `Cleaning`, reached through messages. */
 export interface CleanedShard {
@@ -108,12 +107,12 @@ export class CleanerScheduler {
     const surveys = this.#ports.shards.map(async (shard) => (await shard.survey()).map((log) => ({ shard, log })));
     const candidates = (await Promise.all(surveys)).flat();
     this.#isSurveying = false;
-    const listed = new Set(candidates.map(({ log }) => keyOf(log)));
+    const listed = new Set(candidates.map(({ log }) => partitionIdKey(log)));
     for (const key of this.#history.keys()) if (!listed.has(key)) this.#history.delete(key);
     // The topic is no longer compacted, or the replica is gone.
     for (const [key, pass] of this.#running) if (!listed.has(key)) this.#cancel(pass);
     this.#queue = candidates
-      .filter(({ log }) => log.isDue && !this.#running.has(keyOf(log)))
+      .filter(({ log }) => log.isDue && !this.#running.has(partitionIdKey(log)))
       .sort((one, other) => one.log.overdueMs - other.log.overdueMs || dirtyRatio(one.log) - dirtyRatio(other.log));
     const uncleanable = [...this.#history.values()].filter(({ failuresCount }) => failuresCount > 0);
     const logs = candidates.map(({ log }) => log);
@@ -129,13 +128,13 @@ export class CleanerScheduler {
     while (this.#running.size < this.#settings.threadsCount) {
       const next = this.#queue.pop();
       if (next === undefined) return;
-      const notBeforeMs = this.#history.get(keyOf(next.log))?.notBeforeMs ?? Number.NEGATIVE_INFINITY;
+      const notBeforeMs = this.#history.get(partitionIdKey(next.log))?.notBeforeMs ?? Number.NEGATIVE_INFINITY;
       if (notBeforeMs <= this.#ports.clock.monotonicMs()) void this.#clean({ ...next, planId: undefined, isCancelled: false });
     }
   }
 
   async #clean(pass: RunningPass): Promise<void> {
-    const key = keyOf(pass.log);
+    const key = partitionIdKey(pass.log);
     this.#running.set(key, pass);
     const plan = await pass.shard.plan(pass.log);
     const finished = plan && (await this.#run(pass, plan));
@@ -162,7 +161,7 @@ export class CleanerScheduler {
   }
 
   #failuresOf(log: CompactedLog): number {
-    return this.#history.get(keyOf(log))?.failuresCount ?? 0;
+    return this.#history.get(partitionIdKey(log))?.failuresCount ?? 0;
   }
 
   /** Only a pass that advanced and left work is followed at once, so a log that stays due cannot keep the cleaner spinning. */

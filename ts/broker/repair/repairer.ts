@@ -8,9 +8,8 @@
 
 import type { Clock } from '@millrace/common/clock';
 import type { Failure } from '@millrace/protocol/errors';
-import type { PartitionName } from '@millrace/protocol/ids';
+import { type PartitionName, partitionIdKey } from '@millrace/protocol/ids';
 import type { SegmentDamage } from '../../native/repair.js';
-import { keyOf } from '../../shard/partition.js';
 import type { Suspect } from '../../shard/repair.js';
 import { Limiter } from './limiter.js';
 import { checkSizeMax, type RunStep, segmentOf } from './replica-checks.js';
@@ -77,12 +76,12 @@ export class Repairer {
   }
 
   isSuspect(name: PartitionName): boolean {
-    return this.#repairs.has(keyOf(name));
+    return this.#repairs.has(partitionIdKey(name));
   }
 
   suspect({ topicId, partition, offset }: Suspect): void {
     const name = { topicId, partition };
-    const known = this.#repairs.get(keyOf(name));
+    const known = this.#repairs.get(partitionIdKey(name));
     known?.segments.add(offset);
     if (known !== undefined || this.#isStopped) return;
     const repair = {
@@ -93,7 +92,7 @@ export class Repairer {
       obstacle: undefined,
       copiedSize: 0,
     };
-    this.#repairs.set(keyOf(name), repair);
+    this.#repairs.set(partitionIdKey(name), repair);
     this.#ports.onEvent('suspected', repair);
     void this.#restore(repair);
   }
@@ -134,7 +133,7 @@ export class Repairer {
 
   #end(repair: Repair, event: RepairEvent): void {
     if (this.#isStopped) return;
-    this.#repairs.delete(keyOf(repair.name));
+    this.#repairs.delete(partitionIdKey(repair.name));
     this.#ports.onEvent(event, repair);
   }
 

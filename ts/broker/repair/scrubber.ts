@@ -1,8 +1,7 @@
 import type { Clock } from '@millrace/common/clock';
 import type { ReplicaUsage } from '@millrace/protocol/admin/node-usage';
 import type { ScrubProgress } from '@millrace/protocol/admin/scrub';
-import type { PartitionName } from '@millrace/protocol/ids';
-import { keyOf } from '../../shard/partition.js';
+import { type PartitionName, partitionIdKey } from '@millrace/protocol/ids';
 import type { Suspect } from '../../shard/repair.js';
 import { checkSizeMax, checksOf, type RunStep } from './replica-checks.js';
 
@@ -89,7 +88,7 @@ export class Scrubber {
     const progress = { isRequested, checkedReplicas: 0, totalReplicas: 0, checkedBytes: 0 };
     this.#progress = progress;
     const { after = '', completedAt } = this.#position;
-    const replicas = (await this.#ports.replicas()).map((replica) => ({ ...replica, key: keyOf(replica) }));
+    const replicas = (await this.#ports.replicas()).map((replica) => ({ ...replica, key: partitionIdKey(replica) }));
     const due = replicas.filter(({ key, size }) => key > after && size > 0).sort((a, b) => (a.key < b.key ? -1 : 1));
     [progress.checkedReplicas, progress.totalReplicas] = [replicas.length - due.length, replicas.length];
     const bytesPerSecond = isRequested ? this.#settings.bytesPerSecondMax : this.#backgroundRate(replicas);

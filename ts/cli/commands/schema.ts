@@ -1,10 +1,10 @@
 // The commands that start with `millrace schema`.
 
 import { diffSchemas, schemaText } from '@millrace/client/internal/registry/display';
-import { messageOf } from '@millrace/client/internal/registry/errors';
 import { loadSource } from '@millrace/client/internal/registry/load';
 import { compatibilityLevels, registryModes } from '@millrace/client/internal/registry/schema';
 import type { SchemaRegistry, SchemaVersion } from '@millrace/client/registry';
+import { messageOf } from '@millrace/common/result';
 import { checkTableOptions, clientOptions, jsonOption, tableOptions } from '../client/bootstrap.js';
 import { columns, plainRows, printable } from '../client/columns.js';
 import { defineCommand } from '../command.js';

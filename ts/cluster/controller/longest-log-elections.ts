@@ -1,4 +1,5 @@
 import type { PartitionName } from '@millrace/protocol/ids';
+import { partitionIdKey } from '@millrace/protocol/ids';
 import type { PendingElection } from '../../model/cluster.js';
 import { unhealthyMax } from '../../model/cluster-health.js';
 import type { ReplicaLogEnd } from '../../model/replication.js';
@@ -43,8 +44,6 @@ const askTicks = 2;
 const waitTicks = 10;
 const namesMax = 10;
 
-const keyOf = ({ topicId, partition }: PartitionName) => `${topicId}/${partition}`;
-
 /** On the controller, collects the log ends of offline partitions and times the waits of `elect-longest-logs.ts`. */
 export class LongestLogElections {
   readonly #ports: LongestLogPorts;
@@ -63,7 +62,7 @@ export class LongestLogElections {
     this.#waitsMs = { none: 0, short: Math.min(shortWaitMs, longWaitMs), long: longWaitMs, operator: Number.POSITIVE_INFINITY };
   }
 
-  readonly reportsOf = (name: PartitionName): readonly LogEndReport[] => this.#elections.get(keyOf(name))?.reports ?? [];
+  readonly reportsOf = (name: PartitionName): readonly LogEndReport[] => this.#elections.get(partitionIdKey(name))?.reports ?? [];
 
   pending(): readonly PendingElection[] {
     const { image } = this.#ports.replica;
@@ -89,9 +88,9 @@ export class LongestLogElections {
     this.#nextReview = Number.POSITIVE_INFINITY;
     this.#elections = new Map(
       offlinePartitions(image).map((partition) => {
-        const known = this.#elections.get(keyOf(partition));
+        const known = this.#elections.get(partitionIdKey(partition));
         const isSameOutage = known?.partition.offlineEpoch === partition.offlineEpoch;
-        return [keyOf(partition), isSameOutage ? Object.assign(known, { partition }) : { partition, reports: [] }];
+        return [partitionIdKey(partition), isSameOutage ? Object.assign(known, { partition }) : { partition, reports: [] }];
       }),
     );
     this.#elect();
@@ -127,7 +126,7 @@ export class LongestLogElections {
     this.#ports.ask(run.nodeId, names, (ends = []) => {
       this.#asked.delete(run.nodeId);
       for (const end of ends) {
-        const election = elections.get(keyOf(end));
+        const election = elections.get(partitionIdKey(end));
         if (election === undefined) continue;
         const others = election.reports.filter(({ nodeId }) => nodeId !== run.nodeId);
         election.reports = [...others, { ...end, ...run, offlineEpoch: election.partition.offlineEpoch }];

@@ -1,5 +1,6 @@
 import { retryOf } from '@millrace/protocol/errors';
 import type { PartitionName } from '@millrace/protocol/ids';
+import { partitionIdKey } from '@millrace/protocol/ids';
 import type { HostResult } from '../../model/assignment.js';
 import { replicaShard, shardsOfTopic } from '../assignments/shard-of.js';
 import { whenFull } from '../metadata/full-disks.js';
@@ -9,8 +10,6 @@ export interface FailureReport {
   readonly partitions: readonly PartitionName[];
   readonly isDataLost: boolean;
 }
-
-const keyOf = ({ topicId, partition }: PartitionName) => `${topicId}/${partition}`;
 
 /**
  * The replicas that this node cannot serve although it is running: those on a failed shard, those it could not open, and those
@@ -40,15 +39,15 @@ export class FailedReplicas {
 
   /** Whether the replica could not be opened. */
   has(name: PartitionName): boolean {
-    return this.#partitions.has(keyOf(name));
+    return this.#partitions.has(partitionIdKey(name));
   }
 
   /** Takes note of a shard's results. Returns true if one of them is a failure. */
   record(results: readonly HostResult[]): boolean {
     const failures = results.flatMap((result) => ('handle' in result || result.isRemoval === true ? [] : [result]));
-    if (this.#partitions.size > 0) for (const result of results) this.#partitions.delete(keyOf(result));
+    if (this.#partitions.size > 0) for (const result of results) this.#partitions.delete(partitionIdKey(result));
     // A failure that is retried is one to create the partition, which then never had a record.
-    for (const result of failures) this.#partitions.set(keyOf(result), retryOf(result.failure) !== 'later');
+    for (const result of failures) this.#partitions.set(partitionIdKey(result), retryOf(result.failure) !== 'later');
     if (failures.length > 0) this.#reportedImage = undefined;
     return failures.length > 0;
   }
@@ -64,7 +63,7 @@ export class FailedReplicas {
       for (const [partition, state] of partitions.entries()) {
         const { replicas, failed, emptied } = state;
         if (replicas.length === 1 || !replicas.includes(nodeId)) continue;
-        const isDataLost = this.#partitions.get(keyOf({ topicId, partition }));
+        const isDataLost = this.#partitions.get(partitionIdKey({ topicId, partition }));
         const hasFailed =
           isDataLost !== undefined ||
           (this.#isDiskFull && whenFull(image, topic, state) === 'pause') ||

@@ -1,6 +1,7 @@
 import type { Clock } from '@millrace/common/clock';
 import type { Failure } from '@millrace/protocol/errors';
 import type { PartitionName, TopicId } from '@millrace/protocol/ids';
+import { partitionIdKey } from '@millrace/protocol/ids';
 import type { HostResult, ShardAssignment } from '../../model/assignment.js';
 import type { TopicRoute } from '../../model/ports.js';
 import type { PartitionRole, RoleUpdate } from '../../model/replication.js';
@@ -292,10 +293,9 @@ export class MetadataPublisher {
     const header = roleUpdateHeader(this.#image, this.#layout.nodeId);
     for (const role of this.#heldRemovals.splice(0))
       this.#events.onRoles({ shard: this.shardOf(role), ...header, roles: [role] });
-    const keyOf = ({ topicId, partition }: PartitionName) => `${topicId}/${partition}`;
-    const [arrived, topicIds] = [new Set(names.map(keyOf)), new Set(names.map(({ topicId }) => topicId))];
+    const [arrived, topicIds] = [new Set(names.map(partitionIdKey)), new Set(names.map(({ topicId }) => topicId))];
     for (const update of roleChanges(emptyImage, this.#image, topicIds, this.#layout))
-      this.#events.onRoles({ ...update, roles: update.roles.filter((role) => arrived.has(keyOf(role))) });
+      this.#events.onRoles({ ...update, roles: update.roles.filter((role) => arrived.has(partitionIdKey(role))) });
     for (const result of results) this.#view.record(result);
     this.#view.publish(this.#image, topicIds);
     for (const { number, assignments } of this.#heldAssignments.splice(0))

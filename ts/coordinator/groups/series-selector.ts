@@ -20,9 +20,9 @@ export class SeriesSelector {
 
   choose<P extends GroupTopic>(all: readonly P[]): readonly P[] {
     const ranks: [P[], P[], P[], P[]] = [[], [], [], []];
-    for (const pair of all) ranks[rankOf(pair.isIdle, this.#chosen.has(keyOf(pair)))].push(pair);
+    for (const pair of all) ranks[rankOf(pair.isIdle, this.#chosen.has(seriesKey(pair)))].push(pair);
     const chosen = ranks.flat().slice(0, this.#countMax);
-    this.#chosen = new Set(chosen.map(keyOf));
+    this.#chosen = new Set(chosen.map(seriesKey));
     return chosen;
   }
 }
@@ -33,4 +33,4 @@ function rankOf(isIdle: boolean, wasChosen: boolean): 0 | 1 | 2 | 3 {
 }
 
 /** The key is unambiguous because topic names cannot contain spaces. */
-const keyOf = ({ group, topic }: GroupTopic) => `${topic} ${group}`;
+const seriesKey = ({ group, topic }: GroupTopic) => `${topic} ${group}`;

@@ -32,17 +32,17 @@ export class RelayedClients {
   /** Returns the header that starts the client's relayed connection. Pass it to `remove` when that connection closes. */
   add(client: RelayedClient): Uint8Array {
     const header = Buffer.concat([headerStart, randomBytes(tokenSize)], relayHeaderSize);
-    this.#byToken.set(keyOf(tokenIn(header)), client);
+    this.#byToken.set(tokenText(tokenIn(header)), client);
     return header;
   }
 
   remove(header: Uint8Array): void {
-    this.#byToken.delete(keyOf(tokenIn(header)));
+    this.#byToken.delete(tokenText(tokenIn(header)));
   }
 
   find(token: Uint8Array): RelayedClient | undefined {
-    return this.#byToken.get(keyOf(token));
+    return this.#byToken.get(tokenText(token));
   }
 }
 
-const keyOf = (token: Uint8Array) => Buffer.from(token).toString('latin1');
+const tokenText = (token: Uint8Array) => Buffer.from(token).toString('latin1');

@@ -2,10 +2,11 @@
 
 import { failed, ok } from '@millrace/common/result';
 import type { ExportedMetadata, ExportedUser, RestoredGroup } from '@millrace/protocol/admin/backup';
+import { partitionKey } from '@millrace/protocol/ids';
 import { effectiveConfig } from '@millrace/protocol/topic-config';
 import { checkFeature } from '../../model/metadata-features.js';
 import type { Access } from '../authorization/access.js';
-import { groupConfigsOf, keyOf, type Outcome, progressOf } from './group-admin.js';
+import { groupConfigsOf, type Outcome, progressOf } from './group-admin.js';
 import { storeOffsets } from './group-reset.js';
 import type { Operations } from './operations.js';
 import { listAll } from './transaction-admin.js';
@@ -62,7 +63,7 @@ export async function restoreGroup(
   const group = { groupId, type: isShareGroup ? 'share' : 'consumer' } as const;
   const current = await progressOf(operations, group, true);
   if (!current.ok && current.error.error !== 'group-id-not-found') return current;
-  const taken = new Set(current.ok ? current.value.map(keyOf) : []);
-  const changes = offsets.filter((each) => !taken.has(keyOf(each))).map((each) => ({ ...each, after: each.offset }));
+  const taken = new Set(current.ok ? current.value.map(partitionKey) : []);
+  const changes = offsets.filter((each) => !taken.has(partitionKey(each))).map((each) => ({ ...each, after: each.offset }));
   return changes.length === 0 ? ok(undefined) : storeOffsets(operations, group, changes);
 }

@@ -7,6 +7,7 @@ import type {
   GroupSummary,
 } from '@millrace/protocol/admin/group-status';
 import type { Failure } from '@millrace/protocol/errors';
+import { partitionKey, type TopicPartition } from '@millrace/protocol/ids';
 import { toSetGroupConfigs } from '@millrace/protocol/security/actions';
 import { groupConfigNameError } from '../../model/config/group-config.js';
 import type { ConfigChange } from '../../model/config/topic-changes.js';
@@ -26,11 +27,6 @@ import type { Operations } from './operations.js';
 export type GroupAdminPorts = Pick<Operations, 'routing' | 'leaders' | 'clock' | 'groups' | 'groupRouting' | 'groupOffsets'>;
 export type Outcome<T> = Promise<Result<T, Failure>>;
 
-export interface TopicPartition {
-  readonly topic: string;
-  readonly partition: number;
-}
-
 /** A group's offset in one partition. */
 interface Progress extends TopicPartition {
   readonly offset: number;
@@ -39,8 +35,6 @@ interface Progress extends TopicPartition {
   readonly postponedCount?: number;
   readonly archivingCount?: number;
 }
-
-export const keyOf = ({ topic, partition }: TopicPartition) => `${topic}/${partition}`;
 
 const compare = (a: string, b: string) => (a < b ? -1 : a > b ? 1 : 0);
 export const byPartition = (a: TopicPartition, b: TopicPartition) => compare(a.topic, b.topic) || a.partition - b.partition;
@@ -146,7 +140,9 @@ async function withLags(
   const assigned = members
     .flatMap(({ assignment }) => assignment)
     .flatMap(({ topic, partitions }) => partitions.map((partition) => ({ topic, partition })));
-  const all = new Map<string, TopicPartition & Partial<Progress>>([...assigned, ...progress].map((each) => [keyOf(each), each]));
+  const all = new Map<string, TopicPartition & Partial<Progress>>(
+    [...assigned, ...progress].map((each) => [partitionKey(each), each]),
+  );
   const topics = [...new Set(Array.from(all.values(), ({ topic }) => topic))];
   const usages = new Map(await mapBoundedAsync(topics, async (topic) => [topic, await usageOf(ports, topic)] as const));
   return [...all.values()]

@@ -7,12 +7,13 @@ import type {
   ResetTarget,
 } from '@millrace/protocol/admin/group-status';
 import { errors, type Failure } from '@millrace/protocol/errors';
+import { partitionKey } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
 import { actions } from '@millrace/protocol/security/actions';
 import type { Access } from '../authorization/access.js';
 import { ofVisibleTopics, withoutTopicNames } from '../authorization/web-rules.js';
 import { onWholeGroup } from '../requests/queue.js';
-import { askCoordinator, byPartition, type GroupAdminPorts, keyOf, type Outcome, progressOf } from './group-admin.js';
+import { askCoordinator, byPartition, type GroupAdminPorts, type Outcome, progressOf } from './group-admin.js';
 import { mergeSelections } from './group-offsets.js';
 import { type ListedOffsets, listOffsets } from './list-offsets.js';
 import { mapBoundedAsync } from './map-bounded.js';
@@ -55,7 +56,7 @@ async function resetNow(
   if (denial !== undefined) return failed(denial);
   const unknown = reset.topics?.find(({ topic }) => ports.routing.topic(topic) === undefined);
   if (unknown !== undefined) return failed(notReset(unknown.topic, { error: 'unknown-topic' }));
-  const current = new Map(progress.value.map((each) => [keyOf(each), each.offset]));
+  const current = new Map(progress.value.map((each) => [partitionKey(each), each.offset]));
   const planned = await mapBoundedAsync([...mergeSelections(selection)], ([topic, partitions]) =>
     planTopic(ports, topic, [...(partitions ?? [])], reset.to, current),
   );
@@ -86,7 +87,7 @@ async function planTopic(
   if (atTime?.ok === false) return atTime;
   const changes: OffsetChange[] = [];
   for (const [partition, end] of ends.value) {
-    const before = current.get(keyOf({ topic, partition }));
+    const before = current.get(partitionKey({ topic, partition }));
     const wanted = atTime === undefined ? wantedOffset(to, before) : atTime.value.get(partition);
     if (wanted === undefined)
       return failed({ error: 'invalid-request', message: `the group has no offset in ${topic}-${partition} to shift` });

@@ -38,7 +38,7 @@ export class SchemaIdCache {
   }
 
   has(wanted: SubjectId): boolean {
-    const entry = this.#entries.get(keyOf(wanted));
+    const entry = this.#entries.get(cacheKey(wanted));
     const nowMs = this.#clock.monotonicMs();
     if (entry === undefined || nowMs >= entry.confirmedMs + expiryMs) return false;
     if (nowMs >= entry.refreshAtMs && this.tryLookUp(wanted)) entry.refreshAtMs = nowMs + refreshMs;
@@ -47,7 +47,7 @@ export class SchemaIdCache {
 
   /** Starts a lookup. Returns false if one for the same ID, or too many others, are in flight. */
   tryLookUp(wanted: SubjectId, done?: (result: LookupResult) => void): boolean {
-    const key = keyOf(wanted);
+    const key = cacheKey(wanted);
     if (this.#lookups.has(key) || this.#lookups.size >= lookupsMax) return false;
     this.#lookups.add(key);
     const startedMs = this.#clock.monotonicMs();
@@ -68,6 +68,6 @@ export class SchemaIdCache {
   }
 }
 
-function keyOf({ subject, id }: SubjectId): string {
+function cacheKey({ subject, id }: SubjectId): string {
   return `${id}/${subject}`;
 }

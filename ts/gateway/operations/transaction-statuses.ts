@@ -7,7 +7,7 @@ import type { ListedTransaction, OpenPartitionTransaction, TransactionDescriptio
 /** The states in which a coordinator still has markers to write. */
 export const openStates: readonly TransactionState[] = ['Ongoing', 'PrepareCommit', 'PrepareAbort'];
 
-const keyOf = (producerId: number, { topic, partition }: TopicPartition) => `${producerId} ${partition} ${topic}`;
+const producerPartitionKey = (producerId: number, { topic, partition }: TopicPartition) => `${producerId} ${partition} ${topic}`;
 
 const byName = (a: TopicPartition, b: TopicPartition) => a.topic.localeCompare(b.topic) || a.partition - b.partition;
 
@@ -22,12 +22,12 @@ export function joinTransactions(
   open: readonly OpenPartitionTransaction[],
   nowMs: number,
 ): { readonly statuses: readonly TransactionStatus[]; readonly untracked: readonly OpenPartitionTransaction[] } {
-  const parts = new Map(open.map((part) => [keyOf(part.producerId, part), part]));
+  const parts = new Map(open.map((part) => [producerPartitionKey(part.producerId, part), part]));
   const statuses = described.map(({ transactionalId, producerId, producerEpoch, state, timeoutMs, startedMs, partitions }) => {
     const isOpen = openStates.includes(state);
     const joined = (isOpen ? [...partitions].sort(byName) : []).map((each) => {
-      const part = parts.get(keyOf(producerId, each));
-      parts.delete(keyOf(producerId, each));
+      const part = parts.get(producerPartitionKey(producerId, each));
+      parts.delete(producerPartitionKey(producerId, each));
       return partitionOf(each, part);
     });
     const ageMs = isOpen && startedMs >= 0 ? Math.max(0, nowMs - startedMs) : undefined;
@@ -41,8 +41,8 @@ export function stillOpen(
   earlier: readonly OpenPartitionTransaction[],
   later: readonly OpenPartitionTransaction[],
 ): readonly OpenPartitionTransaction[] {
-  const starts = new Map(earlier.map((part) => [keyOf(part.producerId, part), part.firstOffset]));
-  return later.filter((part) => starts.get(keyOf(part.producerId, part)) === part.firstOffset);
+  const starts = new Map(earlier.map((part) => [producerPartitionKey(part.producerId, part), part.firstOffset]));
+  return later.filter((part) => starts.get(producerPartitionKey(part.producerId, part)) === part.firstOffset);
 }
 
 /** Groups parts that no coordinator tracks by producer. `owners` gives the transactional ids that are known. */

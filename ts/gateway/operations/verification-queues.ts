@@ -1,4 +1,5 @@
 import type { Failure } from '@millrace/protocol/errors';
+import { partitionIdKey } from '@millrace/protocol/ids';
 import type { CancelHandle } from '../call-queue.js';
 import type { RoutedPartition } from '../routing.js';
 import type { Claim, Verifier } from './verifier.js';
@@ -41,7 +42,7 @@ export class VerificationQueues {
   }
 
   has(source: BatchSource | undefined, routed: RoutedPartition): boolean {
-    return source !== undefined && this.#queues.get(source)?.has(keyOf(routed)) === true;
+    return source !== undefined && this.#queues.get(source)?.has(partitionIdKey(routed.route)) === true;
   }
 
   /** Returns `undefined` if the memory budget is used up. */
@@ -50,7 +51,7 @@ export class VerificationQueues {
     this.#size += entrySize + batch.length;
     const entry: Entry = { ...waiting, copy: batch.slice() };
     const queues = this.#queues.get(source) ?? new Map<string, Entry[]>();
-    const key = keyOf(waiting.routed);
+    const key = partitionIdKey(waiting.routed.route);
     const queue = queues.get(key) ?? [];
     if (queue.push(entry) === 1) {
       this.#queues.set(source, queues.set(key, queue));
@@ -90,10 +91,6 @@ export class VerificationQueues {
     if (copy !== undefined) this.#size -= entrySize + copy.length;
     return copy;
   }
-}
-
-function keyOf({ route }: RoutedPartition): string {
-  return `${route.topicId}/${route.partition}`;
 }
 
 function needsSameVerification({ claim: one }: Entry, { claim: other }: Entry): boolean {

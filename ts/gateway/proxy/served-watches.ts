@@ -1,5 +1,6 @@
 import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
+import { partitionIdKey } from '@millrace/protocol/ids';
 import type { PartitionOffsets, ReadResult, Tail } from '../../model/ports.js';
 import { hasAdvanced, offsetsOf } from '../isolation.js';
 import type { RoutedPartition } from '../routing.js';
@@ -37,7 +38,7 @@ export class ServedWatches {
   /** Replaces any earlier watch of the partition or with this ID, so that their number is bounded by that of partitions. */
   add(id: number, routed: RoutedPartition, respond: Watch['respond']): void {
     this.#end(this.#byId.get(id), { error: 'not-leader' });
-    this.#end(this.#byPartition.get(keyOf(routed)), { error: 'not-leader' });
+    this.#end(this.#byPartition.get(partitionIdKey(routed.route)), { error: 'not-leader' });
     const watch: Watch = {
       id,
       routed,
@@ -47,7 +48,7 @@ export class ServedWatches {
       onTail: (tail) => this.#onTail(watch, tail),
     };
     this.#byId.set(id, watch);
-    this.#byPartition.set(keyOf(routed), watch);
+    this.#byPartition.set(partitionIdKey(routed.route), watch);
     this.#tails.follow(routed, watch);
   }
 
@@ -96,7 +97,7 @@ export class ServedWatches {
 
   #forget(watch: Watch): void {
     this.#byId.delete(watch.id);
-    this.#byPartition.delete(keyOf(watch.routed));
+    this.#byPartition.delete(partitionIdKey(watch.routed.route));
     this.#postponed.delete(watch);
     this.#tails.unfollow(watch.routed, watch);
   }
@@ -104,10 +105,6 @@ export class ServedWatches {
   #send(message: ToGateway, batches?: readonly Uint8Array[]): void {
     this.#channel.send(message, batches);
   }
-}
-
-function keyOf({ route }: RoutedPartition): string {
-  return `${route.topicId}/${route.partition}`;
 }
 
 export function readHeaderOf(read: ReadResult & Pick<Tail, 'isCommitted'>): ReadHeader {

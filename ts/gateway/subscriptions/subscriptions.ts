@@ -120,7 +120,7 @@ export class Subscriptions implements SubscriptionsPorts {
   }
 
   acquire(routed: RoutedPartition, isolation: Isolation, isFiltered: boolean): ReaderFeed {
-    const key = keyOf(routed, isolation, isFiltered);
+    const key = feedKey(routed, isolation, isFiltered);
     const existing = this.#feeds.get(key);
     if (existing !== undefined) return existing;
     // Channel numbers are never reused, so a publish cannot reach the subscribers of another feed.
@@ -136,7 +136,7 @@ export class Subscriptions implements SubscriptionsPorts {
   release(feed: ReaderFeed): void {
     if (feed.isInUse || feed.isClosed) return;
     feed.close();
-    this.#feeds.delete(keyOf(feed.routed, feed.isolation, feed instanceof FilteredFeed));
+    this.#feeds.delete(feedKey(feed.routed, feed.isolation, feed instanceof FilteredFeed));
     if (feed instanceof Feed) this.#byChannel.delete(feed.channel);
     this.#options.tails.unfollow(feed.routed, feed);
   }
@@ -205,7 +205,7 @@ export class Subscriptions implements SubscriptionsPorts {
   }
 }
 
-function keyOf({ topic, route }: RoutedPartition, isolation: Isolation, isFiltered: boolean): string {
+function feedKey({ topic, route }: RoutedPartition, isolation: Isolation, isFiltered: boolean): string {
   return `${topic.topicId}/${route.shard}/${route.handle}/${isolation}/${isFiltered}`;
 }
 

@@ -1,7 +1,7 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import { type Admin, AuthorizationError, type FetchBatchesOptions, MillraceError, type StoredBatches } from '@millrace/client';
 import type { AdminApi } from '@millrace/client/admin';
-import { backoffMs } from '@millrace/common/backoff';
+import { backoffMs, retry } from '@millrace/common/async';
+import { systemClock } from '@millrace/common/clock';
 import type { ErrorName } from '@millrace/protocol/errors';
 import { BackupError } from './job.js';
 
@@ -35,17 +35,11 @@ export class ClusterClient {
   }
 
   /** `attempt` must be safe to repeat. */
-  async call<T>(attempt: (admin: Admin) => Promise<T>, isRetriable = isTransient): Promise<T> {
+  call<T>(attempt: (admin: Admin) => Promise<T>, isRetriable = isTransient): Promise<T> {
     const deadlineMs = performance.now() + outageMsMax;
-    for (let count = 0; ; count++) {
-      this.#signal.throwIfAborted();
-      try {
-        return await attempt(this.#admin);
-      } catch (error) {
-        if (!isRetriable(error) || performance.now() > deadlineMs) throw error;
-      }
-      await sleep(backoffMs(backoff, count, Math.random));
-    }
+    const delayAfter = (error: unknown, failuresCount: number) =>
+      isRetriable(error) && performance.now() <= deadlineMs ? backoffMs(backoff, failuresCount) : undefined;
+    return retry(systemClock, () => attempt(this.#admin), delayAfter, this.#signal);
   }
 
   /** Like `call`, for the REST operations that backups need. */

@@ -2,8 +2,8 @@
 
 import type { Admin } from '@millrace/client';
 import { concatBytes } from '@millrace/common/bytes';
+import { partitionKey, type TopicPartition } from '@millrace/protocol/ids';
 import { abortMarkerAt } from '@millrace/protocol/records/batches';
-import { keyOf, type TopicPartition } from './partitions.js';
 import type { CopiedPartition, TopicCopy } from './store.js';
 
 const uncommitted = { isolation: 'read_uncommitted' } as const;
@@ -20,7 +20,8 @@ export async function localEnds(admin: Admin, copies: readonly TopicCopy[]): Pro
   const ends = new Map<string, number>();
   for (const { topic } of copies) {
     const listed = await admin.listOffsets(topic, 'end', [], uncommitted).catch(() => []);
-    for (const { partition, offset, error } of listed) if (error === undefined) ends.set(keyOf({ topic, partition }), offset);
+    for (const { partition, offset, error } of listed)
+      if (error === undefined) ends.set(partitionKey({ topic, partition }), offset);
   }
   return ends;
 }

@@ -16,10 +16,9 @@ import {
   mirrorsTopic,
   type NewMirror,
 } from '@millrace/protocol/admin/mirror';
-import type { TopicId } from '@millrace/protocol/ids';
+import type { TopicId, TopicPartition } from '@millrace/protocol/ids';
 import { StateTopic, type StateTopicPorts } from '../state-topic.js';
 import type { Stop } from './errors.js';
-import type { TopicPartition } from './partitions.js';
 
 export interface Definition extends NewMirror {
   readonly id: string;

@@ -46,20 +46,20 @@ export interface RegistryLog {
 
 export const versionKeyOf = ({ subject, version }: SubjectVersion) => `version/${version}/${subject}`;
 
-function keyOf(record: RegistryRecord): string {
+function recordKey(record: RegistryRecord): string {
   if (record.kind === 'version') return versionKeyOf(record);
   if (record.kind === 'schema') return `schema/${record.id}`;
   return record.kind === 'last-id' ? record.kind : `${record.kind}/${record.scope}`;
 }
 
-export const put = (record: RegistryRecord): Change => [keyOf(record), record];
-export const remove = (record: RegistryRecord): Change => [keyOf(record), null];
+export const put = (record: RegistryRecord): Change => [recordKey(record), record];
+export const remove = (record: RegistryRecord): Change => [recordKey(record), null];
 
 /** What a record counts against the registry's capacity: its text, and an allowance for its place in the indexes. */
 export function sizeOf(record: RegistryRecord): number {
   const overhead = 512;
   if (record.kind === 'last-id') return 0;
-  if (record.kind !== 'schema') return overhead + 2 * keyOf(record).length;
+  if (record.kind !== 'schema') return overhead + 2 * recordKey(record).length;
   // Parsed JSON takes many times the memory of its text.
   return overhead + record.schema.length + 8 * JSON.stringify([record.references, record.metadata, record.ruleSet]).length;
 }

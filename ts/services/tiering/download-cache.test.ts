@@ -1,4 +1,4 @@
-import { sleep } from '@millrace/client/internal/core/context';
+import { sleep } from '@millrace/common/async';
 import { systemClock } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';

@@ -1,5 +1,4 @@
-import { sleep } from '@millrace/client/internal/core/context';
-import { backoffMs } from '@millrace/common/backoff';
+import { backoffMs, retry } from '@millrace/common/async';
 import { batchesOf } from '@millrace/protocol/records/batches';
 import type { AbortedTransaction } from '../../model/ports.js';
 import { ChunkBuilder, chunkSizeTarget } from '../backup/chunk.js';
@@ -104,17 +103,17 @@ export class SegmentUpload {
   /** Returns once the bucket has verified the object's checksum, or the upload is cancelled. */
   async #put(objectKey: string, parts: readonly Uint8Array[], batchesSize = 0): Promise<void> {
     const { topic, bucket, clock, metrics, report } = this.#ports;
-    for (let attempt = 0; !this.#isCancelled; attempt++) {
-      try {
-        await topic.sync();
-        this.#isCancelled ||= !this.#remote.uploads.has(this.#upload.key);
-        if (this.#isCancelled) return;
-        await bucket().put(objectKey, parts);
-        return metrics.counter('uploadedSize').add(batchesSize);
-      } catch (error) {
-        report('upload a segment', error);
-        await sleep(clock, backoffMs(backoff, attempt, Math.random));
-      }
-    }
+    const attempt = async () => {
+      if (this.#isCancelled) return;
+      await topic.sync();
+      this.#isCancelled ||= !this.#remote.uploads.has(this.#upload.key);
+      if (this.#isCancelled) return;
+      await bucket().put(objectKey, parts);
+      metrics.counter('uploadedSize').add(batchesSize);
+    };
+    await retry(clock, attempt, (error, failuresCount) => {
+      report('upload a segment', error);
+      return backoffMs(backoff, failuresCount);
+    });
   }
 }

@@ -1,6 +1,6 @@
 // Assembles the tier service. docs/internals/tiered-storage.md describes its parts.
 
-import { sleep } from '@millrace/client/internal/core/context';
+import { sleep } from '@millrace/common/async';
 import { failed, ok } from '@millrace/common/result';
 import { type ObjectStore, S3Client } from '@millrace/common/s3/client';
 import { S3Error } from '@millrace/common/s3/errors';

@@ -1,7 +1,7 @@
 // The shipped tier service between a model of its surroundings: replicas, the catalog's topic and the bucket. Needs fake timers.
 
 import { MillraceError } from '@millrace/client';
-import { sleep } from '@millrace/client/internal/core/context';
+import { sleep } from '@millrace/common/async';
 import { systemClock } from '@millrace/common/clock';
 import { createMetricsBuffer, MetricsWriter } from '@millrace/common/metrics/buffer';
 import { failed, ok } from '@millrace/common/result';

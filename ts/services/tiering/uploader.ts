@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { MillraceError } from '@millrace/client';
-import { sleep } from '@millrace/client/internal/core/context';
+import { sleep } from '@millrace/common/async';
 import { logKeyOf } from './catalog.js';
 import type { LedLog, TierPorts } from './ports.js';
 import { nextUpload, type Upload } from './rules.js';

@@ -1,4 +1,4 @@
-import { type Backoff, backoffMs } from '@millrace/common/backoff';
+import { type Backoff, backoffMs, retry } from '@millrace/common/async';
 import type { Clock, Random } from '@millrace/common/clock';
 import type { Crc32c } from '@millrace/protocol/records/crc32c';
 import type { Codecs } from './compression/codec.js';
@@ -25,10 +25,6 @@ export interface Context {
 
 type RetryContext = Pick<Context, 'clock' | 'random' | 'retryBackoff'>;
 
-export function sleep(clock: Clock, delayMs: number): Promise<void> {
-  return new Promise((resolve) => clock.after(delayMs, resolve));
-}
-
 /** The delay before retrying after `error`. `attempt` counts the earlier consecutive failures. */
 export function retryDelayMs({ retryBackoff, random }: RetryContext, error: MillraceError, attempt: number): number {
   const { initialMs, maxMs } = retryBackoff;
@@ -38,7 +34,7 @@ export function retryDelayMs({ retryBackoff, random }: RetryContext, error: Mill
 }
 
 /** Runs `attempt`, retrying with backoff until it succeeds, throws a non-retriable error or `timeoutMs` expires. */
-export async function withRetries<T>(
+export function withRetries<T>(
   context: RetryContext,
   timeoutMs: number,
   attempt: (remainingMs: number) => Promise<T>,
@@ -46,14 +42,13 @@ export async function withRetries<T>(
 ): Promise<T> {
   const { clock } = context;
   const deadline = clock.monotonicMs() + timeoutMs;
-  for (let attempts = 0; ; attempts++) {
-    try {
-      return await attempt(Math.max(1, deadline - clock.monotonicMs()));
-    } catch (error) {
-      if (!(error instanceof MillraceError) || !isRetriable(error)) throw error;
-      const delay = retryDelayMs(context, error, attempts);
-      if (clock.monotonicMs() + delay >= deadline) throw error;
-      await sleep(clock, delay);
-    }
-  }
+  return retry(
+    clock,
+    () => attempt(Math.max(1, deadline - clock.monotonicMs())),
+    (error, failuresCount) => {
+      if (!(error instanceof MillraceError) || !isRetriable(error)) return undefined;
+      const delayMs = retryDelayMs(context, error, failuresCount);
+      return clock.monotonicMs() + delayMs < deadline ? delayMs : undefined;
+    },
+  );
 }

@@ -1,5 +1,4 @@
-import { backoffMs } from '@millrace/common/backoff';
-import { deferred } from '@millrace/common/deferred';
+import { backoffMs, deferred } from '@millrace/common/async';
 import type { Context } from './context.js';
 import { toMillraceError, type UnknownTopicError } from './errors.js';
 import { topicNotFound, topicWaitMs } from './recent-topics.js';

@@ -1,6 +1,7 @@
+import { messageOf } from '@millrace/common/result';
 import { invalidArgument, LimitExceededError } from '../core/errors.js';
 import type { RegistryApi } from './api.js';
-import { isNotFound, messageOf } from './errors.js';
+import { isNotFound } from './errors.js';
 import type { Decode, SchemaSource } from './formats/format.js';
 import type { ValueOptions } from './formats/values.js';
 import { loadFormat, loadSource } from './load.js';

@@ -1,9 +1,9 @@
+import { messageOf } from '@millrace/common/result';
 import { aBoolean, anObject, oneOf, type Shape } from '../core/arguments.js';
 import { CorruptDataError } from '../core/errors.js';
 import type { ConsumerHeader, Prepare, RecordPart } from '../core/index.js';
 import type { RegistryApi } from './api.js';
 import type { Decoders } from './decoders.js';
-import { messageOf } from './errors.js';
 import type { ValueOptions } from './formats/values.js';
 import { readFrame } from './framing.js';
 import { createPrepare } from './prepare.js';

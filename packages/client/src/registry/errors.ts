@@ -19,5 +19,3 @@ export class RegistryError extends MillraceError {
 export function isNotFound(error: unknown): boolean {
   return error instanceof RegistryError && error.status === 404 && error.errorCode !== 404;
 }
-
-export const messageOf = (error: unknown) => (error instanceof Error ? error.message : String(error));

@@ -1,8 +1,8 @@
 import { type Clock, systemClock } from '@millrace/common/clock';
+import { messageOf } from '@millrace/common/result';
 import type { MillraceError } from '../core/errors.js';
 import type { RegistryApi } from './api.js';
 import { Decoders } from './decoders.js';
-import { messageOf } from './errors.js';
 import type { Frame } from './framing.js';
 import type { SchemaId, SchemaType } from './schema.js';
 

@@ -1,6 +1,6 @@
+import { messageOf } from '@millrace/common/result';
 import { ConnectionError, invalidArgument } from '../core/errors.js';
 import type { RegistryApi } from './api.js';
-import { messageOf } from './errors.js';
 import type { Format, SchemaSource } from './formats/format.js';
 import type { Schema, SchemaType } from './schema.js';
 

@@ -1,7 +1,7 @@
+import { messageOf } from '@millrace/common/result';
 import { aBoolean, aCount, anObject, aString, oneOf, type Shape } from '../core/arguments.js';
 import { invalidArgument } from '../core/errors.js';
 import type { RegistryApi } from './api.js';
-import { messageOf } from './errors.js';
 import type { Encoder } from './formats/format.js';
 import { startFrame } from './framing.js';
 import { loadFormat, loadSource } from './load.js';

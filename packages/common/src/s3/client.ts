@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto';
 import type { LookupFunction } from 'node:net';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { AwsV4Signer } from 'aws4fetch';
-import { type Backoff, backoffMs } from '../backoff.js';
+import { type Backoff, backoffMs, retry } from '../async.js';
+import { systemClock } from '../clock.js';
 import { isMissingObject, responseError, S3Error } from './errors.js';
 import type { S3Settings } from './settings.js';
 import { type HttpResponse, HttpTransport } from './transport.js';
@@ -193,18 +193,21 @@ export class S3Client {
     return { method, action: `${method} ${this.urlOf(key)}`, target };
   }
 
-  async #send(request: S3Request): Promise<HttpResponse> {
+  #send(request: S3Request): Promise<HttpResponse> {
     const { attemptsMax = 8, backoff = { initialMs: 100, maxMs: 5000 }, onAttempt } = this.#options;
     const { method, signal } = request;
-    for (let attempt = 0; ; attempt++) {
+    const attempt = async () => {
       const outcome = await this.#attempt(request);
       signal?.throwIfAborted();
-      const isFailure = outcome instanceof S3Error;
-      onAttempt?.(method, isFailure ? outcome : undefined);
-      if (!isFailure) return outcome;
-      if (!outcome.isRetriable || attempt + 1 >= attemptsMax) throw outcome;
-      await sleep(backoffMs(backoff, attempt, Math.random), undefined, { signal }).catch(() => signal?.throwIfAborted());
-    }
+      onAttempt?.(method, outcome instanceof S3Error ? outcome : undefined);
+      if (outcome instanceof S3Error) throw outcome;
+      return outcome;
+    };
+    const delayAfter = (error: unknown, failuresCount: number) =>
+      error instanceof S3Error && error.isRetriable && failuresCount + 1 < attemptsMax
+        ? backoffMs(backoff, failuresCount)
+        : undefined;
+    return retry(systemClock, attempt, delayAfter, signal);
   }
 
   async #attempt(request: S3Request): Promise<HttpResponse | S3Error> {

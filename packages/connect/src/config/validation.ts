@@ -1,6 +1,6 @@
+import { unlessAborted } from '@millrace/common/async';
 import type { RawConfig } from '../api/config.js';
 import { messageOf } from '../errors.js';
-import { unlessAborted } from '../waiting.js';
 import type { ConfigReader } from './config-reader.js';
 import { type ConfigEnvironment, type ConnectorConfig, ConnectorConfigParser } from './connector-config.js';
 import { redactingLogger } from './secrets.js';

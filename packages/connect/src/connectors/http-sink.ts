@@ -8,7 +8,7 @@ import {
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
 import type { LookupFunction } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
-import { backoffMs } from '@millrace/common/backoff';
+import { backoffMs } from '@millrace/common/async';
 import { type ConfigOf, field } from '../api/config.js';
 import type { Access } from '../api/connector.js';
 import type { SinkRecord } from '../api/records.js';
@@ -123,7 +123,7 @@ class HttpSinkTask implements SinkTask {
       const outcome = await this.#send(body);
       const isTransient = [0, 408, 429].includes(outcome.status) || outcome.status >= 500;
       if (!isTransient || attempt >= config['max.retries']) return outcome;
-      await delay(Math.max(outcome.retryAfterMs, backoffMs(retryBackoff, attempt, Math.random)), undefined, { signal });
+      await delay(Math.max(outcome.retryAfterMs, backoffMs(retryBackoff, attempt)), undefined, { signal });
     }
   }
 

@@ -1,5 +1,7 @@
 import { hash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
+import { sleep } from '@millrace/common/async';
+import { systemClock } from '@millrace/common/clock';
 import type { RawConfig } from '../api/config.js';
 import type { SourceOffset } from '../api/source.js';
 import { connectorNameError } from '../config/common-settings.js';
@@ -12,7 +14,6 @@ import type { Owner } from '../security/owners.js';
 import type { StoredConnector } from '../storage/config-store.js';
 import { nextGeneration, placeTasks } from '../storage/generations.js';
 import { environmentOf, requireOwner, type WorkerContext } from '../tasks/context.js';
-import { sleep } from '../waiting.js';
 import type { RouteRequest } from './router.js';
 
 /** The new offsets, or `reset` to delete all. */
@@ -254,7 +255,7 @@ export class Connectors {
       // Another worker may have added them, and this worker's node may learn of that only after the controller's response.
       for (let attempt = 0; !(await hasEnough()); attempt++) {
         if (attempt === metadataPollsMax) throw error;
-        await sleep(metadataPollMs, signal);
+        await sleep(systemClock, metadataPollMs, signal);
       }
     });
   }

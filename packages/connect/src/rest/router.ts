@@ -1,12 +1,12 @@
 // Dispatches the requests of Kafka Connect's REST API, whether they arrive over HTTP or through the control topic.
 
+import { unlessAborted } from '@millrace/common/async';
 import type { ConnectCaller, ConnectorChange } from '@millrace/protocol/admin/connect';
 import type { RawConfig } from '../api/config.js';
 import type { ApiRequest, ApiResponse } from '../control/status.js';
 import { isStruct, type Struct } from '../data/values.js';
 import { InvalidConfigError, messageOf, NotGrantedError, RequestError } from '../errors.js';
 import type { WorkerContext } from '../tasks/context.js';
-import { unlessAborted } from '../waiting.js';
 
 /** What a request has done, for the audit log. It holds names, and never the value of a setting. */
 interface AuditDraft {

@@ -1,6 +1,6 @@
 import { setTimeout } from 'node:timers/promises';
 import { type Client, type Isolation, json, type Table } from '@millrace/client';
-import { unlessAborted } from '../waiting.js';
+import { unlessAborted } from '@millrace/common/async';
 
 /** Small segments let compaction keep the topic short, which every worker reads when it starts. */
 const topicConfigs = { 'cleanup.policy': 'compact', 'segment.bytes': String(8 * 1024 * 1024), 'segment.ms': '3600000' };

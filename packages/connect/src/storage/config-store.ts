@@ -5,10 +5,11 @@
 // 3. If another writer has taken the id meanwhile, the commit fails and the change starts again.
 
 import { type Client, ProducerFencedError, type Transaction, TransactionAbortedError } from '@millrace/client';
-import { backoffMs } from '@millrace/common/backoff';
+import { backoffMs, retry, unlessAborted } from '@millrace/common/async';
+import { systemClock } from '@millrace/common/clock';
 import type { RawConfig } from '../api/config.js';
 import type { Authors, ConnectorSummary } from '../control/status.js';
-import { Mutex, sleep, unlessAborted } from '../waiting.js';
+import { Mutex } from '../waiting.js';
 import type { CompactedTopic } from './compacted-topic.js';
 
 export interface StoredConnector extends Omit<ConnectorSummary, keyof Authors> {
@@ -65,18 +66,11 @@ export class ConfigStore {
 
   /** Stores what `change` returns; undefined deletes the connector. `change` may run several times. */
   update<Result extends StoredConnector | undefined>(name: string, signal: AbortSignal, change: Change<Result>): Promise<Result> {
-    const updating = this.#writes.run(async () => {
-      for (let attempt = 0; ; attempt++) {
-        signal.throwIfAborted();
-        try {
-          return await this.#tryUpdate(name, signal, change);
-        } catch (error) {
-          if (!(error instanceof ProducerFencedError || (error instanceof TransactionAbortedError && error.retriable)))
-            throw error;
-        }
-        await sleep(backoffMs(conflictBackoff, attempt, Math.random), signal);
-      }
-    });
+    const delayAfter = (error: unknown, failuresCount: number) => {
+      const isConflict = error instanceof ProducerFencedError || (error instanceof TransactionAbortedError && error.retriable);
+      return isConflict ? backoffMs(conflictBackoff, failuresCount) : undefined;
+    };
+    const updating = this.#writes.run(() => retry(systemClock, () => this.#tryUpdate(name, signal, change), delayAfter, signal));
     return unlessAborted(updating, signal);
   }
 

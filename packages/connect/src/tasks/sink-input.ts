@@ -1,4 +1,5 @@
 import type { ConsumerEvent, ConsumerRecord, GroupConsumer } from '@millrace/client';
+import { partitionKey } from '@millrace/protocol/ids';
 import type { PartitionOffset, TopicPartition } from '../api/records.js';
 import type { SinkConfig } from '../config/connector-config.js';
 import { isWorkerTopic, statusKeys } from '../control/status.js';
@@ -39,7 +40,6 @@ interface RebalanceHooks {
 }
 
 const recordOverhead = 200;
-const keyOf = ({ topic, partition }: TopicPartition) => `${topic}/${partition}`;
 
 /** A sink task's membership in its consumer group. It reads ahead into `queue`, and commits only what the sink has written. */
 export class SinkInput {
@@ -84,10 +84,10 @@ export class SinkInput {
 
   /** Applies the offsets that a buffering sink has reported. They never move an offset back, or past the records that the sink was given. */
   markDurable(offsets: readonly PartitionOffset[], assignments: readonly Assignment[] = [...this.#assignments.values()]): void {
-    const reported = new Map(offsets.map((each) => [keyOf(each), each.offset]));
+    const reported = new Map(offsets.map((each) => [partitionKey(each), each.offset]));
     for (const assignment of assignments) {
       const { buffered, writtenOffset = 0 } = assignment;
-      const offset = reported.get(keyOf(assignment));
+      const offset = reported.get(partitionKey(assignment));
       if (buffered === undefined || offset === undefined) continue;
       if (offset >= buffered.deliveredOffset) {
         assignment.writtenOffset = buffered.readOffset;
@@ -116,11 +116,11 @@ export class SinkInput {
 
   async #assign(partitions: readonly TopicPartition[], hooks: RebalanceHooks): Promise<void> {
     const added = new Map(
-      partitions.map((partition): [string, Assignment] => [keyOf(partition), { ...partition, isOwned: true }]),
+      partitions.map((partition): [string, Assignment] => [partitionKey(partition), { ...partition, isOwned: true }]),
     );
     for (const [key, assignment] of added) this.#assignments.set(key, assignment);
     for (const stored of await hooks.assign(partitions)) {
-      const assignment = added.get(keyOf(stored));
+      const assignment = added.get(partitionKey(stored));
       if (!assignment?.isOwned) continue;
       this.consumer.seek(stored.topic, stored.partition, { offset: stored.offset });
       assignment.writtenOffset = stored.offset;
@@ -139,7 +139,7 @@ export class SinkInput {
     const { topic, partition } = assignment;
     const offset = this.consumer.position(topic, partition)?.offset;
     if (offset === undefined) return;
-    if (worker.statuses.records.get(statusKeys.committed(context.name, keyOf(assignment))) !== undefined) {
+    if (worker.statuses.records.get(statusKeys.committed(context.name, partitionKey(assignment))) !== undefined) {
       const problem = `the sink's offset for ${topic}-${partition} has expired (see offsets.retention.minutes) or was deleted`;
       if (offset === 0) context.log.warn(`${problem}; the sink reads all records again`);
       else this.#reportGap(topic, `${problem}, so it may not have read the deleted records before offset ${offset}`, offset);
@@ -150,20 +150,20 @@ export class SinkInput {
 
   #markCommitted(assignment: Assignment): void {
     const { worker, context } = this.#attempt;
-    void worker.statuses.set(statusKeys.committed(context.name, keyOf(assignment)), true);
+    void worker.statuses.set(statusKeys.committed(context.name, partitionKey(assignment)), true);
   }
 
   #release(partitions: readonly TopicPartition[]): readonly Assignment[] {
-    const released = partitions.flatMap((partition) => this.#assignments.get(keyOf(partition)) ?? []);
+    const released = partitions.flatMap((partition) => this.#assignments.get(partitionKey(partition)) ?? []);
     for (const assignment of released) {
       assignment.isOwned = false;
-      this.#assignments.delete(keyOf(assignment));
+      this.#assignments.delete(partitionKey(assignment));
     }
     return released;
   }
 
   #enqueue(position: TopicPartition & { readonly nextOffset: number }, records: readonly ConsumerRecord[]): void {
-    const assignment = this.#assignments.get(keyOf(position));
+    const assignment = this.#assignments.get(partitionKey(position));
     if (assignment === undefined) return;
     let size = 0;
     for (const { key, value, headers } of records) {

@@ -1,12 +1,14 @@
 // Runs a sink task. What arrives during one write is combined into the next, so a slow external system gets larger batches.
 
 import type { TopicDescription } from '@millrace/client';
+import { sleep, unlessAborted } from '@millrace/common/async';
+import { systemClock } from '@millrace/common/clock';
 import type { PartitionOffset, TopicPartition } from '../api/records.js';
 import type { SinkBatch, SinkPartition, SinkTask } from '../api/sink.js';
 import type { SinkConfig } from '../config/connector-config.js';
 import { type NamePattern, topicSubscription } from '../config/patterns.js';
 import { isWorkerTopic } from '../control/status.js';
-import { Mutex, sleep, unlessAborted } from '../waiting.js';
+import { Mutex } from '../waiting.js';
 import type { Attempt, TaskRunner } from './context.js';
 import { SinkDelivery } from './sink-delivery.js';
 import { type Assignment, type InputBatch, SinkInput } from './sink-input.js';
@@ -77,7 +79,7 @@ export class SinkRunner implements TaskRunner {
     const topics = await readableExcept(new Set());
     await permissions.require('consume', topics);
     const watch = async () => {
-      do await sleep(topicPollMs, signal);
+      do await sleep(systemClock, topicPollMs, signal);
       while (!signal.aborted && (await readableExcept(new Set(topics))).length === 0);
       restart();
     };
@@ -156,7 +158,7 @@ export class SinkRunner implements TaskRunner {
       await unlessAborted(input.commit(), signal);
       // Without a response there is no heartbeat, so a lasting failure shows as a stall.
       await unlessAborted(this.#checkLag(input), signal).catch(() => undefined);
-      await sleep(Math.min(commitIntervalMs, health.stallTimeoutMs / 4), signal);
+      await sleep(systemClock, Math.min(commitIntervalMs, health.stallTimeoutMs / 4), signal);
     }
   }
 

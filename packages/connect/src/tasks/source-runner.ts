@@ -10,11 +10,11 @@
 
 import { setImmediate } from 'node:timers/promises';
 import type { Transaction, TransactionalProducer } from '@millrace/client';
+import { unlessAborted } from '@millrace/common/async';
 import type { SourceBatch, SourceOffset } from '../api/source.js';
 import type { SourceConfig } from '../config/connector-config.js';
 import { offsetLookup, partitionKey, type StoredOffsets } from '../data/offsets.js';
 import { transactionalIdOf } from '../storage/generations.js';
-import { unlessAborted } from '../waiting.js';
 import { BatchQueue } from './batch-queue.js';
 import type { Attempt, TaskRunner } from './context.js';
 import { type EncodedBatch, SourceEncoder } from './source-encoder.js';

@@ -1,5 +1,6 @@
 import { setMaxListeners } from 'node:events';
-import { backoffMs } from '@millrace/common/backoff';
+import { backoffMs, sleep, unlessAborted } from '@millrace/common/async';
+import { systemClock } from '@millrace/common/clock';
 import type { Logger } from '../api/connector.js';
 import { type ConfigEnvironment, type ConnectorConfig, ConnectorConfigParser } from '../config/connector-config.js';
 import { redactingLogger, Secrets } from '../config/secrets.js';
@@ -8,7 +9,7 @@ import { InvalidConfigError, messageOf, traceOf } from '../errors.js';
 import { AccessPolicy } from '../security/access.js';
 import type { OwnerPermissions } from '../security/permissions.js';
 import type { StoredConnector } from '../storage/config-store.js';
-import { settlesWithin, sleep, unlessAborted } from '../waiting.js';
+import { settlesWithin } from '../waiting.js';
 import { type Attempt, environmentOf, requireOwner, type TaskRunner, type WorkerContext } from './context.js';
 import { TaskHealth } from './health.js';
 import { SinkRunner } from './sink-runner.js';
@@ -68,7 +69,7 @@ export class TaskSupervisor {
       const outcome = await this.#runOnce();
       if (outcome === 'finished') return this.#health.finished();
       if (outcome === 'restarted' || performance.now() - startedAtMs > backoffResetMs) failureCount = 0;
-      await sleep(backoffMs(this.#backoff, failureCount, Math.random), signal);
+      await sleep(systemClock, backoffMs(this.#backoff, failureCount), signal);
     }
   }
 
@@ -111,7 +112,11 @@ export class TaskSupervisor {
 
   /** Ends a task that has lost a permission even while it is idle. */
   async #watchPermissions(permissions: OwnerPermissions, signal: AbortSignal): Promise<void> {
-    for (await sleep(permissionPollMs, signal); !signal.aborted; await sleep(permissionPollMs, signal)) {
+    for (
+      await sleep(systemClock, permissionPollMs, signal);
+      !signal.aborted;
+      await sleep(systemClock, permissionPollMs, signal)
+    ) {
       if (!permissions.isEnforced && this.#worker.isSecured()) throw new Error('security was turned on');
       await permissions.confirm();
     }

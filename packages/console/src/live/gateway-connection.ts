@@ -1,4 +1,6 @@
 import { type Client, connect } from '@millrace/client';
+import { sleep } from '@millrace/common/async';
+import { systemClock } from '@millrace/common/clock';
 import { type ReadonlySignal, signal } from '@preact/signals';
 import { storedToken } from './http.js';
 import { codeOf, messageOf } from './loaded.js';
@@ -57,7 +59,7 @@ export class GatewayConnection {
         if (codeOf(error) === 'authentication-failed') return;
         this.#lastError.value = messageOf(error);
         this.#state.value = this.#client.value === undefined ? 'connecting' : 'reconnecting';
-        await sleep(pollIntervalMs * 5);
+        await sleep(systemClock, pollIntervalMs * 5);
       }
     }
   }
@@ -69,15 +71,11 @@ export class GatewayConnection {
         this.#state.value = 'connected';
         this.#lastError.value = '';
         this.#nodeId.value = client.nodeId;
-        await sleep(pollIntervalMs);
+        await sleep(systemClock, pollIntervalMs);
       } else {
         this.#state.value = 'reconnecting';
         await client.waitUntilConnected(foreverMs);
       }
     }
   }
-}
-
-function sleep(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
 }

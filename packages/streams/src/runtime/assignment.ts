@@ -1,6 +1,8 @@
 import { type ConsumerEvent, type GroupConsumer, prepareOnly, type TopicPartition } from '@millrace/client';
+import { messageOf } from '@millrace/common/result';
+import { partitionKey } from '@millrace/protocol/ids';
 import { TopologyError } from '../errors.js';
-import { type Context, isFatal, messageOf, warn } from './context.js';
+import { type Context, isFatal, warn } from './context.js';
 import { InputQueue } from './input-queue.js';
 
 /** An input partition, from its assignment to this instance until it is revoked or lost. */
@@ -24,8 +26,6 @@ interface AssignmentListener {
 
 /** The bytes that one `pull` moves into the queues before it stops. Its last batch may exceed them. */
 const pullSize = 64 * 1024;
-
-const keyOf = ({ topic, partition }: TopicPartition) => `${topic}-${partition}`;
 
 /** The instance's membership in the consumer group: tracks its partitions, and moves their records into the tasks' queues. */
 export class Assignment {
@@ -72,7 +72,7 @@ export class Assignment {
   }
 
   find(partition: TopicPartition): Input | undefined {
-    return this.#inputs.get(keyOf(partition));
+    return this.#inputs.get(partitionKey(partition));
   }
 
   /** Starts reading a partition at its committed offset. */
@@ -97,7 +97,7 @@ export class Assignment {
 
   /** Hands the revoked partitions over. No task may be using them. */
   releaseRevoked(): void {
-    for (const input of this.inputs) if (input.isRevoked) this.#inputs.delete(keyOf(input));
+    for (const input of this.inputs) if (input.isRevoked) this.#inputs.delete(partitionKey(input));
     for (const resume of this.#handovers.splice(0)) resume();
   }
 
@@ -137,11 +137,11 @@ export class Assignment {
     for (const { topic, partition } of partitions) {
       const committedOffset = this.consumer.position(topic, partition)?.offset as number;
       const input: Input = { topic, partition, committedOffset, isRevoked: false, queue: undefined };
-      this.#inputs.set(keyOf(input), input);
+      this.#inputs.set(partitionKey(input), input);
       this.#setPaused(input, true);
       this.consumer.signal(topic, partition).addEventListener('abort', () => {
         if (this.find(input) !== input) return;
-        this.#inputs.delete(keyOf(input));
+        this.#inputs.delete(partitionKey(input));
         this.#listener.onLost(input);
       });
     }
@@ -170,7 +170,7 @@ export class Assignment {
     if (event.type === 'topic-deleted' || event.type === 'topic-recreated')
       this.#listener.onFailed(new TopologyError(`the topic ${event.topic} was deleted while the application was reading it`));
     if (event.type !== 'offset-out-of-range' && event.type !== 'truncated') return;
-    warn(this.#context, `${keyOf(event)} no longer has offset ${event.requestedOffset}; continuing at ${event.offset}`);
+    warn(this.#context, `${partitionKey(event)} no longer has offset ${event.requestedOffset}; continuing at ${event.offset}`);
     this.#moveTo(event, event.offset);
   }
 }

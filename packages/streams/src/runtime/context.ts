@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import {
   AuthenticationError,
   AuthorizationError,
@@ -27,15 +26,8 @@ export interface Context {
   readonly metrics: Metrics;
 }
 
-export const messageOf = (error: unknown) => (error instanceof Error ? error.message : String(error));
-
 export function warn({ settings }: Pick<Context, 'settings'>, message: string): void {
   settings.onEvent({ type: 'warning', message });
-}
-
-/** Ends early, without an error, if the signal aborts. */
-export function pause(ms: number, signal: AbortSignal): Promise<void> {
-  return sleep(ms, undefined, { signal }).catch(() => undefined);
 }
 
 export const rootCauseOf = (error: unknown) => (error instanceof TransactionAbortedError ? (error.cause ?? error) : error);

@@ -1,4 +1,5 @@
-import { type Context, messageOf, warn } from './context.js';
+import { messageOf } from '@millrace/common/result';
+import { type Context, warn } from './context.js';
 import { databaseNameOf } from './global-tables.js';
 import { instanceNameOf } from './guarantees.js';
 import { type Instance, instancesOf, standbyNumbers } from './instances.js';

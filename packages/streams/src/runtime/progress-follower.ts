@@ -1,7 +1,10 @@
 import { json, type Table } from '@millrace/client';
+import { sleep } from '@millrace/common/async';
+import { systemClock } from '@millrace/common/clock';
+import { messageOf } from '@millrace/common/result';
 import type { Subtopology } from '../contract.js';
 import type { ActiveTask } from './active-task.js';
-import { type Context, isFatal, messageOf, pause, warn } from './context.js';
+import { type Context, isFatal, warn } from './context.js';
 import { taskIdOf } from './restorer.js';
 import { type EndOffsets, type Progress, WatermarkTracker } from './watermarks.js';
 
@@ -34,7 +37,7 @@ export class ProgressFollower {
         if (signal.aborted) return;
         if (isFatal(error)) throw error;
         warn(this.#context, `windows stay open until the progress of other tasks can be read again: ${messageOf(error)}`);
-        await pause(retryMs, signal);
+        await sleep(systemClock, retryMs, signal);
       }
     }
   }
@@ -51,7 +54,7 @@ export class ProgressFollower {
       while (!signal.aborted) {
         if (errors.length > 0) throw errors[0];
         await this.#update(table);
-        await pause(intervalMs, signal);
+        await sleep(systemClock, intervalMs, signal);
       }
     } finally {
       await table.close();

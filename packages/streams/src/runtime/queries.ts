@@ -1,8 +1,11 @@
 import { setMaxListeners } from 'node:events';
 import { partitionForKey } from '@millrace/client';
+import { sleep } from '@millrace/common/async';
+import { systemClock } from '@millrace/common/clock';
+import { messageOf } from '@millrace/common/result';
 import type { GlobalTableSpec, ReadonlyStore, StoreQueries, StoreQuery, StoreRow, StoreSpec, Subtopology } from '../contract.js';
 import { checkQuery, mergeRows } from '../operators/queries.js';
-import { type Context, isFatal, messageOf, pause } from './context.js';
+import { type Context, isFatal } from './context.js';
 import { type Instance, instancesOf } from './instances.js';
 import { sendQuery } from './query-server.js';
 import { taskIdOf } from './restorer.js';
@@ -88,7 +91,7 @@ export class Queries {
     if (key === undefined) throw new QueryError(`the global table ${spec.name} can be queried only by key`, false);
     while (!globalTables.areLoaded) {
       if (signal.aborted) throw new QueryError(`the global table ${spec.name} is still loading`, true);
-      await pause(retryMs, signal);
+      await sleep(systemClock, retryMs, signal);
     }
     const value = spec.get(globalTables.store(spec), key);
     return value === undefined ? [] : [{ key, value, timestamp: -1 }];
@@ -105,7 +108,7 @@ export class Queries {
         }));
       if (rows !== undefined) return rows;
       this.#instances = undefined;
-      await pause(retryMs, signal);
+      await sleep(systemClock, retryMs, signal);
     }
     throw new QueryError(`partition ${part.partition} of ${part.store} is unavailable: ${problem}`, true);
   }

@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { deserialize, serialize } from 'node:v8';
 import { expositionType } from '@millrace/common/metrics/exposition';
-import { messageOf } from './context.js';
+import { messageOf } from '@millrace/common/result';
 import type { Settings } from './options.js';
 
 // The HTTP server of an instance:

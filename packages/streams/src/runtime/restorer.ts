@@ -1,8 +1,11 @@
 import { type Position, type Prepare, prepareOnly } from '@millrace/client';
+import { sleep } from '@millrace/common/async';
+import { systemClock } from '@millrace/common/clock';
+import { messageOf } from '@millrace/common/result';
 import type { Subtopology } from '../contract.js';
 import type { StateDatabase } from '../state/database.js';
 import { storeKeyOf } from '../state/table.js';
-import { type Context, isFatal, messageOf, pause, warn } from './context.js';
+import { type Context, isFatal, warn } from './context.js';
 
 /** A topic partition, and the table that it is read into. */
 export interface Feed {
@@ -63,7 +66,7 @@ export class Restorer {
         if (this.#signal.aborted) return;
         if (isFatal(error)) throw error;
         warn(this.#context, `cannot read the state of ${this.#name}, and will try again: ${messageOf(error)}`);
-        await pause(retryMs, this.#signal);
+        await sleep(systemClock, retryMs, this.#signal);
       }
     }
   }
@@ -73,7 +76,7 @@ export class Restorer {
     while (!this.#signal.aborted) {
       await this.catchUp(false);
       onCaughtUp?.();
-      await pause(intervalMs, this.#signal);
+      await sleep(systemClock, intervalMs, this.#signal);
     }
   }
 
@@ -163,7 +166,7 @@ export class Restorer {
       metrics.restored.add(count);
       onProgress();
       if (isDone) return true;
-      if (next.offset === offset) await pause(openTransactionPollMs, this.#signal);
+      if (next.offset === offset) await sleep(systemClock, openTransactionPollMs, this.#signal);
       this.#signal.throwIfAborted();
     }
   }

@@ -1,8 +1,11 @@
 import { setImmediate as yieldToIo } from 'node:timers/promises';
 import { type BatchFailure, type BatchMetadata, BatchRejectedError, type GroupOffset } from '@millrace/client';
+import { sleep } from '@millrace/common/async';
+import { systemClock } from '@millrace/common/clock';
+import { messageOf } from '@millrace/common/result';
 import type { ActiveTask } from './active-task.js';
 import { Assignment, type Input } from './assignment.js';
-import { AssignmentChangedError, type Context, isFatal, messageOf, pause, rootCauseOf } from './context.js';
+import { AssignmentChangedError, type Context, isFatal, rootCauseOf } from './context.js';
 import { GlobalTables } from './global-tables.js';
 import { createGuarantee, type Guarantee, type Output } from './guarantees.js';
 import { ProgressFollower } from './progress-follower.js';
@@ -103,7 +106,7 @@ export class TaskRunner {
         } catch (error) {
           const hasNewLimits = await this.#rollBack(error);
           if (hasNewLimits) failuresCount = 0;
-          await pause(Math.min(backoffMsMax, 50 * (2 ** failuresCount++ - 1)), this.#stopping.signal);
+          await sleep(systemClock, Math.min(backoffMsMax, 50 * (2 ** failuresCount++ - 1)), this.#stopping.signal);
         }
       }
       await afterLastCommit();

@@ -89,7 +89,7 @@ export class RegexMatches {
 
   /** Returns an error message if the expression is invalid, or new while a limit is reached. */
   check(regex: string, view: TopicView | undefined): string | undefined {
-    if (this.#entries.has(keyOf(regex, view))) return undefined;
+    if (this.#entries.has(matchKey(regex, view))) return undefined;
     const compiled = compileTopicRegex(regex);
     if (!compiled.ok) return compiled.error;
     const { regexesMax, matchesMax } = this.#limits;
@@ -100,7 +100,7 @@ export class RegexMatches {
   }
 
   matching(regex: string, view: TopicView | undefined): readonly string[] | undefined {
-    const entry = this.#entries.get(keyOf(regex, view)) ?? this.#add(regex, view);
+    const entry = this.#entries.get(matchKey(regex, view)) ?? this.#add(regex, view);
     entry.isUsed = true;
     return entry.names;
   }
@@ -126,7 +126,7 @@ export class RegexMatches {
 
   #add(regex: string, view: TopicView | undefined): Entry {
     const entry: Entry = { regex, view, names: undefined, next: 0, found: [], isUsed: true, needsNewPass: false };
-    this.#entries.set(keyOf(regex, view), entry);
+    this.#entries.set(matchKey(regex, view), entry);
     this.#queue.add(entry);
     this.#task.runSoonest();
     return entry;
@@ -182,7 +182,7 @@ export class RegexMatches {
   }
 }
 
-function keyOf(regex: string, view: TopicView | undefined): string {
+function matchKey(regex: string, view: TopicView | undefined): string {
   return `${view?.key ?? ''} ${regex}`;
 }
 

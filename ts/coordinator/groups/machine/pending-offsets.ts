@@ -46,7 +46,7 @@ export class PendingOffsets {
   /** Adds a record that is being appended. `settle` must follow. */
   add(producerId: number, record: OffsetRecord): void {
     const added = { producerId, record, isStored: false };
-    this.#byPartition.set(keyOf(record), [...this.#of(record), added]);
+    this.#byPartition.set(offsetKey(record), [...this.#of(record), added]);
     this.#byProducer.set(producerId, (this.#byProducer.get(producerId) ?? new Set<PendingOffset>()).add(added));
     this.#count += 1;
     this.#size += sizeOf(added);
@@ -80,14 +80,14 @@ export class PendingOffsets {
   }
 
   #of(partition: Pick<OffsetRecord, 'topic' | 'partition'>): readonly PendingOffset[] {
-    return this.#count === 0 ? none : (this.#byPartition.get(keyOf(partition)) ?? none);
+    return this.#count === 0 ? none : (this.#byPartition.get(offsetKey(partition)) ?? none);
   }
 
   #remove(removed: PendingOffset): void {
     const { producerId, record } = removed;
     const rest = this.#of(record).filter((each) => each !== removed);
-    if (rest.length > 0) this.#byPartition.set(keyOf(record), rest);
-    else this.#byPartition.delete(keyOf(record));
+    if (rest.length > 0) this.#byPartition.set(offsetKey(record), rest);
+    else this.#byPartition.delete(offsetKey(record));
     const ofProducer = this.#byProducer.get(producerId);
     ofProducer?.delete(removed);
     if (ofProducer?.size === 0) this.#byProducer.delete(producerId);
@@ -98,7 +98,7 @@ export class PendingOffsets {
 
 const none: readonly PendingOffset[] = [];
 
-function keyOf({ topic, partition }: Pick<OffsetRecord, 'topic' | 'partition'>): string {
+function offsetKey({ topic, partition }: Pick<OffsetRecord, 'topic' | 'partition'>): string {
   return `${partition}/${topic}`;
 }
 

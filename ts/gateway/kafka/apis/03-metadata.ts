@@ -26,7 +26,7 @@ type Response = Encodable<typeof metadata.response.fields>;
 export const metadataHandler = apiHandler(metadata, function* (context, request, respond, version) {
   // Version 0 has no null list, so an empty list means all topics.
   const isForAll = request.topics === null || (version === 0 && request.topics.length === 0);
-  const requested = isForAll ? undefined : (yield* distinct(request.topics ?? [], keyOf)).items;
+  const requested = isForAll ? undefined : (yield* distinct(request.topics ?? [], requestedTopicKey)).items;
   const respondWith = (lookups: readonly TopicLookup[]) => respond(responseOf(context, request, lookups, version));
   context.failoverWaits.whenSettled(
     (view) => routesOf(view, requested),
@@ -44,7 +44,7 @@ export const metadataHandler = apiHandler(metadata, function* (context, request,
 });
 
 /** Returns the key for removing duplicates. If a topic is requested by ID, its name is ignored. */
-function keyOf({ name, topicId }: RequestedTopic): string {
+function requestedTopicKey({ name, topicId }: RequestedTopic): string {
   return name === null || topicId !== noTopicId ? topicId : ` ${name}`;
 }
 

@@ -54,7 +54,7 @@ export function topicEntries(
   return describeConfigs(configs, defaults)
     .filter(({ name }) => !isAlias(name) || requested.includes(name))
     .map(({ name, value, source: from, doc }) => {
-      const key = keyOf(name);
+      const key = topicConfigKey(name);
       const definition: TopicConfigRow = topicConfigs[key];
       const isStored = !isAlias(name);
       const { default: fallback, synonym } = definition;
@@ -81,7 +81,7 @@ function synonymOf({ name, value, isDynamic }: TopicDefault['given'][number]): S
   return { name, value, source: isDynamic === true ? source.cluster : source.node };
 }
 
-function keyOf(name: string): TopicConfigKey {
+function topicConfigKey(name: string): TopicConfigKey {
   const key = storedKey(name);
   assert(key !== undefined, 'every described config has a definition');
   return key;

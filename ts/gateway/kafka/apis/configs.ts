@@ -37,8 +37,8 @@ type DescribedResource = Request['resources'][number];
 type ConfigLookup = Outcome & { readonly configs: readonly ConfigEntry[] };
 
 export const describeConfigsHandler = apiHandler(describeConfigs, function* ({ operations, access }, request, respond) {
-  const keyOf = ({ resourceType, resourceName }: DescribedResource) => `${resourceType} ${resourceName}`;
-  const { items: resources } = yield* distinct(request.resources, keyOf);
+  const resourceKey = ({ resourceType, resourceName }: DescribedResource) => `${resourceType} ${resourceName}`;
+  const { items: resources } = yield* distinct(request.resources, resourceKey);
   const results = mapLazily(resources, (resource) => {
     const denial = access.check(describeActionOn(resource));
     const { configs, ...outcome } =
@@ -133,15 +133,15 @@ function* alterResources<R extends Resource>(
   { resources, validateOnly }: { readonly resources: readonly R[]; readonly validateOnly: boolean },
   changeOf: (resource: R) => Result<ConfigChange, Outcome>,
 ) {
-  const keyOf = ({ resourceType, resourceName }: R) => `${resourceType} ${resourceName}`;
-  const { duplicates } = yield* distinct(resources, keyOf);
+  const resourceKey = ({ resourceType, resourceName }: R) => `${resourceType} ${resourceName}`;
+  const { duplicates } = yield* distinct(resources, resourceKey);
   const checked = yield* mapNested(resources, function* (resource) {
     const [duplicateKey] = (yield* distinct(resource.configs, ({ name }) => name)).duplicates;
     return { resource, duplicateKey };
   });
   return mapBoundedAsync(checked, async ({ resource, duplicateKey }) => {
     const { resourceType, resourceName } = resource;
-    const outcome = duplicates.has(keyOf(resource))
+    const outcome = duplicates.has(resourceKey(resource))
       ? rejected('INVALID_REQUEST', 'Each resource must appear at most once.')
       : await alter(context, resource, duplicateKey, changeOf, validateOnly);
     return { ...outcome, resourceType, resourceName };

@@ -134,12 +134,12 @@ interface TopicToDelete {
 
 export const deleteTopicsHandler = apiHandler(deleteTopics, function* (context, request, respond) {
   const { operations, access } = context;
-  const { items: requested, duplicates } = yield* distinct(requestedTopics(request), keyOf);
+  const { items: requested, duplicates } = yield* distinct(requestedTopics(request), deletionKey);
   const deleted = mapBoundedAsync(requested, async (each) => {
     const { routing } = operations;
     const resolvedName = each.name ?? routing.view.topicById(each.topicId)?.name ?? null;
     const topicId = each.name === null ? each.topicId : (routing.topic(each.name)?.topicId ?? noTopicId);
-    const outcome = duplicates.has(keyOf(each))
+    const outcome = duplicates.has(deletionKey(each))
       ? rejected('INVALID_REQUEST', 'Duplicate topic name or id.')
       : await deleteOne(context, each, resolvedName);
     const isVisible = resolvedName === null || access.allows(seeTopic(resolvedName));
@@ -153,7 +153,7 @@ function requestedTopics({ topics, topicNames }: Decoded<typeof deleteTopics.req
   return [...topicNames.map((name) => ({ name, topicId: noTopicId })), ...topics];
 }
 
-function keyOf({ name, topicId }: TopicToDelete): string {
+function deletionKey({ name, topicId }: TopicToDelete): string {
   return name === null ? `id ${topicId}` : `name ${name}`;
 }
 

@@ -31,7 +31,7 @@ async function restoreMetadata(job: Job, cluster: ClusterClient, saved: Exported
   for (const { groupId, configs } of missing(saved.groupConfigs, present.groupConfigs, (each) => each.groupId)) {
     await cluster.call((admin) => admin.alterGroupConfigs(groupId, configs));
   }
-  for (const { entity, values } of missing(saved.quotas, present.quotas, (each) => keyOf(each.entity))) {
+  for (const { entity, values } of missing(saved.quotas, present.quotas, (each) => entityKey(each.entity))) {
     await cluster.call((admin) => admin.setQuotas(entity, values));
   }
 }
@@ -52,7 +52,7 @@ function missing<Item>(saved: readonly Item[], present: readonly Item[], toKey: 
   return saved.filter((item) => !keys.has(toKey(item)));
 }
 
-const keyOf = ({ user, clientId, ip }: QuotaEntity) => JSON.stringify({ user, clientId, ip });
+const entityKey = ({ user, clientId, ip }: QuotaEntity) => JSON.stringify({ user, clientId, ip });
 
 const target = { topic: schemasTopic, topicId: undefined, partition: 0 };
 

@@ -8,9 +8,9 @@
 
 import { MillraceError } from '@millrace/client';
 import type { MirrorProblem } from '@millrace/protocol/admin/mirror';
+import { partitionKey } from '@millrace/protocol/ids';
 import { messageOf } from '../errors.js';
 import { localEnds } from '../local-logs.js';
-import { keyOf } from '../partitions.js';
 import type { MirrorPorts } from '../ports.js';
 import { type CommittedOffset, committedOffsetsAt, groupsAt } from '../source/admin.js';
 import type { SourceMetadata } from '../source/cluster.js';
@@ -70,9 +70,9 @@ export class GroupSync {
       const { topic, topicId, sourceTopicId } = each.copy;
       const isRecreated = sourceTopicId !== undefined && topics.get(topic)?.topicId !== sourceTopicId;
       if (isRecreated || cluster.view.topic(topic)?.topicId !== topicId || store.partition(each).stop !== undefined) continue;
-      const end = all.get(keyOf(each));
-      if (end === undefined) throw new Error(`group offsets are not copied while ${keyOf(each)} has no leader here`);
-      ends.set(keyOf(each), end);
+      const end = all.get(partitionKey(each));
+      if (end === undefined) throw new Error(`group offsets are not copied while ${partitionKey(each)} has no leader here`);
+      ends.set(partitionKey(each), end);
     }
     return ends;
   }
@@ -84,7 +84,9 @@ export class GroupSync {
     const local = await client.admin.fetchOffsets(groupId);
     const changed = offsets.filter((each) => {
       const current = local.get(each.topic)?.get(each.partition)?.offset;
-      return current === undefined || (each.offset !== current && each.offset !== this.#lastSeen.get(groupId)?.get(keyOf(each)));
+      return (
+        current === undefined || (each.offset !== current && each.offset !== this.#lastSeen.get(groupId)?.get(partitionKey(each)))
+      );
     });
     let isWritten = true;
     try {
@@ -93,14 +95,14 @@ export class GroupSync {
       if (!(error instanceof MillraceError && error.code === 'non-empty-group')) throw error;
       isWritten = false;
     }
-    this.#lastSeen.set(groupId, new Map(offsets.map((each) => [keyOf(each), each.offset])));
+    this.#lastSeen.set(groupId, new Map(offsets.map((each) => [partitionKey(each), each.offset])));
     return isWritten;
   }
 }
 
 function cappedAt(ends: Offsets, offsets: readonly CommittedOffset[]): readonly CommittedOffset[] {
   return offsets.flatMap((each) => {
-    const end = ends.get(keyOf(each));
+    const end = ends.get(partitionKey(each));
     return end === undefined ? [] : [{ ...each, offset: Math.min(each.offset, end) }];
   });
 }

@@ -7,8 +7,8 @@
 // 4. `promoted`: the source's credentials are dropped.
 
 import type { MirrorProblem } from '@millrace/protocol/admin/mirror';
+import { partitionKey } from '@millrace/protocol/ids';
 import { abortOpenTransactions, localEnds } from '../local-logs.js';
-import { keyOf } from '../partitions.js';
 import type { MirrorPorts } from '../ports.js';
 import type { SourceMetadata } from '../source/cluster.js';
 import { sourceOffsets } from '../source/logs.js';
@@ -25,12 +25,12 @@ export async function checkDrained(ports: MirrorPorts, metadata: SourceMetadata)
   if (partitions.length === 0) obstacles.push({ kind: 'warning', message: 'the promotion is waiting: the mirror has no topics' });
   for (const each of partitions) {
     const { topic, partition } = each;
-    const sourceEnd = sourceEnds.get(keyOf(each));
+    const sourceEnd = sourceEnds.get(partitionKey(each));
     const add = (reason: string) =>
       obstacles.push({ kind: 'warning', topic, partition, message: `the promotion is waiting: ${reason}` });
     if (store.partition(each).stop !== undefined) add('the partition is stopped');
     else if (!sourceEnd?.ok) add(sourceEnd?.error ?? 'the source did not report its end');
-    else if (sourceEnd.value !== ends.get(keyOf(each))) add("the copy is not at the source's end");
+    else if (sourceEnd.value !== ends.get(partitionKey(each))) add("the copy is not at the source's end");
     else if ((await client.admin.listOpenTransactions(topic, partition)).length > 0) add('a transaction is open at the source');
   }
   return { ends, obstacles };

@@ -3,8 +3,8 @@
 import type { Clock } from '@millrace/common/clock';
 import { groupBy } from '@millrace/common/collections';
 import type { MirroredPartition, MirrorProblem, MirrorStatus, MirrorSummary } from '@millrace/protocol/admin/mirror';
+import { partitionKey } from '@millrace/protocol/ids';
 import { localEnds } from '../local-logs.js';
-import { keyOf } from '../partitions.js';
 import type { MirrorPorts } from '../ports.js';
 import { sourceOffsets } from '../source/logs.js';
 import { type CopiedPartition, type Definition, type MirrorStore, startOffsetOf } from '../store.js';
@@ -52,7 +52,7 @@ async function progressOf(ports: MirrorPorts, partitions: readonly CopiedPartiti
   const lookUpEnds = async () => sourceOffsets(source, await source.metadata(topics), partitions, 'end');
   const [positions, ends] = await Promise.all([ifInTime(clock, positionsOf(ports, partitions)), ifInTime(clock, lookUpEnds())]);
   return partitions.map((each, index) => {
-    const [position, end] = [positions?.[index], ends?.get(keyOf(each))];
+    const [position, end] = [positions?.[index], ends?.get(partitionKey(each))];
     const sourceEnd = end?.ok ? end.value : undefined;
     const isStopped = store.partition(each).stop !== undefined;
     const lag = isStopped || position === undefined || sourceEnd === undefined ? undefined : Math.max(0, sourceEnd - position);
@@ -68,7 +68,7 @@ async function positionsOf({ client, mirror, positions, store }: MirrorPorts, pa
   }
   const ends = await localEnds(client.admin, store.copiesOf(mirror));
   return partitions.map((each) => {
-    const end = ends.get(keyOf(each));
+    const end = ends.get(partitionKey(each));
     return end === undefined ? undefined : Math.max(end, startOffsetOf(each, store.partition(each)));
   });
 }

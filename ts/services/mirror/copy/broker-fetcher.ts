@@ -1,6 +1,6 @@
-import { sleep } from '@millrace/client/internal/core/context';
-import { deferred } from '@millrace/common/deferred';
-import { keyOf, resultFor } from '../partitions.js';
+import { deferred, sleep } from '@millrace/common/async';
+import { partitionKey } from '@millrace/protocol/ids';
+import { resultFor } from '../partitions.js';
 import type { MirrorPorts } from '../ports.js';
 import type { SourceConnection } from '../source/connection.js';
 import { recycle } from '../source/frame-reader.js';
@@ -97,7 +97,7 @@ export class BrokerFetcher {
     const writes: unknown[] = [];
     const served = new Set<Attachment>();
     forEachCurrent(ready, (attachment) => {
-      const fetched = response.get(keyOf(attachment.copier.target));
+      const fetched = response.get(partitionKey(attachment.copier.target));
       // A broker that throttles a fetch returns no partitions.
       if (fetched === undefined) return;
       const { fetchOffset } = attachment.cursor;

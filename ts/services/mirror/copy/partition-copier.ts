@@ -9,7 +9,7 @@
 //
 // The cursor runs ahead of the writes. When one fails, those behind it are dropped with the cursor.
 
-import { backoffMs } from '@millrace/common/backoff';
+import { backoffMs } from '@millrace/common/async';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { messageOf, type Stop, StopError } from '../errors.js';
 import type { MirrorPorts } from '../ports.js';
@@ -108,7 +108,7 @@ export class PartitionCopier {
   fail(error: unknown): void {
     this.attachment = undefined;
     this.problem = messageOf(error);
-    this.#retryAtMs = this.#ports.clock.monotonicMs() + backoffMs(backoff, this.#failuresCount++, Math.random);
+    this.#retryAtMs = this.#ports.clock.monotonicMs() + backoffMs(backoff, this.#failuresCount++);
     if (!(error instanceof StopError) || this.#isClosed) return;
     this.#cursor = undefined;
     void this.#enqueue(() => this.#saveStop(error.stop));

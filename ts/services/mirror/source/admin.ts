@@ -1,10 +1,10 @@
 // Reads the source's topic configs and consumer groups.
 
 import type { Result } from '@millrace/common/result';
+import type { TopicPartition } from '@millrace/protocol/ids';
 import { describeConfigs } from '@millrace/protocol/kafka/schema/configs';
 import { listGroups } from '@millrace/protocol/kafka/schema/group-admin';
 import { offsetFetch } from '@millrace/protocol/kafka/schema/offsets';
-import type { TopicPartition } from '../partitions.js';
 import type { SourceConnection } from './connection.js';
 import { checkCode, resultOfCode } from './error-codes.js';
 

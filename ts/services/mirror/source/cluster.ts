@@ -1,11 +1,10 @@
 import type { Clock } from '@millrace/common/clock';
 import { type Address, formatAddress, parseAddress } from '@millrace/common/quantities';
 import type { MirrorSource } from '@millrace/protocol/admin/mirror';
-import type { TopicId } from '@millrace/protocol/ids';
+import type { TopicId, TopicPartition } from '@millrace/protocol/ids';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import type { Decoded } from '@millrace/protocol/kafka/field';
 import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
-import type { TopicPartition } from '../partitions.js';
 import { SourceConnection } from './connection.js';
 import { errorText } from './error-codes.js';
 

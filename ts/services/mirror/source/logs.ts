@@ -2,14 +2,14 @@
 
 import { groupBy } from '@millrace/common/collections';
 import { failed, type Result } from '@millrace/common/result';
-import type { TopicId } from '@millrace/protocol/ids';
+import { partitionKey, type TopicId, type TopicPartition } from '@millrace/protocol/ids';
 import type { Decoded } from '@millrace/protocol/kafka/field';
 import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';
 import { listOffsets } from '@millrace/protocol/kafka/schema/02-list-offsets';
 import { offsetForLeaderEpoch } from '@millrace/protocol/kafka/schema/23-offset-for-leader-epoch';
 import type { Isolation } from '@millrace/protocol/offset';
 import { messageOf } from '../errors.js';
-import { keyOf, type PartitionResults, type TopicPartition } from '../partitions.js';
+import type { PartitionResults } from '../partitions.js';
 import { leaderOf, type SourceCluster, type SourceMetadata } from './cluster.js';
 import type { SourceConnection } from './connection.js';
 import { checkCode, resultOfCode } from './error-codes.js';
@@ -47,7 +47,7 @@ export async function offsetsAtBroker(
   const results = new Map<string, Result<number, string>>();
   for (const { name: topic, partitions } of response.topics)
     for (const { partitionIndex: partition, errorCode, offset } of partitions)
-      results.set(keyOf({ topic, partition }), resultOfCode(listOffsets.name, errorCode, offset));
+      results.set(partitionKey({ topic, partition }), resultOfCode(listOffsets.name, errorCode, offset));
   return results;
 }
 
@@ -59,7 +59,7 @@ export async function sourceOffsets(
   boundary: keyof typeof boundaries,
 ): Promise<PartitionResults<number>> {
   const results = new Map<string, Result<number, string>>();
-  const fail = (partition: TopicPartition, error: unknown) => results.set(keyOf(partition), failed(messageOf(error)));
+  const fail = (partition: TopicPartition, error: unknown) => results.set(partitionKey(partition), failed(messageOf(error)));
   const led: (LedPartition & { readonly broker: string })[] = [];
   for (const each of partitions) {
     try {
@@ -90,7 +90,7 @@ export async function epochEnds(
   const results = new Map<string, Result<EpochEnd, string>>();
   for (const { topic, partitions } of response.topics)
     for (const { partition, errorCode, ...end } of partitions)
-      results.set(keyOf({ topic, partition }), resultOfCode(offsetForLeaderEpoch.name, errorCode, end));
+      results.set(partitionKey({ topic, partition }), resultOfCode(offsetForLeaderEpoch.name, errorCode, end));
   return results;
 }
 
@@ -114,6 +114,6 @@ export async function fetchPartitions(
   const results = new Map<string, FetchedPartition>();
   for (const { topic, topicId, partitions } of response.responses)
     for (const each of partitions)
-      results.set(keyOf({ topic: names.get(topicId) ?? topic, partition: each.partitionIndex }), each);
+      results.set(partitionKey({ topic: names.get(topicId) ?? topic, partition: each.partitionIndex }), each);
   return results;
 }

@@ -1,4 +1,4 @@
-import { type Backoff, backoffMs } from '@millrace/common/backoff';
+import { type Backoff, backoffMs } from '@millrace/common/async';
 import type { Random } from '@millrace/common/clock';
 
 // Pure state machine that decides when to dial, handshake, ping and drop a connection. connection.ts performs the actions.

@@ -1,4 +1,4 @@
-import { unlessAborted } from '@millrace/common/deferred';
+import { unlessAborted } from '@millrace/common/async';
 import { BatchHeader, hasValidCrc, recordsOf } from '@millrace/protocol/records/header';
 import { type BatchRecord, type RecordHeader, recordAt } from '@millrace/protocol/records/iterate';
 import { RecordScan } from '@millrace/protocol/records/scan';

@@ -1,7 +1,8 @@
+import { sleep } from '@millrace/common/async';
 import type { Push } from '@millrace/protocol/proto/generated/messages';
 import type { BatchRecord } from '@millrace/protocol/records/iterate';
 import { aCount, checkArgument, checkOptions, checkTopicName, partitionNumbers } from '../arguments.js';
-import { type Context, sleep } from '../context.js';
+import type { Context } from '../context.js';
 import { closedError, invalidArgument, type MillraceError } from '../errors.js';
 import {
   type ConsumerBatch,

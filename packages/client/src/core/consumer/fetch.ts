@@ -1,4 +1,4 @@
-import { unlessAborted } from '@millrace/common/deferred';
+import { unlessAborted } from '@millrace/common/async';
 import { topicIdBytes, topicIdOf } from '@millrace/protocol/ids';
 import { isOffset } from '@millrace/protocol/offset';
 import type { FetchResponse } from '@millrace/protocol/proto/generated/messages';

@@ -1,4 +1,4 @@
-import { unlessAborted } from '@millrace/common/deferred';
+import { unlessAborted } from '@millrace/common/async';
 import { aFunction, aSignal, checkArgument, checkOptions, checkTopicName, type Shape } from '../arguments.js';
 import { type Context, withRetries } from '../context.js';
 import { deserializersOf } from '../serde.js';

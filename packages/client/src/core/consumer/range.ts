@@ -1,4 +1,4 @@
-import { unlessAborted } from '@millrace/common/deferred';
+import { unlessAborted } from '@millrace/common/async';
 import { aCount, aFunction, checkedLater, checkOptions, type Shape } from '../arguments.js';
 import { UnknownTopicError } from '../errors.js';
 import type { ConsumerRecord } from './batch.js';

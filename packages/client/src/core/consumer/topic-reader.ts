@@ -1,8 +1,7 @@
-import { backoffMs } from '@millrace/common/backoff';
-import { deferred } from '@millrace/common/deferred';
+import { backoffMs, deferred, sleep } from '@millrace/common/async';
 import { type TopicId, topicIdOf } from '@millrace/protocol/ids';
 import type { Push, SubscribeResponse, SubscriptionEvent, Error as WireError } from '@millrace/protocol/proto/generated/messages';
-import { type Context, retryDelayMs, sleep } from '../context.js';
+import { type Context, retryDelayMs } from '../context.js';
 import { fromWireError, type MillraceError, toMillraceError } from '../errors.js';
 import type { ConsumerEvent } from './events.js';
 import type { EncodedFilter } from './filter.js';

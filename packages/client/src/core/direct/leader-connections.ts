@@ -1,4 +1,4 @@
-import { backoffMs } from '@millrace/common/backoff';
+import { backoffMs } from '@millrace/common/async';
 import { Connection, type ConnectionRuntime, type ConnectionSettings } from '../connection/connection.js';
 import { connectionLost } from '../errors.js';
 import type { Observer } from '../observer.js';

@@ -1,10 +1,12 @@
+import { sleep } from '@millrace/common/async';
+import { partitionKey } from '@millrace/protocol/ids';
 import type { BatchRecord } from '@millrace/protocol/records/iterate';
 import { murmur2 } from '@millrace/protocol/records/murmur2';
 import { rawRecord, type StoredRecords } from '../consumer/batch.js';
-import { type Context, sleep } from '../context.js';
+import type { Context } from '../context.js';
 import { CorruptDataError, handlerFailed } from '../errors.js';
 import { Lanes } from './lanes.js';
-import { keyOf, type OwnedPartition, type Work } from './owned-partition.js';
+import type { OwnedPartition, Work } from './owned-partition.js';
 import type { StuckHandlers } from './stuck-handlers.js';
 
 export interface DeliveriesHost {
@@ -89,7 +91,7 @@ export class Deliveries {
       const work = this.current as unknown as Work;
       const { key, value: bytes } = work.content as BatchRecord;
       // Keys whose hashes collide merely share a lane.
-      await lanes.add(key === null || isUnordered ? work : `${keyOf(work.partition)} ${murmur2(key)}`, {
+      await lanes.add(key === null || isUnordered ? work : `${partitionKey(work.partition)} ${murmur2(key)}`, {
         size: (key?.length ?? 0) + (bytes?.length ?? 0),
         run: () => this.#process(work, (signal) => handle(value, { signal })),
         cancel: () => work.partition.settle(work, false),

@@ -1,4 +1,5 @@
-import { deferred } from '@millrace/common/deferred';
+import { deferred } from '@millrace/common/async';
+import { partitionKey } from '@millrace/protocol/ids';
 import type { Admin } from '../admin.js';
 import { aCount, checkArgument, checkOptions, checkRange, checkTopicName, partitionNumbers } from '../arguments.js';
 import { invokeCallback } from '../callbacks.js';
@@ -26,7 +27,7 @@ import {
   runShape,
   splitGroupOptions,
 } from './options.js';
-import { type Commit, keyOf, type OwnedPartition } from './owned-partition.js';
+import type { Commit, OwnedPartition } from './owned-partition.js';
 import { nameOf } from './ownership.js';
 import { StuckHandlers, stuckError, warn } from './stuck-handlers.js';
 
@@ -114,7 +115,7 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
       startReading: (owned) => this.#startReading(owned),
       stopReading: (owned) => this.#stopReading(owned),
       onStarted: this.#started.resolve,
-      onReleased: (owned) => owned.hasUncommittedRecords && this.#abandoned.set(keyOf(owned), owned),
+      onReleased: (owned) => owned.hasUncommittedRecords && this.#abandoned.set(partitionKey(owned), owned),
       onError,
       onFailed,
     });
@@ -262,7 +263,8 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     checkPartition('seek', topic, partition);
     checkPosition('seek', from);
     const owned = this.#find(topic, partition);
-    if (owned === undefined) throw invalidArgument(`seek: ${keyOf({ topic, partition })} is not assigned to this consumer`);
+    if (owned === undefined)
+      throw invalidArgument(`seek: ${partitionKey({ topic, partition })} is not assigned to this consumer`);
     owned.moveTo(typeof from === 'object' && 'offset' in from && !isPosition(from) ? owned.positionAt(from.offset) : from);
     this.#followSeek(owned);
   }
@@ -310,7 +312,7 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   }
 
   #find(topic: string, partition: number): OwnedPartition | undefined {
-    const owned = this.#membership.current?.partitions.get(keyOf({ topic, partition }));
+    const owned = this.#membership.current?.partitions.get(partitionKey({ topic, partition }));
     return owned && isKnown(owned) ? owned : undefined;
   }
 
@@ -417,7 +419,7 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
 /** The application learns of a partition once its position has been looked up. */
 const isKnown = ({ phase, checkpoint }: OwnedPartition) => phase !== 'loading' && checkpoint !== undefined;
 
-const notOwned = (partition: TopicPartition) => commitFailed(`${keyOf(partition)} is no longer assigned to this consumer`);
+const notOwned = (partition: TopicPartition) => commitFailed(`${partitionKey(partition)} is no longer assigned to this consumer`);
 
 function checkPartition(method: string, topic: string, partition: number): void {
   checkTopicName(method, topic);

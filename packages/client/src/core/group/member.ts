@@ -1,4 +1,4 @@
-import { deferred } from '@millrace/common/deferred';
+import { deferred } from '@millrace/common/async';
 import type { ClientMessage, GroupAssignment, ServerMessage } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
 import type { Body, Reply } from '../connection/connection.js';

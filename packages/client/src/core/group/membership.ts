@@ -1,5 +1,4 @@
-import { backoffMs } from '@millrace/common/backoff';
-import { deferred } from '@millrace/common/deferred';
+import { backoffMs, deferred } from '@millrace/common/async';
 import { timerMsMax } from '../arguments.js';
 import { withRetries } from '../context.js';
 import { type MillraceError, toMillraceError } from '../errors.js';

@@ -184,5 +184,3 @@ export class OwnedPartition {
     for (const work of this.#pending) if (!work.isStarted) this.settle(work, false);
   }
 }
-
-export const keyOf = ({ topic, partition }: { readonly topic: string; readonly partition: number }) => `${topic}-${partition}`;

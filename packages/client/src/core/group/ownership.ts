@@ -1,13 +1,14 @@
-import { topicIdOf } from '@millrace/protocol/ids';
+import { sleep } from '@millrace/common/async';
+import { partitionKey, topicIdOf } from '@millrace/protocol/ids';
 import type { GroupAssignment } from '@millrace/protocol/proto/generated/messages';
 import type { TopicPartition } from '../consumer/batch.js';
-import { type Context, retryDelayMs, sleep } from '../context.js';
+import { type Context, retryDelayMs } from '../context.js';
 import { closedError, type MillraceError, timedOut, toMillraceError } from '../errors.js';
 import { Committer } from './committer.js';
 import { Member } from './member.js';
 import type { OffsetLookup } from './offset-lookup.js';
 import type { GroupSettings } from './options.js';
-import { type Commit, keyOf, OwnedPartition } from './owned-partition.js';
+import { type Commit, OwnedPartition } from './owned-partition.js';
 
 /** Callbacks into the group consumer, which continues to exist after a membership ends. */
 export interface OwnershipHost {
@@ -85,14 +86,15 @@ export class Ownership {
     for (const { topic, partitions, topicId: bytes } of topics) {
       const topicId = topicIdOf(bytes);
       for (const partition of partitions)
-        if (topicId !== undefined) assigned.set(keyOf({ topic, partition }), new OwnedPartition(topic, partition, topicId));
+        if (topicId !== undefined)
+          assigned.set(partitionKey({ topic, partition }), new OwnedPartition(topic, partition, topicId));
     }
     if (this.#isLeaving) return;
-    const revoked = [...this.partitions.values()].filter((owned) => assigned.get(keyOf(owned))?.topicId !== owned.topicId);
+    const revoked = [...this.partitions.values()].filter((owned) => assigned.get(partitionKey(owned))?.topicId !== owned.topicId);
     if (revoked.length > 0) await this.#revoke(revoked, sequence);
     if (this.#isLeaving) return;
-    const added = [...assigned.values()].filter((owned) => !this.partitions.has(keyOf(owned)));
-    for (const owned of added) this.partitions.set(keyOf(owned), owned);
+    const added = [...assigned.values()].filter((owned) => !this.partitions.has(partitionKey(owned)));
+    for (const owned of added) this.partitions.set(partitionKey(owned), owned);
     // Starting can take long, for example behind an open transaction, and must not delay the next revocation.
     this.#start(added).catch((error: unknown) => this.member.hasEnded || this.#host.onFailed(error));
   }
@@ -111,7 +113,7 @@ export class Ownership {
   #stop(partitions: readonly OwnedPartition[], timeoutMs: number, reason?: MillraceError): () => void {
     for (const owned of partitions) this.#host.stopReading(owned);
     return this.#host.context.clock.after(timeoutMs, () => {
-      for (const owned of partitions) owned.abort(reason ?? timedOut(`the handover of ${keyOf(owned)}`, timeoutMs));
+      for (const owned of partitions) owned.abort(reason ?? timedOut(`the handover of ${partitionKey(owned)}`, timeoutMs));
     });
   }
 
@@ -139,7 +141,7 @@ export class Ownership {
     if (owned.phase === 'released') return;
     this.#host.stopReading(owned);
     owned.phase = 'released';
-    this.partitions.delete(keyOf(owned));
+    this.partitions.delete(partitionKey(owned));
     this.#host.onReleased(owned);
     owned.abort(reason);
   }

@@ -1,4 +1,4 @@
-import { backoffMs } from '@millrace/common/backoff';
+import { backoffMs } from '@millrace/common/async';
 import { acks, durabilities } from '@millrace/protocol/proto/enums';
 import type { ProduceResponse } from '@millrace/protocol/proto/generated/messages';
 import type { Connection } from '../connection/connection.js';

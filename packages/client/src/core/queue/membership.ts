@@ -1,6 +1,7 @@
+import { sleep } from '@millrace/common/async';
 import type { AcquireResponse, JoinQueueRequest } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
-import { type Context, retryDelayMs, sleep } from '../context.js';
+import { type Context, retryDelayMs } from '../context.js';
 import { closedError, ProtocolError, toMillraceError } from '../errors.js';
 
 /** Short enough for proxies that close silent connections. */

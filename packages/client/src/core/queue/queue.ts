@@ -1,4 +1,4 @@
-import { deferred } from '@millrace/common/deferred';
+import { deferred, sleep } from '@millrace/common/async';
 import type { AcquiredPartition, AcquireResponse } from '@millrace/protocol/proto/generated/messages';
 import { type AcknowledgeType, shareLimits } from '@millrace/protocol/shares';
 import { checkOptions, checkRange } from '../arguments.js';
@@ -6,7 +6,7 @@ import { invokeCallback } from '../callbacks.js';
 import { whenDisconnectedFor } from '../connection/disconnect-timeout.js';
 import { type ConsumerRecord, deserializeRecord, prepareRetryMs, rawRecord, type StoredRecords } from '../consumer/batch.js';
 import { startAt } from '../consumer/start.js';
-import { type Context, sleep } from '../context.js';
+import type { Context } from '../context.js';
 import {
   CorruptDataError,
   closedError,

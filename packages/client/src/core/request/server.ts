@@ -1,4 +1,4 @@
-import { deferred, unlessAborted } from '@millrace/common/deferred';
+import { deferred, unlessAborted } from '@millrace/common/async';
 import {
   aFunction,
   aNumber,

@@ -1,9 +1,10 @@
+import { sleep } from '@millrace/common/async';
 import type { Push } from '@millrace/protocol/proto/generated/messages';
 import type { ConsumerRecord } from '../consumer/batch.js';
 import { Consumer } from '../consumer/consumer.js';
 import type { ConsumerEvent } from '../consumer/events.js';
 import type { KeyFilter } from '../consumer/filter.js';
-import { type Context, sleep } from '../context.js';
+import type { Context } from '../context.js';
 import { MillraceError, UnknownTopicError } from '../errors.js';
 import { type Deserializers, prepareOnly } from '../serde.js';
 import type { EndLookups } from './ends.js';

@@ -2,12 +2,13 @@
 
 import { isAbsolute } from 'node:path';
 import { partitionForKey } from '@millrace/client';
+import { sleep } from '@millrace/common/async';
+import { systemClock } from '@millrace/common/clock';
 import { type ConfigOf, field } from '../../api/config.js';
 import type { Header, Schema } from '../../api/records.js';
 import { defineSource, type SourceBatch, type SourceContext } from '../../api/source.js';
 import { topicField } from '../../config/patterns.js';
 import { messageOf } from '../../errors.js';
-import { sleep } from '../../waiting.js';
 import { type Chunk, DirectoryFollower } from './directory.js';
 import { expandDirectories, fixedPrefixOf } from './listing.js';
 
@@ -61,7 +62,7 @@ export const fileSource = defineSource({
         const count = openFileCountOf(followers);
         context.gauge('open_files', count);
         context.heartbeat(count === 0 ? 'no file matches yet' : `following ${count} ${count === 1 ? 'file' : 'files'}`);
-        await sleep(context.config['poll.interval.ms'], context.signal);
+        await sleep(systemClock, context.config['poll.interval.ms'], context.signal);
       }
     } finally {
       await Promise.all([...followers.values()].map((follower) => follower.close()));

@@ -1,6 +1,7 @@
 // Buffers each partition's records as files in memory, and commits them together when they are large or old enough (see commits.ts).
 
 import type { S3Client } from '@millrace/common/s3/client';
+import { partitionKey } from '@millrace/protocol/ids';
 import type { PartitionOffset, SinkRecord, TopicPartition } from '../../api/records.js';
 import type { SinkBatch, SinkContext, SinkPartition, SinkTask } from '../../api/sink.js';
 import { CommitObject, type CompleteFile, type Position } from './commits.js';
@@ -51,8 +52,6 @@ interface OwnedPartition extends TopicPartition {
   buffered: Buffered | undefined;
 }
 
-const keyOf = ({ topic, partition }: TopicPartition) => `${topic}/${partition}`;
-
 export class S3SinkTask implements SinkTask {
   readonly #context: SinkContext<S3SinkConfig>;
   readonly #bucket: S3Client;
@@ -76,7 +75,7 @@ export class S3SinkTask implements SinkTask {
       const formatter = new RowFormatter();
       const owned = { topic, partition, commits, formatter, position: commits.position, buffered: undefined };
       requireSameTopic(owned, topicId);
-      this.#partitions.set(keyOf(owned), owned);
+      this.#partitions.set(partitionKey(owned), owned);
     }
     return this.#committedOffsets();
   }
@@ -84,7 +83,7 @@ export class S3SinkTask implements SinkTask {
   /** Discards the partitions' buffers, because writing them would give small files. The next owner reads those records again. */
   async revoke(partitions: readonly TopicPartition[]): Promise<readonly PartitionOffset[]> {
     const offsets = this.#committedOffsets();
-    for (const key of partitions.map(keyOf)) {
+    for (const key of partitions.map(partitionKey)) {
       this.#size -= this.#partitions.get(key)?.buffered?.size ?? 0;
       this.#partitions.delete(key);
     }
@@ -94,7 +93,7 @@ export class S3SinkTask implements SinkTask {
   async write(batch: SinkBatch): Promise<void> {
     const { config } = this.#context;
     const { topicId, records, nextOffset } = batch;
-    const owned = this.#partitions.get(keyOf(batch)) as OwnedPartition;
+    const owned = this.#partitions.get(partitionKey(batch)) as OwnedPartition;
     requireContinuation(owned, batch);
     for (const record of records) {
       owned.buffered ??= new Buffered();
@@ -164,7 +163,7 @@ export class S3SinkTask implements SinkTask {
   /** Finishes a partition's open files, and commits them with its position. */
   async #flush(owned: OwnedPartition): Promise<void> {
     const { buffered, position } = owned;
-    if (buffered === undefined || position === undefined) throw new Error(`${keyOf(owned)} has no buffer to write`);
+    if (buffered === undefined || position === undefined) throw new Error(`${partitionKey(owned)} has no buffer to write`);
     const files = buffered.finish();
     this.#size -= buffered.size;
     owned.buffered = undefined;

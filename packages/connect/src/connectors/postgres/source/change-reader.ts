@@ -89,7 +89,7 @@ export class ChangeReader {
       } = current?.columns.find((column) => column.name === name) ?? {};
       columns.push({ name, type: await this.#catalog.type(typeOid, modifier), isNotNull, hasDefault, startsNull });
     }
-    const format = new TableFormat({ ...relation, columns, key: keyOf(relation, current?.key ?? []) }, this.#context);
+    const format = new TableFormat({ ...relation, columns, key: keyColumns(relation, current?.key ?? []) }, this.#context);
     if (format.keySchema === undefined && current?.key.length !== 0)
       this.#context.log.warn(
         `older changes of ${displayName(relation)} have no key, because the table was dropped or its key altered since`,
@@ -98,7 +98,7 @@ export class ChangeReader {
   }
 }
 
-function keyOf(relation: Relation, currentKey: readonly string[]): readonly string[] {
+function keyColumns(relation: Relation, currentKey: readonly string[]): readonly string[] {
   const identity = relation.columns.filter((column) => column.isIdentity).map((column) => column.name);
   if (relation.hasFullIdentity || identity.length === 0) return currentKey;
   return identity.sort((a, b) => currentKey.indexOf(a) - currentKey.indexOf(b));
