@@ -1,4 +1,4 @@
-import { copyFileSync, existsSync, readFileSync } from 'node:fs';
+import { copyFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { codecReplacements } from './client-schema.mjs';
 import { filesUnder, fingerprint, readStamp, writeStamp } from './fingerprint.mjs';
@@ -109,7 +109,6 @@ export async function buildBundle() {
     platform: 'browser',
     target: 'es2022',
     minify: true,
-    sourcemap: true,
   };
   await esbuild.build({
     ...options,
@@ -130,8 +129,17 @@ export async function buildBundle() {
     },
     plugins: [externalFormats, sharedErrors, schemaCodec, shortErrorTable],
   });
+  await minifyAgain(bundle);
   // The codec fetches this from its own directory.
   copyFileSync(join(nodeModules, '@bokuweb', 'zstd-wasm', 'dist', 'web', 'zstd.wasm'), join(output, 'zstd.wasm'));
   await precompress(filesUnder(output, (path) => /\/(sdk(-\w+)?\.js|zstd\.wasm)$/.test(path)));
   writeStamp(stampFile, stamp);
+}
+
+/** Vite's minifier takes another 2.5 % off the compressed size of esbuild's output. @param {string} file */
+async function minifyAgain(file) {
+  const { minify } = await import('vite');
+  const { code, errors } = await minify(file, readFileSync(file, 'utf8'), { module: true, compress: { target: 'es2022' } });
+  if (errors.length > 0) throw new Error(`cannot minify ${file}: ${errors[0]?.message}`);
+  writeFileSync(file, code);
 }

@@ -56,8 +56,8 @@ test('browser: the bundle is small, self-contained and imports no Node modules',
   expect(gzipSync(source, { level: 9 }).length).toBeLessThanOrEqual(65_000);
   for (const file of readdirSync(bundleFolder).filter((name) => /^sdk.*\.js$/.test(name))) {
     const text = readFileSync(new URL(file, bundleFolder), 'utf8');
-    expect(text.match(/(?:(?<!")from|import\()\s*["'](?!\.\/sdk[-.])[^"']*["']/g) ?? []).toEqual([]);
-    expect(text).not.toMatch(/["']node:/);
+    expect(text.match(/(?:(?<!["`])from\s*["']|import\(\s*["'`])(?!\.\/sdk[-.])[^"'`]*["'`]/g) ?? []).toEqual([]);
+    expect(text).not.toMatch(/["'`]node:/);
   }
 });
 
