@@ -285,3 +285,25 @@ test('a serializer that returns no bytes fails its record, and not the producer'
   const application = await fixture.start(topology);
   await Promise.race([application.closed, expect.poll(() => valuesIn(fixture, 'out'), patience).toEqual(['x'])]);
 });
+
+test('a table row is regrouped although its old and new values together exceed the size limit', long, async () => {
+  const fixture = await StreamsFixture.create({ in: 1 });
+  const topology = new Topology({ onError: 'skip' });
+  source(topology, 'in')
+    .mapValues(textOf)
+    .toTable()
+    .groupBy(() => 'all')
+    .aggregate(
+      () => 0,
+      (size, row) => size + row.length,
+      (size, row) => size - row.length,
+    )
+    .toStream()
+    .to('out');
+  await send(fixture, 'in', [{ size: 600_000 }, { size: 600_001 }, { size: 3 }]);
+  const application = await fixture.start(topology);
+  await Promise.race([
+    application.closed,
+    expect.poll(async () => (await valuesIn(fixture, 'out')).at(-1), { timeout: 30_000 }).toBe('3'),
+  ]);
+});

@@ -30,11 +30,16 @@ export function step(flow: Flow, kind: string, operator: (name: string) => Opera
   return { ...flow, ...changes, port: flow.graph.add({ name, inputs: [flow.port], operator: operator(name) }) };
 }
 
-export function sink(flow: Flow, topic: TopicName, kind: SinkSpec['kind'], partitionOf?: (value: unknown) => number): void {
+export function sink(flow: Flow, topic: TopicName, kind: SinkSpec['kind'], { partitionOf, split }: Route = {}): void {
   const operator: Operator = (context) => {
     const name = topicNameOf(topic, context.applicationId);
-    return (key, value, timestamp) =>
-      context.emit(name, toBytes(flow.key, key, name), toBytes(flow.value, value, name), timestamp, partitionOf?.(value));
+    const write = (key: unknown, value: unknown, timestamp: number): void => {
+      const [keyBytes, valueBytes] = [toBytes(flow.key, key, name), toBytes(flow.value, value, name)];
+      const parts = split !== undefined && !context.fits(name, keyBytes, valueBytes) ? split(value) : undefined;
+      if (parts === undefined) context.emit(name, keyBytes, valueBytes, timestamp, partitionOf?.(value));
+      else for (const part of parts) write(key, part, timestamp);
+    };
+    return write;
   };
   const name = flow.graph.name(undefined, `${topic.name}-sink`);
   flow.graph.add({ name, inputs: [flow.port], sink: { topic, kind }, operator });
@@ -43,14 +48,17 @@ export function sink(flow: Flow, topic: TopicName, kind: SinkSpec['kind'], parti
 interface Route {
   readonly partitions?: number | undefined;
   readonly partitionOf?: (value: unknown) => number;
+  /** Divides a value that is too large for the topic into values with the same effect, if it can. */
+  readonly split?: (value: unknown) => readonly unknown[] | undefined;
 }
 
 /** Sends the records through the internal topic `NAME-repartition`. */
-export function repartition(flow: Flow, name: string, { partitions, partitionOf }: Route = {}): Flow {
+export function repartition(flow: Flow, name: string, route: Route = {}): Flow {
   const { graph, key, value } = flow;
+  const { partitions } = route;
   const topic = { name: graph.name(`${name}-repartition`, ''), isInternal: true };
   if (partitions !== undefined) graph.partitions.set(topic, checkInteger('partitions', partitions, 1));
-  sink(flow, topic, 'repartition', partitionOf);
+  sink(flow, topic, 'repartition', route);
   return { ...flow, port: graph.addSource({ topic, key, value }), topics: [topic], isRekeyed: false };
 }
 

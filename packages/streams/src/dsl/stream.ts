@@ -5,7 +5,7 @@ import { type Aggregator, aggregateStream, aggregateTable } from '../operators/a
 import { mapAsync } from '../operators/map-async.js';
 import { type Processor, runProcessor } from '../operators/processor.js';
 import type { Joiner, JoinKind } from '../operators/stream-join.js';
-import { coalesce, mappedLookup, mapRows, regroup } from '../operators/table-operators.js';
+import { coalesce, mappedLookup, mapRows, regroup, splitUpdate } from '../operators/table-operators.js';
 import { type AnySerde, defaultKeySerde, defaultValueSerde, erased, type Serde, tupleSerde, type Windowed } from '../serde.js';
 import { aggregating, type Combine, counting, reducing } from './aggregators.js';
 import { type Flow, named, partitionedByKey, repartition, sink, step, type TableFlow, tableStep } from './flow.js';
@@ -330,7 +330,7 @@ export class Table<Key, Value> {
     const { key } = newKeys(args);
     const port = flow.graph.add({ name, inputs: [flow.port], operator: regroup(name, mapper as AnyMapper, key) });
     return new GroupedTable({
-      ...repartition({ ...flow, port, key, value: tupleSerde(flow.value, flow.value) }, name),
+      ...repartition({ ...flow, port, key, value: tupleSerde(flow.value, flow.value) }, name, { split: splitUpdate }),
       value: flow.value,
     });
   }

@@ -3,7 +3,15 @@ import type { GlobalTableSpec, InputRecord, Store, StoreEntry, StoreKey, StoreSp
 import { ProcessingError } from '../errors.js';
 import { copyOf, KeyCodec, sizeBound } from '../serde.js';
 import { type ErrorPolicies, entryHeaderSize, type GlobalDefinition, type StoreDefinition } from './definitions.js';
-import { type OutputRecord, payloadSizeMax, recordProblem, sizeProblem, timestampProblem, unwritable } from './limits.js';
+import {
+  type OutputRecord,
+  payloadSize,
+  payloadSizeMax,
+  recordProblem,
+  sizeProblem,
+  timestampProblem,
+  unwritable,
+} from './limits.js';
 
 const headerOf = (name: string, value: unknown) => ({
   name: `__streams.errors.${name}`,
@@ -193,6 +201,11 @@ export class TaskContext {
     const store = this.host.globalStore(spec);
     const guarded = { get: (key: Uint8Array) => this.#vital(() => store.get(key)) };
     return (key) => spec.get(guarded, key);
+  }
+
+  /** Whether a record with the current headers is small enough for the topic. */
+  fits(topic: string, key: Uint8Array | null, value: Uint8Array | null): boolean {
+    return payloadSize({ key, value, headers: this.headers }) <= payloadSizeMax(this.host.limits?.(topic));
   }
 
   /** Writes a record. If the broker would reject it, this throws instead, and the error policy handles that error. */

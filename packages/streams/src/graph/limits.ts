@@ -17,6 +17,13 @@ export interface OutputRecord {
 const batchOverhead = 61 + maxRecordSize(null, null);
 const headerOverhead = 10;
 
+/** The bytes of a record's key, value and headers. */
+export function payloadSize({ key, value, headers }: Omit<OutputRecord, 'timestamp'>): number {
+  let size = (key?.length ?? 0) + (value?.length ?? 0);
+  for (const header of headers) size += headerOverhead + Buffer.byteLength(header.name) + (header.value?.length ?? 0);
+  return size;
+}
+
 /** The bytes that are left for the key, value and headers of one record. */
 export const payloadSizeMax = (limits: TopicLimits | undefined) => (limits?.batchSizeMax ?? Infinity) - batchOverhead;
 
@@ -62,11 +69,9 @@ function schemaProblem(record: OutputRecord, limits: TopicLimits | undefined): s
 
 /** Returns why the broker would reject the record, if it would. */
 export function recordProblem(record: OutputRecord, limits: TopicLimits | undefined, now: number): string | undefined {
-  const { key, value, timestamp, headers } = record;
+  const { key, timestamp } = record;
   if (key === null && limits?.needsKeys) return 'it has no key, and the topic is compacted';
-  let size = (key?.length ?? 0) + (value?.length ?? 0);
-  for (const header of headers) size += headerOverhead + Buffer.byteLength(header.name) + (header.value?.length ?? 0);
-  return sizeProblem(size, limits) ?? timestampProblem(timestamp, limits, now) ?? schemaProblem(record, limits);
+  return sizeProblem(payloadSize(record), limits) ?? timestampProblem(timestamp, limits, now) ?? schemaProblem(record, limits);
 }
 
 /** Returns the error for a record that cannot be written. It quotes the key, because some results have no input record to name. */

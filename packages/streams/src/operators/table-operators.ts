@@ -60,6 +60,16 @@ export function regroup(name: string, groupOf: RowMapper, groupSerde: AnySerde):
   };
 }
 
+/** Divides a pair from `regroup` into the subtraction of the old row and the addition of the new one. */
+export function splitUpdate(pair: unknown): readonly unknown[] | undefined {
+  const [value, old] = pair as readonly unknown[];
+  if (value == null || old == null) return undefined;
+  return [
+    [null, old],
+    [value, null],
+  ];
+}
+
 /** Joins two tables by key. The result goes to a store, which supplies the old values. */
 export function tableJoin(name: string, kind: JoinKind, joiner: Joiner, left: Lookup, right: Lookup): Operator {
   return (context, forward) => {
