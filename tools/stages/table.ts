@@ -37,7 +37,11 @@ const quickChecks: readonly Stage[] = [
     command: [bin('depcruise'), '--config', 'config/dependency-cruiser.mjs', ...sourceFolders],
     count: byExitCode,
   },
-  { name: 'dead-exports', command: [bin('knip'), '--config', 'config/knip.json'], count: byExitCode },
+  {
+    name: 'dead-exports',
+    command: [bin('knip'), '--config', 'config/knip.json', '--tsConfig', 'config/tsconfig.knip.json'],
+    count: byExitCode,
+  },
   { name: 'tidy', command: [process.execPath, 'dist/tools/tidy.js'], count: byExitCode },
   { name: 'addon-types', command: [process.execPath, 'tools/check-addon-types.mjs'], count: byExitCode },
   { name: 'mutant-table', command: [process.execPath, 'dist/tools/mutants.js', '--check'], count: byExitCode },

@@ -24,7 +24,7 @@ const groupTaskCountMax = 1_024;
 const metadataPollMs = 50;
 const metadataPollsMax = 40;
 
-export function requireConnector(name: string, connector: StoredConnector | undefined): StoredConnector {
+function requireConnector(name: string, connector: StoredConnector | undefined): StoredConnector {
   if (connector === undefined) throw new RequestError(404, `Connector ${name} not found`);
   return connector;
 }

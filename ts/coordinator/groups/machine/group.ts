@@ -1,7 +1,6 @@
 import type { ModernGroupType } from '../../../model/groups/group-members.js';
 import type { GroupRejection } from '../../../model/groups/group-requests.js';
-import type { Session } from '../modern/state.js';
-import type { RunningAssignment } from '../modern/target.js';
+import type { RunningAssignment, Session } from '../modern/state.js';
 import { type Member, Members, metadataOf } from './members.js';
 import { PendingIds } from './pending-ids.js';
 import { StoredGroup } from './stored-group.js';

@@ -25,7 +25,7 @@ import { type Effects, type Now, StepContext } from './step-context.js';
 import { sync } from './sync.js';
 
 /** Expires everything in the group whose deadline has passed, and computes the next deadline. */
-export function tick(context: StepContext): void {
+function tick(context: StepContext): void {
   expirePending(context);
   expireSessions(context);
   expireJoin(context);
@@ -67,7 +67,7 @@ function earliestDeadline(group: Group): number {
   return earliest;
 }
 
-export function leave(context: StepContext, requestId: RequestId, { members }: LeaveRequest): void {
+function leave(context: StepContext, requestId: RequestId, { members }: LeaveRequest): void {
   if (context.group.state.name === 'Dead') {
     context.reject(requestId, 'coordinator-not-available');
     return;
@@ -94,7 +94,7 @@ function leaveOne(context: StepContext, { memberId, instanceId }: LeavingMember)
   return undefined;
 }
 
-export function heartbeat(context: StepContext, requestId: RequestId, claim: MemberClaim): void {
+function heartbeat(context: StepContext, requestId: RequestId, claim: MemberClaim): void {
   const { group } = context;
   if (group.state.name === 'Dead') {
     context.reject(requestId, 'coordinator-not-available');

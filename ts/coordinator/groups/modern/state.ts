@@ -1,8 +1,9 @@
+import type { Stepwise } from '@millrace/common/stepwise';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Principal } from '@millrace/protocol/security/principal';
 import type { ModernGroupType } from '../../../model/groups/group-members.js';
 import type { GroupProtocol } from '../../../model/groups/group-requests.js';
-import type { Assignment } from '../assignors/assignor.js';
+import type { Assignment, AssignorMember } from '../assignors/assignor.js';
 import { protocolsMemory } from '../machine/members.js';
 import type { CurrentAssignment, GroupEpoch, MemberMetadata, ModernChange, TargetEpoch } from '../records/modern-record.js';
 import { noPartitions } from './partitions.js';
@@ -252,4 +253,25 @@ export function protocolsSize(protocols: readonly GroupProtocol[]): number {
 
 export function textSize(texts: readonly string[]): number {
   return texts.reduce((size, text) => size + text.length + 2, 0);
+}
+
+/** An assignment that is being computed. It uses the members as they were at its start. */
+export interface RunningAssignment {
+  /** The group epoch, the cluster's version and the memory limit at the start. A change of any of them needs another assignment. */
+  readonly epoch: number;
+  readonly clusterVersion: number;
+  readonly partitionsMax: number;
+  readonly steps: Stepwise<ComputedTarget | undefined>;
+  /** The items that it has visited so far, from which its memory is estimated. */
+  itemsCount: number;
+}
+
+export interface ComputedTarget {
+  readonly members: readonly AssignorMember[];
+  readonly partitionsCount: number;
+  readonly topicsHash: number;
+  /** Absent if the target is up to date, or if there was no memory for it. */
+  readonly targets: ReadonlyMap<string, Assignment> | undefined;
+  readonly cost: number;
+  readonly notes: readonly string[];
 }

@@ -1,11 +1,11 @@
 import { advance, isEndOfStep, type Stepwise } from '@millrace/common/stepwise';
 import type { TopicId } from '@millrace/protocol/ids';
-import type { Assignment, AssignorMember } from '../assignors/assignor.js';
+import type { AssignorMember } from '../assignors/assignor.js';
 import { assignors, defaultAssignor } from '../assignors/assignors.js';
 import { assignShared } from '../assignors/share.js';
 import { assignUniform } from '../assignors/uniform.js';
 import type { StepContext } from '../machine/step-context.js';
-import type { ModernState } from './state.js';
+import type { ComputedTarget, ModernState } from './state.js';
 import { assignable, assignmentCostOf, matchesOf, type SubscriptionMembers, subscriptionsOf, topicsOf } from './subscriptions.js';
 
 /**
@@ -29,27 +29,6 @@ export function adoptPartialTarget(context: StepContext, modern: ModernState): v
 
 /** The pause between two parts of an assignment. A shorter pause after an assignment is skipped, so that ordinary groups never wait. */
 const pauseMsMin = 20;
-
-/** An assignment that is being computed. It uses the members as they were at its start. */
-export interface RunningAssignment {
-  /** The group epoch, the cluster's version and the memory limit at the start. A change of any of them needs another assignment. */
-  readonly epoch: number;
-  readonly clusterVersion: number;
-  readonly partitionsMax: number;
-  readonly steps: Stepwise<ComputedTarget | undefined>;
-  /** The items that it has visited so far, from which its memory is estimated. */
-  itemsCount: number;
-}
-
-interface ComputedTarget {
-  readonly members: readonly AssignorMember[];
-  readonly partitionsCount: number;
-  readonly topicsHash: number;
-  /** Absent if the target is up to date, or if there was no memory for it. */
-  readonly targets: ReadonlyMap<string, Assignment> | undefined;
-  readonly cost: number;
-  readonly notes: readonly string[];
-}
 
 /**
  * Computes the target assignment if the group epoch or the subscribed topics have changed. It waits while a regular expression

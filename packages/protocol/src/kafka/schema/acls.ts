@@ -10,9 +10,9 @@ import { int8, int16, int32, rows, string } from '../field.js';
 //   3  the user resource type
 
 /** The pattern type that matches a resource name exactly, as opposed to by prefix. */
-export const literal = 3;
+const literal = 3;
 
-export const acl = { principal: string, host: string, operation: int8, permissionType: int8 };
+const acl = { principal: string, host: string, operation: int8, permissionType: int8 };
 
 export const aclFilter = {
   resourceTypeFilter: int8,

@@ -79,8 +79,8 @@ export const acknowledgedTopics = rows({
   }),
 });
 
-export const currentLeader = struct({ leaderId: int32, leaderEpoch: int32 });
-export const nodeEndpoints = rows({ nodeId: int32, host: string, port: int32, rack: string.nullable().default(null) });
+const currentLeader = struct({ leaderId: int32, leaderEpoch: int32 });
+const nodeEndpoints = rows({ nodeId: int32, host: string, port: int32, rack: string.nullable().default(null) });
 
 export const shareFetch = api({
   key: 78,
