@@ -21,7 +21,7 @@ export interface Leadership extends PartitionName {
 /** The log of a tiered partition on its leader's disk. */
 export interface LocalLog extends Leadership {
   readonly settings: TieringSettings;
-  /** The expiry time (clocks.ts) at the survey. */
+  /** The expiry time (clock.ts) at the survey. */
   readonly wallMs: number;
   readonly start: number;
   readonly lastStable: number;

@@ -14,7 +14,7 @@ export interface ProviderSettings {
   readonly clockSkewSeconds: number;
 }
 
-/** The settings in model/security/login-config.ts, as plain data for the data threads. */
+/** The settings in model/config/login-config.ts, as plain data for the data threads. */
 export interface LoginSettings {
   readonly saslMechanisms: readonly SaslMechanism[];
   /** Maximum size of a request before the login. */

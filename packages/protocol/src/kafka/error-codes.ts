@@ -1,4 +1,4 @@
-// Every Kafka error code, since a client can receive any of them. model/errors.ts maps Millrace's errors to these codes. The
+// Every Kafka error code, since a client can receive any of them. ../errors.ts maps Millrace's errors to these codes. The
 // table is checked against test/fixtures/kafka/error-codes.json, which comes from Kafka's own.
 
 interface KafkaErrorDefinition {

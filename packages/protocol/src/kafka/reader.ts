@@ -134,7 +134,7 @@ export class Reader {
     return this.fail('varint is longer than 5 bytes');
   }
 
-  /** Reads a UUID as 32 hexadecimal digits, the format used in model/ids.ts. */
+  /** Reads a UUID as 32 hexadecimal digits, the format used in ../ids.ts. */
   uuid(): string {
     const from = this.take(16);
     const codes = new Array<number>(32);
