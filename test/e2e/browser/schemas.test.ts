@@ -120,3 +120,14 @@ test('the console lists subjects and compares versions', async () => {
   await screenshot(page, 'diff');
   expect(problems).toEqual([]);
 });
+
+test('a page of another origin calls the admin API through /sdk-admin.js, and gets the error classes of /sdk.js', async () => {
+  const page = await browser.newPage();
+  await page.goto(origin);
+  const outcome = await page.evaluate(`(async () => {
+    const [{ adminClient }, { UnknownTopicError }] = await Promise.all([import('${gateway}/sdk-admin.js'), import('${gateway}/sdk.js')]);
+    const admin = adminClient('${gateway}');
+    return [await admin.stopRebalance(), await admin.describeShards({ topic: 'none' }).catch((error) => error instanceof UnknownTopicError)];
+  })()`);
+  expect(outcome).toEqual([{ isRunning: false }, true]);
+});

@@ -40,6 +40,7 @@ export function findProblem(schema: JsonSchema, value: unknown, path = ''): stri
 
 /** Completes the sentence "x must be …". */
 function expected(given: JsonSchema): string {
+  // Converting to JSON gives the documented schema of a value that is `checkedByHandler`.
   const { type, enum: choices, anyOf, required, minItems, maxLength, minimum }: JsonSchema = JSON.parse(JSON.stringify(given));
   if (choices !== undefined) return `one of ${choices.join(', ')}`;
   if (anyOf !== undefined) return anyOf.map(expected).join(', or ');
