@@ -3,30 +3,27 @@ use napi::bindgen_prelude::{FromNapiValue, TypeName, ValidateNapiValue};
 use napi::{sys, Result, ValueType};
 
 /// A `Float64Array` borrowed from JavaScript for the duration of one call.
-pub struct BorrowedArray {
-    pointer: *mut f64,
-    count: usize,
-}
+pub struct BorrowedArray<'call>(&'call mut [f64]);
 
-impl BorrowedArray {
+impl BorrowedArray<'_> {
     pub fn words(&mut self) -> &mut [f64] {
-        // SAFETY: the array stays alive and has no other user while JavaScript waits for the call to return.
-        unsafe { std::slice::from_raw_parts_mut(self.pointer, self.count) }
+        self.0
     }
 }
 
-impl FromNapiValue for BorrowedArray {
+impl FromNapiValue for BorrowedArray<'_> {
     unsafe fn from_napi_value(env: sys::napi_env, value: sys::napi_value) -> Result<Self> {
         // SAFETY: `value` belongs to the current call.
         let (pointer, count) = unsafe { elements_of(env, value, sys::TypedarrayType::float64_array, "Float64Array")? };
         if count == 0 {
             return Err(napi::Error::new(napi::Status::InvalidArg, "expected a non-empty Float64Array"));
         }
-        Ok(Self { pointer: pointer.cast(), count })
+        // SAFETY: the array stays alive and has no other user while JavaScript waits for the call to return.
+        Ok(Self(unsafe { std::slice::from_raw_parts_mut(pointer.cast(), count) }))
     }
 }
 
-impl TypeName for BorrowedArray {
+impl TypeName for BorrowedArray<'_> {
     fn type_name() -> &'static str {
         "Float64Array"
     }
@@ -36,4 +33,4 @@ impl TypeName for BorrowedArray {
     }
 }
 
-impl ValidateNapiValue for BorrowedArray {}
+impl ValidateNapiValue for BorrowedArray<'_> {}

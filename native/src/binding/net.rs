@@ -23,7 +23,6 @@ use super::wakeup::BindingWakeup;
 use crate::fast_path::MessageLimits;
 use crate::io::socket::tls::{ClientAuth, TlsCredentials, TlsSockets};
 use crate::io::socket::{is_address_in_use, open_sockets, BufferSizes, OpenedSockets, Sockets, SocketsChoice};
-use crate::io::RawSlice;
 use crate::net::{ConnectionLimiter, Framing, Net, NetEvent, NetSettings, SendChunk, TlsListener, Unfinished};
 use napi::bindgen_prelude::{Either, Env, Function, Uint8Array};
 use napi_derive::napi;
@@ -184,8 +183,9 @@ fn open(options: &BindingNetOptions, pool: SharedMemory, limiter: Arc<Connection
     let name = sockets.name();
     let released = || BindingFailure::new(FailureCode::WrongSetting, "the TLS credentials have been released".to_owned());
     let credentials = options.credentials_id.map(|id| credentials_of(id).ok_or_else(released)).transpose()?;
-    let sockets = if credentials.is_some() { Box::new(TlsSockets::over(sockets)) } else { sockets };
-    let net = Net::new(sockets, settings, slice_of(pool), limiter)
+    let sockets: Box<dyn Sockets> = if credentials.is_some() { Box::new(TlsSockets::over(sockets)) } else { sockets };
+    // SAFETY: JavaScript keeps the pool alive until `release`.
+    let net = Net::new(sockets, settings, unsafe { pool.slice() }, limiter)
         .map_err(|why| BindingFailure::new(FailureCode::WrongSetting, why))?;
     Ok(BindingNet {
         net: Rc::new(RefCell::new(Some(net))),
@@ -200,13 +200,6 @@ fn open(options: &BindingNetOptions, pool: SharedMemory, limiter: Arc<Connection
         unfinished: Vec::new(),
         native_calls: 1,
     })
-}
-
-pub(super) fn slice_of(memory: SharedMemory) -> RawSlice {
-    let size = u32::try_from(memory.size()).expect("the view is smaller than 4 GiB");
-    // SAFETY: JavaScript keeps the memory alive as this file's header describes, and never writes where frames are being
-    // received.
-    unsafe { RawSlice::from_raw(memory.pointer(), size) }
 }
 
 #[napi]
@@ -345,10 +338,14 @@ impl BindingNet {
             {
                 let Some(net) = &mut *self.net.borrow_mut() else { return };
                 let queued = parts.words().as_chunks::<PART_WORDS>().0.iter().take(parts_count as usize);
-                self.parts.clear();
-                self.parts.extend(queued.map(|words| part_of(words, scratch, &views)));
+                for &[connection, source, position, size, kind] in queued {
+                    // SAFETY: `flush` keeps no slice, and the parts are cleared before this call returns.
+                    let slice = unsafe { memory_of(source, scratch, &views).slice() }.sub_slice(position as usize, size as usize);
+                    self.parts.push(SendChunk { connection: connection as u64, source: slice.into(), is_owned: kind != 0.0 });
+                }
                 self.unfinished.clear();
                 net.flush(&self.parts, &mut self.unfinished);
+                self.parts.clear();
                 apply_commands(net, driver.as_deref(), &commands.words()[..commands_count as usize * COMMAND_WORDS]);
             }
             let has_js_work = driver.is_some_and(|driver| driver.run_deferred());
@@ -370,7 +367,8 @@ impl BindingNet {
     /// Supplies a requested oversize buffer. Returns false if it is no longer needed.
     #[napi]
     pub fn grant_oversize_buffer(&mut self, buffer_id: f64, memory: SharedMemory) -> bool {
-        guarded(|| self.enter().is_some_and(|mut net| net.grant_oversize(buffer_id as u64, slice_of(memory))))
+        // SAFETY: JavaScript keeps the buffer alive until it is returned.
+        guarded(|| self.enter().is_some_and(|mut net| net.grant_oversize(buffer_id as u64, unsafe { memory.slice() })))
     }
 
     /// Returns, once and in printable form, the first bytes sent by a connection that was closed for malformed input.
@@ -582,13 +580,6 @@ impl BindingNet {
             *self.net.borrow_mut() = None;
         });
     }
-}
-
-fn part_of(words: &[f64; PART_WORDS], scratch: SharedMemory, views: &[SharedMemory]) -> SendChunk {
-    let [connection, source, position, size, kind] = *words;
-    let memory = memory_of(source, scratch, views);
-    let slice = slice_of(memory).sub_slice(position as usize, size as usize);
-    SendChunk { connection: connection as u64, source: slice.into(), is_owned: kind != 0.0 }
 }
 
 /// Resolves a part's source number to its memory region.

@@ -27,8 +27,8 @@ extern "C" {
     fn uv_close(handle: *mut c_void, callback: CloseCallback);
 }
 
-type PollCallback = extern "C" fn(handle: *mut c_void, status: c_int, events: c_int);
-type CloseCallback = extern "C" fn(handle: *mut c_void);
+type PollCallback = unsafe extern "C" fn(handle: *mut c_void, status: c_int, events: c_int);
+type CloseCallback = unsafe extern "C" fn(handle: *mut c_void);
 
 const UV_POLL: c_int = 8;
 const UV_READABLE: c_int = 1;
@@ -96,7 +96,8 @@ impl Poll {
     pub unsafe fn start(env: sys::napi_env, source: Source, callback: sys::napi_value) -> Result<*mut Self, &'static str> {
         // SAFETY: no argument is a pointer.
         let words = unsafe { uv_handle_size(UV_POLL) }.div_ceil(8);
-        let (callback, cleanup) = (reference(env, callback)?, null_mut());
+        // SAFETY: guaranteed by the caller.
+        let (callback, cleanup) = (unsafe { reference(env, callback) }?, null_mut());
         let handle = vec![0u64; words].into_boxed_slice();
         let poll = Box::into_raw(Box::new(Self { handle, env, callback, cleanup, source, is_closing: false }));
         // SAFETY: `poll` was just allocated, and every failing step of `register` frees it.
@@ -200,9 +201,11 @@ impl Poll {
     }
 }
 
-fn reference(env: sys::napi_env, value: sys::napi_value) -> Result<sys::napi_ref, &'static str> {
+/// # Safety
+/// `env` and `value` must belong to the current call.
+unsafe fn reference(env: sys::napi_env, value: sys::napi_value) -> Result<sys::napi_ref, &'static str> {
     let mut reference = null_mut();
-    // SAFETY: `value` belongs to the current call.
+    // SAFETY: guaranteed by the caller.
     let status = unsafe { sys::napi_create_reference(env, value, 1, &raw mut reference) };
     if status == sys::Status::napi_ok {
         Ok(reference)
@@ -211,18 +214,18 @@ fn reference(env: sys::napi_env, value: sys::napi_value) -> Result<sys::napi_ref
     }
 }
 
-extern "C" fn poll_on_readable(handle: *mut c_void, _status: c_int, _events: c_int) {
+unsafe extern "C" fn poll_on_readable(handle: *mut c_void, _status: c_int, _events: c_int) {
     // SAFETY: the data pointer was set in `register` and is freed only in `poll_on_closed`, which never runs during this
     // callback.
     guarded(|| unsafe { (*uv_handle_get_data(handle).cast::<Poll>()).wake() });
 }
 
-extern "C" fn poll_on_closed(handle: *mut c_void) {
+unsafe extern "C" fn poll_on_closed(handle: *mut c_void) {
     // SAFETY: libuv is done with the handle.
     guarded(|| unsafe { Poll::free(uv_handle_get_data(handle).cast()) });
 }
 
-extern "C" fn poll_on_environment_end(_hook: sys::napi_async_cleanup_hook_handle, own: *mut c_void) {
+unsafe extern "C" fn poll_on_environment_end(_hook: sys::napi_async_cleanup_hook_handle, own: *mut c_void) {
     // SAFETY: the hook is removed before the Poll is freed.
     guarded(|| unsafe { (*own.cast::<Poll>()).close() });
 }

@@ -1,4 +1,5 @@
 use super::typed_array::elements_of;
+use crate::io::SharedSlice;
 use napi::bindgen_prelude::{FromNapiValue, TypeName, ValidateNapiValue};
 use napi::{sys, Result, ValueType};
 
@@ -20,6 +21,15 @@ impl SharedMemory {
     #[must_use]
     pub fn size(self) -> usize {
         self.size
+    }
+
+    /// # Safety
+    /// JavaScript must keep the memory alive for as long as the slice, or any slice derived from it, is used. It always does
+    /// during the call that passed this view.
+    pub unsafe fn slice(self) -> SharedSlice {
+        let size = u32::try_from(self.size).expect("the view is smaller than 4 GiB");
+        // SAFETY: guaranteed by the caller.
+        unsafe { SharedSlice::from_raw(self.pointer, size) }
     }
 }
 

@@ -23,7 +23,7 @@ use super::store_counters::BindingStoreCounters;
 use super::usage::{usage_by_topic, BindingTopicUsage};
 use super::wakeup::{BindingDoorbell, BindingWakeup};
 use crate::fast_path::is_fast_path;
-use crate::io::{descriptors_max, AlignedBuffer, RawSlice};
+use crate::io::{descriptors_max, AlignedBuffer};
 use crate::latency_histogram::LatencyHistogram;
 use crate::ring::{RingReader, RingWriter};
 use crate::storage::log::partition::AppendOrigin;
@@ -251,7 +251,7 @@ impl BindingStore {
             buffer.bytes_mut()[..batch.len()].copy_from_slice(batch);
             // Batches that the sender put into a ring earlier must come first, and its JavaScript may not know about them.
             store.read_all_rings();
-            store.append_with_acks(partition, RequestId(request_id as u64), Rc::new(buffer), batch.len(), origin, acks);
+            store.append_with_acks(partition, RequestId(request_id as u64), buffer.io_slice(0, batch.len()), origin, acks);
             None
         })
     }
@@ -569,9 +569,8 @@ impl BindingStore {
             if size > target.size() {
                 return None;
             }
-            // SAFETY: the caller's memory is at least `size` bytes, and stays alive with no other user during the call.
-            let target = unsafe { RawSlice::from_raw(target.pointer(), size as u32) };
-            target.write(0, self.reads.remove(&key)?.bytes());
+            // SAFETY: the slice is used only during this call.
+            unsafe { target.slice() }.write(0, self.reads.remove(&key)?.bytes());
             self.read_copied_size += size as u64;
             Some(size as u32)
         })

@@ -3,10 +3,11 @@
 
 use super::borrowed_array::BorrowedArray;
 use super::guarded;
-use super::net::{memory_of, slice_of, BindingNet, ThreadNet};
+use super::net::{memory_of, BindingNet, ThreadNet};
 use super::net_abi::{apply_commands, encode_flushed, COMMAND_WORDS, FLUSHED_HEADER_WORDS, NOTHING_FLUSHED, POST_WORDS};
 use super::shared_memory::SharedMemory;
 use crate::io::FileSpan;
+use crate::io::SharedSlice;
 use crate::net::{SendChunk, Source, Unfinished};
 use napi::bindgen_prelude::Uint8Array;
 use napi_derive::napi;
@@ -78,7 +79,8 @@ impl BindingNet {
                 self.unfinished.clear();
                 self.parts.clear();
                 for words in posts.words().as_chunks::<POST_WORDS>().0.iter().take(posts_count as usize) {
-                    let memory = |source| memory_of(source, scratch, &views);
+                    // SAFETY: `send` keeps no slice, and clears the parts before this call returns.
+                    let memory = |source| unsafe { memory_of(source, scratch, &views).slice() };
                     execute_post(net, words, memory, &mut self.parts, &mut self.unfinished);
                 }
                 send(net, &mut self.parts, &mut self.unfinished);
@@ -128,15 +130,15 @@ impl BindingNet {
 fn execute_post(
     net: &mut ThreadNet,
     words: &[f64; POST_WORDS],
-    memory: impl Fn(f64) -> SharedMemory,
+    memory: impl Fn(f64) -> SharedSlice,
     parts: &mut Vec<SendChunk>,
     unfinished: &mut Vec<Unfinished>,
 ) {
     let [kind, subject, third, position, size] = *words;
-    let slice = || slice_of(memory(third)).sub_slice(position as usize, size as usize);
+    let slice = || memory(third).sub_slice(position as usize, size as usize);
     match kind as u8 {
         1 => parts.push(SendChunk { connection: subject as u64, source: slice().into(), is_owned: true }),
-        2 => net.fan_out(subject as u32, slice(), parts),
+        2 => net.fan_out(subject as u32, &slice(), parts),
         // Send first, so that a new subscriber gets only later messages and a departing one still gets earlier ones.
         3 | 4 => {
             send(net, parts, unfinished);

@@ -2,7 +2,7 @@
 
 use super::{CleanError, CleanStats, Proceed};
 use crate::io::disk::task::Files;
-use crate::io::{AlignedBuffer, FileId, OpenMode, RawSlice, BLOCK_SIZE};
+use crate::io::{AlignedBuffer, FileId, OpenMode, SharedSlice, BLOCK_SIZE};
 use crate::protocol::records::batch::{size_of_batch, validate, BatchHeader, BatchRules, PREFIX_SIZE};
 use crate::protocol::records::scan::DECOMPRESSED_SIZE_MAX;
 use crate::storage::cleaning::PlannedSegment;
@@ -53,8 +53,8 @@ impl<'a> Disk<'a> {
         Ok(count)
     }
 
-    pub async fn write(&mut self, file: FileId, position: u64, bytes: RawSlice) -> Result<(), CleanError> {
-        self.files.bulk_write(file, position, &[bytes]).await?;
+    pub async fn write(&mut self, file: FileId, position: u64, bytes: SharedSlice) -> Result<(), CleanError> {
+        self.files.bulk_write(file, position, std::slice::from_ref(&bytes)).await?;
         self.stats.written_size += bytes.size() as u64;
         self.pace(bytes.size())
     }

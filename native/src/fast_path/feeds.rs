@@ -99,7 +99,7 @@ impl DelegatedFeed {
 
     /// Advances the feed past the batches, which must be leased, and returns the header of their push.
     fn record_push(&mut self, slices: &[HotSlice], subscribers_count: usize) -> Push {
-        let (first, last, size) = (slices[0], slices[slices.len() - 1], size_of_all(slices));
+        let (first, last, size) = (&slices[0], &slices[slices.len() - 1], size_of_all(slices));
         self.feed.next = last.next.0;
         self.feed.credit -= size;
         self.progress.size += size;
@@ -188,7 +188,7 @@ impl FastPath {
             Some(slices) if self.links.lease(key.shard, &slices) => {
                 let push = delegated.record_push(&slices, net.subscriber_count(channel));
                 let write_head = |frame: &mut Vec<u8>| write_push_head(&push, size_of_all(&slices), frame);
-                messages.out.publish(channel, write_head, slices.iter().map(|slice| slice.slice));
+                messages.out.publish(channel, write_head, slices.iter().map(|slice| slice.slice.clone()));
             }
             _ => delegated.is_stopped = true,
         }

@@ -8,7 +8,7 @@ use super::response::{RecordRange, Source};
 use super::websocket_output::copy_to_send_buffer;
 use super::FastPath;
 use crate::io::socket::Sockets;
-use crate::io::{AlignedBuffer, FileSpan, RawSlice};
+use crate::io::{AlignedBuffer, FileSpan, SharedSlice};
 use crate::net::{ConnectionNumber, Net, SendChunk, Unfinished};
 use std::ops::Range;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ pub struct SendRound {
     parts: Vec<SendSource>,
     /// Encoded protocol bytes.
     encoded: Vec<u8>,
-    /// Keeps read buffers alive until they have been sent.
+    /// Keeps read buffers from being reused until they have been sent.
     held: Vec<Arc<AlignedBuffer>>,
     /// Reused across rounds: the aligned copy of the encoded bytes, and the parts passed to the sockets.
     memory: Option<AlignedBuffer>,
@@ -35,7 +35,7 @@ struct ConnectionParts {
 
 enum SendSource {
     Encoded(Range<usize>),
-    Memory(RawSlice),
+    Memory(SharedSlice),
     File(FileSpan),
 }
 
@@ -71,7 +71,7 @@ impl SendRound {
             Location::Ring(slices) if links.lease(range.key.shard, slices) => {
                 let (mut skipped, mut left) = (range.sent, size);
                 for slice in slices {
-                    left -= self.queue_memory(slice.slice, skipped, left);
+                    left -= self.queue_memory(&slice.slice, skipped, left);
                     skipped = skipped.saturating_sub(slice.slice.size());
                 }
             }
@@ -80,7 +80,7 @@ impl SendRound {
         Some(size)
     }
 
-    fn queue_memory(&mut self, slice: RawSlice, sent: usize, remaining: usize) -> usize {
+    fn queue_memory(&mut self, slice: &SharedSlice, sent: usize, remaining: usize) -> usize {
         let from = sent.min(slice.size());
         let count = (slice.size() - from).min(remaining);
         if count > 0 {
@@ -95,7 +95,7 @@ impl SendRound {
             for part in &self.parts[parts.clone()] {
                 let source = match part {
                     SendSource::Encoded(range) => memory.io_slice(range.start, range.len()).into(),
-                    SendSource::Memory(slice) => (*slice).into(),
+                    SendSource::Memory(slice) => slice.clone().into(),
                     SendSource::File(span) => crate::net::Source::File(*span),
                 };
                 self.out.push(SendChunk { connection: *connection, source, is_owned: false });

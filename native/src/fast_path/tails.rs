@@ -101,7 +101,7 @@ impl TailState {
             if self.batches.len() == BATCHES_MAX {
                 self.batches.pop_front();
             }
-            self.batches.push_back(*batch);
+            self.batches.push_back(batch.clone());
         }
     }
 }

@@ -2,7 +2,7 @@
 //! single call.
 
 use crate::io::socket::Sockets;
-use crate::io::{AlignedBuffer, RawSlice};
+use crate::io::{AlignedBuffer, SharedSlice};
 use crate::net::{ChannelNumber, ConnectionNumber, Net, NetEvent, SendChunk, Unfinished};
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -14,7 +14,7 @@ enum Receiver {
 
 enum Source {
     Encoded(Range<usize>),
-    Memory(RawSlice),
+    Memory(SharedSlice),
 }
 
 /// The ring memory that it refers to must stay leased until it has been sent.
@@ -35,7 +35,12 @@ impl Outgoing {
     }
 
     /// Queues a message for all subscribers of the channel: the header that `write` produces, followed by the batches.
-    pub fn publish(&mut self, channel: ChannelNumber, write: impl FnOnce(&mut Vec<u8>), batches: impl Iterator<Item = RawSlice>) {
+    pub fn publish(
+        &mut self,
+        channel: ChannelNumber,
+        write: impl FnOnce(&mut Vec<u8>),
+        batches: impl Iterator<Item = SharedSlice>,
+    ) {
         let head = self.encode(write);
         let sources = std::iter::once(head).chain(batches.map(Source::Memory));
         self.queued.extend(sources.map(|source| (Receiver::Subscribers(channel), source)));
@@ -61,7 +66,7 @@ impl Outgoing {
             };
             match receiver {
                 Receiver::One(connection) => self.parts.push(SendChunk { connection, source: slice.into(), is_owned: true }),
-                Receiver::Subscribers(channel) => net.fan_out(channel, slice, &mut self.parts),
+                Receiver::Subscribers(channel) => net.fan_out(channel, &slice, &mut self.parts),
             }
         }
         net.send_buffered(&self.parts, &mut self.unfinished);

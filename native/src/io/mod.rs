@@ -11,7 +11,7 @@ pub mod disk;
 mod error;
 mod os;
 pub mod probe;
-mod raw_slice;
+mod shared_slice;
 pub mod socket;
 
 pub use disk::aligned::AlignedBuffer;
@@ -36,7 +36,7 @@ pub use os::large_pages::{prefer_large_pages, LARGE_PAGE_SIZE};
 pub use os::prefetch::{prefetch, prefetch_next_slot};
 pub use os::supervisor::notify_supervisor;
 pub use os::timer::Timer;
-pub use raw_slice::RawSlice;
+pub use shared_slice::SharedSlice;
 
 use std::os::fd::RawFd;
 use std::path::{Path, PathBuf};
@@ -87,7 +87,7 @@ pub enum Op {
     Read {
         file: FileId,
         position: u64,
-        target: RawSlice,
+        target: SharedSlice,
     },
     /// Read-ahead: loads a range of a file that is open for buffered writing into the page cache and passes the bytes to a
     /// verifier. Stops early at the end of the file, on a device error, or when the verifier asks to stop.
@@ -100,7 +100,7 @@ pub enum Op {
     Write {
         file: FileId,
         position: u64,
-        slices: Vec<RawSlice>,
+        slices: Vec<SharedSlice>,
         durable: Option<SyncMethod>,
     },
     /// Like a `Write` without a sync, for a buffered file that is written heavily and rarely read soon after. Large writes
@@ -108,7 +108,7 @@ pub enum Op {
     BulkWrite {
         file: FileId,
         position: u64,
-        slices: Vec<RawSlice>,
+        slices: Vec<SharedSlice>,
         /// A client is waiting for this write, so it is not queued behind other bulk writes.
         is_awaited: bool,
     },
@@ -116,7 +116,7 @@ pub enum Op {
     DirectAppend {
         file: FileId,
         position: u64,
-        slices: Vec<RawSlice>,
+        slices: Vec<SharedSlice>,
     },
     /// fdatasync for a file, fsync for a directory.
     Sync {
@@ -200,8 +200,8 @@ pub const BLOCK_SIZE: usize = 4096;
 /// Asynchronous file I/O, used from a single thread (the shard's). Dropping it blocks until nothing is in flight
 /// (`in_flight() == 0`).
 pub trait Io {
-    /// Queues an operation; nothing reaches the kernel before `flush`. The submitter must keep the memory that the operation
-    /// refers to valid until it completes.
+    /// Queues an operation; nothing reaches the kernel before `flush`. The operation's slices are kept until it completes,
+    /// and the submitter must not modify their bytes before then.
     fn submit(&mut self, token: Token, op: Op);
     /// Submits all queued operations, with one system call where the implementation can. Called once per tick.
     fn flush(&mut self);

@@ -52,7 +52,7 @@ pub use slow_path::SlowPathState;
 pub use traffic::ConnectionUsage;
 
 use crate::io::socket::{Readiness, Sockets};
-use crate::io::{AlignedBuffer, RawSlice};
+use crate::io::{AlignedBuffer, SharedSlice};
 use connections::{Connection, Connections, MemoryWait, Phase, RecvCursor};
 use diagnostics::Diagnostics;
 use handshakes::Handshakes;
@@ -114,7 +114,7 @@ pub struct Net<S: Sockets> {
 
 impl<S: Sockets> Net<S> {
     /// `memory` is all the receive memory, apart from oversize buffers. `limiter` is shared with the node's other `Net`s.
-    pub fn new(sockets: S, settings: NetSettings, memory: RawSlice, limiter: Arc<ConnectionLimiter>) -> Result<Self, String> {
+    pub fn new(sockets: S, settings: NetSettings, memory: SharedSlice, limiter: Arc<ConnectionLimiter>) -> Result<Self, String> {
         settings.check()?;
         Ok(Self {
             sockets,
@@ -274,7 +274,7 @@ impl<S: Sockets> Net<S> {
 
     /// Provides the requested oversize buffer, which must fit the whole frame. Returns false, without using the buffer, if
     /// the connection is gone.
-    pub fn grant_oversize(&mut self, oversize_id: u64, memory: RawSlice) -> bool {
+    pub fn grant_oversize(&mut self, oversize_id: u64, memory: SharedSlice) -> bool {
         let Some(number) = self.oversize_requests.remove(oversize_id) else { return false };
         let connection = self.connections.get_mut(number).expect("closing a connection withdraws its request");
         let MemoryWait::Oversize { size, .. } = connection.memory_wait else {
@@ -319,7 +319,7 @@ impl<S: Sockets> Net<S> {
 
     /// The bytes of a frame in the pool, at the position given by its event. Valid until the frame is released.
     #[must_use]
-    pub fn frame(&self, position: usize, size: usize) -> RawSlice {
+    pub fn frame(&self, position: usize, size: usize) -> SharedSlice {
         self.pool.memory().sub_slice(position, size)
     }
 

@@ -15,9 +15,9 @@ use super::connections::Connection;
 use super::event::ConnectionNumber;
 use super::{Net, Phase};
 use crate::io::socket::{Send, SendSpan, SocketId, Sockets};
-use crate::io::{FileSpan, IoError, IoResult, RawSlice, IOV_MAX};
+use crate::io::{FileSpan, IoError, IoResult, SharedSlice, IOV_MAX};
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct SendChunk {
     pub connection: ConnectionNumber,
     pub source: Source,
@@ -26,14 +26,14 @@ pub struct SendChunk {
 }
 
 /// Where a chunk's bytes are stored.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub enum Source {
-    Memory(RawSlice),
+    Memory(SharedSlice),
     File(FileSpan),
 }
 
 impl Source {
-    fn size(self) -> usize {
+    fn size(&self) -> usize {
         match self {
             Self::Memory(slice) => slice.size(),
             Self::File(span) => span.size,
@@ -41,8 +41,8 @@ impl Source {
     }
 }
 
-impl From<RawSlice> for Source {
-    fn from(slice: RawSlice) -> Self {
+impl From<SharedSlice> for Source {
+    fn from(slice: SharedSlice) -> Self {
         Self::Memory(slice)
     }
 }
@@ -92,7 +92,7 @@ pub(super) struct FlushState {
     pub entries: Vec<FlushEntry>,
     /// For each chunk, the index of the same connection's next chunk.
     links: Vec<Option<u32>>,
-    slices: Vec<RawSlice>,
+    slices: Vec<SharedSlice>,
     sends: Vec<Send>,
     /// For each send, the index of its connection in `flush_index`.
     senders: Vec<usize>,
@@ -265,10 +265,10 @@ impl<S: Sockets> Net<S> {
             return;
         }
         while let Some(index) = entry.next {
-            let SendChunk { source: Source::Memory(slice), is_owned, .. } = chunks[index as usize] else { break };
+            let SendChunk { source: Source::Memory(slice), is_owned, .. } = &chunks[index as usize] else { break };
             let rest = slice.sub_slice(entry.at, slice.size() - entry.at);
             let memory = connection.buffered.memory_for(rest.size());
-            if !(is_owned || entry.at > 0)
+            if !(*is_owned || entry.at > 0)
                 || !self.settings.may_buffer(connection.buffered_memory(), self.buffered_memory, memory)
             {
                 return;
@@ -301,11 +301,11 @@ impl<S: Sockets> Net<S> {
 }
 
 /// Collects the slices for one send, up to the next file region. Returns the index of the first chunk not included.
-fn gather_memory(chunks: &[SendChunk], links: &[Option<u32>], entry: &FlushEntry, slices: &mut Vec<RawSlice>) -> Option<u32> {
+fn gather_memory(chunks: &[SendChunk], links: &[Option<u32>], entry: &FlushEntry, slices: &mut Vec<SharedSlice>) -> Option<u32> {
     let begin = slices.len();
     let (mut next, mut at) = (entry.next, entry.at);
     while let Some(chunk) = next.filter(|_| slices.len() - begin < IOV_MAX) {
-        let Source::Memory(slice) = chunks[chunk as usize].source else { break };
+        let Source::Memory(slice) = &chunks[chunk as usize].source else { break };
         if slice.size() > at {
             slices.push(slice.sub_slice(at, slice.size() - at));
         }

@@ -15,7 +15,7 @@
 //! A buffer is freed when its connection has detached from it and JavaScript has released every frame in it, so it can
 //! outlive its connection. Frames larger than `buffer_size_max` get an oversize buffer from JavaScript.
 
-use crate::io::RawSlice;
+use crate::io::SharedSlice;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecvBufferId(pub u64);
@@ -39,7 +39,7 @@ pub enum Kind {
 
 struct RecvBuffer {
     kind: Kind,
-    slice: RawSlice,
+    slice: SharedSlice,
     frames_held: u32,
     /// The connection that the buffer was given to, and whether that still receives into it.
     owner: u64,
@@ -52,9 +52,9 @@ struct Slot {
 }
 
 pub struct Pool {
-    memory: RawSlice,
+    memory: SharedSlice,
     /// The usable part of `memory`, starting at its first cache line boundary.
-    units: RawSlice,
+    units: SharedSlice,
     unit: usize,
     buffer_size_max: usize,
     taken: Vec<bool>,
@@ -73,7 +73,7 @@ pub struct Pool {
 
 impl Pool {
     /// `memory` must hold at least 16 units. One eighth of it becomes the reserve, which is also the size of the largest buffer.
-    pub fn new(memory: RawSlice, unit: usize) -> Result<Self, String> {
+    pub fn new(memory: SharedSlice, unit: usize) -> Result<Self, String> {
         let before = memory.address().next_multiple_of(CACHE_LINE_SIZE) - memory.address();
         let units = memory.sub_slice(before.min(memory.size()), memory.size().saturating_sub(before));
         let count = units.size() / unit.max(1);
@@ -102,8 +102,8 @@ impl Pool {
     }
 
     #[must_use]
-    pub fn memory(&self) -> RawSlice {
-        self.memory
+    pub fn memory(&self) -> &SharedSlice {
+        &self.memory
     }
 
     #[must_use]
@@ -157,7 +157,7 @@ impl Pool {
         Some(self.insert(Kind::Reserve, slice, owner))
     }
 
-    pub fn adopt(&mut self, oversize_id: u64, memory: RawSlice, owner: u64) -> RecvBufferId {
+    pub fn adopt(&mut self, oversize_id: u64, memory: SharedSlice, owner: u64) -> RecvBufferId {
         self.insert(Kind::Oversize(oversize_id), memory, owner)
     }
 
@@ -176,7 +176,7 @@ impl Pool {
         None
     }
 
-    fn insert(&mut self, kind: Kind, slice: RawSlice, owner: u64) -> RecvBufferId {
+    fn insert(&mut self, kind: Kind, slice: SharedSlice, owner: u64) -> RecvBufferId {
         let index = self.free_slots.pop().unwrap_or_else(|| {
             self.slots.push(Slot { generation: 0, recv_buffer: None });
             self.slots.len() as u32 - 1
@@ -199,8 +199,8 @@ impl Pool {
     }
 
     #[must_use]
-    pub fn slice(&self, id: RecvBufferId) -> RawSlice {
-        self.recv_buffer(id).slice
+    pub fn slice(&self, id: RecvBufferId) -> &SharedSlice {
+        &self.recv_buffer(id).slice
     }
 
     #[must_use]
@@ -293,7 +293,7 @@ mod tests {
         let buffer = AlignedBuffer::new(20 << 10);
         for before in [0, 1, 16, 63, 64] {
             let memory = buffer.io_slice(before, buffer.size() - before);
-            let mut pool = Pool::new(memory, 1 << 10).expect("enough memory");
+            let mut pool = Pool::new(memory.clone(), 1 << 10).expect("enough memory");
             let buffer_ids =
                 [pool.take(1500, 1), pool.take(10, 2), pool.take_reserve(3)].map(|recv_buffer| recv_buffer.expect("room"));
             for recv_buffer in buffer_ids {

@@ -9,7 +9,7 @@ use super::event::{ConnectionNumber, NetEvent};
 use super::output::{advance, FlushEntry, SendChunk, Source, Unfinished};
 use super::Net;
 use crate::io::socket::Sockets;
-use crate::io::RawSlice;
+use crate::io::SharedSlice;
 use std::collections::HashMap;
 
 pub type ChannelNumber = u32;
@@ -66,9 +66,9 @@ impl<S: Sockets> Net<S> {
     }
 
     /// Appends one chunk to `chunks` for each subscriber of the channel.
-    pub fn fan_out(&self, channel: ChannelNumber, slice: RawSlice, chunks: &mut Vec<SendChunk>) {
+    pub fn fan_out(&self, channel: ChannelNumber, slice: &SharedSlice, chunks: &mut Vec<SendChunk>) {
         let subscribers = self.channels.subscribers.get(&channel).into_iter().flatten();
-        chunks.extend(subscribers.map(|number| SendChunk { connection: *number, source: slice.into(), is_owned: true }));
+        chunks.extend(subscribers.map(|number| SendChunk { connection: *number, source: slice.clone().into(), is_owned: true }));
     }
 
     #[must_use]
@@ -97,7 +97,7 @@ impl<S: Sockets> Net<S> {
         let Some(connection) = self.connections.get_mut(entry.number) else { return };
         while let Some(index) = entry.next {
             let memory = connection.buffered_memory();
-            let left = match chunks[index as usize].source {
+            let left = match &chunks[index as usize].source {
                 Source::File(span) => {
                     connection.send_queue.push_file(span.from(entry.at));
                     span.size - entry.at

@@ -4,7 +4,7 @@
 use super::event::ConnectionNumber;
 use super::output::{SendChunk, Source};
 use super::unsent_buffer::{SpareBuffers, UnsentBuffer};
-use crate::io::{FileSpan, RawSlice};
+use crate::io::{FileSpan, SharedSlice};
 use std::collections::VecDeque;
 
 #[derive(Default)]
@@ -79,7 +79,7 @@ impl SendQueue {
     /// Appends the unsent chunks in order. An in-memory chunk may be split where its bytes span several buffers.
     pub fn list(&self, connection: ConnectionNumber, chunks: &mut Vec<SendChunk>) {
         let mut slices = self.bytes.slices();
-        let mut slice = RawSlice::EMPTY;
+        let mut slice = SharedSlice::EMPTY;
         let mut at = self.at;
         for chunk in &self.chunks {
             match *chunk {

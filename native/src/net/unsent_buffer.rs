@@ -1,4 +1,4 @@
-use crate::io::{AlignedBuffer, RawSlice, BLOCK_SIZE};
+use crate::io::{AlignedBuffer, SharedSlice, BLOCK_SIZE};
 use std::collections::VecDeque;
 
 /// The most freed memory kept for reuse. Faulting in fresh pages costs more than the copy into them.
@@ -95,7 +95,7 @@ impl UnsentBuffer {
         self.buffers.push_front(Buffer { memory, sent: 0, filled: bytes.len() });
     }
 
-    pub fn slices(&self) -> impl Iterator<Item = RawSlice> + '_ {
+    pub fn slices(&self) -> impl Iterator<Item = SharedSlice> + '_ {
         self.buffers.iter().map(|buffer| buffer.memory.io_slice(buffer.sent, buffer.filled - buffer.sent))
     }
 

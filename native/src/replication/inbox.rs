@@ -2,7 +2,7 @@
 
 use super::frame::{frame_size, Frame, FrameError, CONTROL_SIZE_MAX};
 use super::receive_memory::ReceiveMemory;
-use crate::io::{AlignedBuffer, RawSlice};
+use crate::io::{AlignedBuffer, SharedSlice};
 use std::ops::Range;
 use std::rc::Rc;
 
@@ -36,7 +36,7 @@ pub struct Target {
 }
 
 impl Target {
-    pub fn unfilled(&self) -> RawSlice {
+    pub fn unfilled(&self) -> SharedSlice {
         self.buffer.io_slice(self.filled, self.end - self.filled)
     }
 }

@@ -3,7 +3,7 @@
 
 use super::frame::Frame;
 use crate::io::socket::{Send, SocketId, Sockets};
-use crate::io::{AlignedBuffer, IoResult, RawSlice, IOV_MAX};
+use crate::io::{AlignedBuffer, IoResult, SharedSlice, IOV_MAX};
 
 /// Smaller batches are copied, which costs less than a slice of their own in the vectored send.
 const BORROWED_SIZE_MIN: usize = 512;
@@ -16,11 +16,11 @@ pub struct Outbox {
     copied: ByteQueue,
     /// Batches in the store's memory, each with the number of copied bytes that precede it. Empty between calls to the
     /// replicator.
-    borrowed: Vec<(usize, RawSlice)>,
+    borrowed: Vec<(usize, SharedSlice)>,
     borrowed_size: usize,
     /// Scratch space, reused across calls.
     encoded: Vec<u8>,
-    slices: Vec<RawSlice>,
+    slices: Vec<SharedSlice>,
 }
 
 impl Outbox {
@@ -34,12 +34,12 @@ impl Outbox {
         self.copied.push(&self.encoded);
     }
 
-    /// Adds record batches to the last frame. Their memory must stay valid until `send`.
-    pub fn push_batches(&mut self, batches: RawSlice) {
+    /// Adds record batches to the last frame. Their bytes must stay unchanged until `send`.
+    pub fn push_batches(&mut self, batches: &SharedSlice) {
         if batches.size() < BORROWED_SIZE_MIN || self.borrowed.len() == BORROWED_COUNT_MAX {
             return self.copied.push(batches.bytes());
         }
-        self.borrowed.push((self.copied.size(), batches));
+        self.borrowed.push((self.copied.size(), batches.clone()));
         self.borrowed_size += batches.size();
     }
 
@@ -55,6 +55,7 @@ impl Outbox {
         } else {
             self.copied = copy_of(&self.slices, count, self.size() - count);
         }
+        self.slices.clear();
         self.borrowed.clear();
         self.borrowed_size = 0;
         Ok(())
@@ -65,7 +66,7 @@ impl Outbox {
         let copied = self.copied.slice();
         let mut from = 0;
         for (until, batches) in &self.borrowed {
-            self.slices.extend([copied.sub_slice(from, until - from), *batches]);
+            self.slices.extend([copied.sub_slice(from, until - from), batches.clone()]);
             from = *until;
         }
         self.slices.push(copied.sub_slice(from, copied.size() - from));
@@ -81,7 +82,7 @@ impl Outbox {
 }
 
 /// Copies the `size` bytes that follow the first `skipped` bytes of the slices.
-fn copy_of(slices: &[RawSlice], mut skipped: usize, size: usize) -> ByteQueue {
+fn copy_of(slices: &[SharedSlice], mut skipped: usize, size: usize) -> ByteQueue {
     let mut queue = ByteQueue::default();
     queue.reserve(size);
     for slice in slices {
@@ -105,8 +106,8 @@ impl ByteQueue {
         self.end - self.start
     }
 
-    fn slice(&self) -> RawSlice {
-        self.buffer.as_ref().map_or(RawSlice::EMPTY, |buffer| buffer.io_slice(self.start, self.size()))
+    fn slice(&self) -> SharedSlice {
+        self.buffer.as_ref().map_or(SharedSlice::EMPTY, |buffer| buffer.io_slice(self.start, self.size()))
     }
 
     /// Returns a buffer with space for `size` more bytes at `end`.

@@ -100,7 +100,7 @@ impl LeaseHolder {
 
     /// Returns the bytes at `position`, which this lease must cover.
     #[must_use]
-    pub fn slice_at(&self, position: u64, size: usize) -> crate::io::RawSlice {
+    pub fn slice_at(&self, position: u64, size: usize) -> crate::io::SharedSlice {
         assert!(self.held.is_some_and(|held| held <= position), "position {position} is not covered by the lease");
         self.memory.slice_at(position, size)
     }

@@ -2,27 +2,17 @@ use super::header::{Header, Identity};
 use super::layout::{is_valid_capacity, SlotHeader, CAPACITY_MAX, FORMAT, HEADER_SIZE, LEASES_MAX, MAGIC, SLOT_HEADER_SIZE};
 use super::sync::full_fence;
 use super::RingError;
-use crate::io::{AlignedBuffer, RawSlice, BLOCK_SIZE};
-use std::sync::Arc;
+use crate::io::{AlignedBuffer, SharedSlice, BLOCK_SIZE};
 
 /// A handle to a ring's shared memory, giving access to the header words and to raw bytes by position. The data area is
 /// never accessed through a Rust reference, because another thread may be writing to it (durability.md rule 21).
 #[derive(Clone)]
 pub struct RingMemory {
     header: *const Header,
-    data: *mut u8,
+    /// The data area. If Rust allocated the ring, this slice also keeps the header alive.
+    data: SharedSlice,
     capacity: u64,
-    /// Keeps memory allocated by Rust alive. `None` for memory provided by JavaScript, which JavaScript must keep alive.
-    _allocation: Option<Arc<Allocation>>,
 }
-
-/// Owns the ring's buffer and frees it on the thread that drops the last handle. The buffer is never accessed through this type.
-pub struct Allocation {
-    _buffer: AlignedBuffer,
-}
-
-// SAFETY: the buffer is never accessed through `Allocation`, which exists only to be dropped once.
-unsafe impl Sync for Allocation {}
 
 // SAFETY: the header consists of atomics, and layout.rs specifies which thread may access which bytes of the data area and when.
 unsafe impl Send for RingMemory {}
@@ -77,11 +67,11 @@ impl RingMemory {
         }
         check_region(memory, size, identity.capacity as usize)?;
         // SAFETY: the data area follows the header and lies within the checked range.
-        let data = unsafe { memory.add(HEADER_SIZE) };
-        Ok(Self { header, data, capacity: identity.capacity, _allocation: None })
+        let data = unsafe { SharedSlice::from_raw(memory.add(HEADER_SIZE), identity.capacity as u32) };
+        Ok(Self { header, data, capacity: identity.capacity })
     }
 
-    /// Allocates a new ring. Its memory is freed when the last handle is dropped.
+    /// Allocates a new ring. Its memory is freed when the last handle and the last slice are dropped.
     pub fn allocate(capacity: usize, lease_count: usize, start: u64) -> Result<Self, RingError> {
         if !is_valid_capacity(capacity) {
             return Err(RingError::BadCapacity);
@@ -93,7 +83,7 @@ impl RingMemory {
             Self::initialise(memory, size, capacity, lease_count, start)?;
             Self::attach(memory, size)?
         };
-        Ok(Self { _allocation: Some(Arc::new(Allocation { _buffer: buffer })), ..attached })
+        Ok(Self { data: buffer.io_slice(HEADER_SIZE, capacity), ..attached })
     }
 
     /// Called by the supervisor after the producer's thread has exited. Its unpublished claims are abandoned.
@@ -135,15 +125,14 @@ impl RingMemory {
 
     /// The whole data area.
     #[must_use]
-    pub fn data(&self) -> RawSlice {
-        // SAFETY: the range lies within the memory passed to `attach`.
-        unsafe { RawSlice::from_raw(self.data, self.capacity as u32) }
+    pub fn data(&self) -> &SharedSlice {
+        &self.data
     }
 
     /// Returns the bytes at `position`. Panics if they would cross the end of the data area, which no slot does.
     #[must_use]
-    pub fn slice_at(&self, position: u64, size: usize) -> RawSlice {
-        self.data().sub_slice(self.offset(position) as usize, size)
+    pub fn slice_at(&self, position: u64, size: usize) -> SharedSlice {
+        self.data.sub_slice(self.offset(position) as usize, size)
     }
 
     #[must_use]

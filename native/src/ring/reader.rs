@@ -3,7 +3,7 @@ use super::layout::{slot_size, SlotHeader, SLOT_HEADER_SIZE, STATE_HOLE, STATE_P
 use super::memory::RingMemory;
 use super::sync::full_fence;
 use super::RingError;
-use crate::io::{Doorbell, RawSlice};
+use crate::io::{Doorbell, SharedSlice};
 use std::sync::Arc;
 
 /// The consumer of a ring. It is also the ring's owner: it reads the slots and decides when their memory is freed.
@@ -21,8 +21,8 @@ pub struct RingReader {
     producer: Option<Arc<Doorbell>>,
 }
 
-/// A published slot. Its bytes remain valid until the floor moves past `position`, or longer under a lease.
-#[derive(Clone, Copy, Debug)]
+/// A published slot. Its bytes stay unchanged until the floor moves past `position`, or longer under a lease.
+#[derive(Clone, Debug)]
 pub struct Slot {
     /// Position of the slot header.
     pub position: u64,
@@ -31,7 +31,7 @@ pub struct Slot {
     pub target: u32,
     pub flags: u32,
     pub request_id: u64,
-    pub payload: RawSlice,
+    pub payload: SharedSlice,
 }
 
 impl RingReader {
@@ -192,13 +192,13 @@ impl RingReader {
 
     /// The block-aligned data area. Every slice of this ring lies within it.
     #[must_use]
-    pub fn data(&self) -> RawSlice {
+    pub fn data(&self) -> &SharedSlice {
         self.memory.data()
     }
 
     /// Returns the bytes at `position`. They must not cross the end of the data area.
     #[must_use]
-    pub fn slice_at(&self, position: u64, size: usize) -> RawSlice {
+    pub fn slice_at(&self, position: u64, size: usize) -> SharedSlice {
         self.memory.slice_at(position, size)
     }
 

@@ -5,7 +5,7 @@ use super::layout::{
 use super::memory::RingMemory;
 use super::sync::full_fence;
 use super::{ClaimError, RingError};
-use crate::io::{Doorbell, RawSlice};
+use crate::io::{Doorbell, SharedSlice};
 use std::sync::Arc;
 
 /// The producer of a ring.
@@ -33,13 +33,13 @@ pub struct RingWriter {
 #[derive(Debug)]
 pub struct Claim {
     position: u64,
-    payload: RawSlice,
+    payload: SharedSlice,
 }
 
 impl Claim {
     #[must_use]
-    pub fn payload(&self) -> RawSlice {
-        self.payload
+    pub fn payload(&self) -> &SharedSlice {
+        &self.payload
     }
 
     /// Position of the slot header.

@@ -16,7 +16,7 @@ use super::rings::Rings;
 use super::segments::SegmentCache;
 use super::writeback::Writeback;
 use super::{roles, AppendError, JournalTag};
-use crate::io::{prefetch, FileId, IoResult, RawSlice};
+use crate::io::{prefetch, FileId, IoResult, SharedSlice};
 use crate::protocol::records::batch::{stamp_assigned, stamp_log_append_time, validate, BatchHeader, BatchRules, OFFSET_MAX};
 use crate::protocol::records::marker::Marker;
 use crate::storage::journal::entry::{Entry, EntryKind};
@@ -198,7 +198,7 @@ impl AppendPath {
                 FLAG_COORDINATOR => (AppendOrigin::Coordinator, slot.payload),
                 FLAG_VERBATIM => (AppendOrigin::Verbatim, slot.payload),
                 FLAG_STRICT_MARKER => (AppendOrigin::StrictMarker, slot.payload),
-                FLAG_IMPORT => import::split_payload(slot.payload),
+                FLAG_IMPORT => import::split_payload(&slot.payload),
                 _ => (AppendOrigin::Leader, slot.payload),
             };
             let acks = if slot.flags & FLAG_ACKS_LEADER == 0 { Acks::All } else { Acks::Leader };
@@ -338,7 +338,7 @@ impl AppendPath {
     fn append_to_log(&mut self, cx: &mut Context<'_>, handle: u32, append: &PendingAppend, plan: &Plan, next: Offset) {
         let now = cx.env.now;
         let timed = (cx.partitions.live(handle).config.is_log_append_time && !append.origin.is_copy()).then_some(now.wall_ms);
-        let stamped = stamp(append.slice, plan, timed);
+        let stamped = stamp(&append.slice, plan, timed);
         let state = cx.partitions.live(handle);
         let segment = state.segments.last_mut().expect("a segment must exist after space was prepared");
         let begins_segment = segment.size == 0;
@@ -374,7 +374,7 @@ impl AppendPath {
             };
             after.sequence = cx.journal.sequence_next();
             let tag = JournalTag::Batch { partition: handle, ack, after, memory: append.memory.clone() };
-            cx.journal.stage(entry, Some(append.slice), tag);
+            cx.journal.stage(entry, Some(append.slice.clone()), tag);
         }
         state.inherited_batches.before_append(plan.leader_epoch, &state.producers, &state.epochs, now.monotonic_ms);
         let is_assigned = state.epochs.assign(plan.leader_epoch, plan.base.signed()).is_ok();
@@ -402,7 +402,7 @@ impl AppendPath {
         state.appended_ms = now.monotonic_ms;
         roles::on_append(cx.env, state, handle);
         state.unwritten.push_back(UnwrittenBatch {
-            slice: append.slice,
+            slice: append.slice.clone(),
             memory: append.memory.clone(),
             segment: after.segment,
             position,
@@ -413,7 +413,7 @@ impl AppendPath {
         });
         if let BatchMemory::Ring { ring, slot } = append.memory {
             let ring_position = cx.rings[ring].position_of(slot);
-            state.hot.push_back(HotBatch { base: plan.base, next, ring, ring_position, slice: append.slice });
+            state.hot.push_back(HotBatch { base: plan.base, next, ring, ring_position, slice: append.slice.clone() });
             // Replace the pin held during validation with one for the journal write and one for the segment write.
             let pins = &mut cx.rings[ring];
             pins.pin(slot);
@@ -421,7 +421,7 @@ impl AppendPath {
                 pins.unpin(slot);
             }
         } else if state.watchers_count > 0 && !state.replica.is_leader() {
-            state.hot.extend(cx.rings.copy_for_consumers(handle, plan.base..next, append.slice));
+            state.hot.extend(cx.rings.copy_for_consumers(handle, plan.base..next, &append.slice));
         }
         let key = FileKey::appended(handle, after.segment);
         let interval = cx.partitions.live(handle).config.index_interval;
@@ -613,7 +613,7 @@ fn check_sequence(state: &Partition, header: &BatchHeader) -> SequenceCheck {
 }
 
 /// Writes the base offset and leader epoch, which the CRC does not cover. If `append_time` is set, also writes it and a new CRC.
-fn stamp(slice: RawSlice, plan: &Plan, append_time: Option<i64>) -> BatchHeader {
+fn stamp(slice: &SharedSlice, plan: &Plan, append_time: Option<i64>) -> BatchHeader {
     let assigned = stamp_assigned(plan.base.signed(), plan.header.size, plan.leader_epoch);
     slice.write(assigned.at, &assigned.bytes);
     if let Some(wall_ms) = append_time {

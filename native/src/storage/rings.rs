@@ -9,7 +9,7 @@
 
 use super::partitions::Partitions;
 use super::JournalTag;
-use crate::io::RawSlice;
+use crate::io::SharedSlice;
 use crate::ring::{RingReader, RingWriter, Slot};
 use crate::storage::journal::writer::Journal;
 use crate::storage::log::partition::{BatchMemory, HotBatch};
@@ -146,7 +146,7 @@ impl Rings {
     }
 
     /// Copies a batch to the follower ring. Returns `None` if it does not fit, and consumers then read it from its segment.
-    pub fn copy_for_consumers(&mut self, partition: u32, offsets: Range<Offset>, batch: RawSlice) -> Option<HotBatch> {
+    pub fn copy_for_consumers(&mut self, partition: u32, offsets: Range<Offset>, batch: &SharedSlice) -> Option<HotBatch> {
         let (index, writer) = self.follower_ring.as_mut()?;
         let claim = writer.claim(batch.size()).inspect_err(|_| writer.stop_waiting()).ok()?;
         claim.payload().write(0, batch.bytes());

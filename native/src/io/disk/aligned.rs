@@ -1,25 +1,47 @@
-use crate::io::raw_slice::RawSlice;
-use crate::io::{prefer_large_pages, BLOCK_SIZE, LARGE_PAGE_SIZE};
+use crate::io::{prefer_large_pages, SharedSlice, BLOCK_SIZE, LARGE_PAGE_SIZE};
 use std::alloc::{alloc, dealloc, handle_alloc_error, Layout};
+use std::sync::Arc;
 
 /// A zeroed, block-aligned buffer, backed by huge pages if it is large enough to fill one. Used for journal write headers,
-/// edge blocks, oversize batches and read buffers.
-pub struct AlignedBuffer {
+/// edge blocks, oversize batches and read buffers. Its memory is freed when the buffer and all its slices have been dropped.
+#[derive(Debug)]
+pub struct AlignedBuffer(Arc<Allocation>);
+
+#[derive(Debug)]
+pub(in crate::io) struct Allocation {
     pointer: *mut u8,
-    size: usize,
+    layout: Layout,
 }
 
-// SAFETY: the buffer exclusively owns its memory.
-unsafe impl Send for AlignedBuffer {}
-// SAFETY: a shared reference only reads. Writes through `io_slice` fall under the contract of `RawSlice`.
-unsafe impl Sync for AlignedBuffer {}
+// SAFETY: any thread may free the memory, and `Allocation` itself never reads or writes it.
+unsafe impl Send for Allocation {}
+// SAFETY: as for `Send`.
+unsafe impl Sync for Allocation {}
+
+impl Allocation {
+    pub fn pointer(&self) -> *mut u8 {
+        self.pointer
+    }
+
+    pub fn size(&self) -> usize {
+        self.layout.size()
+    }
+}
+
+impl Drop for Allocation {
+    fn drop(&mut self) {
+        // SAFETY: allocated in `AlignedBuffer::new` with this layout.
+        unsafe { dealloc(self.pointer, self.layout) }
+    }
+}
 
 impl AlignedBuffer {
     /// Rounds the size up to whole blocks.
     #[must_use]
     pub fn new(size: usize) -> Self {
-        let size = size.max(1).next_multiple_of(BLOCK_SIZE);
-        let layout = Self::layout(size);
+        let size = size.max(1).checked_next_multiple_of(BLOCK_SIZE).unwrap_or(usize::MAX);
+        let align = if size >= LARGE_PAGE_SIZE { LARGE_PAGE_SIZE } else { BLOCK_SIZE };
+        let layout = Layout::from_size_align(size, align).expect("a buffer must fit in the address space");
         // SAFETY: the layout has a non-zero size.
         let pointer = unsafe { alloc(layout) };
         if pointer.is_null() {
@@ -30,48 +52,28 @@ impl AlignedBuffer {
         }
         // SAFETY: `size` bytes were just allocated at `pointer`.
         unsafe { pointer.write_bytes(0, size) };
-        Self { pointer, size }
-    }
-
-    fn layout(size: usize) -> Layout {
-        let align = if size >= LARGE_PAGE_SIZE { LARGE_PAGE_SIZE } else { BLOCK_SIZE };
-        Layout::from_size_align(size, align).expect("the alignment is a power of two")
+        Self(Arc::new(Allocation { pointer, layout }))
     }
 
     #[must_use]
     pub fn size(&self) -> usize {
-        self.size
+        self.0.size()
     }
 
     #[must_use]
     pub fn bytes(&self) -> &[u8] {
-        // SAFETY: the memory is owned and initialised, and `self` is borrowed for the lifetime of the slice.
-        unsafe { std::slice::from_raw_parts(self.pointer, self.size) }
+        // SAFETY: the memory is initialised, and `self` keeps it alive for the lifetime of the result.
+        unsafe { std::slice::from_raw_parts(self.0.pointer, self.size()) }
     }
 
     pub fn bytes_mut(&mut self) -> &mut [u8] {
-        // SAFETY: as in `bytes`, and the borrow is exclusive.
-        unsafe { std::slice::from_raw_parts_mut(self.pointer, self.size) }
+        // SAFETY: as in `bytes`.
+        unsafe { std::slice::from_raw_parts_mut(self.0.pointer, self.size()) }
     }
 
-    /// A slice of this buffer for use in an operation. The buffer must stay alive until the operation completes.
+    /// A slice of this buffer, which keeps the memory alive. Panics if the range is out of bounds.
     #[must_use]
-    pub fn io_slice(&self, from: usize, size: usize) -> RawSlice {
-        assert!(from + size <= self.size, "slice {from}+{size} is out of bounds for a buffer of {} bytes", self.size);
-        // SAFETY: the range is in bounds, and the owner keeps the buffer alive until the operation completes.
-        unsafe { RawSlice::from_raw(self.pointer.add(from), size as u32) }
-    }
-}
-
-impl std::fmt::Debug for AlignedBuffer {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "AlignedBuffer({} bytes)", self.size)
-    }
-}
-
-impl Drop for AlignedBuffer {
-    fn drop(&mut self) {
-        // SAFETY: allocated in `new` with the same layout.
-        unsafe { dealloc(self.pointer, Self::layout(self.size)) }
+    pub fn io_slice(&self, from: usize, size: usize) -> SharedSlice {
+        SharedSlice::owning(Arc::clone(&self.0)).into_sub_slice(from, size)
     }
 }

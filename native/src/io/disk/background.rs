@@ -7,7 +7,7 @@
 use super::calls::{open_flags, FILE_PERMISSIONS};
 use super::cold;
 use super::shared_file::is_resident;
-use crate::io::{Completion, DirEntry, FileId, Io, IoError, IoResult, Op, OpenMode, RawSlice, Token, BLOCK_SIZE};
+use crate::io::{Completion, DirEntry, FileId, Io, IoError, IoResult, Op, OpenMode, SharedSlice, Token, BLOCK_SIZE};
 use std::collections::HashMap;
 use std::fs::{File, OpenOptions};
 use std::os::fd::{AsRawFd, RawFd};
@@ -38,12 +38,12 @@ impl OpenFile {
         Ok(Self { buffered, direct })
     }
 
-    fn direct_for(&self, position: u64, memory: RawSlice) -> Option<&File> {
+    fn direct_for(&self, position: u64, memory: &SharedSlice) -> Option<&File> {
         self.direct.as_ref().filter(|_| (position as usize | memory.address() | memory.size()).is_multiple_of(BLOCK_SIZE))
     }
 
-    fn read(&self, position: u64, target: RawSlice) -> IoResult<u64> {
-        // SAFETY: the submitter owns the memory and leaves it alone until the operation completes.
+    fn read(&self, position: u64, target: &SharedSlice) -> IoResult<u64> {
+        // SAFETY: the slice keeps the memory valid, and the submitter leaves it alone until the operation completes.
         let bytes = unsafe { std::slice::from_raw_parts_mut(target.pointer(), target.size()) };
         if target.is_empty() || is_resident(self.buffered.as_raw_fd(), position, target.size()) {
             return Ok(self.buffered.read_at(bytes, position)? as u64);
@@ -56,10 +56,10 @@ impl OpenFile {
         Ok(size as u64)
     }
 
-    fn write(&self, position: u64, slices: &[RawSlice]) -> IoResult<u64> {
+    fn write(&self, position: u64, slices: &[SharedSlice]) -> IoResult<u64> {
         let mut at = position;
         for slice in slices {
-            self.direct_for(at, *slice).unwrap_or(&self.buffered).write_all_at(slice.bytes(), at)?;
+            self.direct_for(at, slice).unwrap_or(&self.buffered).write_all_at(slice.bytes(), at)?;
             at += slice.size() as u64;
         }
         Ok(at - position)
@@ -82,7 +82,7 @@ impl BackgroundIo {
     fn execute(&mut self, op: Op) -> IoResult<u64> {
         let get = |file| self.files.get(&file).ok_or(IoError::BAD_FILE);
         match op {
-            Op::Read { file, position, target } => get(file)?.read(position, target),
+            Op::Read { file, position, target } => get(file)?.read(position, &target),
             Op::Write { file, position, slices, durable: None } | Op::BulkWrite { file, position, slices, .. } => {
                 get(file)?.write(position, &slices)
             }

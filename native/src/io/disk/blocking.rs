@@ -1,4 +1,4 @@
-use crate::io::{AlignedBuffer, Completion, FileId, Io, IoError, IoResult, Op, OpenMode, RawSlice, SyncMethod, IOV_MAX};
+use crate::io::{AlignedBuffer, Completion, FileId, Io, IoError, IoResult, Op, OpenMode, SharedSlice, SyncMethod, IOV_MAX};
 use std::path::{Path, PathBuf};
 
 /// Synchronous access to an `Io` that has nothing else in flight, for startup, recovery and `log verify`. It assigns its own
@@ -50,7 +50,7 @@ impl<'io> Blocking<'io> {
     }
 
     /// Reads until the target is full or the file ends; returns the bytes read.
-    pub fn read(&mut self, file: FileId, position: u64, target: RawSlice) -> IoResult<usize> {
+    pub fn read(&mut self, file: FileId, position: u64, target: SharedSlice) -> IoResult<usize> {
         let mut done = 0;
         while done < target.size() {
             let rest = target.sub_slice(done, target.size() - done);
@@ -64,7 +64,7 @@ impl<'io> Blocking<'io> {
     }
 
     /// Writes all of the bytes, or fails.
-    pub fn write(&mut self, file: FileId, position: u64, slices: &[RawSlice], durable: Option<SyncMethod>) -> IoResult<()> {
+    pub fn write(&mut self, file: FileId, position: u64, slices: &[SharedSlice], durable: Option<SyncMethod>) -> IoResult<()> {
         let mut position = position;
         for group in slices.chunks(IOV_MAX) {
             let size: usize = group.iter().map(|slice| slice.size()).sum();

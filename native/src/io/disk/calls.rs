@@ -1,6 +1,6 @@
 //! Conversions from this module's types to system call arguments.
 
-use crate::io::{IoError, IoResult, OpenMode, RawSlice};
+use crate::io::{IoError, IoResult, OpenMode, SharedSlice};
 use std::ffi::CString;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
@@ -23,6 +23,6 @@ pub(in crate::io) fn c_string(path: &Path) -> IoResult<CString> {
     CString::new(path.as_os_str().as_bytes()).map_err(|_| IoError::INVALID)
 }
 
-pub(in crate::io) fn iovec(slice: &RawSlice) -> libc::iovec {
+pub(in crate::io) fn iovec(slice: &SharedSlice) -> libc::iovec {
     libc::iovec { iov_base: slice.pointer().cast(), iov_len: slice.size() }
 }

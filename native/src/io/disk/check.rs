@@ -17,7 +17,9 @@ pub(in crate::io) fn file_of<T: Copy>(files: &FileTable<T>, op: &Op) -> IoResult
 /// Whether the positions, sizes and alignment of an operation are valid.
 pub(in crate::io) fn is_well_formed(is_direct: bool, op: &Op) -> bool {
     match op {
-        Op::Read { position, target, .. } => fits_file(*position) && (!is_direct || is_aligned(*position, &[*target])),
+        Op::Read { position, target, .. } => {
+            fits_file(*position) && (!is_direct || is_aligned(*position, std::slice::from_ref(target)))
+        }
         Op::ReadAhead { read_ahead, .. } => fits_file(read_ahead.range.end) && !is_direct,
         Op::Write { position, slices, .. } | Op::BulkWrite { position, slices, .. } => {
             fits_file(*position) && slices.len() <= IOV_MAX && (!is_direct || is_aligned(*position, slices))

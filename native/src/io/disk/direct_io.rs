@@ -2,7 +2,7 @@
 //! from their own bounce buffers (decision 0023).
 
 use super::calls::c_string;
-use crate::io::{FileId, RawSlice};
+use crate::io::{FileId, SharedSlice};
 use std::collections::{HashMap, HashSet};
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
 use std::path::Path;
@@ -20,7 +20,7 @@ pub(in crate::io) struct DirectDescriptors {
 impl DirectDescriptors {
     /// The descriptor that a worker thread should use to write these whole blocks. `None` if the file does not support
     /// direct writes.
-    pub fn descriptor_for(&mut self, file: FileId, descriptor: RawFd, slices: &[RawSlice]) -> Option<RawFd> {
+    pub fn descriptor_for(&mut self, file: FileId, descriptor: RawFd, slices: &[SharedSlice]) -> Option<RawFd> {
         let descriptor = self.get_or_open(file, descriptor).filter(|_| !self.unsupported.contains(&file))?;
         self.bounced_size += slices.iter().map(|slice| slice.size() as u64).sum::<u64>();
         Some(descriptor)

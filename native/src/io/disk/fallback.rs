@@ -230,7 +230,8 @@ impl Io for FallbackIo {
 }
 
 impl Drop for FallbackIo {
-    /// Waits for all completions, even during a panic, because the worker threads access the submitters' memory until then.
+    /// Waits for all completions, even during a panic, because the worker threads use the descriptors and JavaScript's
+    /// memory until then.
     fn drop(&mut self) {
         let mut completions = Vec::new();
         while self.in_flight > 0 {

@@ -10,7 +10,7 @@
 //! is no waker: the completion token identifies the task to resume.
 
 use crate::io::os::affinity::unpin_from_core;
-use crate::io::{AlignedBuffer, FileId, Io, IoError, IoResult, Op, OpenMode, RawSlice, SyncMethod, Token, IOV_MAX};
+use crate::io::{AlignedBuffer, FileId, Io, IoError, IoResult, Op, OpenMode, SharedSlice, SyncMethod, Token, IOV_MAX};
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::future::Future;
@@ -242,7 +242,7 @@ impl Files {
     }
 
     /// Starts operations without awaiting them; they are submitted at the task's next await. The task must await the group
-    /// before it finishes, because it owns their memory.
+    /// before it finishes, or their results are never collected.
     #[must_use]
     pub fn begin(&self, ops: Vec<Op>) -> Group {
         let mut group = self.group(ops);
@@ -301,7 +301,7 @@ impl Files {
     }
 
     /// Reads until the target is full or the file ends; returns the bytes read.
-    pub async fn read(&self, file: FileId, position: u64, target: RawSlice) -> IoResult<usize> {
+    pub async fn read(&self, file: FileId, position: u64, target: SharedSlice) -> IoResult<usize> {
         let mut done = 0;
         while done < target.size() {
             let rest = target.sub_slice(done, target.size() - done);
@@ -315,16 +315,16 @@ impl Files {
     }
 
     /// Writes all the slices consecutively, or fails.
-    pub async fn write(&self, file: FileId, position: u64, slices: &[RawSlice], durable: Option<SyncMethod>) -> IoResult<()> {
+    pub async fn write(&self, file: FileId, position: u64, slices: &[SharedSlice], durable: Option<SyncMethod>) -> IoResult<()> {
         self.write_with(position, slices, |position, slices| Op::Write { file, position, slices, durable }).await
     }
 
     /// Like `write`, but uses `Op::BulkWrite`.
-    pub async fn bulk_write(&self, file: FileId, position: u64, slices: &[RawSlice]) -> IoResult<()> {
+    pub async fn bulk_write(&self, file: FileId, position: u64, slices: &[SharedSlice]) -> IoResult<()> {
         self.write_with(position, slices, |position, slices| Op::BulkWrite { file, position, slices, is_awaited: false }).await
     }
 
-    async fn write_with(&self, position: u64, slices: &[RawSlice], op: impl Fn(u64, Vec<RawSlice>) -> Op) -> IoResult<()> {
+    async fn write_with(&self, position: u64, slices: &[SharedSlice], op: impl Fn(u64, Vec<SharedSlice>) -> Op) -> IoResult<()> {
         let mut position = position;
         for group in slices.chunks(IOV_MAX) {
             let size: usize = group.iter().map(|slice| slice.size()).sum();
@@ -338,10 +338,15 @@ impl Files {
 
     /// Retries a short write from its start in small parts, because a large write does not report where its gap is. A full
     /// disk surfaces as an error here, whereas a write that partly fits is reported as successful.
-    async fn write_in_parts(&self, position: u64, slices: &[RawSlice], op: impl Fn(u64, Vec<RawSlice>) -> Op) -> IoResult<()> {
+    async fn write_in_parts(
+        &self,
+        position: u64,
+        slices: &[SharedSlice],
+        op: impl Fn(u64, Vec<SharedSlice>) -> Op,
+    ) -> IoResult<()> {
         let mut position = position;
         for slice in slices {
-            let mut rest = *slice;
+            let mut rest = slice.clone();
             while !rest.is_empty() {
                 let part = rest.sub_slice(0, rest.size().min(PART_SIZE));
                 let count = self.call(op(position, vec![part])).await? as usize;

@@ -6,7 +6,7 @@
 
 use super::calls::iovec;
 use super::page_cache::DONT_CACHE;
-use crate::io::{IoResult, RawSlice};
+use crate::io::{IoResult, SharedSlice};
 use std::ops::Range;
 
 /// Smaller writes are not split, because one submission entry per chunk would cost more than it saves.
@@ -48,7 +48,7 @@ pub(in crate::io) struct WriteChunk {
 pub(in crate::io) fn split_into_chunks(
     chunking: Chunking,
     position: u64,
-    slices: &[RawSlice],
+    slices: &[SharedSlice],
     iovecs: &mut Vec<libc::iovec>,
 ) -> Vec<WriteChunk> {
     let mut chunks = Vec::new();
@@ -123,7 +123,7 @@ mod tests {
         ) {
             let buffer = AlignedBuffer::new(sizes.iter().sum());
             let mut from = 0;
-            let slices: Vec<RawSlice> = sizes.iter().map(|size| { from += size; buffer.io_slice(from - size, *size) }).collect();
+            let slices: Vec<SharedSlice> = sizes.iter().map(|size| { from += size; buffer.io_slice(from - size, *size) }).collect();
             let mut iovecs = vec![iovec(&buffer.io_slice(0, 0))];
             let chunks = split_into_chunks(Chunking::Even, position, &slices, &mut iovecs);
             let mut at = position;

@@ -4,7 +4,7 @@
 use super::{calls, BufferSizes, Readiness, Receive, Send, SendSpan, SocketId, SocketNumber, Sockets};
 use crate::io::disk::calls::iovec;
 use crate::io::disk::shared_file::send_span;
-use crate::io::{IoError, IoResult, RawSlice};
+use crate::io::{IoError, IoResult, SharedSlice};
 use std::net::SocketAddr;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
 
@@ -100,14 +100,14 @@ impl Sockets for EpollSockets {
 
     fn receive(&mut self, receives: &mut [Receive]) {
         for receive in receives {
-            let (fd, target) = (receive.socket.0, receive.target);
-            // SAFETY: the slice's constructor guarantees its memory, which is used only during the call.
+            let (fd, target) = (receive.socket.0, &receive.target);
+            // SAFETY: the slice keeps its memory valid, which is used only during the call.
             receive.result =
                 self.retry_on_eintr(|| unsafe { libc::recv(fd, target.pointer().cast(), target.size(), libc::MSG_DONTWAIT) });
         }
     }
 
-    fn send(&mut self, slices: &[RawSlice], sends: &mut [Send]) {
+    fn send(&mut self, slices: &[SharedSlice], sends: &mut [Send]) {
         let mut iovecs = std::mem::take(&mut self.iovecs);
         for send in sends {
             iovecs.clear();

@@ -29,7 +29,7 @@ pub use disconnect::disconnect_clients;
 pub use epoll::EpollSockets;
 pub use uring::UringSockets;
 
-use super::{FileSpan, IoError, IoResult, RawSlice};
+use super::{FileSpan, IoError, IoResult, SharedSlice};
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::os::fd::{OwnedFd, RawFd};
@@ -56,7 +56,7 @@ pub struct Readiness {
 #[derive(Debug)]
 pub struct Receive {
     pub socket: SocketId,
-    pub target: RawSlice,
+    pub target: SharedSlice,
     /// Bytes received. 0 means EOF.
     pub result: IoResult<usize>,
 }
@@ -112,7 +112,7 @@ pub trait Sockets {
     /// Whether `poll` would return events that the wake-up descriptor does not signal. Check this before sleeping.
     fn has_pending_events(&self) -> bool;
     fn receive(&mut self, receives: &mut [Receive]);
-    fn send(&mut self, slices: &[RawSlice], sends: &mut [Send]);
+    fn send(&mut self, slices: &[SharedSlice], sends: &mut [Send]);
     /// Sends from files. Plain connections use sendfile, because an io_uring splice goes to a worker thread and costs
     /// more (decision 0044).
     fn send_spans(&mut self, sends: &mut [SendSpan]);
@@ -145,8 +145,18 @@ pub enum SocketsChoice {
     Epoll,
 }
 
+/// Sockets that the TLS layer can run over. It passes them slices of memory that it has only borrowed.
+///
+/// # Safety
+/// `receive` and `send` must not keep a slice after they return, and `send` must not write to one.
+pub unsafe trait BorrowingSockets: Sockets {}
+
+// SAFETY: both pass the memory only to system calls, which have completed when the method returns.
+unsafe impl BorrowingSockets for EpollSockets {}
+unsafe impl BorrowingSockets for UringSockets {}
+
 pub struct OpenedSockets {
-    pub sockets: Box<dyn Sockets>,
+    pub sockets: Box<dyn BorrowingSockets>,
     /// Why `Auto` fell back to epoll. `None` if it did not, or if the kind was chosen explicitly.
     pub fallback_reason: Option<String>,
 }
@@ -158,7 +168,7 @@ pub fn open_sockets(choice: SocketsChoice) -> Result<OpenedSockets, String> {
 
 fn open_sockets_with(
     choice: SocketsChoice,
-    uring: impl FnOnce() -> Result<Box<dyn Sockets>, String>,
+    uring: impl FnOnce() -> Result<Box<dyn BorrowingSockets>, String>,
 ) -> Result<OpenedSockets, String> {
     let without_fallback = |sockets| OpenedSockets { sockets, fallback_reason: None };
     match choice {
@@ -171,7 +181,7 @@ fn open_sockets_with(
     }
 }
 
-fn epoll() -> Result<Box<dyn Sockets>, String> {
+fn epoll() -> Result<Box<dyn BorrowingSockets>, String> {
     match EpollSockets::new() {
         Ok(sockets) => Ok(Box::new(sockets)),
         Err(error) => Err(format!("epoll_create: {error}")),
@@ -216,7 +226,7 @@ impl<T: Sockets + ?Sized> Sockets for Box<T> {
         (**self).receive(receives);
     }
 
-    fn send(&mut self, slices: &[RawSlice], sends: &mut [Send]) {
+    fn send(&mut self, slices: &[SharedSlice], sends: &mut [Send]) {
         (**self).send(slices, sends);
     }
 

@@ -3,7 +3,7 @@
 
 use super::{BufferSizes, Readiness, Receive, Send, SendSpan, SocketId, SocketNumber, Sockets};
 use crate::io::disk::sim::Random;
-use crate::io::{IoError, IoResult, RawSlice};
+use crate::io::{IoError, IoResult, SharedSlice};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -140,6 +140,9 @@ impl Network {
     }
 }
 
+// SAFETY: the bytes are copied during the call, and no slice is kept.
+unsafe impl super::BorrowingSockets for SimSockets {}
+
 impl Sockets for SimSockets {
     fn listen(&mut self, address: SocketAddr, _shares_port: bool, number: SocketNumber) -> IoResult<(SocketId, SocketAddr)> {
         let mut network = self.network.borrow_mut();
@@ -225,7 +228,7 @@ impl Sockets for SimSockets {
         }
     }
 
-    fn send(&mut self, slices: &[RawSlice], sends: &mut [Send]) {
+    fn send(&mut self, slices: &[SharedSlice], sends: &mut [Send]) {
         let network = &mut *self.network.borrow_mut();
         for send in sends {
             network.system_calls += 1;

@@ -41,7 +41,7 @@ over_all!(
 const RETRIES_MAX: usize = 4000;
 
 pub struct Fixture {
-    pub sockets: Box<dyn Sockets>,
+    pub sockets: Box<dyn super::BorrowingSockets>,
     sim: Option<SimSockets>,
     has_tls: bool,
     listener: SocketId,
@@ -72,7 +72,7 @@ impl Fixture {
         Self::over(Box::new(sim.clone()), Some(sim))
     }
 
-    fn over(mut sockets: Box<dyn Sockets>, sim: Option<SimSockets>) -> Self {
+    fn over(mut sockets: Box<dyn super::BorrowingSockets>, sim: Option<SimSockets>) -> Self {
         let local = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         let (listener, address) = sockets.listen(local, false, 1).expect("a free port");
         assert_ne!(address.port(), 0);

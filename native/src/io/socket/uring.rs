@@ -7,7 +7,7 @@ use super::epoll::{bytes_accepted, message_of, send_flags};
 use super::{BufferSizes, EpollSockets, Readiness, Receive, Send, SendSpan, SocketId, SocketNumber, Sockets};
 use crate::io::disk::calls::iovec;
 use crate::io::disk::uring::setup;
-use crate::io::{IoError, IoResult, RawSlice};
+use crate::io::{IoError, IoResult, SharedSlice};
 use io_uring::squeue::Entry;
 use io_uring::{opcode, types, IoUring, Probe};
 use std::net::SocketAddr;
@@ -63,7 +63,10 @@ impl UringSockets {
     }
 
     /// Submits `count` non-blocking transfers and waits for all their completions.
-    fn transfer(&mut self, count: usize, entry: impl Fn(&Self, usize) -> Entry) {
+    ///
+    /// # Safety
+    /// The memory that the entries point to must stay valid during the call.
+    unsafe fn transfer(&mut self, count: usize, entry: impl Fn(&Self, usize) -> Entry) {
         self.results.clear();
         self.results.resize(count, 0);
         let capacity = self.ring.params().sq_entries() as usize;
@@ -128,17 +131,19 @@ impl Sockets for UringSockets {
         if receives.len() < 2 {
             return self.polled.receive(receives);
         }
-        self.transfer(receives.len(), |_, index| {
+        let entry = |_: &Self, index: usize| {
             let Receive { socket, target, .. } = &receives[index];
             let (fd, size) = (types::Fd(socket.0), target.size() as u32);
             opcode::Recv::new(fd, target.pointer(), size).flags(libc::MSG_DONTWAIT).build()
-        });
+        };
+        // SAFETY: `receives` holds the slices.
+        unsafe { self.transfer(receives.len(), entry) };
         for (index, receive) in receives.iter_mut().enumerate() {
             receive.result = self.result(index);
         }
     }
 
-    fn send(&mut self, slices: &[RawSlice], sends: &mut [Send]) {
+    fn send(&mut self, slices: &[SharedSlice], sends: &mut [Send]) {
         if sends.len() < 2 {
             return self.polled.send(slices, sends);
         }
@@ -147,10 +152,12 @@ impl Sockets for UringSockets {
         let iovecs = &mut self.iovecs;
         self.messages.clear();
         self.messages.extend(sends.iter().map(|send| message_of(&mut iovecs[send.slices.clone()])));
-        self.transfer(sends.len(), |sockets, index| {
+        let entry = |sockets: &Self, index: usize| {
             let (fd, flags) = (types::Fd(sends[index].socket.0), send_flags(&sends[index]) as u32);
             opcode::SendMsg::new(fd, &raw const sockets.messages[index]).flags(flags).build()
-        });
+        };
+        // SAFETY: `self` holds the messages and their iovecs, and `slices` the memory that those point to.
+        unsafe { self.transfer(sends.len(), entry) };
         for (index, send) in sends.iter_mut().enumerate() {
             send.result = bytes_accepted(self.result(index));
         }

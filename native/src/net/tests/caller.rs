@@ -35,7 +35,7 @@ impl Caller {
             return None;
         }
         let mut chunks = self.chunks[self.next..].to_vec();
-        chunks[0].source = match chunks[0].source {
+        chunks[0].source = match &chunks[0].source {
             Source::Memory(slice) => slice.sub_slice(self.at, slice.size() - self.at).into(),
             Source::File(span) => Source::File(span.from(self.at)),
         };

@@ -262,7 +262,7 @@ fn a_channel_reaches_its_subscribers_in_order_with_other_output() {
     let connections: Vec<_> = (0..5).map(|_| connect_with_handshake(&mut harness)).collect();
     let channel = |harness: &mut Harness, bytes: &[u8]| {
         let (memory, mut chunks, mut unfinished) = (buffer_of(bytes), Vec::new(), Vec::new());
-        harness.net.fan_out(7, memory.io_slice(0, bytes.len()), &mut chunks);
+        harness.net.fan_out(7, &memory.io_slice(0, bytes.len()), &mut chunks);
         harness.net.send_buffered(&chunks, &mut unfinished);
         chunks.len()
     };

@@ -201,7 +201,7 @@ impl Sender {
                 report_failure(cx, link.peer, stream, reason);
                 return self.ended.push(session);
             }
-            Some(last) => stream.push_frame(&mut link.outbox, session, &log, batches.iter().map(|batch| batch.slice), last.next),
+            Some(last) => stream.push_frame(&mut link.outbox, session, &log, batches.iter().map(|batch| &batch.slice), last.next),
         };
         self.borrowed.extend(read);
         stream.is_queued = stream.has_batches_to_send(&log);

@@ -1,7 +1,7 @@
 //! The leader's end of an open session: how much of one partition has been sent to one follower.
 
 use super::throttle::Throttle;
-use crate::io::RawSlice;
+use crate::io::SharedSlice;
 use crate::protocol::records::batch::{split_batches, BatchHeader};
 use crate::replication::frame::{BatchesHeader, FollowerTerms, Frame, LeaderOffsets, Open, SessionId};
 use crate::replication::link::Peer;
@@ -98,12 +98,12 @@ impl Stream {
 
     /// Queues a frame with consecutive batches that end at `next`, and returns their count and size. A slice may hold
     /// several batches.
-    pub fn push_frame(
+    pub fn push_frame<'batch>(
         &mut self,
         outbox: &mut Outbox,
         session: SessionId,
         log: &ReplicaStatus,
-        slices: impl Iterator<Item = RawSlice> + Clone,
+        slices: impl Iterator<Item = &'batch SharedSlice> + Clone,
         next: Offset,
     ) -> (usize, usize) {
         let first = slices.clone().next().map(|slice| BatchHeader::parse(slice.bytes()).expect("stored batches are valid"));
@@ -112,7 +112,7 @@ impl Stream {
         let start = std::mem::replace(&mut self.start, Start::Continue);
         let (is_reset, is_rebuild) = (start != Start::Continue || base < self.next, start == Start::Rebuild);
         let offsets = leader_offsets(log);
-        let size = slices.clone().map(RawSlice::size).sum();
+        let size = slices.clone().map(SharedSlice::size).sum();
         outbox.push(&Frame::Batches { header: BatchesHeader { session, base, is_reset, is_rebuild, offsets }, size });
         slices.clone().for_each(|slice| outbox.push_batches(slice));
         (self.next, self.sent_offsets, self.oversize) = (next, Some(offsets), 0);

@@ -3,28 +3,26 @@
 //! An import stays one `PendingAppend` that shrinks from the front. It waits at the front of its partition's queue and is
 //! rejected as a whole, so no other append comes between its batches. Only its last batch is acknowledged.
 
-use crate::io::{AlignedBuffer, RawSlice};
+use crate::io::{AlignedBuffer, SharedSlice};
 use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::build::BatchBuilder;
 use crate::storage::log::partition::{AppendOrigin, BatchMemory, Partition, PendingAppend};
 use crate::storage::types::{Acks, BatchOffsets, Offset};
 use crate::storage::NO_REQUEST_ID;
-use std::rc::Rc;
 
 /// Parses an import's ring slot: the expected log end as a little-endian u64, and then the batches.
-pub fn split_payload(payload: RawSlice) -> (AppendOrigin, RawSlice) {
+pub fn split_payload(payload: &SharedSlice) -> (AppendOrigin, SharedSlice) {
     let (end, batches) = payload.bytes().split_first_chunk().expect("an import starts with its expected log end");
     (AppendOrigin::Import { expected_end: Offset(u64::from_le_bytes(*end)) }, payload.sub_slice(end.len(), batches.len()))
 }
 
 /// The batch to append next, and what is left of the import after it. Returns `None` if the import is down to its last batch,
 /// or to malformed bytes, which validation rejects.
-pub fn next_batch(state: &Partition, import: &PendingAppend) -> Option<(PendingAppend, RawSlice)> {
+pub fn next_batch(state: &Partition, import: &PendingAppend) -> Option<(PendingAppend, SharedSlice)> {
     let header = BatchHeader::parse(import.slice.bytes()).ok()?;
     let unacknowledged = |slice, memory| PendingAppend { request_id: NO_REQUEST_ID, acks: Acks::None, slice, memory, ..*import };
     if header.base() > state.end && ends_previous_epoch(state) {
-        let (slice, memory) = empty_batch_at(state.end);
-        return Some((unacknowledged(slice, memory), import.slice));
+        return Some((unacknowledged(empty_batch_at(state.end), BatchMemory::Owned), import.slice.clone()));
     }
     let size = header.size as usize;
     let rest_size = import.slice.size().checked_sub(size).filter(|rest_size| *rest_size > 0)?;
@@ -41,9 +39,9 @@ fn ends_previous_epoch(state: &Partition) -> bool {
     state.epochs.latest().is_some_and(|latest| latest.leader_epoch != state.leader_epoch())
 }
 
-fn empty_batch_at(offset: Offset) -> (RawSlice, BatchMemory) {
+fn empty_batch_at(offset: Offset) -> SharedSlice {
     let batch = BatchBuilder::new().base_offset(offset.signed()).with_last_offset_delta(0).finish();
     let mut buffer = AlignedBuffer::new(batch.len());
     buffer.bytes_mut()[..batch.len()].copy_from_slice(&batch);
-    (buffer.io_slice(0, batch.len()), BatchMemory::Owned(Rc::new(buffer)))
+    buffer.io_slice(0, batch.len())
 }

@@ -4,7 +4,7 @@
 //! Only pages that differ from the disk take memory. Replay mostly rewrites data that the page cache flushed long ago. The
 //! worst case, after a power loss, is everything the journals hold since their checkpoints.
 
-use crate::io::{AlignedBuffer, Blocking, Completion, DirEntry, FileId, Io, IoError, IoResult, Op, OpenMode, RawSlice, Token};
+use crate::io::{AlignedBuffer, Blocking, Completion, DirEntry, FileId, Io, IoError, IoResult, Op, OpenMode, SharedSlice, Token};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::os::fd::RawFd;
@@ -152,12 +152,12 @@ impl<'io> Overlay<'io> {
         Ok((handle.file.clone().ok_or(IoError::BAD_FILE)?, handle.below))
     }
 
-    fn read(&mut self, file: FileId, position: u64, target: RawSlice) -> IoResult<u64> {
+    fn read(&mut self, file: FileId, position: u64, target: SharedSlice) -> IoResult<u64> {
         let (file, below) = self.file(file)?;
         let file = file.borrow();
         let size = file.size.saturating_sub(position).min(target.size() as u64) as usize;
         let target = target.sub_slice(0, size);
-        self.read_below(&file, below, position, target)?;
+        self.read_below(&file, below, position, target.clone())?;
         let end = position + size as u64;
         for (number, page) in file.pages.range(position / PAGE_SIZE as u64..end.div_ceil(PAGE_SIZE as u64)) {
             let start = number * PAGE_SIZE as u64;
@@ -168,7 +168,7 @@ impl<'io> Overlay<'io> {
     }
 
     /// Fills `target` from the underlying file, and with zeros past its end.
-    fn read_below(&mut self, file: &File, below: Option<FileId>, position: u64, target: RawSlice) -> IoResult<()> {
+    fn read_below(&mut self, file: &File, below: Option<FileId>, position: u64, target: SharedSlice) -> IoResult<()> {
         let size = file.below_size.saturating_sub(position).min(target.size() as u64) as usize;
         let count = match below {
             Some(below) if size > 0 => Blocking::new(self.below).read(below, position, target.sub_slice(0, size))?,
@@ -178,7 +178,7 @@ impl<'io> Overlay<'io> {
         Ok(())
     }
 
-    fn write(&mut self, file: FileId, position: u64, slices: &[RawSlice]) -> IoResult<u64> {
+    fn write(&mut self, file: FileId, position: u64, slices: &[SharedSlice]) -> IoResult<u64> {
         let (file, below) = self.file(file)?;
         let mut file = file.borrow_mut();
         let bytes: Vec<u8> = slices.iter().flat_map(|slice| slice.bytes().iter().copied()).collect();

@@ -7,7 +7,6 @@
 //! Direct appends write whole blocks only. The tail of the last batch is therefore stored in its descriptor, and reaches the
 //! segment with the next write.
 
-use crate::io::RawSlice;
 use crate::protocol::records::batch::{BatchHeader, HEADER_SIZE};
 use crate::protocol::records::crc32c::crc32c;
 use crate::storage::types::fields::{FieldReader, FieldWriter};
@@ -44,16 +43,16 @@ impl DirectAppend {
     }
 
     /// Encodes the descriptor into `out`, which must be exactly `descriptor_size` bytes long.
-    pub fn encode(&self, batch: RawSlice, out: &mut [u8]) {
+    pub fn encode(&self, batch: &[u8], out: &mut [u8]) {
         let mut fields = FieldWriter { bytes: Vec::with_capacity(PREFIX_SIZE) };
         fields.u64(self.segment.0);
         fields.u64(self.written_from.0);
         fields.u64(self.position.0);
         fields.u32(self.size);
-        fields.raw(&batch.bytes()[..HEADER_SIZE]);
+        fields.raw(&batch[..HEADER_SIZE]);
         let crc_at = out.len() - CRC_SIZE;
         out[..PREFIX_SIZE].copy_from_slice(&fields.bytes);
-        out[PREFIX_SIZE..crc_at].copy_from_slice(&batch.bytes()[self.size as usize..]);
+        out[PREFIX_SIZE..crc_at].copy_from_slice(&batch[self.size as usize..]);
         let crc = crc32c(&out[..crc_at]);
         out[crc_at..].copy_from_slice(&crc.to_le_bytes());
     }
@@ -82,14 +81,13 @@ impl DirectAppendDescriptor {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::io::AlignedBuffer;
+
     use crate::protocol::records::build::BatchBuilder;
 
     #[test]
     fn a_descriptor_round_trips_and_any_flipped_bit_is_detected() {
         let batch = BatchBuilder::new().value(&[5; 900]).finish();
-        let mut memory = AlignedBuffer::new(batch.len());
-        memory.bytes_mut()[..batch.len()].copy_from_slice(&batch);
+
         for size in [1, HEADER_SIZE, batch.len() - 1, batch.len()] {
             let direct_append = DirectAppend {
                 segment: Offset(3),
@@ -98,7 +96,7 @@ mod tests {
                 size: size as u32,
             };
             let mut bytes = vec![0; direct_append.descriptor_size(batch.len())];
-            direct_append.encode(memory.io_slice(0, batch.len()), &mut bytes);
+            direct_append.encode(&batch, &mut bytes);
             let descriptor =
                 DirectAppendDescriptor::decode(&bytes, batch.len() as u32).expect("an unmodified descriptor decodes");
             assert_eq!((descriptor.direct_append, &bytes[descriptor.rest.clone()]), (direct_append, &batch[size..]));

@@ -9,25 +9,22 @@
 //!   written as         [ copy  ][ in place ][ copy  ]       offsets within a block are preserved
 //! ```
 
-use crate::io::{AlignedBuffer, RawSlice, BLOCK_SIZE};
+use crate::io::{AlignedBuffer, SharedSlice, BLOCK_SIZE};
 
 /// Batches further apart than this start a new run. Adjacent batches are separated only by a slot header and slot padding.
 const NEIGHBOUR_GAP: usize = 64;
 
 /// A contiguous memory range that holds adjacent batches of one journal write.
-#[derive(Clone, Copy, Debug)]
-struct Run {
-    start: RawSlice,
-    size: usize,
-}
+#[derive(Debug)]
+struct Run(SharedSlice);
 
 impl Run {
     fn address(&self) -> usize {
-        self.start.address()
+        self.0.address()
     }
 
     fn end(&self) -> usize {
-        self.address() + self.size
+        self.address() + self.0.size()
     }
 
     fn block_count(&self) -> usize {
@@ -36,7 +33,7 @@ impl Run {
 
     /// Whether `next`, at a higher address, belongs to the same run.
     fn reaches(&self, next: &Self) -> bool {
-        next.address() >= self.end() && next.address() - self.end() <= NEIGHBOUR_GAP
+        self.0.is_same_memory(&next.0) && next.address() >= self.end() && next.address() - self.end() <= NEIGHBOUR_GAP
     }
 }
 
@@ -49,29 +46,29 @@ pub struct Gather {
     /// Index of the last payload's run, which the next payload usually extends.
     last: usize,
     /// The payloads, in entry order.
-    payloads: Vec<RawSlice>,
+    payloads: Vec<SharedSlice>,
     payload_size: usize,
     block_count: usize,
 }
 
 impl Gather {
-    pub fn add(&mut self, payload: RawSlice) {
-        self.payloads.push(payload);
+    pub fn add(&mut self, payload: SharedSlice) {
         self.payload_size += payload.size();
         let at = self.insertion_index(payload.address());
-        let run = Run { start: payload, size: payload.size() };
+        let run = Run(payload.clone());
+        self.payloads.push(payload);
         if at > 0 && self.runs[at - 1].reaches(&run) {
             self.last = at - 1;
-            self.join(run);
+            self.join(&run);
         } else {
+            self.block_count += run.block_count();
             self.runs.insert(at, run);
             self.last = at;
-            self.block_count += run.block_count();
         }
         if self.runs.get(self.last + 1).is_some_and(|above| self.runs[self.last].reaches(above)) {
             let above = self.runs.remove(self.last + 1);
             self.block_count -= above.block_count();
-            self.join(above);
+            self.join(&above);
         }
     }
 
@@ -85,16 +82,16 @@ impl Gather {
     }
 
     /// Extends the last payload's run with the run directly above it.
-    fn join(&mut self, above: Run) {
+    fn join(&mut self, above: &Run) {
         let run = &mut self.runs[self.last];
         self.block_count -= run.block_count();
-        run.size = above.end() - run.address();
+        run.0.extend_over(&above.0);
         self.block_count += run.block_count();
     }
 
     /// The payloads, in entry order.
     #[must_use]
-    pub fn payloads(&self) -> &[RawSlice] {
+    pub fn payloads(&self) -> &[SharedSlice] {
         &self.payloads
     }
 
@@ -125,7 +122,13 @@ impl Gather {
     /// Copies the edge blocks into `buffer`, starting at `edges_at`, and appends to `slices` the slices to write after the
     /// header blocks, in order and each a whole number of blocks. Returns each payload's position relative to the start of
     /// the write.
-    pub fn plan(&self, header_size: usize, buffer: &mut AlignedBuffer, edges_at: usize, slices: &mut Vec<RawSlice>) -> Vec<u32> {
+    pub fn plan(
+        &self,
+        header_size: usize,
+        buffer: &mut AlignedBuffer,
+        edges_at: usize,
+        slices: &mut Vec<SharedSlice>,
+    ) -> Vec<u32> {
         let mut run_positions = Vec::with_capacity(self.runs.len());
         let mut position = header_size;
         let mut edge = edges_at;
@@ -142,7 +145,7 @@ impl Gather {
     /// from `at` on.
     pub fn pack(&self, at: usize, out: &mut [u8]) -> Vec<u32> {
         let mut end = at;
-        let place = |payload: &RawSlice| {
+        let place = |payload: &SharedSlice| {
             let position = end;
             end += payload.size();
             out[position..end].copy_from_slice(payload.bytes());
@@ -155,7 +158,7 @@ impl Gather {
 
     fn payload_positions(&self, run_positions: &[usize]) -> Vec<u32> {
         let mut at = 0;
-        let position_of = |payload: &RawSlice| {
+        let position_of = |payload: &SharedSlice| {
             let address = payload.address();
             let is_inside = self.runs[at].address() <= address && address < self.runs[at].end();
             if !is_inside {
@@ -182,34 +185,34 @@ impl Split {
 
 fn split(run: &Run) -> Split {
     let in_block = run.address() % BLOCK_SIZE;
-    let front = if in_block == 0 { 0 } else { (BLOCK_SIZE - in_block).min(run.size) };
-    let middle = (run.size - front) / BLOCK_SIZE * BLOCK_SIZE;
-    Split { front, middle, back: run.size - front - middle }
+    let front = if in_block == 0 { 0 } else { (BLOCK_SIZE - in_block).min(run.0.size()) };
+    let middle = (run.0.size() - front) / BLOCK_SIZE * BLOCK_SIZE;
+    Split { front, middle, back: run.0.size() - front - middle }
 }
 
 /// Appends the slices of one run. Returns the buffer position for the next edge block.
-fn place_run(run: &Run, buffer: &mut AlignedBuffer, edge: usize, slices: &mut Vec<RawSlice>) -> usize {
+fn place_run(run: &Run, buffer: &mut AlignedBuffer, edge: usize, slices: &mut Vec<SharedSlice>) -> usize {
     let split = split(run);
-    let memory = run.start.extended(run.size);
+    let memory = run.0.bytes();
     let mut edge = edge;
     if split.front > 0 {
-        slices.push(copy_edge(memory.sub_slice(0, split.front), run.address() % BLOCK_SIZE, buffer, edge));
+        slices.push(copy_edge(&memory[..split.front], run.address() % BLOCK_SIZE, buffer, edge));
         edge += BLOCK_SIZE;
     }
     if split.middle > 0 {
-        slices.push(memory.sub_slice(split.front, split.middle));
+        slices.push(run.0.sub_slice(split.front, split.middle));
     }
     if split.back > 0 {
-        slices.push(copy_edge(memory.sub_slice(split.front + split.middle, split.back), 0, buffer, edge));
+        slices.push(copy_edge(&memory[split.front + split.middle..], 0, buffer, edge));
         edge += BLOCK_SIZE;
     }
     edge
 }
 
-fn copy_edge(bytes: RawSlice, in_block: usize, buffer: &mut AlignedBuffer, edge: usize) -> RawSlice {
+fn copy_edge(bytes: &[u8], in_block: usize, buffer: &mut AlignedBuffer, edge: usize) -> SharedSlice {
     let block = &mut buffer.bytes_mut()[edge..edge + BLOCK_SIZE];
     block.fill(0);
-    block[in_block..in_block + bytes.size()].copy_from_slice(bytes.bytes());
+    block[in_block..in_block + bytes.len()].copy_from_slice(bytes);
     buffer.io_slice(edge, BLOCK_SIZE)
 }
 
@@ -218,12 +221,12 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn assemble(slices: &[RawSlice]) -> Vec<u8> {
+    fn assemble(slices: &[SharedSlice]) -> Vec<u8> {
         slices.iter().flat_map(|slice| slice.bytes().to_vec()).collect()
     }
 
     /// Lays out payloads of these sizes next to each other as in a ring, some preceded by unrelated bytes.
-    fn lay_out(sizes: &[(usize, bool)], memory: &mut AlignedBuffer) -> Vec<RawSlice> {
+    fn lay_out(sizes: &[(usize, bool)], memory: &mut AlignedBuffer) -> Vec<SharedSlice> {
         let mut at = 32;
         let mut payloads = Vec::new();
         for (index, (size, jump)) in sizes.iter().enumerate() {
@@ -241,7 +244,7 @@ mod tests {
         let payloads = lay_out(&[(300, false); 64], &mut memory);
         let mut gather = Gather::default();
         for first in 0..8 {
-            payloads.iter().skip(first).step_by(8).for_each(|payload| gather.add(*payload));
+            payloads.iter().skip(first).step_by(8).for_each(|payload| gather.add(payload.clone()));
         }
         // 64 slots of 352 bytes, one after the other.
         assert_eq!(gather.size(), (64usize * 352).div_ceil(BLOCK_SIZE) * BLOCK_SIZE);
@@ -259,11 +262,11 @@ mod tests {
             let laid_out = lay_out(&sizes, &mut memory);
             let mut entry_order: Vec<usize> = (0..laid_out.len()).collect();
             entry_order.sort_by_key(|index| order[*index]);
-            let payloads: Vec<RawSlice> = entry_order.into_iter().map(|index| laid_out[index]).collect();
+            let payloads: Vec<SharedSlice> = entry_order.into_iter().map(|index| laid_out[index].clone()).collect();
             let mut gather = Gather::default();
-            payloads.iter().for_each(|payload| gather.add(*payload));
+            payloads.iter().for_each(|payload| gather.add(payload.clone()));
             let mut in_order = Gather::default();
-            laid_out.iter().for_each(|payload| in_order.add(*payload));
+            laid_out.iter().for_each(|payload| in_order.add(payload.clone()));
             prop_assert_eq!(gather.size(), in_order.size());
             let mut packed = vec![0x11; 100 + gather.payload_size() + 7];
             let packed_positions = gather.pack(100, &mut packed);

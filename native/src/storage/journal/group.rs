@@ -3,7 +3,7 @@ use super::entry::{Entry, EntryKind};
 use super::gather::Gather;
 use super::header::{entries_end, header_block_count};
 use super::write_memory::SLOT_SIZE;
-use crate::io::{AlignedBuffer, RawSlice, BLOCK_SIZE, IOV_MAX};
+use crate::io::{AlignedBuffer, SharedSlice, BLOCK_SIZE, IOV_MAX};
 
 /// The entries of one future journal write (group commit), each with a tag that is returned to the caller once it is durable.
 pub struct Group<T> {
@@ -12,27 +12,19 @@ pub struct Group<T> {
     pub gather: Gather,
     /// The group accepts no more entries; the next entry starts a new group.
     pub is_closed: bool,
-    /// The descriptors that replace directly appended batches.
-    pub(super) descriptors: Option<AlignedBuffer>,
-    /// Bytes of those batches that are written to their segments.
+
+    /// Bytes of the batches that are appended directly to their segments.
     pub(super) direct_append_size: usize,
 }
 
 impl<T> Default for Group<T> {
     fn default() -> Self {
-        Self {
-            entries: Vec::new(),
-            tags: Vec::new(),
-            gather: Gather::default(),
-            is_closed: false,
-            descriptors: None,
-            direct_append_size: 0,
-        }
+        Self { entries: Vec::new(), tags: Vec::new(), gather: Gather::default(), is_closed: false, direct_append_size: 0 }
     }
 }
 
 impl<T> Group<T> {
-    pub fn add(&mut self, entry: Entry, payload: Option<RawSlice>, tag: T) {
+    pub fn add(&mut self, entry: Entry, payload: Option<SharedSlice>, tag: T) {
         debug_assert_eq!(payload.is_some(), entry.kind == EntryKind::Batch);
         if let Some(payload) = payload {
             self.gather.add(payload);
@@ -48,7 +40,7 @@ impl<T> Group<T> {
     }
 
     /// The batches, each with the index of its entry.
-    pub fn batches(&self) -> impl Iterator<Item = (usize, &RawSlice)> {
+    pub fn batches(&self) -> impl Iterator<Item = (usize, &SharedSlice)> {
         let indexes = self.entries.iter().enumerate().filter(|(_, entry)| entry.kind == EntryKind::Batch).map(|(index, _)| index);
         indexes.zip(self.gather.payloads())
     }
@@ -65,11 +57,11 @@ impl<T> Group<T> {
         let (mut gather, mut at) = (Gather::default(), 0);
         for (index, batch) in self.batches() {
             let Some((_, direct_append)) = left.next_if(|(entry, _)| *entry == index) else {
-                gather.add(*batch);
+                gather.add(batch.clone());
                 continue;
             };
             let size = direct_append.descriptor_size(batch.size());
-            direct_append.encode(*batch, &mut descriptors.bytes_mut()[at..at + size]);
+            direct_append.encode(batch.bytes(), &mut descriptors.bytes_mut()[at..at + size]);
             gather.add(descriptors.io_slice(at, size));
             at += size;
         }
@@ -78,7 +70,7 @@ impl<T> Group<T> {
             self.gather = gather;
             return false;
         }
-        self.descriptors = Some(descriptors);
+
         for (entry, direct_append) in direct_appends {
             self.entries[*entry].is_direct_append = true;
             self.direct_append_size += direct_append.size as usize;

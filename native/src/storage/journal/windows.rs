@@ -7,7 +7,7 @@
 //! ```
 
 use crate::io::disk::task::{Files, Group};
-use crate::io::{AlignedBuffer, FileId, IoError, IoResult, Op, RawSlice, ReadBuffers, BLOCK_SIZE};
+use crate::io::{AlignedBuffer, FileId, IoError, IoResult, Op, ReadBuffers, SharedSlice, BLOCK_SIZE};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -50,7 +50,7 @@ fn headroom_before(from: u64) -> u64 {
 }
 
 /// The buffer slice for one part of a window read that starts at `from`.
-fn target_in(buffer: &AlignedBuffer, from: u64, (position, size): (u64, u64)) -> RawSlice {
+fn target_in(buffer: &AlignedBuffer, from: u64, (position, size): (u64, u64)) -> SharedSlice {
     buffer.io_slice((headroom_before(from) + position - from) as usize, size as usize)
 }
 
@@ -158,7 +158,7 @@ fn parts_of(from: u64, end: u64) -> impl Iterator<Item = (u64, u64)> {
 }
 
 /// Reads block by block and returns the positions of the unreadable blocks.
-async fn read_blocks(files: &Files, file: FileId, from: u64, target: RawSlice) -> IoResult<Vec<u64>> {
+async fn read_blocks(files: &Files, file: FileId, from: u64, target: SharedSlice) -> IoResult<Vec<u64>> {
     let mut unreadable = Vec::new();
     for at in (0..target.size()).step_by(BLOCK_SIZE) {
         let position = from + at as u64;

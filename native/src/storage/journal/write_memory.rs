@@ -4,7 +4,7 @@
 //! batch (decision 0037). A large write references its batches in place and needs a
 //! buffer only for its header and edge blocks.
 
-use crate::io::{AlignedBuffer, RawSlice, LARGE_PAGE_SIZE};
+use crate::io::{AlignedBuffer, SharedSlice, LARGE_PAGE_SIZE};
 
 /// Journal writes up to this size are copied entirely.
 pub(super) const SLOT_SIZE: usize = 32 << 10;
@@ -61,7 +61,7 @@ impl WriteMemory {
     }
 
     #[must_use]
-    pub fn slice(&self, allocation: &WriteBuffer, from: usize, size: usize) -> RawSlice {
+    pub fn slice(&self, allocation: &WriteBuffer, from: usize, size: usize) -> SharedSlice {
         match allocation {
             WriteBuffer::Slot(at) => self.slots.io_slice(at + from, size),
             WriteBuffer::Buffer(buffer) => buffer.io_slice(from, size),

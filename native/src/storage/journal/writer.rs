@@ -14,7 +14,7 @@ use super::group::Group;
 use super::header::{encode_header, entries_end, Incarnation, JournalWriteHeader};
 use super::space::{JournalSpace, JOURNAL_START};
 use super::write_memory::{WriteBuffer, WriteMemory};
-use crate::io::{AlignedBuffer, FileId, Io, IoError, IoResult, Op, RawSlice, SyncMethod, Token, BLOCK_SIZE};
+use crate::io::{AlignedBuffer, FileId, Io, IoError, IoResult, Op, SharedSlice, SyncMethod, Token, BLOCK_SIZE};
 use crate::latency_histogram::LatencyHistogram;
 use crate::storage::types::Sequence;
 use std::collections::VecDeque;
@@ -73,7 +73,7 @@ struct JournalWrite<T> {
     /// Number of direct appends that this write is still waiting for.
     pending_direct_appends: usize,
     has_direct_appends: bool,
-    _descriptors: Option<AlignedBuffer>,
+
     /// Total size of the group, including direct appends.
     gathered_size: usize,
     is_exclusive: bool,
@@ -90,7 +90,7 @@ impl<T> JournalWrite<T> {
 struct Gathered {
     memory: WriteBuffer,
     /// The slices to write, including the space for the header.
-    slices: Vec<RawSlice>,
+    slices: Vec<SharedSlice>,
     payload_positions: Vec<u32>,
 }
 
@@ -177,11 +177,11 @@ impl<T> Journal<T> {
     }
 
     /// Queues an entry and returns its newly assigned sequence. The payload must not be modified until the tag is returned.
-    pub fn stage(&mut self, mut entry: Entry, payload: Option<RawSlice>, tag: T) -> Sequence {
+    pub fn stage(&mut self, mut entry: Entry, payload: Option<SharedSlice>, tag: T) -> Sequence {
         let sequence = self.sequence_next;
         self.sequence_next = sequence.next();
         entry.sequence = sequence;
-        let payload_size = payload.map_or(0, RawSlice::size);
+        let payload_size = payload.as_ref().map_or(0, SharedSlice::size);
         if !self.groups.back().is_some_and(|group| group.has_capacity(payload_size, self.config.write_size_max)) {
             if let Some(group) = self.groups.back_mut() {
                 group.is_closed = true;
@@ -270,7 +270,7 @@ impl<T> Journal<T> {
             is_complete: false,
             pending_direct_appends,
             has_direct_appends: pending_direct_appends > 0,
-            _descriptors: group.descriptors,
+
             gathered_size,
             is_exclusive,
             submitted: Instant::now(),

@@ -14,7 +14,7 @@ use super::producer_state::{ProducerState, PRODUCERS_MAX};
 use super::rejected_batches::RejectedBatches;
 use super::segment::{Segment, SegmentName};
 use super::transactions::verifications::Verifications;
-use crate::io::{prefetch, prefetch_next_slot, AlignedBuffer, IoError, RawSlice, BLOCK_SIZE};
+use crate::io::{prefetch, prefetch_next_slot, AlignedBuffer, IoError, SharedSlice, BLOCK_SIZE};
 use crate::storage::replica::{LogEnds, LogOffsets, Replica};
 use crate::storage::types::partition_record::PartitionRecord;
 pub use crate::storage::types::Ack;
@@ -39,20 +39,20 @@ pub struct KnownBoundary {
     pub max_timestamp: i64,
 }
 
-/// The owner of the memory that holds a batch's bytes.
+/// The kind of memory that holds a batch's bytes. The memory is not reused while this value exists.
 #[derive(Clone)]
 pub enum BatchMemory {
     /// A pinned ring slot, identified by ring index and slot number.
     Ring { ring: u32, slot: u64 },
     /// A dedicated buffer (rule 19).
-    Owned(Rc<AlignedBuffer>),
+    Owned,
     /// Part of a buffer that holds many batches. Its owner bounds the total size of such buffers, using `Store::flush`.
     Pooled(Rc<AlignedBuffer>),
 }
 
 /// An appended batch that has not been written to its segment file yet.
 pub struct UnwrittenBatch {
-    pub slice: RawSlice,
+    pub slice: SharedSlice,
     pub memory: BatchMemory,
     pub segment: Offset,
     pub position: FilePosition,
@@ -69,7 +69,7 @@ impl UnwrittenBatch {
     /// Whether a partly written batch is holding on to a whole dedicated buffer. No ring limits the total size of such buffers.
     #[must_use]
     pub fn pins_owned_buffer(&self) -> bool {
-        self.written_prefix > 0 && matches!(self.memory, BatchMemory::Owned(_))
+        self.written_prefix > 0 && matches!(self.memory, BatchMemory::Owned)
     }
 }
 
@@ -87,20 +87,20 @@ pub struct DirectAppends {
 const HOT_COUNT_MIN: usize = 64;
 
 /// A batch that tailing readers can read directly from ring memory.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct HotBatch {
     pub base: Offset,
     pub next: Offset,
     pub ring: u32,
     /// Position of the slot in the ring. The batch is available as long as the ring's floor has not passed it.
     pub ring_position: u64,
-    pub slice: RawSlice,
+    pub slice: SharedSlice,
 }
 
 /// An append request that has not been accepted or rejected yet.
 pub struct PendingAppend {
     pub request_id: RequestId,
-    pub slice: RawSlice,
+    pub slice: SharedSlice,
     pub memory: BatchMemory,
     pub origin: AppendOrigin,
     pub acks: Acks,

@@ -3,7 +3,7 @@
 
 use super::file_read::FileRead;
 use super::hot::{hot, HotSlice};
-use crate::io::{RawSlice, ReadBuffers};
+use crate::io::{ReadBuffers, SharedSlice};
 use crate::protocol::records::batch::BatchHeader;
 use crate::storage::log::partition::Partition;
 use crate::storage::partitions::Partitions;
@@ -12,16 +12,16 @@ use crate::storage::types::{BatchOffsets, FilePosition, Offset};
 use crate::storage::{ReadBytes, ReadError};
 
 /// A whole batch in the store's memory.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct StoredBatch {
-    pub slice: RawSlice,
+    pub slice: SharedSlice,
     pub base: Offset,
     pub next: Offset,
 }
 
 #[derive(Debug)]
 pub enum FollowerRead {
-    /// At least one batch. The memory is valid until the next call that changes the store.
+    /// At least one batch. Its bytes stay unchanged until the next call that changes the store.
     InMemory(Vec<StoredBatch>),
     /// The result will be delivered as `Event::Read` with the request id.
     Pending,
@@ -41,7 +41,7 @@ pub fn batches_in_memory(
     let mut batches = partitions.get(partition).map_or_else(Vec::new, |state| unwritten_batches(state, offset, size_max));
     if batches.is_empty() {
         let hot = hot(partitions, rings, partition, offset, Offset::MAX, size_max);
-        batches.extend(hot.iter().map(|&HotSlice { slice, base, next, .. }| StoredBatch { slice, base, next }));
+        batches.extend(hot.into_iter().map(|HotSlice { slice, base, next, .. }| StoredBatch { slice, base, next }));
     }
     batches
 }
@@ -79,7 +79,7 @@ fn unwritten_batches(state: &Partition, offset: Offset, size_max: usize) -> Vec<
             break;
         }
         let header = BatchHeader::parse(batch.slice.bytes()).expect("the batch was validated before it was appended");
-        batches.push(StoredBatch { slice: batch.slice, base: header.base(), next: header.next() });
+        batches.push(StoredBatch { slice: batch.slice.clone(), base: header.base(), next: header.next() });
     }
     batches
 }

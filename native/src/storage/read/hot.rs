@@ -1,6 +1,6 @@
 //! Reads from ring memory, which still holds the most recent batches. They need no I/O and no copy.
 
-use crate::io::RawSlice;
+use crate::io::SharedSlice;
 use crate::storage::log::partition::HotBatch;
 use crate::storage::partitions::Partitions;
 use crate::storage::rings::Rings;
@@ -8,11 +8,11 @@ use crate::storage::types::Offset;
 use std::collections::VecDeque;
 
 /// A whole batch in ring memory. Readers on other threads must take a lease at `ring_position` to access it (rule 17).
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct HotSlice {
     pub ring: u32,
     pub ring_position: u64,
-    pub slice: RawSlice,
+    pub slice: SharedSlice,
     pub base: Offset,
     pub next: Offset,
 }
@@ -82,5 +82,5 @@ pub fn hot_slices(
 }
 
 fn slice_of(hot: &HotBatch) -> HotSlice {
-    HotSlice { ring: hot.ring, ring_position: hot.ring_position, slice: hot.slice, base: hot.base, next: hot.next }
+    HotSlice { ring: hot.ring, ring_position: hot.ring_position, slice: hot.slice.clone(), base: hot.base, next: hot.next }
 }

@@ -49,7 +49,7 @@ pub(super) enum Owner {
 pub(super) async fn owner_of(files: &Files, file: FileId, identity: &[u8]) -> IoResult<Owner> {
     let block = AlignedBuffer::new(BLOCK_SIZE);
     let target = block.io_slice(0, BLOCK_SIZE);
-    let count = match files.read(file, 0, target).await {
+    let count = match files.read(file, 0, target.clone()).await {
         // If the file ends within this block, a direct read cannot continue from there.
         Err(IoError::INVALID) => files.call(Op::Read { file, position: 0, target }).await? as usize,
         count => count?,

@@ -9,7 +9,7 @@ use super::aborted_files;
 use super::index_ends::IndexEnd;
 use super::tail_scan::{scan_batches, TailStart};
 use crate::io::disk::task::Files;
-use crate::io::{AlignedBuffer, DirEntry, IoError, IoResult, Op, OpenMode, RawSlice};
+use crate::io::{AlignedBuffer, DirEntry, IoError, IoResult, Op, OpenMode, SharedSlice};
 use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::marker::Marker;
 use crate::storage::dropped::Source;
@@ -58,12 +58,12 @@ impl From<ReadError> for ReplayError {
 
 /// What the journal stores for a batch.
 pub enum Payload {
-    Inline(RawSlice, Arc<AlignedBuffer>),
+    Inline(SharedSlice, Arc<AlignedBuffer>),
     /// The batch was appended directly to its segment, except for the bytes in `rest`.
     DirectAppend {
         direct_append: DirectAppend,
         header: BatchHeader,
-        rest: RawSlice,
+        rest: SharedSlice,
         window: Arc<AlignedBuffer>,
         has_commit_marker: bool,
     },
@@ -83,7 +83,7 @@ pub struct Replay {
     epochs: LeaderEpochs,
     producers: ProducerState,
     /// Batches to write back to back, starting at position `pending_at` of `pending_segment`.
-    pending: Vec<(RawSlice, Arc<AlignedBuffer>)>,
+    pending: Vec<(SharedSlice, Arc<AlignedBuffer>)>,
     pending_segment: Offset,
     pending_at: FilePosition,
     pub pending_size: usize,
@@ -281,8 +281,8 @@ impl Replay {
         self.cursor =
             LogPosition { offset: entry.value, sequence: entry.sequence, segment: segment.base, position: segment.end() };
         if !slice.is_empty() {
-            self.pending.push((slice, window));
             self.pending_size += slice.size();
+            self.pending.push((slice, window));
         }
         self.track_batch(&header, marker)
     }
@@ -344,7 +344,7 @@ impl Replay {
         self.changed_from = self.changed_from.min(self.pending_segment);
         let name = SegmentName::appended(self.pending_segment);
         let file = files.open(&paths.log(&self.id, name), OpenMode::Write).await?;
-        let slices: Vec<RawSlice> = self.pending.iter().map(|(slice, _)| *slice).collect();
+        let slices: Vec<SharedSlice> = self.pending.iter().map(|(slice, _)| slice.clone()).collect();
         let written = files.bulk_write(file, self.pending_at.0, &slices).await;
         // Start write-back now, while the device is otherwise idle, so that the final sync has less to do.
         let (position, size) = (self.pending_at.0, self.pending_size as u64);

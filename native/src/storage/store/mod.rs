@@ -31,7 +31,8 @@ use super::{
     JOURNAL,
 };
 use crate::io::disk::task::block_on;
-use crate::io::{AlignedBuffer, Completion, Io, IoError, IoResult, OpenMode};
+use crate::io::SharedSlice;
+use crate::io::{Completion, Io, IoError, IoResult, OpenMode};
 use crate::latency_histogram::LatencyHistogram;
 use crate::ring::{RingReader, RingWriter};
 use crate::storage::journal::space::JOURNAL_START;
@@ -41,10 +42,8 @@ use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::{AppendOrigin, BatchMemory, Partition, PendingAppend};
 use crate::storage::types::{Acks, Generation, Offset, PartitionId, RequestId, Sequence};
 use std::ops::Range;
-use std::rc::Rc;
 
 pub struct Store {
-    /// Declared before `journal` so that it is dropped first, because its writes reference the journal's memory.
     env: Environment,
     journal: Journal<JournalTag>,
     commit_marker: CommitMarker,
@@ -216,29 +215,20 @@ impl Store {
     }
 
     /// Appends a batch that is held in a dedicated buffer (rule 19), with `Acks::All`.
-    pub fn append(
-        &mut self,
-        partition: u32,
-        request_id: RequestId,
-        buffer: Rc<AlignedBuffer>,
-        size: usize,
-        origin: AppendOrigin,
-    ) {
-        self.append_with_acks(partition, request_id, buffer, size, origin, Acks::All);
+    pub fn append(&mut self, partition: u32, request_id: RequestId, slice: SharedSlice, origin: AppendOrigin) {
+        self.append_with_acks(partition, request_id, slice, origin, Acks::All);
     }
 
     pub fn append_with_acks(
         &mut self,
         partition: u32,
         request_id: RequestId,
-        buffer: Rc<AlignedBuffer>,
-        size: usize,
+        slice: SharedSlice,
         origin: AppendOrigin,
         acks: Acks,
     ) {
-        let slice = buffer.io_slice(0, size);
         let since_ms = self.env.now.monotonic_ms;
-        let append = PendingAppend { request_id, slice, memory: BatchMemory::Owned(buffer), origin, acks, since_ms };
+        let append = PendingAppend { request_id, slice, memory: BatchMemory::Owned, origin, acks, since_ms };
         self.with_appends(|appends, cx| appends.offer(cx, partition, append));
     }
 
@@ -507,7 +497,7 @@ impl Store {
 
 impl Drop for Store {
     fn drop(&mut self) {
-        // The kernel may still be reading or writing our memory, so rings and buffers must outlive all submitted I/O (rule 21).
+        // The kernel may still be reading or writing our memory, so the rings must outlive all submitted I/O (rule 21).
         let mut completions = Vec::new();
         while self.env.io.in_flight() > 0 {
             self.env.io.wait(&mut completions);

@@ -10,7 +10,7 @@
 
 use super::gather::GatheredWrite;
 use super::SegmentWrite;
-use crate::io::{FileId, IoError, IoResult, Op, RawSlice, Token, BLOCK_SIZE, IOV_MAX};
+use crate::io::{FileId, IoError, IoResult, Op, SharedSlice, Token, BLOCK_SIZE, IOV_MAX};
 use crate::protocol::records::batch::BatchHeader;
 use crate::storage::checkpointer::{Checkpointer, UNCHECKPOINTED_WRITES_MAX};
 use crate::storage::environment::Environment;
@@ -38,7 +38,7 @@ pub struct PlannedDirectAppend {
     key: FileKey,
     file: FileId,
     position: FilePosition,
-    slices: Vec<RawSlice>,
+    slices: Vec<SharedSlice>,
 }
 
 /// The batches of one partition within a journal write.
@@ -169,7 +169,7 @@ fn shares(group: &Group<JournalTag>) -> BTreeMap<u32, PartitionShare> {
 }
 
 /// Collects the whole blocks from the end of the previous write up to the end of the partition's share.
-fn gather(state: &Partition, share: &PartitionShare) -> Option<(GatheredWrite, Vec<RawSlice>)> {
+fn gather(state: &Partition, share: &PartitionShare) -> Option<(GatheredWrite, Vec<SharedSlice>)> {
     let [segment, last] = share.segments;
     let from = state.direct_append_start(segment).filter(|_| segment == last && state.accepts_direct_appends(segment))?;
     let until = share.end.align_down(BLOCK_SIZE as u64);
@@ -196,7 +196,7 @@ fn gather(state: &Partition, share: &PartitionShare) -> Option<(GatheredWrite, V
 /// The location of each batch that starts inside a direct append, with its entry index. `ends` holds the start and end
 /// position of each partition's direct append.
 fn batch_locations(group: &Group<JournalTag>, ends: &BTreeMap<u32, (FilePosition, FilePosition)>) -> Vec<(usize, DirectAppend)> {
-    let location_of = |(index, batch): (usize, &RawSlice)| {
+    let location_of = |(index, batch): (usize, &SharedSlice)| {
         let JournalTag::Batch { partition, after, .. } = &group.tags[index] else { return None };
         let (written_from, until) = *ends.get(partition)?;
         // The journal keeps a control batch whole, because replay needs more than its header.

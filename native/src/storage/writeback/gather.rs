@@ -1,6 +1,6 @@
 //! Plans one segment write from a partition's queue of unwritten batches. This module does no I/O.
 
-use crate::io::{RawSlice, BLOCK_SIZE, IOV_MAX};
+use crate::io::{SharedSlice, BLOCK_SIZE, IOV_MAX};
 use crate::storage::log::partition::UnwrittenBatch;
 use crate::storage::types::{FilePosition, Offset};
 use std::collections::VecDeque;
@@ -35,7 +35,7 @@ pub struct GatheredWrite {
 /// boundary, splitting a batch if allowed. Otherwise the next write would start in a page that has been evicted or is under
 /// write-back. A large write is either whole blocks, or only the rest of a block in which the previous write had to end, for
 /// example for a checkpoint.
-pub fn gather(unwritten: &VecDeque<UnwrittenBatch>, limits: &WriteLimits, slices: &mut Vec<RawSlice>) -> GatheredWrite {
+pub fn gather(unwritten: &VecDeque<UnwrittenBatch>, limits: &WriteLimits, slices: &mut Vec<SharedSlice>) -> GatheredWrite {
     let position = unwritten.front().map_or(FilePosition::START, |batch| batch.position + batch.written_prefix as u64);
     let mut gathered = GatheredWrite { position, size: 0, batches: 0, partial_size: 0, is_split: false };
     let mut is_more = false;
@@ -70,14 +70,14 @@ pub fn gather(unwritten: &VecDeque<UnwrittenBatch>, limits: &WriteLimits, slices
 impl GatheredWrite {
     /// Shortens the write to the end of its first block if it starts unaligned, and otherwise to the end of its last whole
     /// block.
-    fn split_at_edge(&mut self, slices: &mut Vec<RawSlice>) {
+    fn split_at_edge(&mut self, slices: &mut Vec<SharedSlice>) {
         let size = self.size;
         self.end_on_block_boundary(if self.position.is_aligned(BLOCK_SIZE as u64) { size } else { BLOCK_SIZE }, 1, slices);
         self.is_split = self.size < size;
     }
 
     /// Shortens the write to end on a block boundary within `size_max`, unless that would leave fewer than `size_min` bytes.
-    fn end_on_block_boundary(&mut self, size_max: usize, size_min: usize, slices: &mut Vec<RawSlice>) {
+    fn end_on_block_boundary(&mut self, size_max: usize, size_min: usize, slices: &mut Vec<SharedSlice>) {
         let end = self.position + self.size.min(size_max) as u64;
         let size = self.position.size_until(end.align_down(BLOCK_SIZE as u64)) as usize;
         while size >= size_min && self.size > size {
@@ -100,12 +100,11 @@ mod tests {
     use crate::io::AlignedBuffer;
     use crate::storage::log::partition::{BatchMemory, LogPosition};
     use proptest::prelude::*;
-    use std::rc::Rc;
 
     const SIZE_MAX: usize = 4 * BLOCK_SIZE;
 
     /// Builds unwritten batches starting at `position`, from pairs of size and whether the batch starts a segment.
-    fn unwritten_batches(memory: &Rc<AlignedBuffer>, position: u64, batches: &[(usize, bool)]) -> VecDeque<UnwrittenBatch> {
+    fn unwritten_batches(memory: &AlignedBuffer, position: u64, batches: &[(usize, bool)]) -> VecDeque<UnwrittenBatch> {
         let mut after = LogPosition { position: FilePosition(position), ..LogPosition::default() };
         let mut from = 0;
         let mut list = VecDeque::new();
@@ -118,7 +117,7 @@ mod tests {
             after = LogPosition { offset: offset + 1, position: position + size as u64, ..after };
             list.push_back(UnwrittenBatch {
                 slice: memory.io_slice(from, size),
-                memory: BatchMemory::Owned(Rc::clone(memory)),
+                memory: BatchMemory::Owned,
                 segment: after.segment,
                 position,
                 after,
@@ -161,7 +160,7 @@ mod tests {
             may_split_batch: bool,
             may_leave_rest: bool,
         ) {
-            let memory = Rc::new(AlignedBuffer::new(batches.iter().map(|(size, _)| size).sum()));
+            let memory = AlignedBuffer::new(batches.iter().map(|(size, _)| size).sum());
             let mut unwritten = unwritten_batches(&memory, position, &batches);
             let mut next = memory.io_slice(0, 0).address();
             while let Some(front) = unwritten.front() {
@@ -195,7 +194,7 @@ mod tests {
         #[test]
         fn only_the_edges_of_a_large_write_are_unaligned(position in 0u64..10_000, sizes in prop::collection::vec(20usize..20_000, 1..40)) {
             let total: usize = sizes.iter().sum();
-            let memory = Rc::new(AlignedBuffer::new(total));
+            let memory = AlignedBuffer::new(total);
             let mut unwritten = unwritten_batches(&memory, position, &sizes.iter().map(|size| (*size, false)).collect::<Vec<_>>());
             let limits = WriteLimits { split_size_min: 2 * BLOCK_SIZE, ..limits(Offset(0), true) };
             let mut written = 0;
@@ -217,7 +216,7 @@ mod tests {
 
     #[test]
     fn after_a_journal_failure_only_durable_batches_are_written() {
-        let memory = Rc::new(AlignedBuffer::new(3_000));
+        let memory = AlignedBuffer::new(3_000);
         let unwritten = unwritten_batches(&memory, 0, &[(1_000, false), (1_000, false), (1_000, false)]);
         for (offset_max, batches) in [(0, 0), (1, 1), (2, 2), (9, 3)] {
             let mut slices = Vec::new();

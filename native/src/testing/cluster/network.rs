@@ -4,7 +4,7 @@
 
 use crate::io::disk::sim::Random;
 use crate::io::socket::{BufferSizes, Readiness, Receive, Send, SendSpan, SocketId, SocketNumber, Sockets};
-use crate::io::{IoError, IoResult, RawSlice};
+use crate::io::{IoError, IoResult, SharedSlice};
 use crate::storage::replica::NodeId;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -159,7 +159,7 @@ impl State {
         end.in_transit.push_back((self.now_ms + self.random.between(0, delay_max_ms), bytes));
     }
 
-    fn send(&mut self, id: i32, slices: &[RawSlice]) -> usize {
+    fn send(&mut self, id: i32, slices: &[SharedSlice]) -> usize {
         let space = self.buffer_size - self.ends.get(&(id ^ 1)).map_or(0, |peer| peer.unread_size);
         let mut bytes = Vec::new();
         slices.iter().for_each(|slice| bytes.extend_from_slice(&slice.bytes()[..slice.size().min(space - bytes.len())]));
@@ -212,7 +212,7 @@ impl Sockets for ShardSockets {
         }
     }
 
-    fn send(&mut self, slices: &[RawSlice], sends: &mut [Send]) {
+    fn send(&mut self, slices: &[SharedSlice], sends: &mut [Send]) {
         for send in sends {
             assert!((1..=crate::io::IOV_MAX).contains(&send.slices.len()), "a send of {} slices", send.slices.len());
             send.result = Ok(self.network.0.borrow_mut().send(send.socket.0, &slices[send.slices.clone()]));

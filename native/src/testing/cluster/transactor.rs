@@ -12,7 +12,6 @@ use crate::storage::replica::NodeId;
 use crate::storage::types::{Offset, RequestId};
 use crate::storage::AppendError;
 use crate::testing::compacted::with_keyed_records;
-use std::rc::Rc;
 
 /// From this seed on, every other seed has transactors. The lower seeds keep the runs that regression tests rely on.
 pub const TRANSACTIONS_FROM: u64 = 200;
@@ -133,6 +132,6 @@ impl Request {
         let mut buffer = AlignedBuffer::new(self.batch.len());
         buffer.bytes_mut()[..self.batch.len()].copy_from_slice(&self.batch);
         let origin = if header.attributes.is_control() { AppendOrigin::StrictMarker } else { AppendOrigin::Leader };
-        store.append(handle, self.id, Rc::new(buffer), self.batch.len(), origin);
+        store.append(handle, self.id, buffer.io_slice(0, self.batch.len()), origin);
     }
 }

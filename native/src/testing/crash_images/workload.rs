@@ -17,7 +17,6 @@ use crate::testing::sim::harness::{Harness, RunningShard};
 use crate::testing::sim::scale::Scale;
 use std::collections::HashMap;
 use std::path::Path;
-use std::rc::Rc;
 use std::time::Duration;
 
 const TOPICS: [(&str, u32, Durability); 2] = [("safe", 3, Durability::Fsync), ("quick", 2, Durability::Buffered)];
@@ -175,7 +174,7 @@ impl<'a> Run<'a> {
                 buffer.bytes_mut()[..bytes.len()].copy_from_slice(&bytes);
                 // Batches already in the ring must be appended first.
                 self.shard.store.read_all_rings();
-                self.shard.store.append(handle, RequestId(request_id), Rc::new(buffer), bytes.len(), AppendOrigin::Leader);
+                self.shard.store.append(handle, RequestId(request_id), buffer.io_slice(0, bytes.len()), AppendOrigin::Leader);
             }
             // The ring is full, so treat the batch as never sent.
             Err(_) => return self.shard.store.wait(self.harness.now()),

@@ -3,7 +3,7 @@
 use super::{seed, Seed};
 use crate::io::disk::sim::{SimDisk, SimIo};
 use crate::io::disk::task::{block_on, Files};
-use crate::io::{AlignedBuffer, OpenMode, BLOCK_SIZE};
+use crate::io::{OpenMode, BLOCK_SIZE};
 use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::build::BatchBuilder;
 use crate::protocol::records::crc32c::crc32c;
@@ -108,12 +108,11 @@ impl Layout {
         if !matches!(self, Self::DirectAppend) {
             return batch.to_vec();
         }
-        let mut memory = AlignedBuffer::new(batch.len());
-        memory.bytes_mut()[..batch.len()].copy_from_slice(batch);
+
         let direct_append =
             DirectAppend { segment: Offset(0), written_from: FilePosition::START, position: FilePosition::START, size: 70 };
         let mut note = vec![0; direct_append.descriptor_size(batch.len())];
-        direct_append.encode(memory.io_slice(0, batch.len()), &mut note);
+        direct_append.encode(batch, &mut note);
         note
     }
 }

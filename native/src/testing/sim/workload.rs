@@ -15,7 +15,6 @@ use crate::storage::log::partition::Ack;
 use crate::storage::types::{Durability, Offset, PartitionId, RequestId, TopicId};
 use crate::storage::{AppendError, Event, HandoverStep, OpenError, PartitionOp};
 use std::collections::{BTreeMap, HashMap};
-use std::rc::Rc;
 
 /// The operations that a run may perform in addition to appends and reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -319,7 +318,7 @@ impl Workload {
                 buffer.bytes_mut()[..bytes.len()].copy_from_slice(bytes);
                 // Batches already in the ring must be appended first.
                 shard.store.read_all_rings();
-                shard.store.append(handle, RequestId(request_id), Rc::new(buffer), bytes.len(), origin);
+                shard.store.append(handle, RequestId(request_id), buffer.io_slice(0, bytes.len()), origin);
             }
             // The ring is full. A real client would wait, so treat the batch as never sent.
             Err(_) => {

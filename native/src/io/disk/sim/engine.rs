@@ -10,7 +10,8 @@ use super::namespace::InodeId;
 use super::random::Random;
 use crate::io::disk::check::is_well_formed;
 use crate::io::{
-    AlignedBuffer, Completion, IoError, IoResult, Op, OpenMode, PageCache, RawSlice, ReadAheadOp, SyncMethod, Token, BLOCK_SIZE,
+    AlignedBuffer, Completion, IoError, IoResult, Op, OpenMode, PageCache, ReadAheadOp, SharedSlice, SyncMethod, Token,
+    BLOCK_SIZE,
 };
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -317,7 +318,7 @@ impl Engine {
                 Outcome::Done(Err(IoError::MEDIA))
             }
             Work::Read { position, target } => {
-                let result = self.read(job.file(), *position, *target, fault);
+                let result = self.read(job.file(), *position, target.clone(), fault);
                 if job.path.ends_with(".log") {
                     self.segment_read_size += result.unwrap_or(0);
                 }
@@ -381,7 +382,7 @@ impl Engine {
         Ok(u64::from(file))
     }
 
-    fn read(&mut self, inode: InodeId, position: u64, target: RawSlice, fault: Option<Fault>) -> IoResult<u64> {
+    fn read(&mut self, inode: InodeId, position: u64, target: SharedSlice, fault: Option<Fault>) -> IoResult<u64> {
         let mut size = target.size();
         if fault == Some(Fault::Short) && size > 1 {
             size = self.random.between(1, size as u64 - 1) as usize;

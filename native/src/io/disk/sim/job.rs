@@ -3,7 +3,7 @@
 use super::faults::OpKind;
 use super::file_image::Effect;
 use super::namespace::InodeId;
-use crate::io::{Completion, IoError, IoResult, OpenMode, RawSlice, ReadAheadOp, SyncMethod, Token, BLOCK_SIZE};
+use crate::io::{Completion, IoError, IoResult, OpenMode, ReadAheadOp, SharedSlice, SyncMethod, Token, BLOCK_SIZE};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -38,7 +38,7 @@ pub(super) struct Client {
 #[derive(Clone)]
 pub(super) struct Payload {
     pub bytes: Rc<[u8]>,
-    pub memory: Vec<RawSlice>,
+    pub memory: Vec<SharedSlice>,
 }
 
 #[derive(Clone)]
@@ -51,7 +51,7 @@ pub(super) enum Work {
     Close,
     Read {
         position: u64,
-        target: RawSlice,
+        target: SharedSlice,
     },
     ReadAhead(ReadAheadOp),
     Write {

@@ -33,7 +33,7 @@ pub use faults::{Fault, FaultPlan, OpKind};
 pub use random::Random;
 pub use trace_disk::{Contradiction, TraceDisk};
 
-use crate::io::{Completion, DirEntry, Io, IoError, IoResult, Op, RawSlice, Token};
+use crate::io::{Completion, DirEntry, Io, IoError, IoResult, Op, SharedSlice, Token};
 use job::ClientId;
 use std::os::fd::RawFd;
 use std::path::Path;
@@ -76,7 +76,7 @@ impl SimIo {
     }
 }
 
-fn gather(slices: &[RawSlice]) -> Rc<[u8]> {
+fn gather(slices: &[SharedSlice]) -> Rc<[u8]> {
     let mut bytes = Vec::with_capacity(slices.iter().map(|slice| slice.size()).sum());
     slices.iter().for_each(|slice| bytes.extend_from_slice(slice.bytes()));
     bytes.into()

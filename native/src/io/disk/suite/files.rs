@@ -3,7 +3,7 @@
 use super::fixture::{call, contents, filled, finish, open, patterned, write, Fixture};
 use super::over_all;
 use crate::io::{
-    AlignedBuffer, Blocking, FileId, Io, IoError, IoResult, Op, OpenMode, RawSlice, SyncMethod, BLOCK_SIZE, IOV_MAX,
+    AlignedBuffer, Blocking, FileId, Io, IoError, IoResult, Op, OpenMode, SharedSlice, SyncMethod, BLOCK_SIZE, IOV_MAX,
 };
 
 over_all!(
@@ -66,7 +66,7 @@ fn a_write_accepts_at_most_iov_max_slices(fixture: &Fixture) {
     let mut io = fixture.io();
     let file = open(&mut *io, &fixture.path("f"), OpenMode::Write);
     let buffer = patterned(IOV_MAX * 3, 2);
-    let mut slices: Vec<RawSlice> = (0..IOV_MAX).map(|index| buffer.io_slice(index * 3, 3)).collect();
+    let mut slices: Vec<SharedSlice> = (0..IOV_MAX).map(|index| buffer.io_slice(index * 3, 3)).collect();
     let most = Op::Write { file, position: 0, slices: slices.clone(), durable: Some(SyncMethod::Linked) };
     assert_eq!(call(&mut *io, most), Ok(IOV_MAX as u64 * 3));
     assert!(contents(&mut *io, &fixture.path("f")).expect("exists") == buffer.bytes()[..IOV_MAX * 3]);
@@ -129,7 +129,7 @@ fn an_empty_write_does_nothing(fixture: &Fixture) {
     let mut io = fixture.io();
     let file = open(&mut *io, &fixture.path("f"), OpenMode::Write);
     for durable in [None, Some(SyncMethod::Linked), Some(SyncMethod::Dsync)] {
-        for slices in [vec![], vec![RawSlice::EMPTY], vec![RawSlice::EMPTY, RawSlice::EMPTY]] {
+        for slices in [vec![], vec![SharedSlice::EMPTY], vec![SharedSlice::EMPTY, SharedSlice::EMPTY]] {
             assert_eq!(call(&mut *io, Op::Write { file, position: 10, slices, durable }), Ok(0));
         }
     }
@@ -160,9 +160,9 @@ fn set_size_truncates_and_extends_with_zeros(fixture: &Fixture) {
 /// One operation of each kind that acts on a file.
 fn attempts(file: FileId, buffer: &AlignedBuffer) -> Vec<Op> {
     let slice = buffer.io_slice(0, BLOCK_SIZE);
-    let write = |durable| Op::Write { file, position: 0, slices: vec![slice], durable };
+    let write = |durable| Op::Write { file, position: 0, slices: vec![slice.clone()], durable };
     vec![
-        Op::Read { file, position: 0, target: slice },
+        Op::Read { file, position: 0, target: slice.clone() },
         write(None),
         write(Some(SyncMethod::Linked)),
         write(Some(SyncMethod::Dsync)),
@@ -214,13 +214,13 @@ fn direct_files_reject_unaligned_operations(fixture: &Fixture) {
     let buffer = filled(4 * BLOCK_SIZE, 1);
     let aligned = buffer.io_slice(0, BLOCK_SIZE);
     let cases = [
-        (100, vec![aligned]),
+        (100, vec![aligned.clone()]),
         (0, vec![buffer.io_slice(0, 100)]),
         (0, vec![buffer.io_slice(100, BLOCK_SIZE)]),
-        (0, vec![aligned, buffer.io_slice(BLOCK_SIZE, 512)]),
+        (0, vec![aligned.clone(), buffer.io_slice(BLOCK_SIZE, 512)]),
     ];
     for (position, slices) in cases {
-        if let [target] = slices[..] {
+        if let Some(target) = slices.first().filter(|_| slices.len() == 1).cloned() {
             assert_eq!(call(&mut *io, Op::Read { file, position, target }), Err(IoError::INVALID));
         }
         assert_eq!(call(&mut *io, Op::Write { file, position, slices, durable: None }), Err(IoError::INVALID));

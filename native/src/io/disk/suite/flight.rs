@@ -2,7 +2,7 @@
 
 use super::fixture::{contents, filled, finish, open, patterned, Fixture};
 use super::over_all;
-use crate::io::{AlignedBuffer, Io, IoError, Op, OpenMode, RawSlice, SyncMethod, BLOCK_SIZE};
+use crate::io::{AlignedBuffer, Io, IoError, Op, OpenMode, SharedSlice, SyncMethod, BLOCK_SIZE};
 use std::collections::BTreeSet;
 
 over_all!(
@@ -15,7 +15,7 @@ over_all!(
     any_token_value_is_returned_unchanged,
 );
 
-fn write_op(file: crate::io::FileId, position: u64, slice: RawSlice, durable: Option<SyncMethod>) -> Op {
+fn write_op(file: crate::io::FileId, position: u64, slice: SharedSlice, durable: Option<SyncMethod>) -> Op {
     Op::Write { file, position, slices: vec![slice], durable }
 }
 

@@ -1,4 +1,4 @@
-use crate::io::{AlignedBuffer, IoResult, RawSlice};
+use crate::io::{AlignedBuffer, IoResult, SharedSlice};
 use std::os::fd::RawFd;
 use std::sync::{Condvar, Mutex};
 
@@ -47,7 +47,7 @@ pub(super) fn write_direct(
     buffers: &BounceBuffers,
     descriptor: RawFd,
     position: u64,
-    slices: &[RawSlice],
+    slices: &[SharedSlice],
     call: &mut dyn FnMut(&dyn Fn() -> libc::ssize_t) -> IoResult<u64>,
 ) -> IoResult<u64> {
     buffers.with_buffer(|bounce| {
@@ -71,7 +71,7 @@ pub(super) fn write_direct(
 
 /// The unwritten remainder of a vectored write.
 struct Source<'a> {
-    slices: &'a [RawSlice],
+    slices: &'a [SharedSlice],
     /// Bytes of the first slice that are already copied.
     taken: usize,
 }
@@ -82,7 +82,7 @@ impl Source<'_> {
         let mut filled = 0;
         while let Some(slice) = self.slices.first().filter(|_| filled < target.len()) {
             let size = (slice.size() - self.taken).min(target.len() - filled);
-            target[filled..filled + size].copy_from_slice(slice.sub_slice(self.taken, size).bytes());
+            target[filled..filled + size].copy_from_slice(&slice.bytes()[self.taken..self.taken + size]);
             filled += size;
             self.taken += size;
             if self.taken == slice.size() {
@@ -107,12 +107,12 @@ mod tests {
             bounce_size in 1000usize..80_000,
         ) {
             let memory = patterned(128 << 10, 3);
-            let slices: Vec<RawSlice> = ranges.iter().map(|(at, size)| memory.io_slice(*at, *size)).collect();
+            let slices: Vec<SharedSlice> = ranges.iter().map(|(at, size)| memory.io_slice(*at, *size)).collect();
             let (mut source, mut bounce, mut copied) = (Source { slices: &slices, taken: 0 }, vec![0; bounce_size], Vec::new());
             while let size @ 1.. = source.copy_into(&mut bounce) {
                 copied.extend_from_slice(&bounce[..size]);
             }
-            prop_assert!(copied == slices.iter().map(RawSlice::bytes).collect::<Vec<_>>().concat());
+            prop_assert!(copied == slices.iter().map(SharedSlice::bytes).collect::<Vec<_>>().concat());
         }
     }
 

@@ -2,7 +2,7 @@ use super::bounce_buffers::{write_direct, BounceBuffers};
 use crate::io::disk::calls::{c_string, iovec, open_flags, DIRECTORY_PERMISSIONS, FILE_PERMISSIONS};
 use crate::io::disk::page_cache::{Purpose, WriteMethod, WriteShape};
 use crate::io::disk::write_chunks::{split_into_chunks, write_chunks, Chunking};
-use crate::io::{IoError, IoResult, Op, PageCache, RawSlice, ReadAheadOp, SyncMethod};
+use crate::io::{IoError, IoResult, Op, PageCache, ReadAheadOp, SharedSlice, SyncMethod};
 use std::ffi::CString;
 use std::os::fd::RawFd;
 
@@ -10,12 +10,12 @@ use std::os::fd::RawFd;
 pub(in crate::io) enum Call {
     Open { path: CString, flags: libc::c_int },
     Close { descriptor: RawFd },
-    Read { descriptor: RawFd, position: u64, target: RawSlice },
+    Read { descriptor: RawFd, position: u64, target: SharedSlice },
     ReadAhead { descriptor: RawFd, read_ahead: ReadAheadOp },
-    Write { descriptor: RawFd, position: u64, iovecs: Vec<libc::iovec>, is_linked: bool, flags: libc::c_int },
-    WriteChunks { descriptor: RawFd, position: u64, slices: Vec<RawSlice>, chunking: Chunking },
-    WriteDirect { descriptor: RawFd, position: u64, slices: Vec<RawSlice> },
-    DirectAppend { descriptor: RawFd, direct_descriptor: Option<RawFd>, position: u64, slices: Vec<RawSlice> },
+    Write { descriptor: RawFd, position: u64, slices: Vec<SharedSlice>, is_linked: bool, flags: libc::c_int },
+    WriteChunks { descriptor: RawFd, position: u64, slices: Vec<SharedSlice>, chunking: Chunking },
+    WriteDirect { descriptor: RawFd, position: u64, slices: Vec<SharedSlice> },
+    DirectAppend { descriptor: RawFd, direct_descriptor: Option<RawFd>, position: u64, slices: Vec<SharedSlice> },
     Sync { descriptor: RawFd, is_directory: bool },
     StartWriteback { descriptor: RawFd, position: u64, size: u64 },
     Allocate { descriptor: RawFd, position: u64, size: u64 },
@@ -74,7 +74,7 @@ impl Call {
         })
     }
 
-    fn write(descriptor: RawFd, slices: Vec<RawSlice>, shape: WriteShape, page_cache: PageCache) -> Self {
+    fn write(descriptor: RawFd, slices: Vec<SharedSlice>, shape: WriteShape, page_cache: PageCache) -> Self {
         let WriteShape { position, durable, .. } = shape;
         let is_linked = durable == Some(SyncMethod::Linked);
         let flags = match page_cache.method_for(shape) {
@@ -83,16 +83,14 @@ impl Call {
             // This thread blocks on its write, so copying into a bounce buffer would only add a copy. Use dontcache instead.
             WriteMethod::Direct => page_cache.flags_of(shape),
         };
-        // `collect` reuses the vector's allocation, because both element types have the same size.
-        let iovecs = slices.into_iter().map(|slice| iovec(&slice)).collect();
-        Self::Write { descriptor, position, iovecs, is_linked, flags }
+        Self::Write { descriptor, position, slices, is_linked, flags }
     }
 
-    /// Runs the call, blocking the thread. Adds the number of system calls made to `count`.
-    pub(super) fn run(&self, bounce_buffers: &BounceBuffers, count: &mut u64) -> IoResult<u64> {
+    /// Runs the call, blocking the thread. Adds the number of system calls made to `count`. `iovecs` is scratch space.
+    pub(super) fn run(&self, bounce_buffers: &BounceBuffers, iovecs: &mut Vec<libc::iovec>, count: &mut u64) -> IoResult<u64> {
         let mut call = |attempt: &dyn Fn() -> libc::ssize_t| retry_on_eintr(count, attempt);
-        // SAFETY (for all arms): descriptors stay open until their last operation completes, strings and slices are owned by
-        // `self`, and the submitter guarantees the slices' memory until completion.
+        iovecs.clear();
+        // SAFETY (for all arms): descriptors stay open until their last operation completes, and `self` owns the strings and slices.
         match self {
             Self::Open { path, flags } => {
                 call(&|| unsafe { libc::open(path.as_ptr(), *flags, FILE_PERMISSIONS) as libc::ssize_t })
@@ -107,20 +105,19 @@ impl Call {
             }
             Self::ReadAhead { descriptor, read_ahead } => read_ahead.run(*descriptor, count).map(|()| 0),
             Self::WriteChunks { descriptor, position, slices, chunking } => {
-                let mut iovecs = Vec::with_capacity(slices.len());
-                let chunks = split_into_chunks(*chunking, *position, slices, &mut iovecs);
+                let chunks = split_into_chunks(*chunking, *position, slices, iovecs);
                 write_chunks(&chunks, |chunk| {
                     let vectors = &iovecs[chunk.iovecs.clone()];
                     let (pointer, count) = (vectors.as_ptr(), vectors.len() as libc::c_int);
                     call(&|| unsafe { libc::pwritev2(*descriptor, pointer, count, chunk.position as libc::off_t, chunk.flags) })
                 })
             }
-            Self::Write { descriptor, position, iovecs, is_linked, flags } => {
+            Self::Write { descriptor, position, slices, is_linked, flags } => {
+                iovecs.extend(slices.iter().map(iovec));
                 let (pointer, iovec_count) = (iovecs.as_ptr(), iovecs.len() as libc::c_int);
                 let position = *position as libc::off_t;
                 let written = call(&|| unsafe { libc::pwritev2(*descriptor, pointer, iovec_count, position, *flags) })?;
-                let size: usize = iovecs.iter().map(|vector| vector.iov_len).sum();
-                if *is_linked && written == size as u64 {
+                if *is_linked && written == size_of(slices) {
                     call(&|| unsafe { libc::fdatasync(*descriptor) as libc::ssize_t })?;
                 }
                 Ok(written)
@@ -135,7 +132,7 @@ impl Call {
                     // Nothing was written: direct I/O passed the startup probe but is not supported for this file. Use a
                     // buffered write.
                     None | Some(Err(IoError(libc::EINVAL | libc::EOPNOTSUPP))) => {
-                        let iovecs: Vec<libc::iovec> = slices.iter().map(iovec).collect();
+                        iovecs.extend(slices.iter().map(iovec));
                         let (pointer, iovec_count) = (iovecs.as_ptr(), iovecs.len() as libc::c_int);
                         call(&|| unsafe { libc::pwritev(*descriptor, pointer, iovec_count, *position as libc::off_t) })?
                     }
@@ -168,7 +165,7 @@ impl Call {
     }
 }
 
-fn size_of(slices: &[RawSlice]) -> u64 {
+fn size_of(slices: &[SharedSlice]) -> u64 {
     slices.iter().map(|slice| slice.size() as u64).sum()
 }
 

@@ -13,10 +13,6 @@ pub(in crate::io) struct Job {
     pub call: Call,
 }
 
-// SAFETY: the submitter guarantees not to touch a job's memory until it completes, so only the worker thread that runs the
-// job uses that memory.
-unsafe impl Send for Job {}
-
 pub(in crate::io) struct Finished {
     /// Returned so that the submitting thread frees it. If a worker freed it, the submitter's allocator would never get that
     /// warm memory back.
@@ -137,9 +133,10 @@ impl Shared {
     }
 
     fn work(&self, number: usize) {
+        let mut iovecs = Vec::new();
         while let Some(job) = self.next(number) {
             let mut system_calls = 0;
-            let result = job.call.run(&self.bounce_buffers, &mut system_calls);
+            let result = job.call.run(&self.bounce_buffers, &mut iovecs, &mut system_calls);
             self.finish(Finished { job, result, system_calls });
         }
     }

@@ -1,12 +1,14 @@
 use crate::io::disk::write_chunks::ChunkedWrite;
-use crate::io::{FileId, Token};
+use crate::io::{FileId, SharedSlice, Token};
 use std::ffi::CString;
 
-/// Data that the kernel reads while an operation is in flight. It must stay at the same address until completion.
+/// Memory that the kernel uses while an operation is in flight. It must stay at the same address until completion.
 #[derive(Default)]
 pub(super) struct Retained {
     pub iovecs: Vec<libc::iovec>,
-    /// Path strings, kept alive for the kernel and never read by us.
+    /// The source of a write, the target of a read and path strings. They are only kept alive here.
+    pub _source: Vec<SharedSlice>,
+    pub _target: Option<SharedSlice>,
     pub _strings: [Option<CString>; 2],
 }
 

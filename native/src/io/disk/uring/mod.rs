@@ -19,7 +19,7 @@ use super::inline::InlineWrites;
 use super::page_cache::Purpose;
 use super::threads::{Call, FileTarget, Finished, Job};
 use crate::io::{
-    descriptors_max, Completion, DirEntry, FileId, Io, IoError, IoResult, Op, OpenMode, PageCache, RawSlice, SharedFile, Token,
+    descriptors_max, Completion, DirEntry, FileId, Io, IoError, IoResult, Op, OpenMode, PageCache, SharedFile, Token,
 };
 use in_flight::{InFlight, InFlightTable, Retained, Stage};
 use io_uring::squeue::{Entry, Flags};
@@ -142,7 +142,9 @@ impl UringIo {
                 Ok(())
             }
             Op::Read { position, target, .. } => {
-                self.start_on(token, file, Retained::default(), |fd| read_entry(fd, position, target));
+                let (pointer, size) = (target.pointer(), target.size() as u32);
+                let retained = Retained { _target: Some(target), ..Retained::default() };
+                self.start_on(token, file, retained, |fd| opcode::Read::new(fd, pointer, size).offset(position).build());
                 Ok(())
             }
             Op::Write { file, durable: Some(_), .. } | Op::DirectAppend { file, .. } | Op::ReadAhead { file, .. } => {
@@ -308,7 +310,7 @@ impl UringIo {
 
     fn push(&mut self, operation: InFlight, entry: Entry) {
         let number = u64::from(self.operations.insert(operation));
-        // SAFETY: the memory that the entry points to is either owned by the in-flight table or guaranteed by the submitter.
+        // SAFETY: the memory that the entry points to is in `operation.retained`, which the table holds until completion.
         unsafe { self.ring.stage(entry.user_data(number)) };
     }
 
@@ -340,7 +342,7 @@ impl UringIo {
         // The file system passed the direct I/O probe but rejected this write. Retry it as a buffered write.
         if let (Call::WriteDirect { position, slices, .. }, Err(IoError(libc::EINVAL | libc::EOPNOTSUPP))) = (call, result) {
             self.direct.disable(file);
-            return self.fall_back_to_buffered(token, file, position, &slices);
+            return self.fall_back_to_buffered(token, file, position, slices);
         }
         self.done.push(Completion { token, result });
         self.end_operation(file);
@@ -489,10 +491,6 @@ fn decode_result(result: i32) -> IoResult<u64> {
     }
 }
 
-fn read_entry(fd: Fd, position: u64, target: RawSlice) -> Entry {
-    opcode::Read::new(fd, target.pointer(), target.size() as u32).offset(position).build()
-}
-
 /// Registers the file table, which counts against the open file limit. Returns 0 slots if that fails, which is also fine.
 fn register_slots(ring: &mut Ring) -> u32 {
     let slots = descriptors_max().min(SLOTS_MAX as usize) as u32;
@@ -603,7 +601,7 @@ impl Io for UringIo {
 }
 
 impl Drop for UringIo {
-    /// Waits for all completions, even during a panic, because the kernel accesses the submitters' memory until then.
+    /// Waits for all completions, even during a panic, because the kernel accesses the operations' memory until then.
     fn drop(&mut self) {
         let mut completions = Vec::new();
         while self.in_flight > 0 {

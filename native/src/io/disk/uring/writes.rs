@@ -7,7 +7,7 @@ use crate::io::disk::calls::iovec;
 use crate::io::disk::page_cache::{Purpose, WriteMethod, WriteShape};
 use crate::io::disk::threads::Call;
 use crate::io::disk::write_chunks::{split_into_chunks, ChunkedWrite, Chunking};
-use crate::io::{Completion, FileId, IoError, IoResult, RawSlice, Token, BLOCK_SIZE};
+use crate::io::{Completion, FileId, IoError, IoResult, SharedSlice, Token, BLOCK_SIZE};
 use io_uring::opcode;
 use std::os::fd::RawFd;
 
@@ -18,6 +18,8 @@ pub(super) struct InlineWrite {
     descriptor: RawFd,
     position: u64,
     iovecs: Vec<libc::iovec>,
+    /// Keeps the memory of `iovecs` alive.
+    _source: Vec<SharedSlice>,
     size: u64,
 }
 
@@ -26,16 +28,16 @@ pub(super) struct DirectWrite {
     token: Token,
     file: FileId,
     position: u64,
-    slices: Vec<RawSlice>,
+    slices: Vec<SharedSlice>,
 }
 
 impl UringIo {
-    pub(super) fn start_write(&mut self, token: Token, id: FileId, position: u64, slices: Vec<RawSlice>, purpose: Purpose) {
+    pub(super) fn start_write(&mut self, token: Token, id: FileId, position: u64, slices: Vec<SharedSlice>, purpose: Purpose) {
         let size = slices.iter().map(|slice| slice.size() as u64).sum();
         let shape = WriteShape { is_direct: self.files.is_direct(id), durable: None, purpose, position, size };
         match self.page_cache.method_for(shape) {
-            WriteMethod::Plain(flags) => self.start_plain(token, id, &slices, shape, flags),
-            WriteMethod::Chunked(chunking) => self.start_chunked(token, id, position, &slices, chunking),
+            WriteMethod::Plain(flags) => self.start_plain(token, id, slices, shape, flags),
+            WriteMethod::Chunked(chunking) => self.start_chunked(token, id, position, slices, chunking),
             WriteMethod::Direct => {
                 self.files.begin(id);
                 self.direct_writes.push_back(DirectWrite { token, file: id, position, slices });
@@ -43,21 +45,21 @@ impl UringIo {
         }
     }
 
-    fn start_plain(&mut self, token: Token, id: FileId, slices: &[RawSlice], shape: WriteShape, flags: libc::c_int) {
+    fn start_plain(&mut self, token: Token, id: FileId, slices: Vec<SharedSlice>, shape: WriteShape, flags: libc::c_int) {
         let WriteShape { position, size, .. } = shape;
         let mut iovecs = self.spare_iovecs.pop().unwrap_or_default();
         iovecs.extend(slices.iter().map(iovec));
         if let Some(descriptor) = self.goes_inline(id, shape) {
             self.files.begin(id);
-            self.inline_writes.push(InlineWrite { token, file: id, descriptor, position, iovecs, size });
+            self.inline_writes.push(InlineWrite { token, file: id, descriptor, position, iovecs, _source: slices, size });
             return;
         }
-        let write = self.entry_for(id, |fd| match slices {
+        let write = self.entry_for(id, |fd| match &slices[..] {
             [slice] => opcode::Write::new(fd, slice.pointer(), slice.size() as u32).offset(position).rw_flags(flags).build(),
             // The vector's heap allocation does not move when the vector is moved into the in-flight table.
             _ => opcode::Writev::new(fd, iovecs.as_ptr(), iovecs.len() as u32).offset(position).rw_flags(flags).build(),
         });
-        let retained = Retained { iovecs, ..Retained::default() };
+        let retained = Retained { iovecs, _source: slices, ..Retained::default() };
         self.files.begin(id);
         self.push(InFlight { token, file: Some(id), stage: Stage::Plain, retained }, write);
     }
@@ -74,13 +76,13 @@ impl UringIo {
             };
             match direct_descriptor {
                 Some(descriptor) => self.threaded.start(token, file, Call::WriteDirect { descriptor, position, slices }),
-                None => self.fall_back_to_buffered(token, file, position, &slices),
+                None => self.fall_back_to_buffered(token, file, position, slices),
             }
         }
     }
 
     /// Immediately submits a write that cannot use direct I/O as a buffered write.
-    pub(super) fn fall_back_to_buffered(&mut self, token: Token, file: FileId, position: u64, slices: &[RawSlice]) {
+    pub(super) fn fall_back_to_buffered(&mut self, token: Token, file: FileId, position: u64, slices: Vec<SharedSlice>) {
         let size = slices.iter().map(|slice| slice.size() as u64).sum();
         let shape = WriteShape { is_direct: false, durable: None, purpose: Purpose::Bulk { is_awaited: false }, position, size };
         self.start_plain(token, file, slices, shape, self.page_cache.flags_of(shape));
@@ -104,13 +106,13 @@ impl UringIo {
         self.inline.admits(shape.size, self.created_at.elapsed()).then_some(descriptor)
     }
 
-    fn start_chunked(&mut self, token: Token, id: FileId, position: u64, slices: &[RawSlice], chunking: Chunking) {
+    fn start_chunked(&mut self, token: Token, id: FileId, position: u64, slices: Vec<SharedSlice>, chunking: Chunking) {
         let mut iovecs = self.spare_iovecs.pop().unwrap_or_default();
-        let chunks = split_into_chunks(chunking, position, slices, &mut iovecs);
+        let chunks = split_into_chunks(chunking, position, &slices, &mut iovecs);
         let first = iovecs.as_ptr();
         let stage = Stage::Chunked(ChunkedWrite::new(chunks.len()));
         self.files.begin(id);
-        let retained = Retained { iovecs, ..Retained::default() };
+        let retained = Retained { iovecs, _source: slices, ..Retained::default() };
         let number = u64::from(self.operations.insert(InFlight { token, file: Some(id), stage, retained }));
         for chunk in chunks {
             let count = chunk.iovecs.len() as u32;
@@ -118,7 +120,7 @@ impl UringIo {
             let vectors = first.wrapping_add(chunk.iovecs.start);
             let entry = self
                 .entry_for(id, |fd| opcode::Writev::new(fd, vectors, count).offset(chunk.position).rw_flags(chunk.flags).build());
-            // SAFETY: the iovecs stay in the table until the last chunk completes, and the submitter guarantees the memory.
+            // SAFETY: the iovecs and their slices stay in the table until the last chunk completes.
             unsafe { self.ring.stage(entry.user_data(number)) };
         }
     }
@@ -128,8 +130,7 @@ impl UringIo {
         for write in writes.drain(..) {
             self.cold_calls += 1;
             let started = self.created_at.elapsed();
-            // SAFETY: the descriptor is open, because its Close waits for this operation, and the submitter guarantees the
-            // memory.
+            // SAFETY: the descriptor is open, because its Close waits for this operation, and `write` holds the slices.
             let result = unsafe { write_now(&write) };
             let now = self.created_at.elapsed();
             self.inline.record_duration(write.size, now - started, now);

@@ -9,7 +9,7 @@
 //! that byte, as the `Sockets` trait requires, and the byte then counts as accepted without being encrypted again.
 
 use super::transport::Transport;
-use crate::io::{IoError, IoResult, RawSlice};
+use crate::io::{IoError, IoResult, SharedSlice};
 use rustls::{Connection, Error, InvalidMessage};
 use std::io::{BufRead, ErrorKind, IoSlice, Write};
 
@@ -138,7 +138,7 @@ impl TlsSession {
     }
 
     /// Decrypts into `target`. Runs the handshake first if it is not complete.
-    pub(super) fn receive(&mut self, transport: &mut Transport<'_>, buffer: &mut [u8], target: RawSlice) -> Received {
+    pub(super) fn receive(&mut self, transport: &mut Transport<'_>, buffer: &mut [u8], target: &SharedSlice) -> Received {
         if self.failure.is_some() && self.shutdown != Shutdown::No {
             return Received { result: discard(transport, buffer), is_readable: false, has_ended: false };
         }
@@ -149,7 +149,7 @@ impl TlsSession {
         buffer[..size].copy_from_slice(&std::mem::take(&mut self.unread));
         let (mut at, mut count, mut processed, mut is_drained, mut has_yielded) = (0, 0, 0, false, false);
         loop {
-            count += self.take_plaintext(target.sub_slice(count, target.size() - count));
+            count += self.take_plaintext(&target.sub_slice(count, target.size() - count));
             if count == target.size() || self.end.is_some() {
                 break;
             }
@@ -214,7 +214,7 @@ impl TlsSession {
     }
 
     /// Copies as many decrypted bytes as are available and fit into `target`.
-    fn take_plaintext(&mut self, target: RawSlice) -> usize {
+    fn take_plaintext(&mut self, target: &SharedSlice) -> usize {
         let mut count = 0;
         while count < target.size() {
             let mut reader = self.tls.reader();

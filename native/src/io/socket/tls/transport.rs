@@ -1,11 +1,11 @@
 //! One socket of the inner `Sockets`, which carries a session's records.
 
-use crate::io::socket::{Receive, Send, SocketId, Sockets};
-use crate::io::{IoResult, RawSlice};
+use crate::io::socket::{BorrowingSockets, Receive, Send, SocketId};
+use crate::io::{IoResult, SharedSlice};
 use std::io::{ErrorKind, IoSlice, Write};
 
 pub(super) struct Transport<'a> {
-    pub inner: &'a mut dyn Sockets,
+    pub inner: &'a mut dyn BorrowingSockets,
     pub socket: SocketId,
     /// Passed on with each write (MSG_MORE).
     pub has_more: bool,
@@ -13,8 +13,8 @@ pub(super) struct Transport<'a> {
 
 impl Transport<'_> {
     pub fn receive(&mut self, buffer: &mut [u8]) -> IoResult<usize> {
-        // SAFETY: the buffer is borrowed for the whole call.
-        let target = unsafe { RawSlice::from_raw(buffer.as_mut_ptr(), buffer.len() as u32) };
+        // SAFETY: the buffer is borrowed for the whole call, and `BorrowingSockets` keep no slice.
+        let target = unsafe { SharedSlice::from_raw(buffer.as_mut_ptr(), buffer.len() as u32) };
         let mut receives = [Receive { socket: self.socket, target, result: Ok(0) }];
         self.inner.receive(&mut receives);
         receives[0].result
@@ -27,10 +27,10 @@ impl Write for Transport<'_> {
     }
 
     fn write_vectored(&mut self, slices: &[IoSlice<'_>]) -> std::io::Result<usize> {
-        let mut raw = [RawSlice::EMPTY; 16];
+        let mut raw = [SharedSlice::EMPTY; 16];
         for (raw, slice) in raw.iter_mut().zip(slices) {
-            // SAFETY: the slices are borrowed for the whole call, which only reads them.
-            *raw = unsafe { RawSlice::from_raw(slice.as_ptr().cast_mut(), slice.len() as u32) };
+            // SAFETY: the slices are borrowed for the whole call, and `BorrowingSockets` neither keep nor write them.
+            *raw = unsafe { SharedSlice::from_raw(slice.as_ptr().cast_mut(), slice.len() as u32) };
         }
         let slices = 0..slices.len().min(raw.len());
         let mut sends = [Send { socket: self.socket, slices, has_more: self.has_more, result: Ok(0) }];

@@ -8,7 +8,6 @@ use crate::storage::log::partition::AppendOrigin;
 use crate::storage::types::{BatchOffsets, RequestId};
 use crate::testing::cluster::audit::{heal, stored_batches};
 use crate::testing::cluster::plan::pick;
-use std::rc::Rc;
 
 fn read_only(seed: u64) -> World {
     let mut world = World::new(Plan::simple(seed, Durability::Fsync)).unwrap();
@@ -28,7 +27,7 @@ fn import(world: &mut World, node: NodeId, gaps: &[u64]) {
     let mut buffer = AlignedBuffer::new(bytes.len());
     buffer.bytes_mut()[..bytes.len()].copy_from_slice(&bytes);
     let Some((store, handle)) = world.node(node).store_for(0, now_ms) else { return };
-    store.append(handle, RequestId(number), Rc::new(buffer), bytes.len(), AppendOrigin::Import { expected_end });
+    store.append(handle, RequestId(number), buffer.io_slice(0, bytes.len()), AppendOrigin::Import { expected_end });
 }
 
 /// Heals the cluster, checks that all replicas hold the same batches including the acknowledged ones, and returns the offsets

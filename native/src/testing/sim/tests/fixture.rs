@@ -20,7 +20,6 @@ use crate::testing::sim::model::ContentId;
 use crate::testing::sim::scale::Scale;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::rc::Rc;
 
 /// The outcome of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -184,7 +183,7 @@ impl Fixture {
                 let mut buffer = AlignedBuffer::new(bytes.len());
                 buffer.bytes_mut()[..bytes.len()].copy_from_slice(bytes);
                 shard.store.read_all_rings();
-                shard.store.append(handle, RequestId(request_id), Rc::new(buffer), bytes.len(), origin);
+                shard.store.append(handle, RequestId(request_id), buffer.io_slice(0, bytes.len()), origin);
             }
             Err(ClaimError::WouldBlock) => return None,
             Err(ClaimError::Closed) => unreachable!("the fixture never closes the ring"),

@@ -52,7 +52,7 @@ fn tail_reports_the_log_start_and_returns_nothing_below_it() {
 fn slice_is_valid_until_the_ring_floor_passes_it() {
     let mut fixture = Fixture::with_partition(3, small_log());
     fixture.append(id(1), &batch_of(0, 200));
-    let slice = tail(&mut fixture, 0, 1).slices[0];
+    let slice = tail(&mut fixture, 0, 1).slices.remove(0);
     assert!(fixture.store().ring(slice.ring).floor() <= slice.ring_position, "a lease would be granted");
     let mut content = 1;
     while fixture.store().ring(slice.ring).floor() <= slice.ring_position {
