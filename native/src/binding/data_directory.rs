@@ -480,9 +480,9 @@ impl BindingDataDirectory {
                 .map(|partition| BindingRecoveredLog {
                     topic_id: partition.id.topic.to_string(),
                     partition: partition.id.index,
-                    start: exact(partition.log_start.0),
-                    end: exact(partition.end.0),
-                    is_damaged: partition.quarantined.is_some(),
+                    start: exact(partition.log_start().0),
+                    end: exact(partition.end().0),
+                    is_damaged: partition.lifecycle.is_quarantined(),
                 })
                 .collect()
         })

@@ -93,7 +93,7 @@ impl FastPathDriver {
         }
         self.run();
         let mut fast_path = self.fast_path.borrow_mut();
-        fast_path.take_events(events_max, events);
+        fast_path.kafka.take_events(events_max, events);
         has_more || fast_path.has_js_events()
     }
 
@@ -121,7 +121,7 @@ impl FastPathDriver {
 
     /// Runs the fast path if frames were held for the responses that JavaScript just sent.
     pub fn run_deferred(&self) -> bool {
-        let has_deferred = self.fast_path.borrow().has_deferred() || self.fast_path.borrow().messages.has_deferred();
+        let has_deferred = self.fast_path.borrow().kafka.has_deferred() || self.fast_path.borrow().messages.has_deferred();
         has_deferred && self.run()
     }
 
@@ -355,7 +355,7 @@ impl BindingFastPath {
                 let Some(id) = TopicId::from_hex(&policy.topic) else {
                     return Some(format!("{} is not a valid topic id", policy.topic));
                 };
-                fast_path.routing.insert(policy_of(id, policy));
+                fast_path.env.routing.insert(policy_of(id, policy));
             }
             None
         })
@@ -365,7 +365,7 @@ impl BindingFastPath {
     pub fn remove_policy(&mut self, topic: String) {
         guarded(|| {
             if let Some(id) = TopicId::from_hex(&topic) {
-                self.driver.fast_path.borrow_mut().routing.remove(id);
+                self.driver.fast_path.borrow_mut().env.routing.remove(id);
             }
         });
     }
@@ -373,13 +373,13 @@ impl BindingFastPath {
     /// Sets whether the fast path may append. False while a disk is full or has failed.
     #[napi]
     pub fn set_accepts_writes(&mut self, accepts_writes: bool) {
-        guarded(|| self.driver.fast_path.borrow_mut().routing.accepts_writes = accepts_writes);
+        guarded(|| self.driver.fast_path.borrow_mut().env.routing.accepts_writes = accepts_writes);
     }
 
     /// Keeps this listener's connections off the fast path until they are admitted. Call before the listener's first tick.
     #[napi]
     pub fn require_authentication(&mut self, listener: u32) {
-        guarded(|| self.driver.fast_path.borrow_mut().require_authentication(listener));
+        guarded(|| self.driver.fast_path.borrow_mut().kafka.clients.require_authentication(listener));
     }
 
     /// From now on, every request of either protocol needs grants. Call before the first connection is accepted.
@@ -435,13 +435,13 @@ impl BindingFastPath {
 
     #[napi]
     pub fn admit(&mut self, connection: f64) {
-        guarded(|| self.driver.fast_path.borrow_mut().admit(connection as u64));
+        guarded(|| self.driver.fast_path.borrow_mut().kafka.clients.admit(connection as u64));
     }
 
     /// Sends the connection's Produce requests to JavaScript until it is admitted again.
     #[napi]
     pub fn force_slow_path(&mut self, connection: f64) {
-        guarded(|| self.driver.fast_path.borrow_mut().force_slow_path(connection as u64));
+        guarded(|| self.driver.fast_path.borrow_mut().kafka.clients.force_slow_path(connection as u64));
     }
 
     #[napi]
@@ -472,14 +472,18 @@ impl BindingFastPath {
 
     #[napi]
     pub fn take_rejection(&mut self) -> Option<BindingRejection> {
-        guarded(|| self.driver.fast_path.borrow_mut().take_rejection().map(binding_rejection))
+        guarded(|| self.driver.fast_path.borrow_mut().kafka.produces.take_rejection().map(binding_rejection))
     }
 
     /// Supplies the complete response frame for a rejected request.
     #[napi]
     pub fn respond_to_rejected(&mut self, connection: f64, request: f64, response: &[u8]) {
         guarded(|| {
-            self.driver.fast_path.borrow_mut().respond_to_rejected(connection as u64, request as u64, response.to_vec());
+            self.driver.fast_path.borrow_mut().kafka.clients.respond_to_rejected(
+                connection as u64,
+                request as u64,
+                response.to_vec(),
+            );
             self.driver.run();
         });
     }
@@ -491,7 +495,7 @@ impl BindingFastPath {
         guarded(|| {
             let is_memory_scarce = self.driver.net.borrow().as_ref().is_some_and(|net| net.waiting_count() > 0);
             let since_ms = self.driver.clocks.get().now().monotonic_ms.saturating_sub(stalled_ms as u64);
-            self.driver.fast_path.borrow().stalled(since_ms).filter(|_| is_memory_scarce).map(exact)
+            self.driver.fast_path.borrow().kafka.clients.stalled(since_ms).filter(|_| is_memory_scarce).map(exact)
         })
     }
 
@@ -508,16 +512,16 @@ impl BindingFastPath {
     pub fn counters(&mut self) -> BindingFastPathCounters {
         guarded(|| {
             let mut fast_path = self.driver.fast_path.borrow_mut();
-            let counters = fast_path.counters;
+            let counters = fast_path.env.counters;
             BindingFastPathCounters {
                 requests: exact(counters.requests),
                 copied_size: exact(counters.copied_size),
                 messages: exact(counters.messages),
                 messages_size: exact(counters.messages_size),
-                waiting: fast_path.waiting_count() as u32,
-                sessions: fast_path.sessions.count() as u32,
-                sessions_size: exact(fast_path.sessions.size() as u64),
-                times: fast_path.times.take(),
+                waiting: fast_path.kafka.clients.waiting_count() as u32,
+                sessions: fast_path.kafka.fetches.sessions.count() as u32,
+                sessions_size: exact(fast_path.kafka.fetches.sessions.size() as u64),
+                times: fast_path.env.times.take(),
             }
         })
     }

@@ -98,12 +98,12 @@ impl BindingFastPath {
         guarded(|| {
             let mut fast_path = self.driver.fast_path.borrow_mut();
             let (connection, mut request) = (connection as u64, FetchRequest::default());
-            if !fast_path.has_connection(connection) || !request.read(frame) {
+            if !fast_path.kafka.clients.has_connection(connection) || !request.read(frame) {
                 return Either::B(SessionError::NotFound as i32);
             }
-            match fast_path.sessions.expand(connection, &mut request, frame) {
+            match fast_path.kafka.fetches.sessions.expand(connection, &mut request, frame) {
                 Ok(frame) => {
-                    let SessionRequest { id, revision } = fast_path.sessions.accept(connection, &request, &frame);
+                    let SessionRequest { id, revision } = fast_path.kafka.fetches.sessions.accept(connection, &request, &frame);
                     Either::A(BindingSessionFetch { session_id: id, revision, frame: frame.into() })
                 }
                 Err(error) => Either::B(error as i32),
@@ -128,7 +128,8 @@ impl BindingFastPath {
                 has_content: content != 0.0,
             });
             let request = SessionRequest { id: session_id, revision };
-            let unchanged = self.driver.fast_path.borrow_mut().sessions.record_response(connection as u64, request, reports);
+            let unchanged =
+                self.driver.fast_path.borrow_mut().kafka.fetches.sessions.record_response(connection as u64, request, reports);
             unchanged.into_iter().map(|index| index as u32).collect()
         })
     }

@@ -308,7 +308,7 @@ impl BindingNet {
             header[2] = net.deadline_ms().map_or(-1.0, exact);
             header[3] = exact(net.buffered_memory() as u64);
             header[4] = exact(net.connections_count() as u64);
-            let rejections = driver.map(|driver| driver.fast_path.borrow().rejections_count());
+            let rejections = driver.map(|driver| driver.fast_path.borrow().kafka.produces.rejections_count());
             let rejections =
                 rejections.or_else(|| messages_driver.map(|driver| driver.fast_path.borrow().messages.rejections_count()));
             header[5] = exact(rejections.unwrap_or(0) as u64);
@@ -543,7 +543,7 @@ impl BindingNet {
             let native_calls = self.native_calls + 1;
             let mut net = self.enter()?;
             let full = net.full_sockets();
-            let (counters, system_calls) = (net.counters, net.sockets().system_calls());
+            let (counters, system_calls) = (net.counters(), net.sockets().system_calls());
             let pool = net.pool();
             Some(BindingNetCounters {
                 native_calls: exact(native_calls),

@@ -161,7 +161,7 @@ pub(super) fn apply_commands<S: Sockets>(net: &mut Net<S>, driver: Option<&FastP
                 net.complete_frame(subject);
                 net.on_frame_processed(subject);
                 if let Some(driver) = driver {
-                    driver.fast_path.borrow_mut().on_js_responded(subject);
+                    driver.fast_path.borrow_mut().kafka.clients.on_js_responded(subject);
                 }
             }
             3 => net.close(subject),

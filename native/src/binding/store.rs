@@ -411,7 +411,7 @@ impl BindingStore {
             let has_js_work = driver.is_some_and(|driver| {
                 let has_js_work = driver.run_in_tick();
                 let mut fast_path = driver.fast_path.borrow_mut();
-                self.events.extend(fast_path.quiet_advances.drain().map(|partition| Event::HighWatermark { partition }));
+                self.events.extend(fast_path.shard.take_quiet_advances().map(|partition| Event::HighWatermark { partition }));
                 has_js_work
             });
             self.encode_events(words.words(), has_more || has_js_work);
@@ -515,7 +515,7 @@ impl BindingStore {
         guarded(|| {
             let store = self.enter()?;
             let state = store.partition(partition)?;
-            state.replica.low_watermark(state.log_start).map(|offset| exact(offset.0))
+            state.replica.low_watermark(state.log_start()).map(|offset| exact(offset.0))
         })
     }
 

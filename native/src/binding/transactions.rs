@@ -69,7 +69,8 @@ impl BindingStore {
         guarded(|| {
             let Some(store) = self.enter() else { return Vec::new() };
             let states = store.handles().filter_map(|handle| Some((handle, store.partition(handle)?)));
-            let led = states.filter(|(_, state)| state.replica.is_leader() && !state.is_leaving && !state.is_read_only());
+            let led =
+                states.filter(|(_, state)| state.replica.is_leader() && !state.lifecycle.is_leaving() && !state.is_read_only());
             let mut all: Vec<_> = led
                 .flat_map(|(handle, state)| {
                     let oldest = state.producers.transactions.open().take(count_max as usize);

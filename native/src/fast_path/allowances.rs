@@ -4,8 +4,7 @@
 //! an allowance. A request that the allowance does not cover goes to TypeScript, which takes the rest back and either throttles
 //! the client or issues a new one. An allowance is never overdrawn, so a client gains nothing by reconnecting.
 
-use super::grants::{Access, Protocol};
-use super::FastPath;
+use super::grants::Access;
 use crate::net::ConnectionNumber;
 use rustc_hash::FxHashMap;
 
@@ -23,6 +22,10 @@ pub struct Allowances {
 }
 
 impl Allowances {
+    pub(super) fn require(&mut self, is_required: bool) {
+        self.is_required = is_required;
+    }
+
     #[must_use]
     pub fn covers(&self, connection: ConnectionNumber, access: Access, size: usize) -> bool {
         let is_enough = |allowance: &Allowance| !allowance.is_exhausted && allowance.size >= size as u64;
@@ -47,27 +50,11 @@ impl Allowances {
         assert!(is_spent, "a request starts only if its allowance covers it");
     }
 
-    fn replace(&mut self, connection: ConnectionNumber, access: Access, size: u64) -> u64 {
+    pub(super) fn replace(&mut self, connection: ConnectionNumber, access: Access, size: u64) -> u64 {
         let previous = match size {
             0 => self.held.remove(&(connection, access)),
             _ => self.held.insert((connection, access), Allowance { size, is_exhausted: false }),
         };
         previous.map_or(0, |allowance| allowance.size)
-    }
-}
-
-impl FastPath {
-    /// Sets whether the requests of both protocols need allowances.
-    pub fn require_allowances(&mut self, is_required: bool) {
-        self.allowances.is_required = is_required;
-        self.messages.allowances.is_required = is_required;
-    }
-
-    /// Sets a connection's allowance, and returns what was left of the previous one.
-    pub fn replace_allowance(&mut self, protocol: Protocol, connection: ConnectionNumber, access: Access, size: u64) -> u64 {
-        match protocol {
-            Protocol::Kafka => self.allowances.replace(connection, access, size),
-            Protocol::WebSocket => self.messages.allowances.replace(connection, access, size),
-        }
     }
 }

@@ -12,11 +12,12 @@
 //! Without the hold on the slow path, a client that always has requests in flight would never return to the fast path.
 
 use super::budget::Reservation;
+use super::deadlines::Deadlines;
 use super::fetch::Fetch;
 use super::produce::Produce;
 use super::response::Response;
-use crate::net::NetEvent;
-use std::collections::VecDeque;
+use crate::net::{ConnectionNumber, NetEvent};
+use std::collections::{HashMap, HashSet, VecDeque};
 
 /// A further fetch may start on the fast path only if the connection's unanswered fetches have at most this many partitions.
 const PIPELINED_PARTITIONS_MAX: usize = 256;
@@ -36,12 +37,20 @@ impl Request {
     }
 }
 
+/// Which of a connection's requests may start on the fast path.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub enum Admission {
+    #[default]
+    All,
+    /// JavaScript rejected one of the client's batches and must decide whether later ones may be stored.
+    FetchesOnly,
+    /// JavaScript has not authenticated the client yet, so all its frames take the slow path.
+    Unauthenticated,
+}
+
 #[derive(Default)]
 pub struct Client {
-    /// JavaScript has not authenticated the client yet, so all its frames take the slow path.
-    pub is_unauthenticated: bool,
-    /// JavaScript rejected one of the client's batches and must decide whether later ones may be stored.
-    pub is_slow_path_forced: bool,
+    pub admission: Admission,
     /// See `may_start_fetch`.
     pipelines_fetches: bool,
     /// One element for each frame that JavaScript has not responded to yet, in order: true if the request is a quick one.
@@ -53,13 +62,12 @@ pub struct Client {
     pub reservations: VecDeque<Reservation>,
     /// Later frames that have not been started yet.
     pub held: VecDeque<NetEvent>,
-    /// Whether the socket's send buffer is full, and since when.
-    pub is_blocked: bool,
-    pub blocked_ms: u64,
+    /// The time since which the socket's send buffer has been full.
+    pub blocked_since_ms: Option<u64>,
     /// Whether the connection is in the ready queue.
-    pub is_scheduled: bool,
+    is_scheduled: bool,
     /// The deadline currently registered in `Deadlines`.
-    pub due_ms: Option<u64>,
+    due_ms: Option<u64>,
 }
 
 impl Client {
@@ -127,5 +135,162 @@ impl Client {
             Request::Response(_) => None,
         });
         due.min()
+    }
+}
+
+/// The Kafka connections, with the queue of those that can make progress and the deadlines of their requests.
+#[derive(Default)]
+pub struct Clients {
+    by_number: HashMap<ConnectionNumber, Box<Client>>,
+    /// Listeners that require authentication.
+    authenticating_listeners: HashSet<u32>,
+    /// Connections that may be able to make progress. Each appears at most once.
+    ready_queue: VecDeque<ConnectionNumber>,
+    deadlines: Deadlines,
+}
+
+impl Clients {
+    pub(super) fn get_mut(&mut self, number: ConnectionNumber) -> Option<&mut Client> {
+        self.by_number.get_mut(&number).map(Box::as_mut)
+    }
+
+    pub(super) fn get_or_add(&mut self, number: ConnectionNumber) -> &mut Client {
+        self.by_number.entry(number).or_default()
+    }
+
+    pub(super) fn numbers(&self) -> Vec<ConnectionNumber> {
+        self.by_number.keys().copied().collect()
+    }
+
+    pub(super) fn on_accepted(&mut self, number: ConnectionNumber, listener: u32) {
+        if self.authenticating_listeners.contains(&listener) {
+            self.get_or_add(number).admission = Admission::Unauthenticated;
+        }
+    }
+
+    pub(super) fn remove(&mut self, number: ConnectionNumber) -> Option<Box<Client>> {
+        self.by_number.remove(&number).inspect(|client| self.deadlines.remove(number, client.due_ms))
+    }
+
+    pub(super) fn ready_count(&self) -> usize {
+        self.ready_queue.len()
+    }
+
+    pub(super) fn pop_ready(&mut self) -> Option<(ConnectionNumber, &mut Client)> {
+        let number = self.ready_queue.pop_front()?;
+        let client = self.get_mut(number)?;
+        client.is_scheduled = false;
+        Some((number, client))
+    }
+
+    pub(super) fn deadline_ms(&self) -> Option<u64> {
+        self.deadlines.first_ms()
+    }
+
+    /// Adds the connection to the ready queue unless it is already there.
+    pub(super) fn schedule(&mut self, connection: ConnectionNumber) {
+        if let Some(client) = self.by_number.get_mut(&connection).filter(|client| !client.is_scheduled) {
+            client.is_scheduled = true;
+            self.ready_queue.push_back(connection);
+        }
+    }
+
+    /// Among the connections whose socket has been blocked since `since_ms` or earlier, returns the one whose held frames
+    /// occupy the most receive memory.
+    #[must_use]
+    pub fn stalled(&self, since_ms: u64) -> Option<ConnectionNumber> {
+        let stalled = self.by_number.iter().filter(|(_, client)| client.blocked_since_ms.is_some_and(|at_ms| at_ms <= since_ms));
+        let heaviest = stalled.map(|(connection, client)| (client.held_size(), *connection)).max()?;
+        (heaviest.0 > 0).then_some(heaviest.1)
+    }
+
+    /// Whether the connection has sent a request and has not closed.
+    #[must_use]
+    pub fn has_connection(&self, connection: ConnectionNumber) -> bool {
+        self.by_number.contains_key(&connection)
+    }
+
+    /// Number of delayed fetches waiting for new records.
+    #[must_use]
+    pub fn waiting_count(&self) -> usize {
+        self.by_number.values().filter(|client| client.is_waiting()).count()
+    }
+
+    /// Records that JavaScript has responded to the oldest frame it was handed on this connection.
+    pub fn on_js_responded(&mut self, connection: ConnectionNumber) {
+        if let Some(client) = self.by_number.get_mut(&connection) {
+            client.js_in_flight.pop_front();
+        }
+    }
+
+    /// Keeps the connections of this listener off the fast path until JavaScript has admitted them.
+    pub fn require_authentication(&mut self, listener: u32) {
+        self.authenticating_listeners.insert(listener);
+    }
+
+    /// Admits the connection to the fast path: it is authenticated and its batches need no slow-path validation.
+    pub fn admit(&mut self, connection: ConnectionNumber) {
+        if let Some(client) = self.by_number.get_mut(&connection) {
+            client.admission = Admission::All;
+        }
+    }
+
+    /// Sends the connection's Produce requests to the slow path until it is admitted again.
+    pub fn force_slow_path(&mut self, connection: ConnectionNumber) {
+        if let Some(client) = self.by_number.get_mut(&connection).filter(|client| client.admission == Admission::All) {
+            client.admission = Admission::FetchesOnly;
+        }
+    }
+
+    pub(super) fn expire(&mut self, now_ms: u64) {
+        while let Some(connection) = self.deadlines.pop(now_ms) {
+            let Some(client) = self.by_number.get_mut(&connection) else { continue };
+            client.due_ms = None;
+            client.expire(now_ms);
+            self.update_deadline(connection);
+            self.schedule(connection);
+        }
+    }
+
+    /// Registers the connection's earliest request deadline.
+    pub(super) fn update_deadline(&mut self, connection: ConnectionNumber) {
+        let Some(client) = self.by_number.get_mut(&connection) else { return };
+        let Some(due_ms) = client.next_due_ms() else { return };
+        if client.due_ms.is_none_or(|known| due_ms < known) {
+            self.deadlines.change(connection, client.due_ms, due_ms);
+            client.due_ms = Some(due_ms);
+        }
+    }
+
+    pub(super) fn unblock(&mut self, number: ConnectionNumber) -> bool {
+        self.by_number.get_mut(&number).is_some_and(|client| client.blocked_since_ms.take().is_some())
+    }
+
+    /// Makes the connection's delayed fetches respond with whatever is available.
+    pub(super) fn stop_waiting(&mut self, number: ConnectionNumber) {
+        if let Some(client) = self.by_number.get_mut(&number) {
+            client.requests.iter_mut().for_each(Request::stop_waiting);
+            self.schedule(number);
+        }
+    }
+
+    /// Makes the fetches that have no response yet respond without records. The client fetches again, and TypeScript decides.
+    pub(super) fn revoke_fetches(&mut self, connection: ConnectionNumber) {
+        let Some(client) = self.by_number.get_mut(&connection).filter(|client| !client.requests.is_empty()) else { return };
+        for request in &mut client.requests {
+            if let Request::Fetch(fetch) = request {
+                fetch.is_revoked = true;
+            }
+        }
+        self.schedule(connection);
+    }
+
+    /// Accepts the response that JavaScript built for a rejected request. It is empty if the client expects none (acks=0).
+    pub fn respond_to_rejected(&mut self, number: ConnectionNumber, request: u64, response: Vec<u8>) {
+        let pending = self.by_number.get_mut(&number).and_then(|client| client.request(request));
+        if let Some(request) = pending {
+            *request = Request::Response(Response::new(response));
+            self.schedule(number);
+        }
     }
 }

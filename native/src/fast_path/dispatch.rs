@@ -1,27 +1,63 @@
-//! Routes each socket event to the native fast path or to TypeScript.
+//! Routes each event of a Kafka connection to the native fast path or to TypeScript, and advances the connections that are ready.
 
-use super::client::{Client, Request};
-use super::FastPath;
+use super::client::{Admission, Clients, Request};
+use super::fetch::Fetches;
+use super::lookup_client::LookupClient;
+use super::lookups::LookupResult;
+use super::pending_ops::PendingOp;
+use super::produce::Produces;
+use super::sending::SendRound;
+use super::{Environment, FastPathSettings, Permissions};
 use crate::io::socket::Sockets;
 use crate::net::{ConnectionNumber, Net, NetEvent};
 use crate::protocol::kafka::{api_of, FETCH, PRODUCE};
-use std::collections::HashMap;
+use std::collections::VecDeque;
 
 /// API keys of requests that complete as soon as the log or the metadata has a result: Produce, ListOffsets, Metadata,
 /// OffsetCommit, OffsetFetch, FindCoordinator, Heartbeat, ApiVersions, InitProducerId. Other requests may wait for other
 /// clients or for a timeout.
 const QUICK_APIS: [i16; 9] = [0, 2, 3, 8, 9, 10, 12, 18, 22];
 
-impl FastPath {
-    pub(super) fn dispatch<S: Sockets>(&mut self, net: &mut Net<S>, event: NetEvent) {
-        self.grants.observe(&event);
+/// Serves the connections of the Kafka listeners.
+pub struct KafkaRequests {
+    pub clients: Clients,
+    pub produces: Produces,
+    pub fetches: Fetches,
+    pub(super) permissions: Permissions,
+    pub(super) lookups: LookupClient,
+    sending: SendRound,
+    /// Connections with frames held until JavaScript has responded to earlier requests.
+    deferred: Vec<ConnectionNumber>,
+    js_events: VecDeque<NetEvent>,
+}
+
+impl KafkaRequests {
+    pub(super) fn new(shard: u32, settings: &FastPathSettings) -> Self {
+        Self {
+            clients: Clients::default(),
+            produces: Produces::new(shard, settings),
+            fetches: Fetches::new(settings),
+            permissions: Permissions::default(),
+            lookups: LookupClient::new(shard, settings.read_size_max),
+            sending: SendRound::default(),
+            deferred: Vec::new(),
+            js_events: VecDeque::new(),
+        }
+    }
+
+    pub(super) fn has_js_events(&self) -> bool {
+        !self.js_events.is_empty() || self.produces.rejections_count() > 0
+    }
+
+    pub(super) fn dispatch<S: Sockets>(&mut self, env: &mut Environment, net: &mut Net<S>, event: NetEvent) {
+        self.permissions.grants.observe(&event);
         match event {
-            NetEvent::Frame { connection, .. } => self.dispatch_frame(net, connection, event),
-            NetEvent::Accepted { connection, listener } if self.authenticating_listeners.contains(&listener) => {
-                self.clients.entry(connection).or_default().is_unauthenticated = true;
+            NetEvent::Frame { connection, .. } => self.dispatch_frame(env, net, connection, event),
+            NetEvent::Accepted { connection, listener } => {
+                self.clients.on_accepted(connection, listener);
                 self.js_events.push_back(event);
             }
-            NetEvent::Writable { connection, .. } if self.unblock(connection) => self.schedule(connection),
+            NetEvent::Writable { connection, .. } if self.clients.unblock(connection) => self.clients.schedule(connection),
             NetEvent::Closed { connection, .. } => {
                 self.remove_client(net, connection);
                 self.js_events.push_back(event);
@@ -30,9 +66,9 @@ impl FastPath {
         }
     }
 
-    fn dispatch_frame<S: Sockets>(&mut self, net: &mut Net<S>, number: ConnectionNumber, event: NetEvent) {
-        let client = self.clients.entry(number).or_default();
-        if client.is_unauthenticated {
+    fn dispatch_frame<S: Sockets>(&mut self, env: &mut Environment, net: &mut Net<S>, number: ConnectionNumber, event: NetEvent) {
+        let client = self.clients.get_or_add(number);
+        if client.admission == Admission::Unauthenticated {
             self.hand_to_js(net, number, event);
             return;
         }
@@ -42,115 +78,163 @@ impl FastPath {
         }
         let is_js_idle = client.js_in_flight.is_empty() && (!client.requests.is_empty() || net.is_output_idle(number));
         let is_js_idle_soon = !is_js_idle && client.js_in_flight.iter().all(|is_quick| *is_quick);
-        if is_js_idle_soon && self.may_defer(net) && self.is_eligible(net, &event) {
-            client_of(&mut self.clients, number).held.push_back(event);
+        if is_js_idle_soon && env.may_defer(net) && self.is_eligible(env, net, &event) {
+            self.clients.get_or_add(number).held.push_back(event);
             self.deferred.push(number);
-        } else if is_js_idle && self.start_request(net, event) {
-            self.update_deadline(number);
-            self.schedule(number);
-        } else if client_of(&mut self.clients, number).requests.is_empty() {
+        } else if is_js_idle && self.start_request(env, net, event) {
+            self.clients.update_deadline(number);
+            self.clients.schedule(number);
+        } else if self.clients.get_or_add(number).requests.is_empty() {
             self.hand_to_js(net, number, event);
         } else {
-            client_of(&mut self.clients, number).held.push_back(event);
-            self.stop_waiting(number);
+            self.clients.get_or_add(number).held.push_back(event);
+            self.clients.stop_waiting(number);
         }
     }
 
     fn hand_to_js<S: Sockets>(&mut self, net: &Net<S>, number: ConnectionNumber, event: NetEvent) {
         let is_quick = api_in(net, &event).is_some_and(|api| QUICK_APIS.contains(&api));
-        client_of(&mut self.clients, number).js_in_flight.push_back(is_quick);
+        self.clients.get_or_add(number).js_in_flight.push_back(is_quick);
         self.js_events.push_back(event);
     }
 
     /// Dispatches held frames again once JavaScript's earlier responses have been sent.
-    pub(super) fn dispatch_deferred<S: Sockets>(&mut self, net: &mut Net<S>) {
+    pub(super) fn dispatch_deferred<S: Sockets>(&mut self, env: &mut Environment, net: &mut Net<S>) {
         for number in std::mem::take(&mut self.deferred) {
-            let Some(client) = self.clients.get_mut(&number) else { continue };
+            let Some(client) = self.clients.get_mut(number) else { continue };
             if client.js_in_flight.is_empty() && net.is_output_idle(number) {
                 let held = std::mem::take(&mut client.held);
-                held.into_iter().for_each(|event| self.dispatch(net, event));
-            } else if self.may_defer(net) {
+                held.into_iter().for_each(|event| self.dispatch(env, net, event));
+            } else if env.may_defer(net) {
                 self.deferred.push(number);
             } else {
-                let held = std::mem::take(&mut client_of(&mut self.clients, number).held);
+                let held = std::mem::take(&mut self.clients.get_or_add(number).held);
                 held.into_iter().for_each(|event| self.hand_to_js(net, number, event));
             }
         }
     }
 
-    /// Whether frames may be held until JavaScript finishes earlier requests. They may not while JavaScript is itself
-    /// waiting on a link, because each request has its own timeout, or while other connections are waiting for receive
-    /// memory.
-    pub(super) fn may_defer<S: Sockets>(&self, net: &Net<S>) -> bool {
-        self.links.are_free() && net.waiting_count() == 0
-    }
-
     /// Starts the request on the fast path. Returns false, leaving the frame untouched, if it must take the slow path.
-    fn start_request<S: Sockets>(&mut self, net: &mut Net<S>, event: NetEvent) -> bool {
+    fn start_request<S: Sockets>(&mut self, env: &mut Environment, net: &mut Net<S>, event: NetEvent) -> bool {
         let NetEvent::Frame { connection, buffer_id: recv_buffer, memory: 0, position, size, .. } = event else { return false };
-        if self.is_stopping {
+        if env.is_stopping {
             return false;
         }
         let slice = net.frame(position, size);
         let frame = slice.bytes();
-        let client = client_of(&mut self.clients, connection);
-        let (number, is_slow_path_forced) = (client.next(), client.is_slow_path_forced);
+        let client = self.clients.get_or_add(connection);
         let request = match api_of(frame) {
-            Some((key, _)) if key == PRODUCE.key && is_slow_path_forced => None,
-            Some((key, _)) if key == PRODUCE.key => self.start_produce(connection, number, frame),
-            Some((key, _)) if key == FETCH.key && client.may_start_fetch() => self.start_fetch(connection, frame),
+            Some((key, _)) if key == PRODUCE.key && client.admission == Admission::All => {
+                self.produces.start(env, &mut self.permissions, connection, client, frame)
+            }
+            Some((key, _)) if key == FETCH.key && client.may_start_fetch() && self.lookups.has_capacity() => {
+                self.fetches.start(env, &self.permissions, connection, frame)
+            }
             _ => None,
         };
         let Some((request, reservation)) = request else { return false };
-        let client = client_of(&mut self.clients, connection);
         client.requests.push_back(request);
         client.reservations.push_back(reservation);
         net.release(recv_buffer);
-        self.counters.requests += 1;
+        env.counters.requests += 1;
         true
     }
 
     /// Whether the request looks eligible for the fast path, apart from what JavaScript has in flight. Best effort.
-    fn is_eligible<S: Sockets>(&mut self, net: &Net<S>, event: &NetEvent) -> bool {
+    fn is_eligible<S: Sockets>(&mut self, env: &Environment, net: &Net<S>, event: &NetEvent) -> bool {
         let NetEvent::Frame { connection, memory: 0, position, size, .. } = *event else { return false };
         let slice = net.frame(position, size);
         match api_of(slice.bytes()) {
             Some((key, _)) if key == PRODUCE.key => {
-                !client_of(&mut self.clients, connection).is_slow_path_forced
-                    && self.is_eligible_produce(connection, slice.bytes())
+                self.clients.get_or_add(connection).admission == Admission::All
+                    && self.produces.is_eligible(env, &self.permissions, connection, slice.bytes())
             }
             other => other.is_some_and(|(key, _)| key == FETCH.key),
         }
     }
 
-    fn unblock(&mut self, number: ConnectionNumber) -> bool {
-        self.clients.get_mut(&number).is_some_and(|client| std::mem::take(&mut client.is_blocked))
-    }
-
-    /// Makes the connection's delayed fetches respond with whatever is available.
-    pub(super) fn stop_waiting(&mut self, number: ConnectionNumber) {
-        if let Some(client) = self.clients.get_mut(&number) {
-            client.requests.iter_mut().for_each(Request::stop_waiting);
-            self.schedule(number);
-        }
-    }
-
     fn remove_client<S: Sockets>(&mut self, net: &mut Net<S>, number: ConnectionNumber) {
-        let Some(client) = self.clients.remove(&number) else { return };
-        self.deadlines.remove(number, client.due_ms);
+        let Some(client) = self.clients.remove(number) else { return };
         self.lookups.memory.leave(number);
-        self.delayed_fetches.remove_connection(number);
-        self.sessions.close(number);
+        self.fetches.remove_connection(number);
         for event in client.held {
             if let NetEvent::Frame { buffer_id: recv_buffer, .. } = event {
                 net.release(recv_buffer);
             }
         }
     }
-}
 
-fn client_of(clients: &mut HashMap<ConnectionNumber, Box<Client>>, number: ConnectionNumber) -> &mut Client {
-    clients.get_mut(&number).expect("the connection was registered earlier")
+    /// Moves up to `count_max` socket events that the fast path did not handle into `events`.
+    pub fn take_events(&mut self, count_max: usize, events: &mut Vec<NetEvent>) {
+        events.extend(self.js_events.drain(..count_max.min(self.js_events.len())));
+    }
+
+    /// Whether any frames are held until JavaScript has responded to earlier requests.
+    #[must_use]
+    pub fn has_deferred(&self) -> bool {
+        !self.deferred.is_empty()
+    }
+
+    /// Serves the connections in the ready queue once, and sends their responses. Returns false if the queue was empty.
+    pub(super) fn serve_ready<S: Sockets>(&mut self, env: &mut Environment, net: &mut Net<S>) -> bool {
+        while let Some(connection) = self.lookups.memory.grant_next() {
+            self.clients.schedule(connection);
+        }
+        if self.clients.ready_count() == 0 {
+            return false;
+        }
+        (0..self.clients.ready_count()).for_each(|_| self.serve_next(env, net));
+        // Other threads can work on their messages while this one sends.
+        env.links.wake_others();
+        self.sending.send(net, &mut self.clients, env.now.monotonic_ms);
+        env.links.release_leases();
+        true
+    }
+
+    /// Advances the next ready connection: builds the responses of completed requests and queues them for its socket.
+    fn serve_next<S: Sockets>(&mut self, env: &mut Environment, net: &mut Net<S>) {
+        let Some((connection, client)) = self.clients.pop_ready() else { return };
+        self.produces.complete(env, connection, client);
+        // Requests with acks=0 have an empty response, so they finish without a write.
+        (0..client.remove_sent()).for_each(|_| net.complete_frame(connection));
+        let op = PendingOp { connection, request: client.first, entry: 0 };
+        if let Some(Request::Fetch(fetch)) = client.requests.front_mut() {
+            if self.fetches.advance(env, &mut self.lookups, op, fetch) {
+                client.requests[0] =
+                    Request::Response(self.fetches.build_response(&mut self.permissions.allowances, connection, fetch));
+            }
+        }
+        let is_lost = client.blocked_since_ms.is_none()
+            && !self.sending.queue_responses(&mut env.links, &mut self.lookups, connection, client);
+        self.lookups.memory.release_grant(connection);
+        let held = if client.requests.is_empty() { std::mem::take(&mut client.held) } else { Default::default() };
+        let is_waiting = client.is_waiting();
+        if is_waiting {
+            self.clients.update_deadline(connection);
+        }
+        if is_lost {
+            net.abort(connection);
+        }
+        held.into_iter().for_each(|event| self.dispatch(env, net, event));
+    }
+
+    pub(super) fn on_lookup_result(&mut self, request_id: u64, result: LookupResult) {
+        let (op, memory) = self.lookups.complete(request_id);
+        let Some(client) = self.clients.get_mut(op.connection) else { return };
+        let is_blocked = client.blocked_since_ms.is_some();
+        match client.request(op.request) {
+            Some(Request::Fetch(fetch)) => fetch.collector.on_lookup_result(op.entry, result, memory),
+            Some(Request::Response(response)) => {
+                let range = response.next_range().expect("a lookup for a response belongs to its next record range");
+                range.on_lookup_result(result, memory);
+                if is_blocked {
+                    range.release_memory();
+                }
+            }
+            Some(Request::Produce(_)) | None => {}
+        }
+        self.clients.schedule(op.connection);
+    }
 }
 
 fn api_in<S: Sockets>(net: &Net<S>, event: &NetEvent) -> Option<i16> {

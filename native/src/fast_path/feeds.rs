@@ -12,7 +12,7 @@
 
 use super::links::Links;
 use super::tails::{PartitionKey, PublishedTail};
-use super::FastPath;
+use super::websocket_output::Outgoing;
 use crate::io::socket::Sockets;
 use crate::net::{ChannelNumber, Net, NetEvent};
 use crate::protocol::records::batch::BatchHeader;
@@ -20,6 +20,7 @@ use crate::protocol::websocket::{write_push_head, Push};
 use crate::storage::types::{Offset, TopicId};
 use crate::storage::{HotSlice, ServedOffsets};
 use rustc_hash::FxHashMap;
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// The isolation level of a feed's subscribers.
@@ -115,6 +116,31 @@ impl DelegatedFeed {
             high_watermark: self.offsets.high_watermark.0,
         }
     }
+
+    /// Pushes the next batches of the feed. Returns true if there may be more.
+    fn push_next<S: Sockets>(
+        &mut self,
+        links: &mut Links,
+        net: &Net<S>,
+        size_max: usize,
+        out: &mut Outgoing,
+        js_events: &mut VecDeque<NetEvent>,
+    ) -> bool {
+        let channel = self.feed.channel;
+        match self.read_tail(links, size_max) {
+            Some(slices) if slices.is_empty() => return false,
+            Some(slices) if links.lease(self.feed.key.shard, &slices) => {
+                let (push, size) = (self.record_push(&slices, net.subscriber_count(channel)), size_of_all(&slices));
+                out.publish(channel, |frame| write_push_head(&push, size, frame), slices.into_iter().map(|slice| slice.slice));
+            }
+            _ => self.is_stopped = true,
+        }
+        let needs_js = self.is_stopped || self.feed.credit < self.feed.credit_min;
+        if needs_js && !std::mem::replace(&mut self.is_js_notified, true) {
+            js_events.push_back(NetEvent::FeedWanted { channel });
+        }
+        true
+    }
 }
 
 fn size_of_all(slices: &[HotSlice]) -> usize {
@@ -148,54 +174,36 @@ impl Feeds {
             self.advanced.push(key);
         }
     }
-}
 
-impl FastPath {
-    /// Returns false if the fast path cannot push from the feed's offset now.
-    pub fn delegate_feed(&mut self, feed: Feed) -> bool {
-        let feeds = &mut self.messages.feeds;
-        let Some(tail) = self.links.tail(feed.key).filter(|_| !feeds.delegated.contains_key(&feed.key)) else { return false };
+    /// See `FastPath::delegate_feed`. `size_max` limits the batch bytes in one push.
+    pub(super) fn delegate(&mut self, links: &mut Links, feed: Feed, size_max: usize) -> bool {
+        let Some(tail) = links.tail(feed.key).filter(|_| !self.delegated.contains_key(&feed.key)) else { return false };
         let Ok(offsets) = tail.lock().offsets.clone() else { return false };
         let mut delegated =
             DelegatedFeed { feed, tail, offsets, progress: FeedProgress::default(), is_js_notified: false, is_stopped: false };
-        let Some(backlog) = delegated.read_tail(&self.links, self.messages.limits.push_size_max) else { return false };
+        let Some(backlog) = delegated.read_tail(links, size_max) else { return false };
         if !backlog.is_empty() {
-            feeds.advanced.push(feed.key);
-            self.links.wake_local();
+            self.advanced.push(feed.key);
+            links.wake_local();
         }
         delegated.tail.lock().feeds_count += 1;
-        feeds.partitions.insert(feed.channel, feed.key);
-        feeds.delegated.insert(feed.key, delegated);
+        self.partitions.insert(feed.channel, feed.key);
+        self.delegated.insert(feed.key, delegated);
         true
     }
 
     /// Queues the pushes. The caller must send them and then release the ring leases.
-    pub(super) fn push_feeds<S: Sockets>(&mut self, net: &Net<S>) {
-        while let Some(key) = self.messages.feeds.advanced.pop() {
-            while self.push_next(net, key) {}
+    pub(super) fn push<S: Sockets>(
+        &mut self,
+        links: &mut Links,
+        net: &Net<S>,
+        size_max: usize,
+        out: &mut Outgoing,
+        js_events: &mut VecDeque<NetEvent>,
+    ) {
+        while let Some(key) = self.advanced.pop() {
+            let Some(delegated) = self.delegated.get_mut(&key) else { continue };
+            while !delegated.is_stopped && delegated.push_next(links, net, size_max, out, js_events) {}
         }
-    }
-
-    /// Pushes the next batches of the feed. Returns true if there may be more.
-    fn push_next<S: Sockets>(&mut self, net: &Net<S>, key: PartitionKey) -> bool {
-        let messages = &mut self.messages;
-        let Some(delegated) = messages.feeds.delegated.get_mut(&key).filter(|delegated| !delegated.is_stopped) else {
-            return false;
-        };
-        let channel = delegated.feed.channel;
-        match delegated.read_tail(&self.links, messages.limits.push_size_max) {
-            Some(slices) if slices.is_empty() => return false,
-            Some(slices) if self.links.lease(key.shard, &slices) => {
-                let push = delegated.record_push(&slices, net.subscriber_count(channel));
-                let write_head = |frame: &mut Vec<u8>| write_push_head(&push, size_of_all(&slices), frame);
-                messages.out.publish(channel, write_head, slices.iter().map(|slice| slice.slice.clone()));
-            }
-            _ => delegated.is_stopped = true,
-        }
-        let needs_js = delegated.is_stopped || delegated.feed.credit < delegated.feed.credit_min;
-        if needs_js && !std::mem::replace(&mut delegated.is_js_notified, true) {
-            messages.forward_to_js(NetEvent::FeedWanted { channel });
-        }
-        true
     }
 }

@@ -7,17 +7,21 @@
 //!                                     └────────────────────────────────────────────────────────────────────────┘
 //! ```
 
+use super::allowances::Allowances;
 use super::budget::Reservation;
-use super::client::{Client, Request};
+use super::client::{Clients, Request};
 use super::collecting::{Collector, Entry, Progress, Records};
-use super::fetch_sessions::{PartitionReport, SessionRequest};
+use super::delayed_fetches::DelayedFetches;
+use super::fetch_sessions::{FetchSessions, PartitionReport, SessionRequest};
 use super::grants::Access;
+use super::links::Links;
+use super::lookup_client::LookupClient;
 use super::pending_ops::PendingOp;
 use super::produce::{are_distinct, is_lean};
 use super::response::{RecordRange, Response};
 use super::routing::PartitionRoute;
 use super::tails::PartitionKey;
-use super::{FastPath, ReadErrorCodes};
+use super::{Environment, FastPathSettings, Permissions, ReadErrorCodes};
 use crate::net::ConnectionNumber;
 use crate::protocol::kafka::{write_fetch_response, FetchPartition, FetchPartitionResult, FetchRequest};
 use crate::storage::types::Offset;
@@ -45,38 +49,55 @@ pub struct Fetch {
     pub is_revoked: bool,
 }
 
-impl FastPath {
+/// Starts, delays and completes the Fetch requests of Kafka connections.
+pub struct Fetches {
+    pub sessions: FetchSessions,
+    delayed: DelayedFetches,
+    /// Decoder scratch space, reused across requests.
+    request: FetchRequest,
+    response_size_max: usize,
+    read_error_codes: ReadErrorCodes,
+}
+
+impl Fetches {
+    pub(super) fn new(settings: &FastPathSettings) -> Self {
+        Self {
+            sessions: FetchSessions::new(settings.sessions_max, settings.sessions_size_max),
+            delayed: DelayedFetches::default(),
+            request: FetchRequest::default(),
+            response_size_max: settings.response_size_max,
+            read_error_codes: settings.read_error_codes,
+        }
+    }
+
     /// Starts a fetch. Returns `None` if it must take the slow path.
-    pub(super) fn start_fetch(&mut self, connection: ConnectionNumber, frame: &[u8]) -> Option<(Request, Reservation)> {
-        let mut request = std::mem::take(&mut self.fetch);
+    pub(super) fn start(
+        &mut self,
+        env: &Environment,
+        permissions: &Permissions,
+        connection: ConnectionNumber,
+        frame: &[u8],
+    ) -> Option<(Request, Reservation)> {
+        let request = &mut self.request;
         let is_eligible = request.read(frame)
             && request.version >= VERSION_MIN
             && request.replica_id < 0
             && is_lean(frame.len(), request.partitions.len() + request.forgotten_partitions.len())
             && (0..=READ_COMMITTED).contains(&request.isolation_level)
-            && self.allowances.covers(connection, Access::Read, 1)
-            && self.lookups.has_capacity();
-        let started = if is_eligible { self.fetch_of(connection, frame, &mut request) } else { None };
-        self.fetch = request;
-        started
-    }
-
-    fn fetch_of(
-        &mut self,
-        connection: ConnectionNumber,
-        frame: &[u8],
-        request: &mut FetchRequest,
-    ) -> Option<(Request, Reservation)> {
+            && permissions.allowances.covers(connection, Access::Read, 1);
+        if !is_eligible {
+            return None;
+        }
         let frame = self.sessions.expand(connection, request, frame).ok()?;
-        let reservation = self.request_budget.reserve(frame.len() + request.partitions.len() * size_of::<Entry>())?;
-        let entries = self.fetch_entries(connection, &frame, request).filter(|entries| !entries.is_empty())?;
-        let size_max = (request.max_bytes.max(1) as usize).min(self.settings.response_size_max);
+        let reservation = env.request_budget.reserve(frame.len() + request.partitions.len() * size_of::<Entry>())?;
+        let entries = Self::entries(env, permissions, connection, &frame, request).filter(|entries| !entries.is_empty())?;
+        let size_max = (request.max_bytes.max(1) as usize).min(self.response_size_max);
         let fetch = Fetch {
             session: self.sessions.accept(connection, request, &frame),
             frame,
             collector: Collector::new(entries, size_max, request.isolation_level == READ_COMMITTED),
             size_min: (request.min_bytes.max(0) as usize).min(size_max),
-            due_ms: self.now.monotonic_ms + (request.max_wait_ms.max(0) as u64).min(WAIT_MS_MAX),
+            due_ms: env.now.monotonic_ms + (request.max_wait_ms.max(0) as u64).min(WAIT_MS_MAX),
             must_respond: request.max_wait_ms <= 0,
             is_revoked: false,
             has_waited: false,
@@ -85,25 +106,31 @@ impl FastPath {
         Some((Request::Fetch(fetch), reservation))
     }
 
-    fn fetch_entries(&self, connection: ConnectionNumber, frame: &[u8], request: &FetchRequest) -> Option<Vec<Entry>> {
+    fn entries(
+        env: &Environment,
+        permissions: &Permissions,
+        connection: ConnectionNumber,
+        frame: &[u8],
+        request: &FetchRequest,
+    ) -> Option<Vec<Entry>> {
         let mut entries = Vec::with_capacity(request.partitions.len());
         for topic in &request.topics {
-            let policy = self.routing.topic(frame, &topic.name)?;
+            let policy = env.routing.topic(frame, &topic.name)?;
             let may_redirect = policy.follower_racks.iter().any(|rack| rack.as_bytes() == &frame[request.rack.clone()]);
-            if may_redirect || !self.grants.allows(connection, policy.id, Access::Read) {
+            if may_redirect || !permissions.grants.allows(connection, policy.id, Access::Read) {
                 return None;
             }
             for requested in &request.partitions[topic.partitions.clone()] {
-                entries.push(self.fetch_entry(policy.partition(requested.index)?, requested)?);
+                entries.push(Self::entry(&env.links, policy.partition(requested.index)?, requested)?);
             }
         }
         are_distinct(entries.iter().map(|entry| entry.key)).then_some(entries)
     }
 
     /// Returns `None` if the client may need an error, a diverging epoch, or records from tiered storage.
-    fn fetch_entry(&self, route: PartitionRoute, requested: &FetchPartition) -> Option<Entry> {
+    fn entry(links: &Links, route: PartitionRoute, requested: &FetchPartition) -> Option<Entry> {
         let key = PartitionKey { shard: route.shard, handle: route.handle };
-        let tail = self.links.tail(key)?;
+        let tail = links.tail(key)?;
         let offsets = tail.lock().offsets.clone().ok().filter(|offsets| offsets.is_leader)?;
         let offset = Offset(u64::try_from(requested.offset).ok()?);
         let is_valid = (requested.current_leader_epoch < 0 || requested.current_leader_epoch == route.leader_epoch)
@@ -112,58 +139,67 @@ impl FastPath {
         is_valid.then(|| Entry::new(key, tail, offsets, offset, requested.size_max.max(1) as usize))
     }
 
-    /// If the client's oldest request is a fetch that can complete now, returns its response.
-    pub(super) fn try_complete_fetch(&mut self, connection: ConnectionNumber, client: &mut Client) -> Option<Response> {
-        let op = PendingOp { connection, request: client.first, entry: 0 };
-        let Some(Request::Fetch(fetch)) = client.requests.front_mut() else { return None };
+    /// Continues a fetch that is its connection's oldest request. Returns true if its response can be built now.
+    pub(super) fn advance(
+        &mut self,
+        env: &mut Environment,
+        lookups: &mut LookupClient,
+        op: PendingOp,
+        fetch: &mut Fetch,
+    ) -> bool {
         if fetch.collector.has_lookups() {
-            return None;
+            return false;
         }
         if fetch.is_revoked {
             fetch.collector.reset();
-            return Some(self.build_fetch_response(connection, fetch));
+            return true;
         }
         if fetch.paused_until_ms.is_some() && !fetch.must_respond {
-            return None;
+            return false;
         }
         // Repeats once if a tail changed during the first pass.
         loop {
-            match fetch.collector.advance(&mut self.lookups, &mut self.links, op, fetch.must_respond) {
-                Progress::AwaitsLookups | Progress::AwaitsMemory => return None,
+            match fetch.collector.advance(lookups, &mut env.links, op, fetch.must_respond) {
+                Progress::AwaitsLookups | Progress::AwaitsMemory => return false,
                 Progress::Drained { size } if size < fetch.size_min && !fetch.must_respond => {}
-                Progress::Drained { .. } | Progress::RespondNow => return Some(self.build_fetch_response(connection, fetch)),
+                Progress::Drained { .. } | Progress::RespondNow => return true,
             }
             let pause_ms = fetch.collector.pause_ms();
             // The client chooses how long it waits, so a delayed fetch must hold no memory.
             fetch.collector.reset();
             let is_first_pass = !std::mem::replace(&mut fetch.has_waited, true);
-            if (is_first_pass || pause_ms == 0) && fetch.collector.register_waiter(self.links.local_shard) {
-                self.delayed_fetches.add(connection, fetch.collector.entries.iter().map(|entry| entry.key));
-                return None;
+            if (is_first_pass || pause_ms == 0) && fetch.collector.register_waiter(env.links.local_shard) {
+                self.delayed.add(op.connection, fetch.collector.entries.iter().map(|entry| entry.key));
+                return false;
             }
             if !is_first_pass {
                 fetch.has_waited = false;
-                fetch.paused_until_ms = Some(self.now.monotonic_ms + pause_ms.max(1));
-                return None;
+                fetch.paused_until_ms = Some(env.now.monotonic_ms + pause_ms.max(1));
+                return false;
             }
         }
     }
 
-    fn build_fetch_response(&mut self, connection: ConnectionNumber, fetch: &mut Fetch) -> Response {
+    pub(super) fn build_response(
+        &mut self,
+        allowances: &mut Allowances,
+        connection: ConnectionNumber,
+        fetch: &mut Fetch,
+    ) -> Response {
         let size = fetch.collector.trim_to_limit();
         // The client fetches again, and then takes the slow path.
-        if !self.allowances.try_spend(connection, Access::Read, size) {
+        if !allowances.try_spend(connection, Access::Read, size) {
             fetch.collector.reset();
         }
         let entries = std::mem::take(&mut fetch.collector.entries);
-        let mut results: Vec<_> = entries.iter().map(|entry| Some(result_of(entry, &self.settings.read_error_codes))).collect();
+        let mut results: Vec<_> = entries.iter().map(|entry| Some(result_of(entry, &self.read_error_codes))).collect();
         for index in self.sessions.record_response(connection, fetch.session, results.iter().flatten().map(report_of)) {
             results[index] = None;
         }
-        let is_decoded = self.fetch.read(&fetch.frame);
+        let is_decoded = self.request.read(&fetch.frame);
         assert!(is_decoded, "a frame that decoded once decodes again");
         let (mut bytes, mut positions) = (Vec::with_capacity(128 + results.iter().flatten().count() * 64), Vec::new());
-        write_fetch_response(&self.fetch, &fetch.frame, fetch.session.id, &results, &mut bytes, &mut positions);
+        write_fetch_response(&self.request, &fetch.frame, fetch.session.id, &results, &mut bytes, &mut positions);
         let mut positions = positions.into_iter();
         let ranges = entries.into_iter().filter_map(|Entry { key, offsets, offset, records, .. }| {
             let Records::Found { held, .. } = records else { return None };
@@ -173,12 +209,14 @@ impl FastPath {
         Response::with_ranges(bytes, ranges.collect())
     }
 
-    /// Handles a change of the partition's offsets or role by scheduling the fetches and the feed that wait for it.
-    pub(super) fn on_partition_advanced(&mut self, key: PartitionKey) {
-        self.messages.feeds.on_advanced(key);
-        for connection in self.delayed_fetches.take(key) {
-            self.schedule(connection);
-        }
+    /// Schedules the fetches that wait for the partition, whose offsets or role have changed.
+    pub(super) fn on_advanced(&mut self, clients: &mut Clients, key: PartitionKey) {
+        self.delayed.take(key).into_iter().for_each(|connection| clients.schedule(connection));
+    }
+
+    pub(super) fn remove_connection(&mut self, connection: ConnectionNumber) {
+        self.delayed.remove_connection(connection);
+        self.sessions.close(connection);
     }
 }
 

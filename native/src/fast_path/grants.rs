@@ -4,15 +4,13 @@
 //! authorizes it and may then issue a grant for the next. When the ACLs or a connection's principal change, TypeScript revokes
 //! the grants. Dropping a grant is always safe, so the table stays bounded by dropping some.
 //!
-//! There are two tables: `FastPath::grants` for Kafka connections, and `FastPath::messages.grants` for WebSocket connections.
+//! There are two tables: one for Kafka connections, and one for WebSocket connections.
 //!
 //! Kafka connections produce and fetch here. A fetch can wait for records long after its grant was checked, so revoking also
 //! marks the waiting fetches. WebSocket connections need grants only to produce, so they have no fetches to revoke. Their
 //! subscriptions use no grants: TypeScript authorizes each one, and ends it when the ACLs no longer allow it (`onAclsChanged` in
 //! ts/gateway/websocket/connection.ts).
 
-use super::client::Request;
-use super::FastPath;
 use crate::net::{ConnectionNumber, NetEvent};
 use crate::storage::types::TopicId;
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -47,6 +45,14 @@ pub struct Grants {
 }
 
 impl Grants {
+    pub(super) fn require(&mut self) {
+        self.is_required = true;
+    }
+
+    pub(super) fn is_required(&self) -> bool {
+        self.is_required
+    }
+
     #[must_use]
     pub fn allows(&self, connection: ConnectionNumber, topic: TopicId, access: Access) -> bool {
         !self.is_required || self.by_connection.get(&connection).is_some_and(|held| held.contains(&(topic, access)))
@@ -70,7 +76,7 @@ impl Grants {
     }
 
     /// Ignores a connection that has closed, which TypeScript may not know yet.
-    fn insert(&mut self, connection: ConnectionNumber, topic: TopicId, access: Access) {
+    pub(super) fn insert(&mut self, connection: ConnectionNumber, topic: TopicId, access: Access) {
         let Some(held) = self.by_connection.get_mut(&connection).filter(|held| !held.contains(&(topic, access))) else { return };
         if held.len() >= PER_CONNECTION_MAX {
             self.count -= std::mem::take(held).len();
@@ -81,59 +87,13 @@ impl Grants {
         }
     }
 
-    fn revoke(&mut self, connection: ConnectionNumber) {
+    pub(super) fn revoke(&mut self, connection: ConnectionNumber) {
         self.count -= self.by_connection.get_mut(&connection).map_or(0, |held| std::mem::take(held).len());
     }
 
-    fn revoke_all(&mut self) {
+    pub(super) fn revoke_all(&mut self) {
         self.by_connection.values_mut().for_each(|held| *held = Held::default());
         self.count = 0;
-    }
-}
-
-impl FastPath {
-    /// From now on, every request of either protocol needs grants. Call before the first connection is accepted.
-    pub fn require_grants(&mut self) {
-        self.grants.is_required = true;
-        self.messages.grants.is_required = true;
-    }
-
-    pub fn grant(&mut self, protocol: Protocol, connection: ConnectionNumber, topic: TopicId, access: Access) {
-        match protocol {
-            Protocol::Kafka => self.grants.insert(connection, topic, access),
-            Protocol::WebSocket => self.messages.grants.insert(connection, topic, access),
-        }
-    }
-
-    /// Revokes one connection's grants. The next `FastPath::run` responds to its waiting Kafka fetches.
-    pub fn revoke_grants(&mut self, protocol: Protocol, connection: ConnectionNumber) {
-        match protocol {
-            Protocol::Kafka if self.grants.is_required => {
-                self.grants.revoke(connection);
-                self.revoke_fetches(connection);
-            }
-            Protocol::Kafka => {}
-            Protocol::WebSocket => self.messages.grants.revoke(connection),
-        }
-    }
-
-    /// Revokes the grants of all connections. The next `FastPath::run` responds to the waiting Kafka fetches.
-    pub fn revoke_all_grants(&mut self) {
-        self.grants.revoke_all();
-        self.messages.grants.revoke_all();
-        let connections: Vec<ConnectionNumber> = self.clients.keys().copied().collect();
-        connections.into_iter().for_each(|connection| self.revoke_fetches(connection));
-    }
-
-    /// Makes the fetches that have no response yet respond without records. The client fetches again, and TypeScript decides.
-    fn revoke_fetches(&mut self, connection: ConnectionNumber) {
-        let Some(client) = self.clients.get_mut(&connection).filter(|client| !client.requests.is_empty()) else { return };
-        for request in &mut client.requests {
-            if let Request::Fetch(fetch) = request {
-                fetch.is_revoked = true;
-            }
-        }
-        self.schedule(connection);
     }
 }
 

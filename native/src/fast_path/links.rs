@@ -61,16 +61,6 @@ impl Link {
     pub fn abort(&mut self, claim: Claim) {
         self.ring.abort(claim);
     }
-
-    /// Copies the batch into the claimed slot and publishes it.
-    pub fn publish(&mut self, claim: Claim, batch: Masked, handle: u32, acks: Acks, request_id: u64, wakeup: Wakeup) {
-        claim.payload().modify(|slot| copy_to_cold(batch, slot));
-        let flags = if acks == Acks::Leader { FLAG_ACKS_LEADER } else { 0 };
-        let is_asleep = self.ring.publish(claim, handle, flags, request_id);
-        if is_asleep {
-            self.wakeup = self.wakeup.max(wakeup);
-        }
-    }
 }
 
 /// Copies with explicit prefetching. The slot was last touched a full ring cycle ago, and the hardware prefetcher fetches
@@ -92,13 +82,48 @@ pub struct Links {
     by_shard: Vec<Link>,
     /// The shard and the ring of each lease that is held.
     leased: Vec<(u32, u32)>,
+    /// The rings of this thread's shard may hold batches that its store has not read.
+    has_local_batches: bool,
 }
 
 impl Links {
     #[must_use]
     pub fn new(local_shard: u32, by_shard: Vec<Link>) -> Self {
         assert!(by_shard.len() <= u64::BITS as usize, "a tail has one bit for each thread");
-        Self { local_shard, by_shard, leased: Vec::new() }
+        Self { local_shard, by_shard, leased: Vec::new(), has_local_batches: false }
+    }
+
+    /// Copies the batch into the claimed slot of the ring to the partition's shard, and publishes it.
+    pub(super) fn publish(
+        &mut self,
+        key: PartitionKey,
+        claim: Claim,
+        batch: Masked,
+        acks: Acks,
+        request_id: u64,
+        wakeup: Wakeup,
+    ) {
+        self.has_local_batches |= key.shard == self.local_shard;
+        claim.payload().modify(|slot| copy_to_cold(batch, slot));
+        let (link, flags) = (self.to(key.shard), if acks == Acks::Leader { FLAG_ACKS_LEADER } else { 0 });
+        let is_asleep = link.ring.publish(claim, key.handle, flags, request_id);
+        if is_asleep {
+            link.wakeup = link.wakeup.max(wakeup);
+        }
+    }
+
+    /// Takes note of the batches that other threads have written for this shard without ringing the doorbell.
+    pub(super) fn take_deferred_batches(&mut self) {
+        self.has_local_batches |= self.local_mailbox().take_deferred_batches();
+    }
+
+    pub(super) fn has_local_batches(&self) -> bool {
+        self.has_local_batches
+    }
+
+    /// Returns true if the caller must let the store read its rings.
+    pub(super) fn take_local_batches(&mut self) -> bool {
+        std::mem::take(&mut self.has_local_batches)
     }
 
     pub fn to(&mut self, shard: u32) -> &mut Link {
@@ -151,6 +176,8 @@ impl Links {
     pub(super) fn receive(&mut self) {
         let Link { mailbox, outbox, .. } = self.to(self.local_shard);
         mailbox.take(outbox);
+        // The doorbell also rings for batches.
+        self.has_local_batches = true;
     }
 
     /// Moves the messages for this thread into `messages`. Returns false if there are none.

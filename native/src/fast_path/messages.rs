@@ -10,17 +10,16 @@
 //!
 //! Frames are not unmasked in place. A batch is unmasked while it is copied into its ring slot.
 
-use super::allowances::Allowances;
 use super::budget::Reservation;
 use super::deadlines::Deadlines;
 use super::feeds::Feeds;
-use super::grants::{Access, Grants};
+use super::grants::Access;
 use super::mailbox::AppendResult;
 use super::pending_ops::{PendingOp, PendingOps};
 use super::produce::{are_distinct, entry_of, Entry};
 use super::rejection::Outcome;
 use super::websocket_output::Outgoing;
-use super::FastPath;
+use super::{Environment, Permissions};
 use crate::io::socket::Sockets;
 use crate::net::frame::websocket::WHOLE_MESSAGE;
 use crate::net::{ConnectionNumber, Net, NetEvent, SlowPathState};
@@ -28,7 +27,6 @@ use crate::protocol::kafka::TopicName;
 use crate::protocol::records::masked::Masked;
 use crate::protocol::websocket::{write_produce_reply, ProduceMessage, StoredBatch};
 use crate::storage::types::Acks;
-use crate::storage::Now;
 use std::collections::{HashMap, VecDeque};
 
 /// Must match the values in ts/gateway/websocket/messages/produce.ts.
@@ -89,10 +87,9 @@ pub struct InFlightUsage {
 
 pub struct Messages {
     pub limits: MessageLimits,
-    pub pending_ops: PendingOps,
+    pending_ops: PendingOps,
     pub feeds: Feeds,
-    pub(super) grants: Grants,
-    pub(super) allowances: Allowances,
+    pub(super) permissions: Permissions,
     /// Decoder scratch space, reused across messages.
     message: ProduceMessage,
     in_flight: HashMap<u64, InFlightMessage>,
@@ -105,10 +102,10 @@ pub struct Messages {
     done: Vec<u64>,
     /// Keys of the messages started since responses were last sent.
     newly_started: Vec<u64>,
-    pub deadlines: Deadlines,
+    deadlines: Deadlines,
     rejections: VecDeque<MessageRejection>,
     js_events: VecDeque<NetEvent>,
-    pub out: Outgoing,
+    out: Outgoing,
 }
 
 impl Messages {
@@ -118,8 +115,7 @@ impl Messages {
             limits: MessageLimits::default(),
             pending_ops: PendingOps::for_messages(shard),
             feeds: Feeds::default(),
-            grants: Grants::default(),
-            allowances: Allowances::default(),
+            permissions: Permissions::default(),
             message: ProduceMessage::default(),
             in_flight: HashMap::new(),
             next: 0,
@@ -195,7 +191,11 @@ impl Messages {
         self.rejections.pop_front()
     }
 
-    pub fn forward_to_js(&mut self, event: NetEvent) {
+    pub(super) fn deadline_ms(&self) -> Option<u64> {
+        self.deadlines.first_ms()
+    }
+
+    fn forward_to_js(&mut self, event: NetEvent) {
         self.js_events.push_back(event);
     }
 
@@ -204,90 +204,91 @@ impl Messages {
         let count = count_max.min(self.js_events.len());
         events.extend(self.js_events.drain(..count).map(|event| net.refresh_event(event)));
     }
-}
 
-impl FastPath {
-    /// Dispatches the events of the WebSocket sockets. Call before `run`.
-    pub fn dispatch_messages<S: Sockets>(&mut self, net: &mut Net<S>, now: Now, now_us: u64) {
-        (self.now, self.now_us) = (now, now_us);
-        while let Some(key) = self.messages.deadlines.pop(now.monotonic_ms) {
+    pub(super) fn dispatch_events<S: Sockets>(&mut self, env: &mut Environment, net: &mut Net<S>) {
+        while let Some(key) = self.deadlines.pop(env.now.monotonic_ms) {
             self.time_out(key);
         }
         let found = std::mem::take(net.events());
-        found.into_iter().for_each(|event| self.dispatch_message(net, event));
-        self.dispatch_deferred_messages(net);
+        found.into_iter().for_each(|event| self.dispatch_message(env, net, event));
+        self.dispatch_deferred_messages(env, net);
     }
 
-    /// Sends pushes and responses. Call after `run`.
-    pub fn serve_messages<S: Sockets>(&mut self, net: &mut Net<S>) {
-        self.push_feeds(net);
-        self.respond_to_messages();
-        let messages = &mut self.messages;
-        messages.out.send_buffered(net, &mut messages.js_events);
-        self.links.release_leases();
+    /// Sends pushes and responses.
+    pub(super) fn serve<S: Sockets>(&mut self, env: &mut Environment, net: &mut Net<S>) {
+        self.feeds.push(&mut env.links, net, self.limits.push_size_max, &mut self.out, &mut self.js_events);
+        self.respond_to_messages(env);
+        self.out.send_buffered(net, &mut self.js_events);
+        env.links.release_leases();
     }
 
-    fn dispatch_message<S: Sockets>(&mut self, net: &mut Net<S>, event: NetEvent) {
-        self.messages.grants.observe(&event);
+    fn dispatch_message<S: Sockets>(&mut self, env: &mut Environment, net: &mut Net<S>, event: NetEvent) {
+        self.permissions.grants.observe(&event);
         match event {
             NetEvent::Frame { connection, .. } | NetEvent::ProtocolViolation { connection, .. } => {
-                self.dispatch_message_frame(net, connection, event)
+                self.dispatch_message_frame(env, net, connection, event)
             }
             NetEvent::PeerShutdown { connection } => {
                 self.hand_held_to_js(net, connection);
-                self.messages.forward_to_js(event);
+                self.forward_to_js(event);
             }
             NetEvent::Closed { connection, .. } => {
                 self.remove_sender(net, connection);
-                self.messages.forward_to_js(event);
+                self.forward_to_js(event);
             }
-            other => self.messages.forward_to_js(other),
+            other => self.forward_to_js(other),
         }
     }
 
-    fn dispatch_message_frame<S: Sockets>(&mut self, net: &mut Net<S>, connection: ConnectionNumber, event: NetEvent) {
-        let has_held = self.messages.senders.get(&connection).is_some_and(|sender| !sender.held.is_empty());
+    fn dispatch_message_frame<S: Sockets>(
+        &mut self,
+        env: &mut Environment,
+        net: &mut Net<S>,
+        connection: ConnectionNumber,
+        event: NetEvent,
+    ) {
+        let has_held = self.senders.get(&connection).is_some_and(|sender| !sender.held.is_empty());
         let js_state = net.slow_path_state(connection);
         let is_held = js_state != SlowPathState::Busy && (has_held || js_state == SlowPathState::Quick);
-        if is_held && self.may_defer(net) && self.is_eligible_message(net, &event) {
-            self.messages.hold(connection, event);
-        } else if is_held || js_state == SlowPathState::Busy || !self.start_message(net, &event) {
+        if is_held && env.may_defer(net) && self.is_eligible_message(env, net, &event) {
+            self.hold(connection, event);
+        } else if is_held || js_state == SlowPathState::Busy || !self.start_message(env, net, &event) {
             self.hand_held_to_js(net, connection);
             net.on_frame_delivered(connection);
-            self.messages.forward_to_js(event);
+            self.forward_to_js(event);
         }
     }
 
     /// Hands the connection's held frames to JavaScript, so that they stay ahead of a later frame that takes the slow path.
     fn hand_held_to_js<S: Sockets>(&mut self, net: &mut Net<S>, number: ConnectionNumber) {
-        let Some(sender) = self.messages.senders.get_mut(&number).filter(|sender| !sender.held.is_empty()) else { return };
+        let Some(sender) = self.senders.get_mut(&number).filter(|sender| !sender.held.is_empty()) else { return };
         for event in std::mem::take(&mut sender.held) {
             net.on_frame_delivered(number);
-            self.messages.js_events.push_back(event);
+            self.js_events.push_back(event);
         }
-        self.messages.deferred.retain(|other| *other != number);
+        self.deferred.retain(|other| *other != number);
     }
 
     /// Dispatches held frames again once JavaScript has finished, or has started something slow.
-    fn dispatch_deferred_messages<S: Sockets>(&mut self, net: &mut Net<S>) {
-        for number in std::mem::take(&mut self.messages.deferred) {
+    fn dispatch_deferred_messages<S: Sockets>(&mut self, env: &mut Environment, net: &mut Net<S>) {
+        for number in std::mem::take(&mut self.deferred) {
             if net.slow_path_state(number) == SlowPathState::Quick {
-                if self.may_defer(net) {
-                    self.messages.deferred.push(number);
+                if env.may_defer(net) {
+                    self.deferred.push(number);
                 } else {
                     self.hand_held_to_js(net, number);
                 }
                 continue;
             }
-            let held = self.messages.senders.get_mut(&number).map(|sender| std::mem::take(&mut sender.held));
-            held.into_iter().flatten().for_each(|event| self.dispatch_message(net, event));
+            let held = self.senders.get_mut(&number).map(|sender| std::mem::take(&mut sender.held));
+            held.into_iter().flatten().for_each(|event| self.dispatch_message(env, net, event));
         }
     }
 
     /// Whether the message could start on the fast path, apart from what JavaScript has in flight.
-    fn is_eligible_message<S: Sockets>(&mut self, net: &Net<S>, event: &NetEvent) -> bool {
+    fn is_eligible_message<S: Sockets>(&mut self, env: &Environment, net: &Net<S>, event: &NetEvent) -> bool {
         let NetEvent::Frame { connection, .. } = *event else { return false };
-        self.read_message(net, event, |fast_path, bytes, message| fast_path.eligible_entries(connection, bytes, message))
+        self.read_message(net, event, |messages, bytes, message| messages.eligible_entries(env, connection, bytes, message))
             .is_some()
     }
 
@@ -302,40 +303,50 @@ impl FastPath {
         let NetEvent::Frame { memory: 0, position, size, head: WHOLE_MESSAGE, mask, .. } = *event else { return None };
         let slice = net.frame(position, size);
         let bytes = Masked::new(slice.bytes(), mask);
-        let mut message = std::mem::take(&mut self.messages.message);
+        let mut message = std::mem::take(&mut self.message);
         let found = if message.read(bytes) { act(self, bytes, &message) } else { None };
-        self.messages.message = message;
+        self.message = message;
         found
     }
 
     /// Starts the message on the fast path. Returns false, leaving the frame untouched, if it must take the slow path.
-    fn start_message<S: Sockets>(&mut self, net: &mut Net<S>, event: &NetEvent) -> bool {
+    fn start_message<S: Sockets>(&mut self, env: &mut Environment, net: &mut Net<S>, event: &NetEvent) -> bool {
         let NetEvent::Frame { connection, buffer_id: recv_buffer, size, .. } = *event else { return false };
-        let append =
-            |fast_path: &mut Self, bytes: Masked, message: &ProduceMessage| fast_path.append_message(connection, bytes, message);
-        if self.is_stopping || self.read_message(net, event, append).is_none() {
+        if env.is_stopping {
+            return false;
+        }
+        let append = |messages: &mut Self, bytes: Masked, message: &ProduceMessage| {
+            messages.append_message(env, connection, bytes, message)
+        };
+        if self.read_message(net, event, append).is_none() {
             return false;
         }
         net.release(recv_buffer);
         net.complete_frame(connection);
-        self.counters.messages += 1;
-        self.counters.messages_size += size as u64;
+        env.counters.messages += 1;
+        env.counters.messages_size += size as u64;
         true
     }
 
-    fn append_message(&mut self, connection: ConnectionNumber, bytes: Masked, message: &ProduceMessage) -> Option<()> {
+    fn append_message(
+        &mut self,
+        env: &mut Environment,
+        connection: ConnectionNumber,
+        bytes: Masked,
+        message: &ProduceMessage,
+    ) -> Option<()> {
         let size = bytes.size();
-        if size > self.messages.limits.size_max || !self.messages.is_within_limits(connection, message.request_id, size) {
+        if size > self.limits.size_max || !self.is_within_limits(connection, message.request_id, size) {
             return None;
         }
-        let entries = self.eligible_entries(connection, bytes, message)?;
-        let reservation = self.request_budget.reserve(entries.len() * size_of::<Entry>())?;
-        let key = self.messages.next;
+        let entries = self.eligible_entries(env, connection, bytes, message)?;
+        let reservation = env.request_budget.reserve(entries.len() * size_of::<Entry>())?;
+        let key = self.next;
         let batches = message.entries.iter().map(|entry| bytes.slice(entry.batch.clone()));
-        self.append_batches(&entries, batches, Acks::All, false, |fast_path, entry| {
-            fast_path.messages.pending_ops.register(PendingOp { connection, request: key, entry })
+        env.append_batches(&entries, batches, Acks::All, false, |entry| {
+            self.pending_ops.register(PendingOp { connection, request: key, entry })
         })?;
-        self.messages.allowances.spend(connection, Access::Write, size);
+        self.permissions.allowances.spend(connection, Access::Write, size);
         let timeout_ms = if message.timeout_ms == 0 { TIMEOUT_MS_DEFAULT } else { message.timeout_ms.min(TIMEOUT_MS_MAX) };
         let pending = InFlightMessage {
             connection,
@@ -343,85 +354,90 @@ impl FastPath {
             size,
             pending_count: entries.len(),
             entries,
-            started_us: self.now_us,
-            due_ms: self.now.monotonic_ms + u64::from(timeout_ms),
+            started_us: env.now_us,
+            due_ms: env.now.monotonic_ms + u64::from(timeout_ms),
             _reservation: reservation,
         };
-        let messages = &mut self.messages;
-        messages.in_flight.insert(key, pending);
-        let sender = messages.senders.entry(connection).or_default();
+        self.in_flight.insert(key, pending);
+        let sender = self.senders.entry(connection).or_default();
         sender.in_flight.push((key, message.request_id));
         sender.size += size;
-        messages.newly_started.push(key);
-        messages.next += 1;
+        self.newly_started.push(key);
+        self.next += 1;
         Some(())
     }
 
     /// Returns `None` if the message or one of its batches needs slow-path validation.
-    fn eligible_entries(&self, connection: ConnectionNumber, bytes: Masked, message: &ProduceMessage) -> Option<Vec<Entry>> {
+    fn eligible_entries(
+        &self,
+        env: &Environment,
+        connection: ConnectionNumber,
+        bytes: Masked,
+        message: &ProduceMessage,
+    ) -> Option<Vec<Entry>> {
         // Eligible only with acks from all replicas or from the leader, and with no minimum durability required of the topic.
         let is_eligible = message.acks <= 1 && message.durability_min <= 1 && !message.entries.is_empty();
-        if !is_eligible || !self.routing.accepts_writes {
+        if !is_eligible || !env.routing.accepts_writes {
             return None;
         }
-        if !self.messages.allowances.covers(connection, Access::Write, bytes.size()) {
+        if !self.permissions.allowances.covers(connection, Access::Write, bytes.size()) {
             return None;
         }
         let entries = message.entries.iter().map(|entry| {
             let mut name_buffer = [0; NAME_SIZE_MAX];
             let name = bytes.slice(entry.topic.clone()).copy_to(name_buffer.get_mut(..entry.topic.len())?);
-            let policy = self.routing.topic(name, &TopicName::Text(0..name.len()))?;
+            let policy = env.routing.topic(name, &TopicName::Text(0..name.len()))?;
             let route = policy.partition(i32::try_from(entry.partition).ok()?)?;
-            let rules = policy.produce.filter(|_| self.messages.grants.allows(connection, policy.id, Access::Write))?;
-            entry_of(route, rules, bytes.slice(entry.batch.clone()), self.now)
+            let rules = policy.produce.filter(|_| self.permissions.grants.allows(connection, policy.id, Access::Write))?;
+            entry_of(route, rules, bytes.slice(entry.batch.clone()), env.now)
         });
         let entries: Vec<Entry> = entries.collect::<Option<_>>()?;
         are_distinct(entries.iter().map(Entry::key)).then_some(entries)
     }
 
-    pub(super) fn on_message_appended(&mut self, result: AppendResult) {
-        let PendingOp { request: key, entry, .. } = self.messages.pending_ops.complete(result.request_id);
-        let Some(pending) = self.messages.in_flight.get_mut(&key) else { return };
+    pub(super) fn on_appended(&mut self, result: AppendResult) {
+        let PendingOp { request: key, entry, .. } = self.pending_ops.complete(result.request_id);
+        let Some(pending) = self.in_flight.get_mut(&key) else { return };
         pending.pending_count -= usize::from(pending.entries[entry].apply_result(result));
         if pending.pending_count == 0 {
-            self.messages.done.push(key);
+            self.done.push(key);
         }
     }
 
     fn time_out(&mut self, key: u64) {
-        let Some(pending) = self.messages.in_flight.get_mut(&key) else { return };
+        let Some(pending) = self.in_flight.get_mut(&key) else { return };
         for entry in &mut pending.entries {
             entry.outcome.get_or_insert(Outcome::TimedOut);
         }
         pending.pending_count = 0;
-        self.messages.done.push(key);
+        self.done.push(key);
     }
 
-    fn respond_to_messages(&mut self) {
-        for key in std::mem::take(&mut self.messages.done) {
-            let Some(pending) = self.messages.remove_in_flight(key) else { continue };
-            self.observe_produce(&pending.entries, pending.started_us);
+    fn respond_to_messages(&mut self, env: &mut Environment) {
+        for key in std::mem::take(&mut self.done) {
+            let Some(pending) = self.remove_in_flight(key) else { continue };
+            env.observe_produce(&pending.entries, pending.started_us);
             if pending.entries.iter().all(|entry| matches!(entry.outcome, Some(Outcome::Stored(_)))) {
                 let stored = pending.entries.iter().map(stored_of);
-                self.messages.out.send(pending.connection, |frame| write_produce_reply(pending.request_id, stored, frame));
+                self.out.send(pending.connection, |frame| write_produce_reply(pending.request_id, stored, frame));
             } else {
                 let outcomes = pending.entries.iter().map(Entry::reported_outcome).collect();
                 let rejection = MessageRejection { connection: pending.connection, request_id: pending.request_id, outcomes };
-                self.messages.rejections.push_back(rejection);
+                self.rejections.push_back(rejection);
             }
         }
         // Most messages were responded to immediately and need no deadline.
-        for key in std::mem::take(&mut self.messages.newly_started) {
-            if let Some(pending) = self.messages.in_flight.get(&key) {
-                self.messages.deadlines.change(key, None, pending.due_ms);
+        for key in std::mem::take(&mut self.newly_started) {
+            if let Some(pending) = self.in_flight.get(&key) {
+                self.deadlines.change(key, None, pending.due_ms);
             }
         }
     }
 
     fn remove_sender<S: Sockets>(&mut self, net: &mut Net<S>, number: ConnectionNumber) {
-        let Some(sender) = self.messages.senders.remove(&number) else { return };
+        let Some(sender) = self.senders.remove(&number) else { return };
         for (key, _) in sender.in_flight {
-            self.messages.remove_in_flight(key);
+            self.remove_in_flight(key);
         }
         for event in sender.held {
             if let NetEvent::Frame { buffer_id: recv_buffer, .. } = event {

@@ -58,26 +58,18 @@ pub use tails::PartitionKey;
 
 use crate::io::socket::Sockets;
 use crate::latency_histogram::LatencyHistogram;
-use crate::net::{ConnectionNumber, Net, NetEvent};
-use crate::protocol::kafka::{FetchRequest, ProduceRequest};
+use crate::net::{ConnectionNumber, Net};
+use crate::storage::types::TopicId;
 use crate::storage::{Now, ReadError, Store};
 use allowances::Allowances;
 use budget::Budget;
-use client::Client;
-use deadlines::Deadlines;
-use delayed_fetches::DelayedFetches;
-use fetch_sessions::FetchSessions;
+use dispatch::KafkaRequests;
+use feeds::Feed;
 use grants::Grants;
-use lookup_client::LookupClient;
-use lookups::LookupServer;
 use mailbox::Message;
-use pending_ops::PendingOps;
+use pending_ops::is_websocket_op;
 use routing::RoutingTable;
-use rustc_hash::FxHashSet;
-use sending::SendRound;
-use std::collections::{HashMap, HashSet, VecDeque};
-use std::sync::Arc;
-use tails::TailPublisher;
+use store_events::LocalShard;
 
 #[derive(Clone, Copy, Debug)]
 pub struct FastPathSettings {
@@ -131,51 +123,44 @@ pub struct FastPathCounters {
     pub copied_size: u64,
 }
 
-pub struct FastPath {
-    settings: FastPathSettings,
+/// The state that the parts of the fast path share.
+pub struct Environment {
     pub routing: RoutingTable,
     links: Links,
+    /// Memory budget for the state of in-flight requests.
+    request_budget: Budget,
     now: Now,
     /// The current time in microseconds, for latency measurements.
     now_us: u64,
-    clients: HashMap<ConnectionNumber, Box<Client>>,
-    /// Listeners that require authentication.
-    authenticating_listeners: HashSet<u32>,
-    /// The grants of Kafka connections.
-    grants: Grants,
-    /// The allowances of Kafka connections.
-    allowances: Allowances,
-    /// Connections with frames held until JavaScript has responded to earlier requests.
-    deferred: Vec<ConnectionNumber>,
-    /// Connections that may be able to make progress. Each appears at most once.
-    ready_queue: VecDeque<ConnectionNumber>,
-    pending_ops: PendingOps,
-    /// Scratch buffer, reused across calls.
-    inbox: Vec<Message>,
-    pub sessions: FetchSessions,
-    delayed_fetches: DelayedFetches,
-    deadlines: Deadlines,
-    lookups: LookupClient,
-    lookup_server: LookupServer,
-    publisher: TailPublisher,
-    /// Memory budget for the state of in-flight requests.
-    request_budget: Budget,
-    has_appended: bool,
-    /// Reads were queued but not yet submitted to the kernel.
-    has_unsubmitted_reads: bool,
     is_stopping: bool,
-    sending: SendRound,
-    pub messages: Messages,
-    // Decoder scratch space, reused across requests.
-    produce: ProduceRequest,
-    fetch: FetchRequest,
-    // Output for JavaScript.
-    js_events: VecDeque<NetEvent>,
-    rejections: VecDeque<Rejection>,
-    /// Partitions that advanced while delegated feeds were their only watchers. JavaScript is told without being woken.
-    pub quiet_advances: FxHashSet<u32>,
     pub times: LatencyHistogram,
     pub counters: FastPathCounters,
+}
+
+impl Environment {
+    /// Whether frames may be held until JavaScript finishes earlier requests. They may not while JavaScript is itself
+    /// waiting on a link, because each request has its own timeout, or while other connections are waiting for receive
+    /// memory.
+    fn may_defer<S: Sockets>(&self, net: &Net<S>) -> bool {
+        self.links.are_free() && net.waiting_count() == 0
+    }
+}
+
+/// What TypeScript has allowed the connections of one protocol to do on the fast path.
+#[derive(Default)]
+struct Permissions {
+    grants: Grants,
+    allowances: Allowances,
+}
+
+/// Runs the parts in order, and passes each message from a thread to the part that waits for it.
+pub struct FastPath {
+    pub env: Environment,
+    pub kafka: KafkaRequests,
+    pub messages: Messages,
+    pub shard: LocalShard,
+    /// Scratch buffer, reused across calls.
+    inbox: Vec<Message>,
 }
 
 impl FastPath {
@@ -183,90 +168,68 @@ impl FastPath {
     #[must_use]
     pub fn new(links: Links, settings: FastPathSettings, times: LatencyHistogram) -> Self {
         Self {
-            settings,
-            routing: RoutingTable::default(),
-            pending_ops: PendingOps::new(links.local_shard),
+            kafka: KafkaRequests::new(links.local_shard, &settings),
             messages: Messages::new(links.local_shard),
-            lookups: LookupClient::new(links.local_shard, settings.read_size_max),
-            lookup_server: LookupServer::new(settings.sends_files),
-            publisher: TailPublisher::new(Arc::clone(links.tails(links.local_shard))),
-            links,
+            shard: LocalShard::new(&links, settings.sends_files),
             inbox: Vec::new(),
-            now: Now::default(),
-            now_us: 0,
-            clients: HashMap::new(),
-            authenticating_listeners: HashSet::new(),
-            grants: Grants::default(),
-            allowances: Allowances::default(),
-            deferred: Vec::new(),
-            ready_queue: VecDeque::new(),
-            delayed_fetches: DelayedFetches::default(),
-            deadlines: Deadlines::default(),
-            sessions: FetchSessions::new(settings.sessions_max, settings.sessions_size_max),
-            request_budget: Budget::new(settings.request_size_max),
-            has_appended: false,
-            has_unsubmitted_reads: false,
-            is_stopping: false,
-            sending: SendRound::default(),
-            produce: ProduceRequest::default(),
-            fetch: FetchRequest::default(),
-            js_events: VecDeque::new(),
-            rejections: VecDeque::new(),
-            quiet_advances: FxHashSet::default(),
-            times,
-            counters: FastPathCounters::default(),
+            env: Environment {
+                routing: RoutingTable::default(),
+                links,
+                request_budget: Budget::new(settings.request_size_max),
+                now: Now::default(),
+                now_us: 0,
+                is_stopping: false,
+                times,
+                counters: FastPathCounters::default(),
+            },
         }
     }
 
     /// Dispatches socket and store events and advances every request they unblock. Unhandled events are left for JavaScript:
-    /// socket events through `take_events`, store events in the store's own queue.
+    /// socket events through `KafkaRequests::take_events`, store events in the store's own queue.
     pub fn run<S: Sockets>(&mut self, net: &mut Net<S>, store: &mut Store, now: Now, now_us: u64) {
-        (self.now, self.now_us) = (now, now_us);
-        self.has_appended |= self.links.local_mailbox().take_deferred_batches();
-        self.publish_tails(store);
+        (self.env.now, self.env.now_us) = (now, now_us);
+        self.env.links.take_deferred_batches();
+        self.shard.publish_tails(&mut self.env.links, store);
         self.handle_events_before_timeout(store, now);
-        self.expire();
+        self.kafka.clients.expire(now.monotonic_ms);
         loop {
             for _ in 0..net.events().len() {
                 let Some(event) = net.events().pop_front() else { break };
-                self.dispatch(net, event);
+                self.kafka.dispatch(&mut self.env, net, event);
             }
-            self.dispatch_deferred(net);
+            self.kafka.dispatch_deferred(&mut self.env, net);
             // Wake the other shards first, because the local store's tick can take a while.
-            self.links.wake_others();
-            if std::mem::take(&mut self.has_appended) && store.tick(now) {
+            self.env.links.wake_others();
+            if self.env.links.take_local_batches() && store.tick(now) {
                 // A ring holds more batches than one tick consumes. Other threads keep writing to it, so process the rest
                 // after this thread's other work.
-                self.links.wake_local();
+                self.env.links.wake_local();
             }
-            self.handle_store_events(store);
+            self.shard.handle_events(&mut self.env.links, store);
             self.run_ready_queue(net, store);
-            let has_unsubmitted_reads = std::mem::take(&mut self.has_unsubmitted_reads);
-            if has_unsubmitted_reads {
-                store.submit();
-            }
+            let has_submitted_reads = self.shard.submit_reads(store);
             // Loop again after submitting reads, because they may have failed immediately.
-            if net.events().is_empty() && !self.has_appended && !has_unsubmitted_reads {
+            if net.events().is_empty() && !self.env.links.has_local_batches() && !has_submitted_reads {
                 break;
             }
         }
         if store.has_journal_write_in_flight() {
-            self.links.local_mailbox().set_awaits_journal();
+            self.env.links.local_mailbox().set_awaits_journal();
         }
-        self.links.wake_others();
+        self.env.links.wake_others();
     }
 
     /// Handles the mailbox doorbell: other threads have delivered messages or written batches into this store's rings.
     /// Call before `run`.
     pub fn drain_mailbox(&mut self) {
-        self.links.receive();
-        self.has_appended = true;
+        self.env.links.receive();
     }
 
     /// If a deadline is due, processes store events first, so that a batch that is already stored is not reported as timed out.
     pub fn handle_events_before_timeout(&mut self, store: &mut Store, now: Now) {
         if self.deadline_ms().is_some_and(|due_ms| due_ms <= now.monotonic_ms) {
-            self.handle_store_events(store);
+            self.shard.handle_events(&mut self.env.links, store);
             self.handle_inbox(store);
         }
     }
@@ -275,145 +238,117 @@ impl FastPath {
     fn run_ready_queue<S: Sockets>(&mut self, net: &mut Net<S>, store: &mut Store) {
         loop {
             self.handle_inbox(store);
-            while let Some(connection) = self.lookups.memory.grant_next() {
-                self.schedule(connection);
-            }
-            if self.ready_queue.is_empty() {
+            if !self.kafka.serve_ready(&mut self.env, net) {
                 return;
             }
-            for _ in 0..self.ready_queue.len() {
-                let Some(connection) = self.ready_queue.pop_front() else { break };
-                self.serve(net, connection);
+        }
+    }
+
+    /// Dispatches the events of the WebSocket sockets. Call before `run`.
+    pub fn dispatch_messages<S: Sockets>(&mut self, net: &mut Net<S>, now: Now, now_us: u64) {
+        (self.env.now, self.env.now_us) = (now, now_us);
+        self.messages.dispatch_events(&mut self.env, net);
+    }
+
+    /// Sends WebSocket pushes and responses. Call after `run`.
+    pub fn serve_messages<S: Sockets>(&mut self, net: &mut Net<S>) {
+        self.messages.serve(&mut self.env, net);
+    }
+
+    /// Returns false if the fast path cannot push from the feed's offset now.
+    pub fn delegate_feed(&mut self, feed: Feed) -> bool {
+        self.messages.feeds.delegate(&mut self.env.links, feed, self.messages.limits.push_size_max)
+    }
+
+    fn permissions(&mut self, protocol: Protocol) -> &mut Permissions {
+        match protocol {
+            Protocol::Kafka => &mut self.kafka.permissions,
+            Protocol::WebSocket => &mut self.messages.permissions,
+        }
+    }
+
+    /// From now on, every request of either protocol needs grants. Call before the first connection is accepted.
+    pub fn require_grants(&mut self) {
+        self.kafka.permissions.grants.require();
+        self.messages.permissions.grants.require();
+    }
+
+    pub fn grant(&mut self, protocol: Protocol, connection: ConnectionNumber, topic: TopicId, access: Access) {
+        self.permissions(protocol).grants.insert(connection, topic, access);
+    }
+
+    /// Revokes one connection's grants. The next `FastPath::run` responds to its waiting Kafka fetches.
+    pub fn revoke_grants(&mut self, protocol: Protocol, connection: ConnectionNumber) {
+        self.permissions(protocol).grants.revoke(connection);
+        if protocol == Protocol::Kafka && self.kafka.permissions.grants.is_required() {
+            self.kafka.clients.revoke_fetches(connection);
+        }
+    }
+
+    /// Revokes the grants of all connections. The next `FastPath::run` responds to the waiting Kafka fetches.
+    pub fn revoke_all_grants(&mut self) {
+        self.kafka.permissions.grants.revoke_all();
+        self.messages.permissions.grants.revoke_all();
+        self.kafka.clients.numbers().into_iter().for_each(|connection| self.kafka.clients.revoke_fetches(connection));
+    }
+
+    /// Sets whether the requests of both protocols need allowances.
+    pub fn require_allowances(&mut self, is_required: bool) {
+        self.kafka.permissions.allowances.require(is_required);
+        self.messages.permissions.allowances.require(is_required);
+    }
+
+    /// Sets a connection's allowance, and returns what was left of the previous one.
+    pub fn replace_allowance(&mut self, protocol: Protocol, connection: ConnectionNumber, access: Access, size: u64) -> u64 {
+        self.permissions(protocol).allowances.replace(connection, access, size)
+    }
+
+    fn handle_inbox(&mut self, store: &mut Store) {
+        let mut inbox = std::mem::take(&mut self.inbox);
+        while self.env.links.take_messages(&mut inbox) {
+            inbox.drain(..).for_each(|message| self.handle_message(store, message));
+        }
+        self.inbox = inbox;
+    }
+
+    fn handle_message(&mut self, store: &mut Store, message: Message) {
+        match message {
+            Message::Appended(result) if is_websocket_op(result.request_id) => self.messages.on_appended(result),
+            Message::Appended(result) => self.kafka.produces.on_appended(&mut self.kafka.clients, result),
+            Message::Advanced(key) => {
+                self.messages.feeds.on_advanced(key);
+                self.kafka.fetches.on_advanced(&mut self.kafka.clients, key);
             }
-            // Other threads can work on their messages while this one sends.
-            self.links.wake_others();
-            self.send(net);
-            self.links.release_leases();
+            Message::Lookup { request_id, lookup } => self.shard.start_lookup(&mut self.env.links, store, request_id, lookup),
+            Message::LookedUp { request_id, result } => self.kafka.on_lookup_result(request_id, result),
         }
-    }
-
-    /// Adds the connection to the ready queue unless it is already there.
-    fn schedule(&mut self, connection: ConnectionNumber) {
-        if let Some(client) = self.clients.get_mut(&connection).filter(|client| !client.is_scheduled) {
-            client.is_scheduled = true;
-            self.ready_queue.push_back(connection);
-        }
-    }
-
-    // Interface for JavaScript.
-
-    /// Moves up to `count_max` socket events that the fast path did not handle into `events`.
-    pub fn take_events(&mut self, count_max: usize, events: &mut Vec<NetEvent>) {
-        events.extend(self.js_events.drain(..count_max.min(self.js_events.len())));
     }
 
     #[must_use]
     pub fn has_js_events(&self) -> bool {
-        !self.js_events.is_empty() || !self.rejections.is_empty() || self.messages.has_js_events()
-    }
-
-    /// Whether any frames are held until JavaScript has responded to earlier requests.
-    #[must_use]
-    pub fn has_deferred(&self) -> bool {
-        !self.deferred.is_empty()
-    }
-
-    /// Among the connections whose socket has been blocked since `since_ms` or earlier, returns the one whose held frames
-    /// occupy the most receive memory.
-    #[must_use]
-    pub fn stalled(&self, since_ms: u64) -> Option<ConnectionNumber> {
-        let stalled = self.clients.iter().filter(|(_, client)| client.is_blocked && client.blocked_ms <= since_ms);
-        let heaviest = stalled.map(|(connection, client)| (client.held_size(), *connection)).max()?;
-        (heaviest.0 > 0).then_some(heaviest.1)
-    }
-
-    /// Number of rejected requests waiting for TypeScript to build their error response.
-    #[must_use]
-    pub fn rejections_count(&self) -> usize {
-        self.rejections.len()
-    }
-
-    /// Whether the connection has sent a request and has not closed.
-    #[must_use]
-    pub fn has_connection(&self, connection: ConnectionNumber) -> bool {
-        self.clients.contains_key(&connection)
-    }
-
-    /// Number of delayed fetches waiting for new records.
-    #[must_use]
-    pub fn waiting_count(&self) -> usize {
-        self.clients.values().filter(|client| client.is_waiting()).count()
+        self.kafka.has_js_events() || self.messages.has_js_events()
     }
 
     /// Memory used by requests that have started and have not been responded to.
     #[must_use]
     pub fn request_memory_size(&self) -> usize {
-        self.request_budget.used()
-    }
-
-    /// Records that JavaScript has responded to the oldest frame it was handed on this connection.
-    pub fn on_js_responded(&mut self, connection: ConnectionNumber) {
-        if let Some(client) = self.clients.get_mut(&connection) {
-            client.js_in_flight.pop_front();
-        }
-    }
-
-    /// Keeps the connections of this listener off the fast path until JavaScript has admitted them.
-    pub fn require_authentication(&mut self, listener: u32) {
-        self.authenticating_listeners.insert(listener);
+        self.env.request_budget.used()
     }
 
     /// Sets whether appends to this shard must take the slow path for now.
     pub fn set_shard_paused(&mut self, shard: u32, is_paused: bool) {
-        self.links.to(shard).set_paused(is_paused);
-    }
-
-    /// Admits the connection to the fast path: it is authenticated and its batches need no slow-path validation.
-    pub fn admit(&mut self, connection: ConnectionNumber) {
-        if let Some(client) = self.clients.get_mut(&connection) {
-            (client.is_unauthenticated, client.is_slow_path_forced) = (false, false);
-        }
-    }
-
-    /// Sends the connection's Produce requests to the slow path until it is admitted again.
-    pub fn force_slow_path(&mut self, connection: ConnectionNumber) {
-        if let Some(client) = self.clients.get_mut(&connection) {
-            client.is_slow_path_forced = true;
-        }
+        self.env.links.to(shard).set_paused(is_paused);
     }
 
     /// Begins shutdown: starts no new requests and completes all delayed fetches immediately.
     pub fn stop(&mut self) {
-        self.is_stopping = true;
-        let connections: Vec<ConnectionNumber> = self.clients.keys().copied().collect();
-        for connection in connections {
-            self.stop_waiting(connection);
-        }
+        self.env.is_stopping = true;
+        self.kafka.clients.numbers().into_iter().for_each(|connection| self.kafka.clients.stop_waiting(connection));
     }
 
     /// The time at which `run` must be called even if no event arrives.
     #[must_use]
     pub fn deadline_ms(&self) -> Option<u64> {
-        [self.deadlines.first_ms(), self.messages.deadlines.first_ms()].into_iter().flatten().min()
-    }
-
-    fn expire(&mut self) {
-        while let Some(connection) = self.deadlines.pop(self.now.monotonic_ms) {
-            let Some(client) = self.clients.get_mut(&connection) else { continue };
-            client.due_ms = None;
-            client.expire(self.now.monotonic_ms);
-            self.update_deadline(connection);
-            self.schedule(connection);
-        }
-    }
-
-    /// Registers the connection's earliest request deadline.
-    fn update_deadline(&mut self, connection: ConnectionNumber) {
-        let Some(client) = self.clients.get_mut(&connection) else { return };
-        let Some(due_ms) = client.next_due_ms() else { return };
-        if client.due_ms.is_none_or(|known| due_ms < known) {
-            self.deadlines.change(connection, client.due_ms, due_ms);
-            client.due_ms = Some(due_ms);
-        }
+        [self.kafka.clients.deadline_ms(), self.messages.deadline_ms()].into_iter().flatten().min()
     }
 }

@@ -1,16 +1,16 @@
 //! Serves eligible Kafka Produce requests: copies their batches from the frame into the rings and builds the response.
 
 use super::budget::Reservation;
-use super::client::{Client, Request};
+use super::client::{Client, Clients, Request};
 use super::grants::Access;
 use super::links::Wakeup;
 use super::mailbox::AppendResult;
-use super::pending_ops::{is_websocket_op, PendingOp};
+use super::pending_ops::{PendingOp, PendingOps};
 use super::rejection::{Outcome, Rejection};
 use super::response::Response;
 use super::routing::{PartitionRoute, ProducePolicy};
 use super::tails::PartitionKey;
-use super::FastPath;
+use super::{Environment, FastPathSettings, Permissions};
 use crate::net::ConnectionNumber;
 use crate::protocol::kafka::{write_produce_response, ProducePartitionResult, ProduceRequest};
 use crate::protocol::records::masked::Masked;
@@ -19,6 +19,7 @@ use crate::storage::log::partition::Ack;
 use crate::storage::types::Acks;
 use crate::storage::Now;
 use rustc_hash::{FxBuildHasher, FxHashSet};
+use std::collections::VecDeque;
 use std::ops::Range;
 
 /// Older versions do not support zstd, which the slow path checks.
@@ -108,90 +109,7 @@ impl Produce {
     }
 }
 
-impl FastPath {
-    /// Starts a Produce request. Returns `None`, with nothing started, if it must take the slow path.
-    pub(super) fn start_produce(
-        &mut self,
-        number: ConnectionNumber,
-        request_number: u64,
-        frame: &[u8],
-    ) -> Option<(Request, Reservation)> {
-        let mut request = std::mem::take(&mut self.produce);
-        let started = if request.read(frame) { self.append_all(number, request_number, frame, &request) } else { None };
-        self.produce = request;
-        started.map(|(produce, reservation)| (Request::Produce(produce), reservation))
-    }
-
-    /// Whether the request would start on the fast path, given enough memory and ring space.
-    pub(super) fn is_eligible_produce(&mut self, number: ConnectionNumber, frame: &[u8]) -> bool {
-        let mut request = std::mem::take(&mut self.produce);
-        let is_eligible = request.read(frame) && self.entries_of(number, frame, &request).is_some();
-        self.produce = request;
-        is_eligible
-    }
-
-    fn append_all(
-        &mut self,
-        number: ConnectionNumber,
-        request_number: u64,
-        frame: &[u8],
-        request: &ProduceRequest,
-    ) -> Option<(Produce, Reservation)> {
-        let entries = self.entries_of(number, frame, request)?;
-        let outline_size = outline_size(frame, request);
-        let reservation = self.request_budget.reserve(outline_size + entries.len() * size_of::<Entry>())?;
-        let batches = request
-            .partitions
-            .iter()
-            .map(|partition| Masked::unmasked(&frame[partition.records.clone().expect("checked by entries_of")]));
-        let op = |entry| PendingOp { connection: number, request: request_number, entry };
-        let acks = if request.acks == -1 { Acks::All } else { Acks::Leader };
-        let is_pipelined = self.clients.get(&number).is_some_and(|client| !client.requests.is_empty());
-        self.append_batches(&entries, batches, acks, is_pipelined, |fast_path, entry| fast_path.pending_ops.register(op(entry)))?;
-        self.allowances.spend(number, Access::Write, frame.len());
-        let mut outline = Vec::with_capacity(outline_size);
-        request.write_outline(frame, &mut outline);
-        let timeout_ms = request.timeout_ms.max(0) as u64;
-        let waits_for_followers = request.acks == -1 && entries.iter().any(|entry| entry.is_replicated);
-        let timeout_min_ms = if waits_for_followers && timeout_ms > 0 { 0 } else { self.settings.produce_timeout_min_ms };
-        let produce = Produce {
-            outline,
-            expects_response: request.acks != 0,
-            pending_count: entries.len(),
-            entries,
-            started_us: self.now_us,
-            due_ms: self.now.monotonic_ms + timeout_ms.max(timeout_min_ms),
-            is_sent_to_js: false,
-        };
-        Some((produce, reservation))
-    }
-
-    /// Returns `None` if the request or one of its batches needs slow-path validation.
-    fn entries_of(&self, number: ConnectionNumber, frame: &[u8], request: &ProduceRequest) -> Option<Vec<Entry>> {
-        let is_eligible = request.version >= VERSION_MIN && !request.is_transactional && matches!(request.acks, -1..=1);
-        if !is_eligible
-            || !self.routing.accepts_writes
-            || request.partitions.is_empty()
-            || request.partitions.len() > PARTITIONS_MAX
-            || !is_lean(outline_size(frame, request), request.partitions.len())
-        {
-            return None;
-        }
-        if !self.allowances.covers(number, Access::Write, frame.len()) {
-            return None;
-        }
-        let mut entries = Vec::with_capacity(request.partitions.len());
-        for topic in &request.topics {
-            let policy = self.routing.topic(frame, &topic.name)?;
-            let rules = policy.produce.filter(|_| self.grants.allows(number, policy.id, Access::Write))?;
-            for partition in &request.partitions[topic.partitions.clone()] {
-                let route = policy.partition(partition.index)?;
-                entries.push(entry_of(route, rules, Masked::unmasked(&frame[partition.records.clone()?]), self.now)?);
-            }
-        }
-        are_distinct(entries.iter().map(Entry::key)).then_some(entries)
-    }
-
+impl Environment {
     /// Publishes all batches to their shards' rings. Publishes none and returns `None` if any ring lacks space. `is_pipelined`
     /// says that the response has to wait for an earlier one anyway.
     pub(super) fn append_batches<'frame>(
@@ -200,16 +118,15 @@ impl FastPath {
         batches: impl Iterator<Item = Masked<'frame>> + Clone,
         acks: Acks,
         is_pipelined: bool,
-        register: impl Fn(&mut Self, usize) -> u64,
+        mut register: impl FnMut(usize) -> u64,
     ) -> Option<()> {
         let claims = self.claim_all(entries, batches.clone().map(Masked::size))?;
         for (index, ((batch, claim), entry)) in batches.zip(claims).zip(entries).enumerate() {
-            let request_id = register(self, index);
+            let request_id = register(index);
             // A replicated batch goes to the followers at once, while its journal write is still waiting.
             let may_wait = is_pipelined && entry.is_synced && !entry.is_replicated;
             let wakeup = if may_wait { Wakeup::AfterJournalWrite } else { Wakeup::Now };
-            self.links.to(entry.shard).publish(claim, batch, entry.handle, acks, request_id, wakeup);
-            self.has_appended |= entry.shard == self.links.local_shard;
+            self.links.publish(entry.key(), claim, batch, acks, request_id, wakeup);
             self.counters.copied_size += batch.size() as u64;
         }
         Some(())
@@ -228,31 +145,145 @@ impl FastPath {
         Some(claims)
     }
 
-    /// Handles the result of one batch. Its request may already have timed out and been responded to.
-    pub(super) fn on_appended(&mut self, result: AppendResult) {
-        if is_websocket_op(result.request_id) {
-            return self.on_message_appended(result);
+    /// Records the request's latency, unless every batch was rejected. Rejections are immediate and would hide the latency
+    /// of requests that wait for the log.
+    pub(super) fn observe_produce(&mut self, entries: &[Entry], started_us: u64) {
+        if entries.iter().any(|entry| !matches!(entry.outcome, Some(Outcome::Rejected(_)))) {
+            self.times.observe(self.now_us.saturating_sub(started_us) as f64 / 1e6);
         }
+    }
+}
+
+/// Starts and completes the Produce requests of Kafka connections.
+pub struct Produces {
+    /// Decoder scratch space, reused across requests.
+    request: ProduceRequest,
+    pending_ops: PendingOps,
+    rejections: VecDeque<Rejection>,
+    timeout_min_ms: u64,
+}
+
+impl Produces {
+    pub(super) fn new(shard: u32, settings: &FastPathSettings) -> Self {
+        Self {
+            request: ProduceRequest::default(),
+            pending_ops: PendingOps::new(shard),
+            rejections: VecDeque::new(),
+            timeout_min_ms: settings.produce_timeout_min_ms,
+        }
+    }
+
+    /// Number of rejected requests waiting for TypeScript to build their error response.
+    #[must_use]
+    pub fn rejections_count(&self) -> usize {
+        self.rejections.len()
+    }
+
+    /// Starts a Produce request. Returns `None`, with nothing started, if it must take the slow path.
+    pub(super) fn start(
+        &mut self,
+        env: &mut Environment,
+        permissions: &mut Permissions,
+        number: ConnectionNumber,
+        client: &Client,
+        frame: &[u8],
+    ) -> Option<(Request, Reservation)> {
+        let entries = self.read_entries(env, permissions, number, frame)?;
+        let request = &self.request;
+        let outline_size = outline_size(frame, request);
+        let reservation = env.request_budget.reserve(outline_size + entries.len() * size_of::<Entry>())?;
+        let batches = request
+            .partitions
+            .iter()
+            .map(|partition| Masked::unmasked(&frame[partition.records.clone().expect("checked by read_entries")]));
+        let op = |entry| PendingOp { connection: number, request: client.next(), entry };
+        let acks = if request.acks == -1 { Acks::All } else { Acks::Leader };
+        let is_pipelined = !client.requests.is_empty();
+        env.append_batches(&entries, batches, acks, is_pipelined, |entry| self.pending_ops.register(op(entry)))?;
+        permissions.allowances.spend(number, Access::Write, frame.len());
+        let mut outline = Vec::with_capacity(outline_size);
+        request.write_outline(frame, &mut outline);
+        let timeout_ms = request.timeout_ms.max(0) as u64;
+        let waits_for_followers = request.acks == -1 && entries.iter().any(|entry| entry.is_replicated);
+        let timeout_min_ms = if waits_for_followers && timeout_ms > 0 { 0 } else { self.timeout_min_ms };
+        let produce = Produce {
+            outline,
+            expects_response: request.acks != 0,
+            pending_count: entries.len(),
+            entries,
+            started_us: env.now_us,
+            due_ms: env.now.monotonic_ms + timeout_ms.max(timeout_min_ms),
+            is_sent_to_js: false,
+        };
+        Some((Request::Produce(produce), reservation))
+    }
+
+    /// Whether the request would start on the fast path, given enough memory and ring space.
+    pub(super) fn is_eligible(
+        &mut self,
+        env: &Environment,
+        permissions: &Permissions,
+        number: ConnectionNumber,
+        frame: &[u8],
+    ) -> bool {
+        self.read_entries(env, permissions, number, frame).is_some()
+    }
+
+    /// Decodes the request. Returns `None` if it or one of its batches needs slow-path validation.
+    fn read_entries(
+        &mut self,
+        env: &Environment,
+        permissions: &Permissions,
+        number: ConnectionNumber,
+        frame: &[u8],
+    ) -> Option<Vec<Entry>> {
+        let request = self.request.read(frame).then_some(&self.request)?;
+        let is_eligible = request.version >= VERSION_MIN && !request.is_transactional && matches!(request.acks, -1..=1);
+        if !is_eligible
+            || !env.routing.accepts_writes
+            || request.partitions.is_empty()
+            || request.partitions.len() > PARTITIONS_MAX
+            || !is_lean(outline_size(frame, request), request.partitions.len())
+        {
+            return None;
+        }
+        if !permissions.allowances.covers(number, Access::Write, frame.len()) {
+            return None;
+        }
+        let mut entries = Vec::with_capacity(request.partitions.len());
+        for topic in &request.topics {
+            let policy = env.routing.topic(frame, &topic.name)?;
+            let rules = policy.produce.filter(|_| permissions.grants.allows(number, policy.id, Access::Write))?;
+            for partition in &request.partitions[topic.partitions.clone()] {
+                let route = policy.partition(partition.index)?;
+                entries.push(entry_of(route, rules, Masked::unmasked(&frame[partition.records.clone()?]), env.now)?);
+            }
+        }
+        are_distinct(entries.iter().map(Entry::key)).then_some(entries)
+    }
+
+    /// Handles the result of one batch. Its request may already have timed out and been responded to.
+    pub(super) fn on_appended(&mut self, clients: &mut Clients, result: AppendResult) {
         let PendingOp { connection, request, entry } = self.pending_ops.complete(result.request_id);
-        let Some(client) = self.clients.get_mut(&connection) else { return };
+        let Some(client) = clients.get_mut(connection) else { return };
         let Some(Request::Produce(produce)) = client.request(request) else { return };
         produce.pending_count -= usize::from(produce.entries[entry].apply_result(result));
         if produce.pending_count == 0 {
-            self.schedule(connection);
+            clients.schedule(connection);
         }
     }
 
     /// Builds the responses of completed Produce requests, and passes those with a failed batch to TypeScript.
-    pub(super) fn complete_produces(&mut self, number: ConnectionNumber, client: &mut Client) {
+    pub(super) fn complete(&mut self, env: &mut Environment, number: ConnectionNumber, client: &mut Client) {
         let first = client.first;
         for (request, at) in client.requests.iter_mut().zip(first..) {
             let Request::Produce(produce) = request else { continue };
             if !produce.is_done() || produce.is_sent_to_js {
                 continue;
             }
-            self.observe_produce(&produce.entries, produce.started_us);
+            env.observe_produce(&produce.entries, produce.started_us);
             if produce.is_stored() {
-                let bytes = if produce.expects_response { self.build_produce_response(produce) } else { Vec::new() };
+                let bytes = if produce.expects_response { self.build_response(produce) } else { Vec::new() };
                 *request = Request::Response(Response::new(bytes));
             } else {
                 produce.is_sent_to_js = true;
@@ -261,15 +292,7 @@ impl FastPath {
         }
     }
 
-    /// Records the request's latency, unless every batch was rejected. Rejections are immediate and would hide the latency
-    /// of requests that wait for the log.
-    pub(super) fn observe_produce(&mut self, entries: &[Entry], started_us: u64) {
-        if entries.iter().any(|entry| !matches!(entry.outcome, Some(Outcome::Rejected(_)))) {
-            self.times.observe(self.now_us.saturating_sub(started_us) as f64 / 1e6);
-        }
-    }
-
-    fn build_produce_response(&mut self, produce: &Produce) -> Vec<u8> {
+    fn build_response(&mut self, produce: &Produce) -> Vec<u8> {
         let partitions = produce.entries.iter().map(|entry| {
             let Some(Outcome::Stored(ack)) = &entry.outcome else { unreachable!("all batches were stored") };
             ProducePartitionResult {
@@ -280,20 +303,11 @@ impl FastPath {
             }
         });
         let partitions: Vec<ProducePartitionResult> = partitions.collect();
-        let is_decoded = self.produce.read(&produce.outline);
+        let is_decoded = self.request.read(&produce.outline);
         assert!(is_decoded, "the outline of a decoded request also decodes");
         let mut bytes = Vec::with_capacity(produce.outline.len() + partitions.len() * 64);
-        write_produce_response(&self.produce, &produce.outline, &partitions, &mut bytes);
+        write_produce_response(&self.request, &produce.outline, &partitions, &mut bytes);
         bytes
-    }
-
-    /// Accepts the response that JavaScript built for a rejected request. It is empty if the client expects none (acks=0).
-    pub fn respond_to_rejected(&mut self, number: ConnectionNumber, request: u64, response: Vec<u8>) {
-        let pending = self.clients.get_mut(&number).and_then(|client| client.request(request));
-        if let Some(request) = pending {
-            *request = Request::Response(Response::new(response));
-            self.schedule(number);
-        }
     }
 
     pub fn take_rejection(&mut self) -> Option<Rejection> {

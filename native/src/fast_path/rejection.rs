@@ -17,7 +17,7 @@ pub enum Outcome {
 #[derive(Debug)]
 pub struct Rejection {
     pub connection: ConnectionNumber,
-    /// The request's sequence number, to pass to `FastPath::tell` with the response.
+    /// The request's sequence number, to pass to `Clients::respond_to_rejected` with the response.
     pub request: u64,
     /// The request without its records.
     pub outline: Vec<u8>,

@@ -1,12 +1,12 @@
 //! Writes responses to sockets, one call per round, and handles partial writes.
 
-use super::client::{Client, Request};
+use super::client::{Client, Clients, Request};
 use super::links::Links;
+use super::lookup_client::LookupClient;
 use super::lookups::{Batches, Location};
 use super::pending_ops::PendingOp;
 use super::response::{RecordRange, Source};
 use super::websocket_output::copy_to_send_buffer;
-use super::FastPath;
 use crate::io::socket::Sockets;
 use crate::io::{AlignedBuffer, FileSpan, SharedSlice};
 use crate::net::{ConnectionNumber, Net, SendChunk, Unfinished};
@@ -118,69 +118,53 @@ impl SendRound {
         self.out.clear();
         self.unfinished.clear();
     }
-}
-
-impl FastPath {
-    /// Advances one connection: builds the responses of completed requests and queues them for its socket.
-    pub(super) fn serve<S: Sockets>(&mut self, net: &mut Net<S>, connection: ConnectionNumber) {
-        let Some(mut client) = self.clients.remove(&connection) else { return };
-        client.is_scheduled = false;
-        self.complete_produces(connection, &mut client);
-        // Requests with acks=0 have an empty response, so they finish without a write.
-        (0..client.remove_sent()).for_each(|_| net.complete_frame(connection));
-        if let Some(response) = self.try_complete_fetch(connection, &mut client) {
-            client.requests[0] = Request::Response(response);
-        }
-        let is_lost = !client.is_blocked && !self.queue_responses(connection, &mut client);
-        self.lookups.memory.release_grant(connection);
-        let held = if client.requests.is_empty() { std::mem::take(&mut client.held) } else { Default::default() };
-        let is_waiting = client.is_waiting();
-        self.clients.insert(connection, client);
-        if is_waiting {
-            self.update_deadline(connection);
-        }
-        if is_lost {
-            net.abort(connection);
-        }
-        held.into_iter().for_each(|event| self.dispatch(net, event));
-    }
 
     /// Queues the connection's responses in order, up to and including the first with records. Returns false if a response
     /// cannot be completed.
-    fn queue_responses(&mut self, connection: ConnectionNumber, client: &mut Client) -> bool {
-        let mut round = std::mem::take(&mut self.sending);
-        let from = round.parts.len();
+    pub fn queue_responses(
+        &mut self,
+        links: &mut Links,
+        lookups: &mut LookupClient,
+        connection: ConnectionNumber,
+        client: &mut Client,
+    ) -> bool {
+        let from = self.parts.len();
         let mut is_lost = false;
         for (request, at) in client.requests.iter_mut().zip(client.first..) {
             let Request::Response(response) = request else { break };
             let has_records = response.has_records();
             let op = PendingOp { connection, request: at, entry: 0 };
-            response.gather(&mut round, SendRound::queue_encoded, |round, range, is_next| {
+            response.gather(self, Self::queue_encoded, |round, range, is_next| {
                 is_lost |= matches!(range.source, Source::Lost);
-                self.queue_range(round, is_next.then_some(op), range)
+                round.queue_range(links, lookups, is_next.then_some(op), range)
             });
             if has_records {
                 break;
             }
         }
-        if round.parts.len() > from {
-            round.connections.push(ConnectionParts { connection, parts: from..round.parts.len() });
+        if self.parts.len() > from {
+            self.connections.push(ConnectionParts { connection, parts: from..self.parts.len() });
         }
-        self.sending = round;
         !is_lost
     }
 
     /// Queues as much of the range as can be sent now, and returns whether that is all of it. `op` identifies a lookup for it,
     /// and is `None` unless this range is the next to be sent.
-    fn queue_range(&mut self, round: &mut SendRound, op: Option<PendingOp>, range: &mut RecordRange) -> bool {
+    fn queue_range(
+        &mut self,
+        links: &mut Links,
+        lookups: &mut LookupClient,
+        op: Option<PendingOp>,
+        range: &mut RecordRange,
+    ) -> bool {
         if let Source::Found(held) = &range.source {
-            match round.queue_batches(&mut self.links, range, &held.batches) {
+            match self.queue_batches(links, range, &held.batches) {
                 Some(size) => return size == range.remaining,
                 None => range.source = Source::NeedsLookup,
             }
         }
         if let Some((op, lookup)) = op.zip(range.needed_lookup()) {
-            if self.lookups.send(&mut self.links, range.key.shard, op, lookup, false) {
+            if lookups.send(links, range.key.shard, op, lookup, false) {
                 range.source = Source::AwaitsLookup;
             }
         }
@@ -188,42 +172,46 @@ impl FastPath {
     }
 
     /// Writes everything queued to the sockets.
-    pub(super) fn send<S: Sockets>(&mut self, net: &mut Net<S>) {
-        if self.sending.connections.is_empty() {
+    pub fn send<S: Sockets>(&mut self, net: &mut Net<S>, clients: &mut Clients, now_ms: u64) {
+        if self.connections.is_empty() {
             return;
         }
-        let mut round = std::mem::take(&mut self.sending);
-        round.build_parts();
-        net.send_unbuffered(&round.out, &mut round.unfinished);
+        self.build_parts();
+        net.send_unbuffered(&self.out, &mut self.unfinished);
         // Partial writes are reported in the same order as the parts.
-        let mut partials = round.unfinished.iter().peekable();
-        for queued in &round.connections {
+        let mut partials = self.unfinished.iter().peekable();
+        for queued in &self.connections {
             let partial = partials.next_if(|partial| partial.connection == queued.connection);
-            self.on_sent(net, queued.connection, round.accepted_size(queued, partial), partial);
+            on_sent(net, clients, queued.connection, self.accepted_size(queued, partial), partial, now_ms);
         }
-        round.clear();
-        self.sending = round;
+        self.clear();
     }
+}
 
-    fn on_sent<S: Sockets>(&mut self, net: &mut Net<S>, connection: ConnectionNumber, size: usize, partial: Option<&Unfinished>) {
-        let Some(client) = self.clients.get_mut(&connection) else { return };
-        let mut size = size;
-        for request in &mut client.requests {
-            let Request::Response(response) = request else { break };
-            size = response.advance(size);
-            if !response.is_sent() {
-                break;
-            }
+fn on_sent<S: Sockets>(
+    net: &mut Net<S>,
+    clients: &mut Clients,
+    connection: ConnectionNumber,
+    size: usize,
+    partial: Option<&Unfinished>,
+    now_ms: u64,
+) {
+    let Some(client) = clients.get_mut(connection) else { return };
+    let mut size = size;
+    for request in &mut client.requests {
+        let Request::Response(response) = request else { break };
+        size = response.advance(size);
+        if !response.is_sent() {
+            break;
         }
-        (0..client.remove_sent()).for_each(|_| net.complete_frame(connection));
-        let is_unreadable = partial.is_some_and(|partial| partial.is_unreadable);
-        if let (true, Some(Request::Response(response))) = (is_unreadable, client.requests.front_mut()) {
-            response.next_range().into_iter().for_each(RecordRange::on_file_unreadable);
-        }
-        client.is_blocked = partial.is_some() && !is_unreadable;
-        client.blocked_ms = self.now.monotonic_ms;
-        if !client.is_blocked {
-            self.schedule(connection);
-        }
+    }
+    (0..client.remove_sent()).for_each(|_| net.complete_frame(connection));
+    let is_unreadable = partial.is_some_and(|partial| partial.is_unreadable);
+    if let (true, Some(Request::Response(response))) = (is_unreadable, client.requests.front_mut()) {
+        response.next_range().into_iter().for_each(RecordRange::on_file_unreadable);
+    }
+    client.blocked_since_ms = (partial.is_some() && !is_unreadable).then_some(now_ms);
+    if client.blocked_since_ms.is_none() {
+        clients.schedule(connection);
     }
 }

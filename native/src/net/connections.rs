@@ -10,7 +10,8 @@ use super::settings::NetSettings;
 use super::slow_path::SlowPathTracker;
 use super::traffic::Traffic;
 use super::unsent_buffer::UnsentBuffer;
-use crate::io::socket::SocketId;
+use crate::io::socket::{is_reset, SocketId};
+use crate::io::IoError;
 use std::net::SocketAddr;
 
 const INDEX_BITS: u32 = 20;
@@ -65,6 +66,8 @@ pub enum Phase {
 }
 
 pub struct Connection {
+    /// Assigned by `Connections::insert`.
+    pub number: ConnectionNumber,
     pub socket: SocketId,
     pub peer: SocketAddr,
     /// The index of the listener that accepted it.
@@ -119,6 +122,7 @@ pub struct Connection {
 impl Connection {
     pub fn new(socket: SocketId, peer: SocketAddr, listener: u32, settings: &NetSettings, now_ms: u64) -> Self {
         Self {
+            number: 0,
             socket,
             peer,
             listener,
@@ -197,6 +201,15 @@ impl Connection {
     pub fn buffered_memory(&self) -> usize {
         self.buffered.memory() + self.send_queue.memory()
     }
+
+    /// The reason to report when the socket fails with this error.
+    pub fn close_reason(&self, error: IoError) -> CloseReason {
+        match self.phase {
+            Phase::Closing(reason) | Phase::Lingering { reason, .. } => reason,
+            _ if is_reset(error) => CloseReason::PeerReset,
+            _ => CloseReason::Io(error),
+        }
+    }
 }
 
 struct Slot {
@@ -219,8 +232,14 @@ impl Connections {
         assert!((index as usize) < COUNT_MAX, "the connection limit keeps the count below COUNT_MAX");
         let slot = &mut self.slots[index as usize];
         slot.generation = (slot.generation + 1) & u64::from(u32::MAX);
-        slot.connection = Some(connection);
-        slot.generation << INDEX_BITS | u64::from(index)
+        let number = slot.generation << INDEX_BITS | u64::from(index);
+        slot.connection = Some(Connection { number, ..connection });
+        number
+    }
+
+    /// A connection that the caller knows to be open. Panics otherwise.
+    pub fn live(&mut self, number: ConnectionNumber) -> &mut Connection {
+        self.get_mut(number).expect("a live connection")
     }
 
     pub fn get(&self, number: ConnectionNumber) -> Option<&Connection> {
@@ -245,10 +264,7 @@ impl Connections {
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (ConnectionNumber, &Connection)> {
-        self.slots.iter().enumerate().filter_map(|(index, slot)| {
-            let number = slot.generation << INDEX_BITS | index as u64;
-            slot.connection.as_ref().map(|connection| (number, connection))
-        })
+        self.slots.iter().filter_map(|slot| slot.connection.as_ref()).map(|connection| (connection.number, connection))
     }
 
     pub fn numbers(&self) -> Vec<ConnectionNumber> {

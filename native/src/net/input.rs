@@ -1,130 +1,139 @@
 //! The receive path: reads bytes from sockets and delivers complete frames, each contiguous in one buffer.
 
+use super::connections::{Connection, Connections, MemoryWait, Phase, RecvCursor};
 use super::event::{ConnectionNumber, NetEvent};
-use super::frame::{websocket, FrameScan, FrameSize, Framing};
-use super::pool::{Kind, Pool};
-use super::{MemoryWait, Net, Phase, RecvBufferId, RecvCursor};
-use crate::io::socket::{Receive, Sockets};
-use crate::io::{IoError, IoResult};
+use super::frame::{websocket, FrameError, FrameScan, FrameSize, Framing};
+use super::oversize_requests::OversizeRequests;
+use super::pool::{Kind, Pool, RecvBufferId};
+use super::receive_queue::ReceiveQueue;
+use super::wait_queue::WaitQueue;
+use super::{CloseReason, Environment, PartialFrame};
+use crate::io::socket::Receive;
+use crate::io::{AlignedBuffer, IoError, IoResult, SharedSlice};
 use crate::protocol::records::masked::Mask;
 
-/// The most connections that receive in one `Sockets` call.
-const BATCH_MAX: usize = 64;
+/// Size of the scratch buffer for discarded input from lingering connections.
+const DISCARD_BUFFER_SIZE: usize = 16 << 10;
 /// The adaptive receive size grows up to this while receives keep filling the buffer.
 const BULK_SIZE_MAX: usize = 256 << 10;
 
-/// Scratch space for one batch of receives.
-#[derive(Default)]
-pub(super) struct ReceiveBatch {
-    numbers: Vec<ConnectionNumber>,
-    receives: Vec<Receive>,
+/// What a connection needs after its complete frames have been delivered.
+pub(super) enum Next {
+    Receive(Receive),
+    /// Nothing for now. The connection is queued again when that changes.
+    Wait,
+    /// The peer has sent EOF, so the connection closes once it has nothing left to do.
+    Close,
+    Reject(FrameError),
 }
 
-impl<S: Sockets> Net<S> {
-    /// Receives from the queued connections in round-robin order, until each is drained or has used its quota, or the event
-    /// limit is reached.
-    pub(super) fn receive_all(&mut self, events_max: usize) {
-        let mut batch = std::mem::take(&mut self.receiving);
-        while !self.queue.is_empty() && self.events.len() < events_max {
-            while batch.numbers.len() < BATCH_MAX && self.events.len() < events_max {
-                let Some(number) = self.queue.pop() else { break };
-                if let Some(receive) = self.advance(number, events_max) {
-                    batch.numbers.push(number);
-                    batch.receives.push(receive);
-                } else {
-                    self.note_login_holder(number);
-                }
-            }
-            self.counters.receives += batch.receives.len() as u64;
-            self.sockets.receive(&mut batch.receives);
-            for (number, receive) in batch.numbers.drain(..).zip(batch.receives.drain(..)) {
-                self.received(number, receive.target.size(), receive.result);
-            }
-            self.evict_login_holders();
-            // A connection that joined the wait queue may find the reserve free, and closed connections may have freed memory.
-            self.serve_wait_queue();
-        }
-        self.queue.end_round();
-        self.receiving = batch;
+/// Owns the receive memory, and decides which connection receives next and into which buffer.
+pub(super) struct Receiver {
+    queue: ReceiveQueue,
+    pool: Pool,
+    wait_queue: WaitQueue,
+    oversize_requests: OversizeRequests,
+    discard: AlignedBuffer,
+}
+
+impl Receiver {
+    pub fn new(pool: Pool) -> Self {
+        let (queue, wait_queue, oversize_requests) = Default::default();
+        Self { queue, pool, wait_queue, oversize_requests, discard: AlignedBuffer::new(DISCARD_BUFFER_SIZE) }
     }
 
-    /// Delivers the connection's complete frames and returns its next receive, if any.
-    fn advance(&mut self, number: ConnectionNumber, events_max: usize) -> Option<Receive> {
-        let connection = self.connections.get_mut(number)?;
+    pub fn pool(&self) -> &Pool {
+        &self.pool
+    }
+
+    pub fn queue(&mut self) -> &mut ReceiveQueue {
+        &mut self.queue
+    }
+
+    pub fn enqueue(&mut self, connection: &mut Connection) {
+        self.queue.push(connection);
+    }
+
+    /// Number of connections that wait for a buffer of the pool.
+    pub fn waiting_count(&self) -> usize {
+        self.wait_queue.count()
+    }
+
+    pub fn is_memory_short(&self) -> bool {
+        !self.wait_queue.is_empty() || !self.oversize_requests.is_empty()
+    }
+
+    pub fn has_work(&self) -> bool {
+        !self.queue.is_empty() || self.wait_queue.is_due(&self.pool) || self.pool.has_returned()
+    }
+
+    /// Delivers the complete frames of a connection that was just taken from the queue.
+    pub fn advance(&mut self, env: &mut Environment, connection: &mut Connection, events_max: usize) -> Next {
         connection.is_queued = false;
         match connection.phase {
             Phase::Open if connection.is_muted => {
-                self.park_muted(number);
-                return None;
+                self.park_muted(env, connection);
+                return Next::Wait;
             }
             Phase::Open => {}
-            Phase::Lingering { .. } => return self.discard(number),
-            Phase::Handshaking | Phase::Draining | Phase::Closing(_) => return None,
+            Phase::Lingering { .. } => return self.discard(env, connection).map_or(Next::Wait, Next::Receive),
+            Phase::Handshaking | Phase::Draining | Phase::Closing(_) => return Next::Wait,
         }
-        if !self.deliver_frames(number, events_max) {
-            return None;
+        match self.deliver_frames(env, connection, events_max) {
+            Err(broken) => return Next::Reject(broken),
+            Ok(false) => {}
+            Ok(true) if connection.is_eof => return Next::Close,
+            Ok(true) if !connection.is_readable => self.release_if_idle(connection),
+            Ok(true) => {
+                if self.quota_left(env, connection) == 0 {
+                    self.queue.defer(connection);
+                } else if self.prepare(env, connection) {
+                    return Next::Receive(self.next_receive(env, connection));
+                }
+            }
         }
-        let connection = self.connections.get(number).expect("delivering frames did not close the connection");
-        if connection.is_eof {
-            self.close_if_done(number);
-            return None;
-        }
-        if !connection.is_readable {
-            self.release_if_idle(number);
-            return None;
-        }
-        if self.quota_left(number) == 0 {
-            self.defer(number);
-            return None;
-        }
-        self.prepare(number).then(|| self.next_receive(number))
-    }
-
-    /// Stops or resumes reading from a connection, which throttles its client. Responses are still sent.
-    pub fn set_muted(&mut self, number: ConnectionNumber, is_muted: bool) {
-        let Some(connection) = self.connections.get_mut(number) else { return };
-        connection.is_muted = is_muted;
-        connection.last_active_ms = self.now_ms;
-        connection.partial_since_ms = None;
-        self.enqueue(number);
+        Next::Wait
     }
 
     /// A muted connection keeps its buffer only for undelivered bytes. It then counts as a slow sender, and is closed if other
     /// connections wait for that memory.
-    fn park_muted(&mut self, number: ConnectionNumber) {
-        let connection = self.connections.get_mut(number).expect("a live connection");
+    fn park_muted(&mut self, env: &Environment, connection: &mut Connection) {
         if connection.cursor.is_some_and(|cursor| !cursor.is_empty()) {
-            connection.partial_since_ms.get_or_insert(self.now_ms);
+            connection.partial_since_ms.get_or_insert(env.now_ms);
         } else {
-            self.release_buffer(number);
+            self.release_buffer(connection);
         }
     }
 
     /// Delivers complete frames. Returns false if the connection must not receive more, for now or for good.
-    fn deliver_frames(&mut self, number: ConnectionNumber, events_max: usize) -> bool {
+    fn deliver_frames(
+        &mut self,
+        env: &mut Environment,
+        connection: &mut Connection,
+        events_max: usize,
+    ) -> Result<bool, FrameError> {
         loop {
-            let connection = self.connections.get_mut(number).expect("a live connection");
-            let may_deliver = connection.in_flight < connection.in_flight_max(&self.settings);
-            let Some(cursor) = connection.cursor.filter(|cursor| !cursor.is_empty()) else { return may_deliver };
+            let may_deliver = connection.in_flight < connection.in_flight_max(&env.settings);
+            let Some(cursor) = connection.cursor.filter(|cursor| !cursor.is_empty()) else { return Ok(may_deliver) };
             if !may_deliver {
-                return false;
+                return Ok(false);
             }
             let bytes = self.pool.slice(cursor.buffer_id).sub_slice(cursor.start, cursor.end - cursor.start);
-            match connection.scan_frame(&self.settings, bytes.bytes()) {
+            match connection.scan_frame(&env.settings, bytes.bytes()) {
                 FrameScan::Partial(_) => {
-                    connection.partial_since_ms.get_or_insert(self.now_ms);
-                    return true;
+                    connection.partial_since_ms.get_or_insert(env.now_ms);
+                    return Ok(true);
                 }
-                FrameScan::Complete { .. } | FrameScan::Invalid(_) if self.events.len() >= events_max => {
-                    self.defer(number);
-                    return false;
+                FrameScan::Complete { .. } | FrameScan::Invalid(_) if env.events.len() >= events_max => {
+                    self.queue.defer(connection);
+                    return Ok(false);
                 }
                 FrameScan::Invalid(broken) => {
-                    self.reject_malformed(number, broken, bytes.bytes());
-                    return false;
+                    env.diagnostics.add_malformed_sample(connection.number, bytes.bytes());
+                    return Err(broken);
                 }
                 FrameScan::Complete { prefix, total } => {
-                    let (head, mask) = head_of(self.settings.framing, &bytes.bytes()[..prefix], !connection.has_had_frame);
+                    let (head, mask) = head_of(env.settings.framing, &bytes.bytes()[..prefix], !connection.has_had_frame);
                     let (memory, at) = self.pool.address(cursor.buffer_id);
                     let (buffer_id, position) = (cursor.buffer_id, at + cursor.start + prefix);
                     connection.cursor = Some(RecvCursor { start: cursor.start + total, ..cursor });
@@ -133,42 +142,33 @@ impl<S: Sockets> Net<S> {
                     connection.in_flight += 1;
                     connection.frames_held += 1;
                     self.pool.hold_frame(buffer_id);
-                    self.counters.frames += 1;
-                    let size = total - prefix;
-                    self.events.push_back(NetEvent::Frame { connection: number, buffer_id, memory, position, size, head, mask });
+                    env.counters.frames += 1;
+                    let (connection, size) = (connection.number, total - prefix);
+                    env.events.push_back(NetEvent::Frame { connection, buffer_id, memory, position, size, head, mask });
                 }
             }
         }
     }
 
-    /// Defers the connection to the start of the next tick.
-    fn defer(&mut self, number: ConnectionNumber) {
-        self.connections.get_mut(number).expect("a live connection").is_queued = true;
-        self.queue.defer(number);
-    }
-
-    fn quota_left(&mut self, number: ConnectionNumber) -> usize {
+    fn quota_left(&self, env: &Environment, connection: &mut Connection) -> usize {
         let round = self.queue.round();
-        let connection = self.connections.get_mut(number).expect("a live connection");
         if connection.round != round {
             connection.round = round;
             connection.round_size = 0;
         }
-        self.settings.tick_size_max.saturating_sub(connection.round_size)
+        env.settings.tick_size_max.saturating_sub(connection.round_size)
     }
 
     /// Releases the empty buffer of a drained connection, so that idle connections hold no memory.
-    fn release_if_idle(&mut self, number: ConnectionNumber) {
-        let connection = self.connections.get(number).expect("a live connection");
+    fn release_if_idle(&mut self, connection: &mut Connection) {
         let Some(cursor) = connection.cursor.filter(RecvCursor::is_empty) else { return };
         if !self.pool.has_held_frames(cursor.buffer_id) {
-            self.release_buffer(number);
+            self.release_buffer(connection);
         }
     }
 
     /// Detaches the connection from its receive buffer. Undelivered bytes are dropped.
-    pub(super) fn release_buffer(&mut self, number: ConnectionNumber) {
-        let connection = self.connections.get_mut(number).expect("a live connection");
+    fn release_buffer(&mut self, connection: &mut Connection) {
         connection.partial_since_ms = None;
         if let Some(cursor) = connection.cursor.take() {
             if cursor.is_empty() {
@@ -181,22 +181,21 @@ impl<S: Sockets> Net<S> {
     // Memory.
 
     /// Ensures that the connection has a buffer with space for its next bytes. Returns false if it has to wait for one.
-    fn prepare(&mut self, number: ConnectionNumber) -> bool {
-        let connection = self.connections.get(number).expect("a live connection");
+    fn prepare(&mut self, env: &mut Environment, connection: &mut Connection) -> bool {
         if connection.memory_wait != MemoryWait::NotWaiting {
             return false;
         }
         let cursor = connection.cursor;
         match cursor {
             Some(cursor) if !cursor.is_empty() => {
-                let total = self.total_of(number, cursor).lower_bound();
+                let total = self.total_of(env, connection, cursor).lower_bound();
                 cursor.start + total <= self.pool.slice(cursor.buffer_id).size()
-                    || (self.may_take_buffer(number) && self.grow_buffer(number, total))
+                    || (self.may_take_buffer(connection) && self.grow_buffer(env, connection, total))
             }
-            Some(cursor) if self.can_reuse_buffer(number, cursor) => true,
+            Some(cursor) if self.can_reuse_buffer(connection, cursor) => true,
             _ => {
-                self.release_buffer(number);
-                self.may_take_buffer(number) && self.acquire_buffer(number)
+                self.release_buffer(connection);
+                self.may_take_buffer(connection) && self.acquire_buffer(env, connection)
             }
         }
     }
@@ -204,8 +203,7 @@ impl<S: Sockets> Net<S> {
     /// Whether the connection may take another receive buffer. Once half of the pool is in use, its earlier frames must be
     /// released first. They can be held for long, such as behind a response that the client does not read, and could otherwise
     /// fill the pool.
-    fn may_take_buffer(&mut self, number: ConnectionNumber) -> bool {
-        let connection = self.connections.get_mut(number).expect("a live connection");
+    fn may_take_buffer(&mut self, connection: &mut Connection) -> bool {
         let may_take = connection.frames_held == 0 || self.pool.is_below_half();
         if !may_take {
             connection.memory_wait = MemoryWait::OwnFrames;
@@ -214,9 +212,9 @@ impl<S: Sockets> Net<S> {
     }
 
     /// The total size of the incomplete frame, as far as it is known.
-    fn total_of(&self, number: ConnectionNumber, cursor: RecvCursor) -> FrameSize {
+    fn total_of(&self, env: &Environment, connection: &Connection, cursor: RecvCursor) -> FrameSize {
         let bytes = self.pool.slice(cursor.buffer_id).sub_slice(cursor.start, cursor.end - cursor.start);
-        match self.connections.get(number).expect("a live connection").scan_frame(&self.settings, bytes.bytes()) {
+        match connection.scan_frame(&env.settings, bytes.bytes()) {
             FrameScan::Partial(total) => total,
             FrameScan::Complete { .. } | FrameScan::Invalid(_) => unreachable!("complete frames were already delivered"),
         }
@@ -224,14 +222,13 @@ impl<S: Sockets> Net<S> {
 
     /// Whether to keep receiving into the current buffer. An unused buffer always qualifies. A buffer with frames that
     /// JavaScript still holds qualifies if enough space is left, so that small frames share a buffer.
-    fn can_reuse_buffer(&mut self, number: ConnectionNumber, cursor: RecvCursor) -> bool {
+    fn can_reuse_buffer(&mut self, connection: &mut Connection, cursor: RecvCursor) -> bool {
         if cursor.end == 0 {
             return true;
         }
         let size = self.pool.slice(cursor.buffer_id).size();
         let unit = self.pool.unit();
         let is_main = matches!(self.pool.kind(cursor.buffer_id), Kind::Main { .. });
-        let connection = self.connections.get_mut(number).expect("a live connection");
         let space_min = if connection.expected <= unit { unit / 4 } else { connection.expected };
         if !is_main || size - cursor.end < space_min {
             return false;
@@ -242,94 +239,88 @@ impl<S: Sockets> Net<S> {
     }
 
     /// Acquires a buffer for the start of a new frame.
-    fn acquire_buffer(&mut self, number: ConnectionNumber) -> bool {
+    fn acquire_buffer(&mut self, env: &mut Environment, connection: &mut Connection) -> bool {
         let unit = self.pool.unit();
-        let expected = self.connections.get(number).expect("a live connection").expected;
-        let size = if self.pool.is_below_half() { expected } else { unit };
-        let buffer_id = self.wait_queue.try_acquire(&mut self.pool, number, size);
-        let buffer_id =
-            buffer_id.or_else(|| if size > unit { self.wait_queue.try_acquire(&mut self.pool, number, unit) } else { None });
-        match buffer_id {
+        let size = if self.pool.is_below_half() { connection.expected } else { unit };
+        let mut try_acquire = |size| self.wait_queue.try_acquire(&mut self.pool, connection.number, size);
+        match try_acquire(size).or_else(|| if size > unit { try_acquire(unit) } else { None }) {
             Some(buffer_id) => {
-                self.assign_buffer(number, buffer_id, size);
+                self.assign_buffer(connection, buffer_id, size);
                 true
             }
-            None => self.wait_for_buffer(number, unit),
+            None => self.wait_for_buffer(env, connection, unit),
         }
     }
 
-    fn assign_buffer(&mut self, number: ConnectionNumber, buffer_id: RecvBufferId, until: usize) {
+    fn assign_buffer(&mut self, connection: &mut Connection, buffer_id: RecvBufferId, until: usize) {
         let until = until.min(self.pool.slice(buffer_id).size());
-        let connection = self.connections.get_mut(number).expect("a live connection");
         connection.cursor = Some(RecvCursor { buffer_id, start: 0, end: 0, base: 0, until });
     }
 
     /// Handles a frame that does not fit in its current buffer: moves it to a buffer of its size, joins the wait queue, or
     /// requests an oversize buffer.
-    fn grow_buffer(&mut self, number: ConnectionNumber, total: usize) -> bool {
+    fn grow_buffer(&mut self, env: &mut Environment, connection: &mut Connection, total: usize) -> bool {
         if total > self.pool.buffer_size_max() {
-            self.request_oversize(number, total);
+            self.request_oversize(env, connection, total);
             return false;
         }
         let size = total.max(self.pool.unit());
-        match self.wait_queue.try_acquire(&mut self.pool, number, size) {
+        match self.wait_queue.try_acquire(&mut self.pool, connection.number, size) {
             Some(buffer_id) => {
-                self.relocate(number, buffer_id);
+                self.relocate(env, connection, buffer_id);
                 true
             }
-            None => self.wait_for_buffer(number, size),
+            None => self.wait_for_buffer(env, connection, size),
         }
     }
 
-    fn wait_for_buffer(&mut self, number: ConnectionNumber, size: usize) -> bool {
-        self.counters.waits += 1;
-        self.connections.get_mut(number).expect("a live connection").memory_wait = MemoryWait::Buffer;
-        self.wait_queue.join(number, size);
-        self.schedule_deadline(self.now_ms + self.settings.stalled_frame_ms());
+    fn wait_for_buffer(&mut self, env: &mut Environment, connection: &mut Connection, size: usize) -> bool {
+        env.counters.waits += 1;
+        connection.memory_wait = MemoryWait::Buffer;
+        self.wait_queue.join(connection.number, size);
+        env.schedule_deadline(env.now_ms + env.settings.stalled_frame_ms());
         false
     }
 
-    fn request_oversize(&mut self, number: ConnectionNumber, size: usize) {
-        let oversize_id = self.oversize_requests.add(number);
-        self.connections.get_mut(number).expect("a live connection").memory_wait = MemoryWait::Oversize { oversize_id, size };
-        self.events.push_back(NetEvent::OversizeRequested { connection: number, oversize_id, size });
-        self.schedule_deadline(self.now_ms + self.settings.stalled_frame_ms());
+    fn request_oversize(&mut self, env: &mut Environment, connection: &mut Connection, size: usize) {
+        let oversize_id = self.oversize_requests.add(connection.number);
+        connection.memory_wait = MemoryWait::Oversize { oversize_id, size };
+        env.events.push_back(NetEvent::OversizeRequested { connection: connection.number, oversize_id, size });
+        env.schedule_deadline(env.now_ms + env.settings.stalled_frame_ms());
     }
 
     /// Switches to another buffer and copies the partial frame, if any, to its start.
-    pub(super) fn relocate(&mut self, number: ConnectionNumber, buffer_id: RecvBufferId) {
-        let now_ms = self.now_ms;
-        let connection = self.connections.get_mut(number).expect("a live connection");
+    fn relocate(&mut self, env: &mut Environment, connection: &mut Connection, buffer_id: RecvBufferId) {
+        let now_ms = env.now_ms;
         let target = self.pool.slice(buffer_id);
-        let Some(old) = connection.cursor else { return self.assign_buffer(number, buffer_id, usize::MAX) };
+        let Some(old) = connection.cursor else { return self.assign_buffer(connection, buffer_id, usize::MAX) };
         let moved = self.pool.slice(old.buffer_id).sub_slice(old.start, old.end - old.start);
         target.write(0, moved.bytes());
-        self.counters.moved_size += moved.size() as u64;
+        env.counters.moved_size += moved.size() as u64;
         connection.partial_since_ms = connection.partial_since_ms.map(|_| now_ms);
         connection.cursor = Some(RecvCursor { buffer_id, start: 0, end: moved.size(), base: 0, until: target.size() });
         self.pool.detach(old.buffer_id);
     }
 
     /// Gives buffers to waiting connections while memory is available.
-    pub(super) fn serve_wait_queue(&mut self) {
+    pub fn serve_wait_queue(&mut self, env: &mut Environment, connections: &mut Connections) {
         if !self.wait_queue.is_due(&self.pool) {
             return;
         }
         while let Some((number, buffer_id)) = self.wait_queue.serve(&mut self.pool) {
-            self.connections.get_mut(number).expect("a closed connection leaves the wait queue").memory_wait =
-                MemoryWait::NotWaiting;
-            self.relocate(number, buffer_id);
-            self.enqueue(number);
+            let connection = connections.get_mut(number).expect("a closed connection leaves the wait queue");
+            connection.memory_wait = MemoryWait::NotWaiting;
+            self.relocate(env, connection, buffer_id);
+            self.enqueue(connection);
         }
     }
 
     // Receiving.
 
-    fn next_receive(&mut self, number: ConnectionNumber) -> Receive {
-        let quota_left = self.quota_left(number);
-        let connection = self.connections.get(number).expect("a live connection");
+    fn next_receive(&mut self, env: &Environment, connection: &mut Connection) -> Receive {
+        let quota_left = self.quota_left(env, connection);
         let (socket, cursor) = (connection.socket, connection.cursor.expect("prepared"));
-        let limit = self.limit(number, cursor);
+        let limit = self.limit(env, connection, cursor);
         let size = (limit - cursor.end).min(quota_left);
         let target = self.pool.slice(cursor.buffer_id).sub_slice(cursor.end, size);
         Receive { socket, target, result: Err(IoError::WOULD_BLOCK) }
@@ -338,15 +329,14 @@ impl<S: Sockets> Net<S> {
     /// The buffer position up to which to receive. The receive for a large frame stops at its last byte, because following
     /// bytes would have to be copied. In the reserve and in oversize buffers every receive does, because they hold a single
     /// frame.
-    fn limit(&mut self, number: ConnectionNumber, cursor: RecvCursor) -> usize {
+    fn limit(&mut self, env: &Environment, connection: &mut Connection, cursor: RecvCursor) -> usize {
         let is_main = matches!(self.pool.kind(cursor.buffer_id), Kind::Main { .. });
         if is_main && cursor.is_empty() {
             return cursor.until;
         }
-        match self.total_of(number, cursor) {
+        match self.total_of(env, connection, cursor) {
             FrameSize::Exactly(total) if !is_main || total > self.pool.unit() => {
                 let expected = total.min(self.pool.buffer_size_max());
-                let connection = self.connections.get_mut(number).expect("a live connection");
                 connection.expected = connection.expected.max(expected);
                 cursor.start + total
             }
@@ -355,9 +345,15 @@ impl<S: Sockets> Net<S> {
         }
     }
 
-    fn received(&mut self, number: ConnectionNumber, requested: usize, result: IoResult<usize>) {
-        let now_ms = self.now_ms;
-        let Some(connection) = self.connections.get_mut(number) else { return };
+    /// Records the result of a receive. Returns a reason if the connection must be closed now.
+    pub fn received(
+        &mut self,
+        env: &mut Environment,
+        connection: &mut Connection,
+        requested: usize,
+        result: IoResult<usize>,
+    ) -> Option<CloseReason> {
+        let now_ms = env.now_ms;
         match result {
             Ok(0) => connection.is_eof = true,
             Ok(count) => {
@@ -367,40 +363,113 @@ impl<S: Sockets> Net<S> {
                 connection.traffic.last_received_ms = now_ms;
                 // A short receive means that the socket is drained, unless EOF was also reported.
                 connection.is_readable = count == requested || connection.has_ended;
-                self.counters.received_size += count as u64;
+                env.counters.received_size += count as u64;
                 if let Some(cursor) = &mut connection.cursor {
                     cursor.end += count;
                 }
             }
             Err(IoError::WOULD_BLOCK) => connection.is_readable = false,
-            Err(error) => return self.finish_on_error(number, error),
+            Err(error) => return Some(connection.close_reason(error)),
         }
-        if connection.is_eof {
-            self.on_eof(number);
-        }
-        self.enqueue(number);
-    }
-
-    fn on_eof(&mut self, number: ConnectionNumber) {
-        let connection = self.connections.get(number).expect("a live connection");
         match connection.phase {
-            Phase::Lingering { reason, .. } => self.finish(number, reason),
-            Phase::Open if !connection.has_no_pending_work() => {
-                self.events.push_back(NetEvent::PeerShutdown { connection: number })
+            Phase::Lingering { reason, .. } if connection.is_eof => return Some(reason),
+            Phase::Open if connection.is_eof && !connection.has_no_pending_work() => {
+                env.events.push_back(NetEvent::PeerShutdown { connection: connection.number })
             }
             _ => {}
         }
+        self.enqueue(connection);
+        None
     }
 
     /// Prepares a receive whose bytes are discarded.
-    fn discard(&mut self, number: ConnectionNumber) -> Option<Receive> {
-        if self.quota_left(number) == 0 {
-            self.defer(number);
+    fn discard(&mut self, env: &Environment, connection: &mut Connection) -> Option<Receive> {
+        if self.quota_left(env, connection) == 0 {
+            self.queue.defer(connection);
             return None;
         }
-        let connection = self.connections.get(number).filter(|connection| connection.is_readable)?;
         let target = self.discard.io_slice(0, self.discard.size());
-        Some(Receive { socket: connection.socket, target, result: Err(IoError::WOULD_BLOCK) })
+        connection.is_readable.then_some(Receive { socket: connection.socket, target, result: Err(IoError::WOULD_BLOCK) })
+    }
+
+    /// Cancels the connection's wait for memory, and releases its buffer.
+    pub fn stop_input(&mut self, connection: &mut Connection) {
+        match std::mem::replace(&mut connection.memory_wait, MemoryWait::NotWaiting) {
+            MemoryWait::NotWaiting | MemoryWait::OwnFrames => {}
+            MemoryWait::Buffer => self.wait_queue.leave(connection.number),
+            MemoryWait::Oversize { oversize_id, .. } => drop(self.oversize_requests.remove(oversize_id)),
+        }
+        self.release_buffer(connection);
+    }
+
+    /// Describes the incomplete frame in the buffer, if any. A complete frame that is only waiting for earlier ones does not
+    /// count.
+    pub fn partial_of(&self, env: &Environment, connection: &Connection) -> Option<PartialFrame> {
+        let cursor = connection.cursor.filter(|cursor| !cursor.is_empty())?;
+        let bytes = self.pool.slice(cursor.buffer_id).sub_slice(cursor.start, cursor.end - cursor.start);
+        match connection.scan_frame(&env.settings, bytes.bytes()) {
+            FrameScan::Partial(total) => Some(PartialFrame { received: bytes.size(), total: total.exact() }),
+            FrameScan::Complete { .. } | FrameScan::Invalid(_) => None,
+        }
+    }
+
+    /// Whether another connection is waiting for the kind of memory that this one holds: pool memory or an oversize buffer.
+    pub fn is_wanted_by_others(&self, connection: &Connection) -> bool {
+        let is_oversize = connection.cursor.is_some_and(|cursor| matches!(self.pool.kind(cursor.buffer_id), Kind::Oversize(_)));
+        if is_oversize {
+            !self.oversize_requests.is_empty()
+        } else {
+            !self.wait_queue.is_empty()
+        }
+    }
+
+    /// See `Net::release`.
+    pub fn release(&mut self, connections: &mut Connections, buffer_id: RecvBufferId) {
+        let owner = self.pool.release(buffer_id);
+        let Some(connection) = connections.get_mut(owner) else { return };
+        connection.frames_held -= 1;
+        let is_unused =
+            |cursor: RecvCursor| cursor.buffer_id == buffer_id && cursor.is_empty() && !self.pool.has_held_frames(buffer_id);
+        let is_buffer_unused = connection.cursor.is_some_and(is_unused);
+        if connection.frames_held == 0 && connection.memory_wait == MemoryWait::OwnFrames {
+            connection.memory_wait = MemoryWait::NotWaiting;
+            connection.partial_since_ms = None;
+            self.enqueue(connection);
+        }
+        if is_buffer_unused {
+            self.release_buffer(connection);
+        }
+    }
+
+    /// Withdraws a request for an oversize buffer, and returns the connection that made it.
+    pub fn take_oversize_request(&mut self, oversize_id: u64) -> Option<ConnectionNumber> {
+        self.oversize_requests.remove(oversize_id)
+    }
+
+    /// See `Net::grant_oversize`.
+    pub fn grant_oversize(
+        &mut self,
+        env: &mut Environment,
+        connections: &mut Connections,
+        oversize_id: u64,
+        memory: SharedSlice,
+    ) -> bool {
+        let Some(number) = self.take_oversize_request(oversize_id) else { return false };
+        let connection = connections.get_mut(number).expect("closing a connection withdraws its request");
+        let MemoryWait::Oversize { size, .. } = connection.memory_wait else {
+            panic!("the connection is not waiting for an oversize buffer")
+        };
+        assert!(memory.size() >= size, "an oversize buffer of {} bytes is too small for a frame of {size}", memory.size());
+        connection.memory_wait = MemoryWait::NotWaiting;
+        let buffer_id = self.pool.adopt(oversize_id, memory.sub_slice(0, size), number);
+        self.relocate(env, connection, buffer_id);
+        self.enqueue(connection);
+        true
+    }
+
+    pub fn report_returned_buffers(&mut self, env: &mut Environment) {
+        let returned = self.pool.take_returned();
+        env.events.extend(returned.into_iter().map(|oversize_id| NetEvent::OversizeReturned { oversize_id }));
     }
 }
 

@@ -7,10 +7,9 @@
 //! head counts among them even if its listener requires no login.
 
 use super::connection_limiter::network_of;
-use super::connections::Connection;
-use super::event::{CloseReason, ConnectionNumber};
-use super::Net;
-use crate::io::socket::Sockets;
+use super::connections::{Connection, Connections};
+use super::event::ConnectionNumber;
+use super::pool::Pool;
 use std::collections::{HashMap, VecDeque};
 use std::net::IpAddr;
 
@@ -31,62 +30,51 @@ impl LoginLimits {
     pub fn frame_size_max(&self, listener: u32) -> Option<u32> {
         self.frame_size_max.get(&listener).copied()
     }
-}
 
-impl<S: Sockets> Net<S> {
-    /// Applies the limits to the connections that the listener accepts from now on. The listener need not exist yet.
-    pub fn require_login(&mut self, listener: u32, frame_size_max: u32) {
-        self.login.frame_size_max.insert(listener, frame_size_max.min(self.settings.frame_size_max));
-    }
-
-    /// Lifts the limits.
-    pub fn on_login(&mut self, number: ConnectionNumber) {
-        if self.connections.get_mut(number).and_then(|connection| connection.login_frame_size_max.take()).is_some() {
-            self.enqueue(number);
-        }
+    pub fn require(&mut self, listener: u32, frame_size_max: u32) {
+        self.frame_size_max.insert(listener, frame_size_max);
     }
 
     /// Called when a connection stops receiving for now. One that is queued again is only waiting for its turn.
-    pub(super) fn note_login_holder(&mut self, number: ConnectionNumber) {
-        if self.connections.get(number).is_some_and(|connection| holds_buffer_before_login(connection) && !connection.is_queued) {
-            self.login.has_new_holders = true;
-            if !self.login.holders.contains(&number) {
-                self.login.holders.push_back(number);
+    pub fn note_holder(&mut self, connection: &Connection) {
+        if holds_buffer_before_login(connection) && !connection.is_queued {
+            self.has_new_holders = true;
+            if !self.holders.contains(&connection.number) {
+                self.holders.push_back(connection.number);
             }
         }
     }
 
-    /// Must not be called while a receive is prepared, because it frees buffers.
-    pub(super) fn evict_login_holders(&mut self) {
-        if !std::mem::take(&mut self.login.has_new_holders) {
-            return;
+    /// The holders that must be closed, because together they keep too much of the pool.
+    pub fn take_evicted(&mut self, connections: &Connections, pool: &Pool) -> Vec<ConnectionNumber> {
+        let mut evicted = Vec::new();
+        if !std::mem::take(&mut self.has_new_holders) {
+            return evicted;
         }
-        let connections = &self.connections;
-        self.login.holders.retain(|number| connections.get(*number).is_some_and(holds_buffer_before_login));
-        let mut held_size: usize = self.login.holders.iter().map(|number| self.held_size(*number)).sum();
-        let held_size_max = self.pool.memory().size() / 4;
+        let size_of = |number| {
+            connections.get(number).and_then(|holder| holder.cursor).map_or(0, |cursor| pool.slice(cursor.buffer_id).size())
+        };
+        self.holders.retain(|number| connections.get(*number).is_some_and(holds_buffer_before_login));
+        let mut held_size: usize = self.holders.iter().map(|number| size_of(*number)).sum();
+        let held_size_max = pool.memory().size() / 4;
         // One may always stay, so that the largest frame can arrive in a small pool.
-        while self.login.holders.len() > 1 && (held_size > held_size_max || self.login.holders.len() > HOLDERS_MAX) {
-            let oldest = self.login.holders.remove(self.holder_to_evict()).expect("there are several holders");
-            held_size -= self.held_size(oldest);
-            self.finish(oldest, CloseReason::SlowFrame);
+        while self.holders.len() > 1 && (held_size > held_size_max || self.holders.len() > HOLDERS_MAX) {
+            let oldest = self.holders.remove(self.holder_to_evict(connections)).expect("there are several holders");
+            held_size -= size_of(oldest);
+            evicted.push(oldest);
         }
+        evicted
     }
 
     /// Finds the addresses with the most holders, and returns the index of their oldest holder.
-    fn holder_to_evict(&self) -> usize {
-        let network = |number: &ConnectionNumber| self.connections.get(*number).map(|holder| network_of(holder.peer.ip()));
+    fn holder_to_evict(&self, connections: &Connections) -> usize {
+        let network = |number: &ConnectionNumber| connections.get(*number).map(|holder| network_of(holder.peer.ip()));
         let mut counts: HashMap<Option<IpAddr>, usize> = HashMap::new();
-        for number in &self.login.holders {
+        for number in &self.holders {
             *counts.entry(network(number)).or_default() += 1;
         }
         let most = counts.values().max();
-        self.login.holders.iter().position(|number| counts.get(&network(number)) == most).expect("there are holders")
-    }
-
-    fn held_size(&self, number: ConnectionNumber) -> usize {
-        let cursor = self.connections.get(number).and_then(|connection| connection.cursor);
-        cursor.map_or(0, |cursor| self.pool.slice(cursor.buffer_id).size())
+        self.holders.iter().position(|number| counts.get(&network(number)) == most).expect("there are holders")
     }
 }
 

@@ -15,6 +15,7 @@
 //! Runs on one data thread. The caller supplies the time. JavaScript must keep the receive memory that it provided alive
 //! until the `Net` is dropped.
 
+mod accepting;
 mod closing;
 mod connection_limiter;
 mod connections;
@@ -51,132 +52,133 @@ pub use settings::{NetCounters, NetSettings};
 pub use slow_path::SlowPathState;
 pub use traffic::ConnectionUsage;
 
-use crate::io::socket::{Readiness, Sockets};
-use crate::io::{AlignedBuffer, SharedSlice};
-use connections::{Connection, Connections, MemoryWait, Phase, RecvCursor};
+use crate::io::socket::{BufferSizes, Readiness, Receive, SocketId, Sockets};
+use crate::io::{IoError, IoResult, SharedSlice};
+use connections::{Connection, Connections, MemoryWait, Phase};
 use diagnostics::Diagnostics;
 use handshakes::Handshakes;
-use input::ReceiveBatch;
+use input::{Next, Receiver};
 use listeners::Listeners;
 use login::LoginLimits;
-use output::FlushState;
-use oversize_requests::OversizeRequests;
+use output::{Flushed, Flusher};
 use pool::Pool;
-use receive_queue::ReceiveQueue;
-use send_buffered::Channels;
+use resume_send::{list_unsent, report_resumed};
+use send_buffered::{interrupt_sendfile, Channels, SendBuffers};
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use unsent_buffer::SpareBuffers;
-use wait_queue::WaitQueue;
 
-/// Size of the scratch buffer for discarded input from lingering connections.
-const DISCARD_BUFFER_SIZE: usize = 16 << 10;
+/// The most connections that receive in one `Sockets` call.
+const BATCH_MAX: usize = 64;
+/// The most full sockets that are sampled, because checking one costs a system call.
+const SAMPLED_MAX: usize = 64;
 /// How many times `tick_size_max` one connection may receive in a `poll_io` before JavaScript runs, even if no frame is
 /// complete.
 const POLL_ROUNDS_MAX: usize = 4;
 /// The most events that `poll_io` queues ahead of the next tick.
 const POLLED_EVENTS_MAX: usize = 256;
 
-pub struct Net<S: Sockets> {
-    sockets: S,
+/// The state that the parts of a `Net` share.
+struct Environment {
     settings: NetSettings,
     now_ms: u64,
-    listeners: Listeners,
-    handshakes: Handshakes,
-    connections: Connections,
-    limiter: Arc<ConnectionLimiter>,
-    is_draining: bool,
-    // Input.
-    pool: Pool,
-    wait_queue: WaitQueue,
-    queue: ReceiveQueue,
-    receiving: ReceiveBatch,
-    discard: AlignedBuffer,
-    oversize_requests: OversizeRequests,
-    login: LoginLimits,
-    // Output.
-    flush_state: FlushState,
-    /// Scratch list of the chunks from unsent buffers and send queues, used during a call.
-    resume_chunks: Vec<SendChunk>,
-    writable: Vec<ConnectionNumber>,
-    buffered_memory: usize,
-    spare_buffers: SpareBuffers,
-    channels: Channels,
-    // Pending notifications.
-    events: VecDeque<NetEvent>,
-    diagnostics: Diagnostics,
-    ready: Vec<Readiness>,
     /// The earliest time at which a connection may time out.
     deadline_ms: Option<u64>,
-    pub counters: NetCounters,
+    /// Events that the caller has not taken yet.
+    events: VecDeque<NetEvent>,
+    diagnostics: Diagnostics,
+    counters: NetCounters,
+}
+
+impl Environment {
+    fn schedule_deadline(&mut self, at_ms: u64) {
+        self.deadline_ms = Some(self.deadline_ms.map_or(at_ms, |deadline_ms| deadline_ms.min(at_ms)));
+    }
+
+    fn reject(&mut self, listener: u32, reason: RejectReason) {
+        self.counters.rejected += 1;
+        self.events.push_back(NetEvent::Rejected { listener, reason });
+    }
+}
+
+/// Runs the parts in order, and carries out the steps that involve several of them. Those that open and close a connection are
+/// in `accepting.rs` and `closing.rs`.
+pub struct Net<S: Sockets> {
+    sockets: S,
+    env: Environment,
+    connections: Connections,
+    listeners: Listeners,
+    handshakes: Handshakes,
+    login: LoginLimits,
+    receiver: Receiver,
+    flusher: Flusher,
+    send_buffers: SendBuffers,
+    channels: Channels,
+    /// Connections with unsent output whose sockets have become writable.
+    writable: Vec<ConnectionNumber>,
+    scratch: Scratch,
+}
+
+/// Lists that are empty between calls, and are kept for their allocations.
+#[derive(Default)]
+struct Scratch {
+    ready: Vec<Readiness>,
+    receivers: Vec<ConnectionNumber>,
+    receives: Vec<Receive>,
+    chunks: Vec<SendChunk>,
 }
 
 impl<S: Sockets> Net<S> {
     /// `memory` is all the receive memory, apart from oversize buffers. `limiter` is shared with the node's other `Net`s.
     pub fn new(sockets: S, settings: NetSettings, memory: SharedSlice, limiter: Arc<ConnectionLimiter>) -> Result<Self, String> {
         settings.check()?;
+        let (events, diagnostics, counters) = Default::default();
         Ok(Self {
             sockets,
-            settings,
-            now_ms: 0,
-            listeners: Listeners::default(),
-            handshakes: Handshakes::default(),
+            env: Environment { settings, now_ms: 0, deadline_ms: None, events, diagnostics, counters },
             connections: Connections::default(),
-            limiter,
-            is_draining: false,
-            pool: Pool::new(memory, settings.chunk_size)?,
-            wait_queue: WaitQueue::default(),
-            queue: ReceiveQueue::default(),
-            receiving: ReceiveBatch::default(),
-            discard: AlignedBuffer::new(DISCARD_BUFFER_SIZE),
-            oversize_requests: OversizeRequests::default(),
+            listeners: Listeners::new(limiter, settings.framing),
+            handshakes: Handshakes::default(),
             login: LoginLimits::default(),
-            flush_state: FlushState::default(),
-            resume_chunks: Vec::new(),
-            writable: Vec::new(),
-            buffered_memory: 0,
-            spare_buffers: SpareBuffers::default(),
+            receiver: Receiver::new(Pool::new(memory, settings.chunk_size)?),
+            flusher: Flusher::default(),
+            send_buffers: SendBuffers::default(),
             channels: Channels::default(),
-            events: VecDeque::new(),
-            diagnostics: Diagnostics::default(),
-            ready: Vec::new(),
-            deadline_ms: None,
-            counters: NetCounters::default(),
+            writable: Vec::new(),
+            scratch: Scratch::default(),
         })
     }
 
     /// Runs one tick and appends at most `events_max` events. Returns true if more work is ready.
     pub fn tick(&mut self, now_ms: u64, events_max: usize, events: &mut Vec<NetEvent>) -> bool {
-        self.now_ms = self.now_ms.max(now_ms);
-        self.counters.ticks += 1;
-        self.queue.start_round();
+        self.env.now_ms = self.env.now_ms.max(now_ms);
+        self.env.counters.ticks += 1;
+        self.receiver.queue().start_round();
         self.poll();
         self.advance_handshakes();
         self.accept_waiting();
         self.expire();
         self.resume_send();
-        self.serve_wait_queue();
+        self.receiver.serve_wait_queue(&mut self.env, &mut self.connections);
         self.receive_all(events_max);
-        self.report_returned_buffers();
-        let count = self.events.len().min(events_max);
-        let connections = &self.connections;
-        events.extend(self.events.drain(..count).map(|event| send_buffered::refresh_event(event, connections)));
+        self.receiver.report_returned_buffers(&mut self.env);
+        let count = self.env.events.len().min(events_max);
+        events.extend(self.env.events.drain(..count).map(|event| refresh_event(event, &self.connections)));
         self.has_more()
     }
 
     /// Does the I/O between ticks that needs no JavaScript: resumes sends, and receives until a frame is complete. Returns
     /// true if a tick has work now or its deadline has moved earlier.
     pub fn poll_io(&mut self, now_ms: u64) -> bool {
-        self.now_ms = self.now_ms.max(now_ms);
+        self.env.now_ms = self.env.now_ms.max(now_ms);
         let deadline_ms = self.deadline_ms();
         self.poll();
         self.resume_send();
-        self.serve_wait_queue();
+        self.receiver.serve_wait_queue(&mut self.env, &mut self.connections);
         for _ in 0..POLL_ROUNDS_MAX {
-            self.queue.start_round();
+            self.receiver.queue().start_round();
             self.receive_all(POLLED_EVENTS_MAX);
-            if self.queue.is_empty() || !self.events.is_empty() {
+            if self.receiver.queue().is_empty() || !self.env.events.is_empty() {
                 break;
             }
         }
@@ -187,24 +189,22 @@ impl<S: Sockets> Net<S> {
     /// Whether a tick would find work immediately.
     #[must_use]
     pub fn has_more(&self) -> bool {
-        let has_memory_work = self.wait_queue.is_due(&self.pool) || self.pool.has_returned();
-        has_memory_work
-            || !self.events.is_empty()
-            || !self.queue.is_empty()
-            || self.listeners.has_waiting(self.now_ms)
+        self.receiver.has_work()
+            || !self.env.events.is_empty()
+            || self.listeners.has_waiting(self.env.now_ms)
             || self.handshakes.has_readable()
             || self.sockets.has_pending_events()
     }
 
     fn poll(&mut self) {
-        let mut ready = std::mem::take(&mut self.ready);
+        let mut ready = std::mem::take(&mut self.scratch.ready);
         self.sockets.poll(&mut ready);
         for one in ready.drain(..) {
             if !self.listeners.on_readiness(one.number) {
                 self.on_readiness(one);
             }
         }
-        self.ready = ready;
+        self.scratch.ready = ready;
     }
 
     fn on_readiness(&mut self, ready: Readiness) {
@@ -217,35 +217,291 @@ impl<S: Sockets> Net<S> {
         if ready.is_readable && connection.phase == Phase::Handshaking {
             self.handshakes.on_readable(ready.number);
         } else if ready.is_readable {
-            self.enqueue(ready.number);
+            self.receiver.enqueue(connection);
         }
     }
 
-    fn enqueue(&mut self, number: ConnectionNumber) {
-        let Some(connection) = self.connections.get_mut(number) else { return };
-        if !connection.is_queued {
-            connection.is_queued = true;
-            self.queue.push(number);
+    /// Receives from the queued connections in round-robin order, until each is drained or has used its quota, or the event
+    /// limit is reached.
+    fn receive_all(&mut self, events_max: usize) {
+        while !self.receiver.queue().is_empty() && self.env.events.len() < events_max {
+            while self.scratch.receives.len() < BATCH_MAX && self.env.events.len() < events_max {
+                let Some(number) = self.receiver.queue().pop() else { break };
+                self.prepare_receive(number, events_max);
+            }
+            let (mut receivers, mut receives) =
+                (std::mem::take(&mut self.scratch.receivers), std::mem::take(&mut self.scratch.receives));
+            self.env.counters.receives += receives.len() as u64;
+            self.sockets.receive(&mut receives);
+            for (number, Receive { target, result, .. }) in receivers.drain(..).zip(receives.drain(..)) {
+                if let Some(reason) = self.receiver.received(&mut self.env, self.connections.live(number), target.size(), result)
+                {
+                    self.finish(number, reason);
+                }
+            }
+            (self.scratch.receivers, self.scratch.receives) = (receivers, receives);
+            // Closing frees buffers, so it has to wait until no receive is prepared.
+            for number in self.login.take_evicted(&self.connections, self.receiver.pool()) {
+                self.finish(number, CloseReason::SlowFrame);
+            }
+            // A connection that joined the wait queue may find the reserve free, and closed connections may have freed memory.
+            self.receiver.serve_wait_queue(&mut self.env, &mut self.connections);
         }
+        self.receiver.queue().end_round();
+    }
+
+    fn prepare_receive(&mut self, number: ConnectionNumber, events_max: usize) {
+        let Some(connection) = self.connections.get_mut(number) else { return };
+        match self.receiver.advance(&mut self.env, connection, events_max) {
+            Next::Receive(receive) => {
+                self.scratch.receivers.push(number);
+                return self.scratch.receives.push(receive);
+            }
+            Next::Wait => {}
+            Next::Close => self.close_if_done(number),
+            Next::Reject(broken) => self.reject_malformed(number, broken),
+        }
+        self.connections.get(number).into_iter().for_each(|connection| self.login.note_holder(connection));
+    }
+
+    /// Resumes sending to the sockets that have become writable.
+    fn resume_send(&mut self) {
+        if self.writable.is_empty() {
+            return;
+        }
+        let (mut chunks, mut flusher) = (std::mem::take(&mut self.scratch.chunks), std::mem::take(&mut self.flusher));
+        // A socket may be reported twice in one poll, but must be sent to only once.
+        self.writable.sort_unstable();
+        self.writable.dedup();
+        for index in 0..self.writable.len() {
+            let number = self.writable[index];
+            let connection = self.connections.get(number).filter(|connection| !connection.is_sendfile_interrupted);
+            if connection.is_some_and(|connection| !list_unsent(connection, &mut chunks)) {
+                self.on_resumed_send(number, 0, false);
+            }
+        }
+        self.writable.clear();
+        flusher.send(&mut self.sockets, &mut self.env, &mut self.connections, &chunks, |_| Some(false));
+        for mut flushed in flusher.results(&chunks) {
+            match flushed.failure(self.connections.live(flushed.number())) {
+                Some(reason) => self.finish(flushed.number(), reason),
+                None => self.on_resumed_send(flushed.number(), flushed.bytes_sent(), flushed.take_unreadable()),
+            }
+        }
+        chunks.clear();
+        (self.scratch.chunks, self.flusher) = (chunks, flusher);
+    }
+
+    fn on_resumed_send(&mut self, number: ConnectionNumber, count: usize, is_unreadable: bool) {
+        let connection = self.connections.live(number);
+        self.send_buffers.consume(connection, count);
+        report_resumed(&mut self.env, connection, count, is_unreadable);
+        if connection.has_no_unsent() {
+            self.close_if_done(number);
+        }
+    }
+
+    /// Sends the chunks, and lets `buffer` take what each socket did not accept.
+    fn flush_with(
+        &mut self,
+        chunks: &[SendChunk],
+        unfinished: &mut Vec<Unfinished>,
+        buffer: fn(&mut SendBuffers, &mut Environment, &mut Connection, &mut Flushed<'_>),
+    ) {
+        let mut flusher = std::mem::take(&mut self.flusher);
+        flusher.send(&mut self.sockets, &mut self.env, &mut self.connections, chunks, |connection| {
+            let is_open = matches!(connection.phase, Phase::Open | Phase::Draining);
+            is_open.then(|| connection.is_full())
+        });
+        for mut flushed in flusher.results(chunks) {
+            let (number, connection) = (flushed.number(), self.connections.live(flushed.number()));
+            if let Some(reason) = flushed.failure(connection) {
+                self.finish(number, reason);
+                continue;
+            }
+            buffer(&mut self.send_buffers, &mut self.env, connection, &mut flushed);
+            if flushed.finish(connection, unfinished) {
+                self.close_if_done(number);
+            }
+        }
+        self.flusher = flusher;
     }
 
     // Calls from JavaScript.
 
     /// Releases one frame's memory for reuse.
     pub fn release(&mut self, buffer_id: RecvBufferId) {
-        let owner = self.pool.release(buffer_id);
-        let Some(connection) = self.connections.get_mut(owner) else { return };
-        connection.frames_held -= 1;
-        let is_unused =
-            |cursor: RecvCursor| cursor.buffer_id == buffer_id && cursor.is_empty() && !self.pool.has_held_frames(buffer_id);
-        let is_buffer_unused = connection.cursor.is_some_and(is_unused);
-        if connection.frames_held == 0 && connection.memory_wait == MemoryWait::OwnFrames {
-            connection.memory_wait = MemoryWait::NotWaiting;
-            connection.partial_since_ms = None;
-            self.enqueue(owner);
+        self.receiver.release(&mut self.connections, buffer_id);
+    }
+
+    /// Provides the requested oversize buffer, which must fit the whole frame. Returns false, without using the buffer, if
+    /// the connection is gone.
+    pub fn grant_oversize(&mut self, oversize_id: u64, memory: SharedSlice) -> bool {
+        self.receiver.grant_oversize(&mut self.env, &mut self.connections, oversize_id, memory)
+    }
+
+    /// Counts the listener's connections with the admin limiter, and lets its handshakes start while others have to wait.
+    /// Call it before the listener exists.
+    pub fn set_admin_listener(&mut self, listener: u32) {
+        self.listeners.set_admin(listener);
+    }
+
+    /// Stops listening. Connections still in the kernel's backlog are reset.
+    pub fn close_listeners(&mut self) {
+        self.listeners.close(&mut self.sockets);
+    }
+
+    /// Applies the limits in `login.rs` to the connections that the listener accepts from now on. The listener need not exist yet.
+    pub fn require_login(&mut self, listener: u32, frame_size_max: u32) {
+        self.login.require(listener, frame_size_max.min(self.env.settings.frame_size_max));
+    }
+    /// Starts listening. Returns the listener's index and its bound address, with the actual port if port 0 was requested.
+    pub fn listen(&mut self, address: SocketAddr, shares_port: bool) -> IoResult<(u32, SocketAddr)> {
+        self.listeners.add(&mut self.sockets, address, shares_port, None)
+    }
+
+    /// Like `listen`, for connections that use TLS. Fails if the sockets have no TLS layer, or the credentials cannot verify
+    /// the client certificates that the listener asks for.
+    pub fn listen_tls(&mut self, address: SocketAddr, shares_port: bool, tls: TlsListener) -> IoResult<(u32, SocketAddr)> {
+        if self.sockets.tls().is_none() || tls.credentials.server_session(tls.client_auth).is_err() {
+            return Err(IoError::INVALID);
         }
-        if is_buffer_unused {
-            self.release_buffer(owner);
+        self.listeners.add(&mut self.sockets, address, shares_port, Some(tls))
+    }
+
+    /// Sets the kernel buffer sizes for connections accepted from now on.
+    ///
+    /// # Errors
+    /// Fails if the kernel rejects the sizes or the listener is closed.
+    pub fn set_buffers(&mut self, listener: u32, sizes: BufferSizes) -> IoResult<()> {
+        let socket = self.listeners.socket(listener);
+        self.sockets.set_buffers(socket.ok_or(IoError::INVALID)?, sizes)
+    }
+
+    /// The verified certificate of the connection's client, in DER format.
+    pub fn peer_certificate(&mut self, number: ConnectionNumber) -> Option<&[u8]> {
+        let socket = self.connections.get(number)?.socket;
+        self.sockets.tls()?.peer_certificate(socket)
+    }
+
+    /// Lifts the limits of `require_login`.
+    pub fn on_login(&mut self, number: ConnectionNumber) {
+        let Some(connection) = self.connections.get_mut(number) else { return };
+        if connection.login_frame_size_max.take().is_some() {
+            self.receiver.enqueue(connection);
+        }
+    }
+
+    pub fn set_slow_path_state(&mut self, number: ConnectionNumber, state: SlowPathState) {
+        if let Some(connection) = self.connections.get_mut(number) {
+            connection.slow_path.set_state(state);
+        }
+    }
+
+    /// JavaScript's state for the connection, taking unprocessed frames into account.
+    #[must_use]
+    pub fn slow_path_state(&self, number: ConnectionNumber) -> SlowPathState {
+        let open = self.connections.get(number).filter(|connection| connection.phase == Phase::Open);
+        open.map_or(SlowPathState::Busy, |connection| connection.slow_path.state())
+    }
+
+    /// Records that a frame was delivered to JavaScript.
+    pub fn on_frame_delivered(&mut self, number: ConnectionNumber) {
+        if let Some(connection) = self.connections.get_mut(number) {
+            connection.slow_path.on_frame_delivered();
+        }
+    }
+
+    /// Records that JavaScript has processed a delivered frame.
+    pub fn on_frame_processed(&mut self, number: ConnectionNumber) {
+        if let Some(connection) = self.connections.get_mut(number) {
+            connection.slow_path.on_frame_processed();
+        }
+    }
+
+    /// Stops or resumes reading from a connection, which throttles its client. Responses are still sent.
+    pub fn set_muted(&mut self, number: ConnectionNumber, is_muted: bool) {
+        let Some(connection) = self.connections.get_mut(number) else { return };
+        connection.is_muted = is_muted;
+        connection.last_active_ms = self.env.now_ms;
+        connection.partial_since_ms = None;
+        self.receiver.enqueue(connection);
+    }
+
+    pub fn full_sockets(&mut self) -> FullSockets {
+        let full = self.connections.iter().filter(|(_, connection)| connection.is_full());
+        let full: Vec<SocketId> = full.map(|(_, connection)| connection.socket).collect();
+        let sampled = &full[..full.len().min(SAMPLED_MAX)];
+        let blocked_by_reader = sampled.iter().filter(|socket| self.sockets.is_blocked_by_reader(**socket)).count();
+        FullSockets { count: full.len(), blocked_by_reader: blocked_by_reader * full.len() / sampled.len().max(1) }
+    }
+
+    /// Sends as much as the sockets accept now. The chunks' memory is not used after this returns.
+    pub fn flush(&mut self, chunks: &[SendChunk], unfinished: &mut Vec<Unfinished>) {
+        self.flush_with(chunks, unfinished, SendBuffers::buffer_remainder);
+    }
+
+    /// Like `flush`, but buffers nothing. For callers that can rebuild their chunks at any time.
+    pub fn send_unbuffered(&mut self, chunks: &[SendChunk], unfinished: &mut Vec<Unfinished>) {
+        self.flush_with(chunks, unfinished, |_, _, _, _| {});
+    }
+
+    /// Subscribes the connection to the channel.
+    pub fn subscribe(&mut self, number: ConnectionNumber, channel: ChannelNumber) {
+        let Some(connection) = self.connections.get_mut(number) else { return };
+        self.channels.subscribe(connection, channel);
+    }
+
+    pub fn unsubscribe(&mut self, number: ConnectionNumber, channel: ChannelNumber) {
+        let Some(connection) = self.connections.get_mut(number) else { return };
+        self.channels.unsubscribe(connection, channel);
+    }
+
+    /// Appends one chunk to `chunks` for each subscriber of the channel.
+    pub fn fan_out(&self, channel: ChannelNumber, slice: &SharedSlice, chunks: &mut Vec<SendChunk>) {
+        let subscribers = self.channels.subscribers(channel).iter();
+        chunks.extend(subscribers.map(|number| SendChunk { connection: *number, source: slice.clone().into(), is_owned: true }));
+    }
+
+    #[must_use]
+    pub fn subscriber_count(&self, channel: ChannelNumber) -> usize {
+        self.channels.subscribers(channel).len()
+    }
+
+    /// Updates an event just before delivery, because more output may have been buffered since it was queued.
+    #[must_use]
+    pub fn refresh_event(&self, event: NetEvent) -> NetEvent {
+        refresh_event(event, &self.connections)
+    }
+
+    /// Sends chunks and buffers what the sockets do not accept. The chunks' memory is not used after this returns. File
+    /// regions stay in use until they are completely sent, and a connection may have only one at a time.
+    pub fn send_buffered(&mut self, chunks: &[SendChunk], unfinished: &mut Vec<Unfinished>) {
+        let known = unfinished.len();
+        self.flush_with(chunks, unfinished, SendBuffers::buffer_all);
+        for one in &mut unfinished[known..] {
+            one.buffered = self.connections.get(one.connection).map_or(0, Connection::unsent);
+        }
+    }
+
+    /// Supplies the bytes that `SendfileInterrupted` asked for. They are copied, and sending resumes.
+    pub fn resume_interrupted_sendfile(&mut self, number: ConnectionNumber, bytes: &[u8]) {
+        let Some(connection) = self.connections.get_mut(number).filter(|connection| connection.is_sendfile_interrupted) else {
+            return;
+        };
+        self.send_buffers.replace_file_region(connection, bytes);
+        self.env.counters.buffered_size += bytes.len() as u64;
+        // The socket may have been writable all along, in which case no event would follow.
+        self.writable.push(number);
+        self.resume_send();
+    }
+
+    /// Interrupts all queued sends from this file. Call it before the file's bytes may change (durability.md rule 18).
+    pub fn revoke_file(&mut self, file: u64) {
+        let affected = self.connections.iter().filter(|(_, connection)| connection.send_queue.refers_to(file));
+        let affected: Vec<ConnectionNumber> = affected.map(|(number, _)| number).collect();
+        for number in affected {
+            interrupt_sendfile(&mut self.env, self.connections.live(number));
         }
     }
 
@@ -254,11 +510,11 @@ impl<S: Sockets> Net<S> {
     pub fn complete_frame(&mut self, number: ConnectionNumber) {
         let Some(connection) = self.connections.get_mut(number) else { return };
         assert!(connection.in_flight > 0, "a frame is completed only once");
-        let was_at_limit = connection.in_flight >= connection.in_flight_max(&self.settings);
+        let was_at_limit = connection.in_flight >= connection.in_flight_max(&self.env.settings);
         connection.in_flight -= 1;
         connection.is_handshake_done = true;
         if was_at_limit {
-            self.enqueue(number);
+            self.receiver.enqueue(connection);
         }
         self.close_if_done(number);
     }
@@ -272,63 +528,65 @@ impl<S: Sockets> Net<S> {
         }
     }
 
-    /// Provides the requested oversize buffer, which must fit the whole frame. Returns false, without using the buffer, if
-    /// the connection is gone.
-    pub fn grant_oversize(&mut self, oversize_id: u64, memory: SharedSlice) -> bool {
-        let Some(number) = self.oversize_requests.remove(oversize_id) else { return false };
-        let connection = self.connections.get_mut(number).expect("closing a connection withdraws its request");
-        let MemoryWait::Oversize { size, .. } = connection.memory_wait else {
-            panic!("the connection is not waiting for an oversize buffer")
-        };
-        assert!(memory.size() >= size, "an oversize buffer of {} bytes is too small for a frame of {size}", memory.size());
-        connection.memory_wait = MemoryWait::NotWaiting;
-        let buffer_id = self.pool.adopt(oversize_id, memory.sub_slice(0, size), number);
-        self.relocate(number, buffer_id);
-        self.enqueue(number);
-        true
-    }
-
     pub fn reject_oversize(&mut self, oversize_id: u64) {
-        if let Some(number) = self.oversize_requests.remove(oversize_id) {
+        if let Some(number) = self.receiver.take_oversize_request(oversize_id) {
             self.finish(number, CloseReason::OversizeRejected);
         }
     }
 
     /// Takes the sample of malformed input from a connection that was closed for a framing error. Available only once.
     pub fn take_malformed_sample(&mut self, number: ConnectionNumber) -> Option<String> {
-        self.diagnostics.take_malformed_sample(number)
+        self.env.diagnostics.take_malformed_sample(number)
     }
 
     /// The address of the last connection that was rejected because of a limit.
     #[must_use]
     pub fn last_rejected(&self) -> Option<IpAddr> {
-        self.diagnostics.last_rejected
+        self.env.diagnostics.last_rejected
     }
 
     /// Takes the client's address and the reason for the oldest failed TLS handshake. Only the first few of a burst are kept.
     pub fn take_handshake_failure(&mut self) -> Option<(IpAddr, String)> {
-        self.diagnostics.take_handshake_failure()
+        self.env.diagnostics.take_handshake_failure()
+    }
+
+    /// Starts a new measurement interval for `heaviest`.
+    pub fn mark_traffic(&mut self) {
+        traffic::mark(&mut self.connections);
     }
 
     // Accessors.
 
+    /// Up to `count_max` connections: up to a quarter are those blocked longest, and the rest are those with the most traffic.
+    #[must_use]
+    pub fn heaviest(&self, count_max: usize) -> Vec<ConnectionUsage> {
+        traffic::heaviest(&self.connections, count_max, self.env.now_ms)
+    }
+
+    /// When the connection's last byte was received, on the tick clock. Includes partial frames and frames handled by the
+    /// fast path.
+    #[must_use]
+    pub fn last_received_ms(&self, number: ConnectionNumber) -> u64 {
+        self.connections.get(number).map_or(0, |connection| connection.traffic.last_received_ms)
+    }
+
     /// The undelivered events. The fast path removes the events that it handles before JavaScript sees them.
     pub fn events(&mut self) -> &mut VecDeque<NetEvent> {
-        &mut self.events
+        &mut self.env.events
     }
 
     /// The bytes of a frame in the pool, at the position given by its event. Valid until the frame is released.
     #[must_use]
     pub fn frame(&self, position: usize, size: usize) -> SharedSlice {
-        self.pool.memory().sub_slice(position, size)
+        self.pool().memory().sub_slice(position, size)
     }
 
     /// Unmasks a WebSocket frame in place, as JavaScript needs. Other events are returned unchanged.
     #[must_use]
     pub fn unmasked(&self, mut event: NetEvent) -> NetEvent {
         if let NetEvent::Frame { buffer_id, position, size, mask, .. } = &mut event {
-            let (_, start) = self.pool.address(*buffer_id);
-            self.pool.slice(*buffer_id).sub_slice(*position - start, *size).modify(|bytes| std::mem::take(mask).toggle(bytes));
+            let (_, start) = self.pool().address(*buffer_id);
+            self.pool().slice(*buffer_id).sub_slice(*position - start, *size).modify(|bytes| std::mem::take(mask).toggle(bytes));
         }
         event
     }
@@ -352,34 +610,40 @@ impl<S: Sockets> Net<S> {
     /// Memory allocated for bytes that sockets have not accepted yet.
     #[must_use]
     pub fn buffered_memory(&self) -> usize {
-        self.buffered_memory
+        self.send_buffers.memory()
+    }
+
+    #[must_use]
+    pub fn counters(&self) -> NetCounters {
+        self.env.counters
     }
 
     #[must_use]
     pub fn pool(&self) -> &Pool {
-        &self.pool
+        self.receiver.pool()
     }
 
     #[must_use]
     pub fn waiting_count(&self) -> usize {
-        self.wait_queue.count()
+        self.receiver.waiting_count()
     }
 
     /// When `tick` must be called even if no I/O event occurs.
     #[must_use]
     pub fn deadline_ms(&self) -> Option<u64> {
-        let handshake_ms = self.handshakes.deadline_ms(self.settings.handshake_ms);
-        [self.deadline_ms, self.listeners.retry_at_ms(), handshake_ms].into_iter().flatten().min()
+        let handshake_ms = self.handshakes.deadline_ms(self.env.settings.handshake_ms);
+        [self.env.deadline_ms, self.listeners.retry_at_ms(), handshake_ms].into_iter().flatten().min()
     }
 
     pub fn sockets(&mut self) -> &mut S {
         &mut self.sockets
     }
+}
 
-    fn report_returned_buffers(&mut self) {
-        let returned = self.pool.take_returned();
-        self.events.extend(returned.into_iter().map(|oversize_id| NetEvent::OversizeReturned { oversize_id }));
-    }
+/// Updates a `Drained` event with the current unsent size, because more may have been buffered since the event was queued.
+fn refresh_event(event: NetEvent, connections: &Connections) -> NetEvent {
+    let NetEvent::Drained { connection, unsent } = event else { return event };
+    NetEvent::Drained { connection, unsent: connections.get(connection).map_or(unsent, Connection::unsent) }
 }
 
 impl<S: Sockets> Drop for Net<S> {

@@ -11,11 +11,11 @@
 //! goes back to the caller too. If a region cannot be sent without waiting for the disk, the caller must immediately read it
 //! another way.
 
-use super::connections::Connection;
+use super::connections::{Connection, Connections};
 use super::event::ConnectionNumber;
-use super::{Net, Phase};
+use super::{CloseReason, Environment};
 use crate::io::socket::{Send, SendSpan, SocketId, Sockets};
-use crate::io::{FileSpan, IoError, IoResult, SharedSlice, IOV_MAX};
+use crate::io::{FileSpan, IoError, SharedSlice, IOV_MAX};
 
 #[derive(Clone, Debug)]
 pub struct SendChunk {
@@ -69,121 +69,169 @@ pub struct FullSockets {
     pub blocked_by_reader: usize,
 }
 
-/// The most full sockets that are sampled, because checking one costs a system call.
-const SAMPLED_MAX: usize = 64;
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SocketState {
+    Writable,
+    Full,
+    /// The socket has space, but the next chunk cannot be sent from its file.
+    Unreadable,
+    Failed(IoError),
+}
 
 /// A connection's state during one flush.
-pub(super) struct FlushEntry {
-    pub number: ConnectionNumber,
+struct FlushEntry {
+    number: ConnectionNumber,
     socket: SocketId,
     /// The next chunk to send, and in `at` how many of its bytes were already sent.
-    pub next: Option<u32>,
-    pub at: usize,
+    next: Option<u32>,
+    at: usize,
     last: u32,
     chunks_sent: usize,
     /// Bytes sent over all its chunks.
-    pub bytes_sent: usize,
-    is_full: bool,
-    pub is_unreadable: bool,
+    bytes_sent: usize,
+    state: SocketState,
 }
 
+/// The result of a flush for one connection, with the chunks that its socket did not accept.
+pub(super) struct Flushed<'a> {
+    entry: FlushEntry,
+    chunks: &'a [SendChunk],
+    links: &'a [Option<u32>],
+}
+
+impl<'a> Flushed<'a> {
+    pub fn number(&self) -> ConnectionNumber {
+        self.entry.number
+    }
+
+    pub fn bytes_sent(&self) -> usize {
+        self.entry.bytes_sent
+    }
+
+    /// The reason to close the connection, if its socket has failed.
+    pub fn failure(&self, connection: &Connection) -> Option<CloseReason> {
+        let SocketState::Failed(error) = self.entry.state else { return None };
+        Some(connection.close_reason(error))
+    }
+
+    /// Returns true if the next chunk cannot be sent from its file, which the caller must then handle.
+    pub fn take_unreadable(&mut self) -> bool {
+        std::mem::replace(&mut self.entry.state, SocketState::Full) == SocketState::Unreadable
+    }
+
+    /// The first unfinished chunk, and how many of its bytes were sent.
+    pub fn next_chunk(&self) -> Option<(&'a SendChunk, usize)> {
+        Some((&self.chunks[self.entry.next? as usize], self.entry.at))
+    }
+
+    /// Advances past bytes that were buffered.
+    pub fn advance(&mut self, count: usize) {
+        advance(self.chunks, self.links, &mut self.entry, count);
+    }
+
+    /// Reports what is left. Returns true if the caller held unsent chunks before this flush and holds none now.
+    pub fn finish(self, connection: &mut Connection, unfinished: &mut Vec<Unfinished>) -> bool {
+        let FlushEntry { next, at, chunks_sent, state, .. } = self.entry;
+        let is_unreadable = state == SocketState::Unreadable;
+        connection.is_blocked |= next.is_some() && !is_unreadable;
+        let had_unflushed = std::mem::replace(&mut connection.has_unflushed, next.is_some());
+        if next.is_some() || !connection.has_no_unsent() {
+            let buffered = connection.buffered.size();
+            unfinished.push(Unfinished {
+                connection: connection.number,
+                chunks_sent,
+                chunk_bytes_sent: at,
+                buffered,
+                is_unreadable,
+            });
+        }
+        had_unflushed && next.is_none()
+    }
+}
+
+/// Sends the chunks of many connections with few system calls. Its lists are reused across flushes.
 #[derive(Default)]
-pub(super) struct FlushState {
-    pub entries: Vec<FlushEntry>,
+pub(super) struct Flusher {
+    entries: Vec<FlushEntry>,
     /// For each chunk, the index of the same connection's next chunk.
     links: Vec<Option<u32>>,
     slices: Vec<SharedSlice>,
     sends: Vec<Send>,
-    /// For each send, the index of its connection in `flush_index`.
+    /// For each send, the index of its connection in `entries`.
     senders: Vec<usize>,
     spans: Vec<SendSpan>,
     span_senders: Vec<usize>,
 }
 
-impl<S: Sockets> Net<S> {
-    pub fn full_sockets(&mut self) -> FullSockets {
-        let full = self.connections.iter().filter(|(_, connection)| connection.is_full());
-        let full: Vec<SocketId> = full.map(|(_, connection)| connection.socket).collect();
-        let sampled = &full[..full.len().min(SAMPLED_MAX)];
-        let blocked_by_reader = sampled.iter().filter(|socket| self.sockets.is_blocked_by_reader(**socket)).count();
-        FullSockets { count: full.len(), blocked_by_reader: blocked_by_reader * full.len() / sampled.len().max(1) }
-    }
-
-    /// Sends as much as the sockets accept now. The chunks' memory is not used after this returns.
-    pub fn flush(&mut self, chunks: &[SendChunk], unfinished: &mut Vec<Unfinished>) {
-        self.flush_with(chunks, unfinished, Self::buffer_remainder);
-    }
-
-    /// Like `flush`, but buffers nothing. For callers that can rebuild their chunks at any time.
-    pub fn send_unbuffered(&mut self, chunks: &[SendChunk], unfinished: &mut Vec<Unfinished>) {
-        self.flush_with(chunks, unfinished, |_, _, _, _| {});
-    }
-
-    pub(super) fn flush_with(
+impl Flusher {
+    /// Sends as much as the sockets accept now. `results` must follow. `is_full` returns whether a
+    /// connection's socket is full, or `None` to skip its chunks.
+    pub fn send(
         &mut self,
+        sockets: &mut impl Sockets,
+        env: &mut Environment,
+        connections: &mut Connections,
         chunks: &[SendChunk],
-        unfinished: &mut Vec<Unfinished>,
-        buffer_remainder: fn(&mut Self, &[SendChunk], &[Option<u32>], &mut FlushEntry),
+        is_full: fn(&Connection) -> Option<bool>,
     ) {
-        let mut flush_state = std::mem::take(&mut self.flush_state);
-        self.group(chunks, &mut flush_state, |connection| {
-            let is_open = matches!(connection.phase, Phase::Open | Phase::Draining);
-            is_open.then(|| !connection.has_no_unsent() || connection.is_blocked)
-        });
-        self.send_grouped(chunks, &mut flush_state);
-        for entry in &mut flush_state.entries {
-            buffer_remainder(self, chunks, &flush_state.links, entry);
-            self.finish_flush(entry, unfinished);
+        self.group(connections, chunks, is_full);
+        while self.gather(chunks) {
+            self.send_gathered(sockets, env, chunks);
         }
-        flush_state.entries.clear();
-        self.flush_state = flush_state;
-    }
-
-    pub(super) fn send_grouped(&mut self, chunks: &[SendChunk], flush_state: &mut FlushState) {
-        while self.gather(chunks, flush_state) {
-            self.send_gathered(chunks, flush_state);
-        }
-    }
-
-    fn send_gathered(&mut self, chunks: &[SendChunk], flush_state: &mut FlushState) {
-        let FlushState { entries, links, slices, sends, senders, spans, span_senders } = flush_state;
-        self.counters.sends += (sends.len() + spans.len()) as u64;
-        if !sends.is_empty() {
-            self.sockets.send(slices, sends);
-        }
-        self.sockets.send_spans(spans);
-        for (send, index) in sends.drain(..).zip(senders.drain(..)) {
-            let requested = slices[send.slices].iter().map(|slice| slice.size()).sum();
-            self.sent(chunks, links, &mut entries[index], requested, send.result);
-        }
-        for (send, index) in spans.drain(..).zip(span_senders.drain(..)) {
-            self.counters.file_size += send.sent as u64;
-            let entry = &mut entries[index];
-            self.sent(chunks, links, entry, send.span.size, Ok(send.sent));
-            match send.result {
-                Ok(()) => {}
-                Err(IoError::WOULD_BLOCK) => {
-                    entry.is_unreadable = true;
-                    entry.is_full = true;
-                }
-                Err(error) => self.sent(chunks, links, entry, 0, Err(error)),
+        for entry in &self.entries {
+            let connection = connections.live(entry.number);
+            connection.flush_index = None;
+            if entry.bytes_sent > 0 {
+                env.counters.sent_size += entry.bytes_sent as u64;
+                connection.last_active_ms = env.now_ms;
+                connection.traffic.sent += entry.bytes_sent as u64;
+                connection.traffic.last_sent_ms = env.now_ms;
             }
         }
     }
 
-    /// Links the chunks of each connection into a list. `is_full` returns whether a connection's socket is full, or `None`
-    /// to skip its chunks.
-    pub(super) fn group(
-        &mut self,
-        chunks: &[SendChunk],
-        flush_state: &mut FlushState,
-        is_full: impl Fn(&Connection) -> Option<bool>,
-    ) {
-        let FlushState { entries, links, .. } = flush_state;
+    /// The result of the last `send` for each connection. `chunks` must be the same as in that call.
+    pub fn results<'a>(&'a mut self, chunks: &'a [SendChunk]) -> impl Iterator<Item = Flushed<'a>> {
+        self.entries.drain(..).map(|entry| Flushed { entry, chunks, links: &self.links })
+    }
+
+    fn send_gathered(&mut self, sockets: &mut impl Sockets, env: &mut Environment, chunks: &[SendChunk]) {
+        let Self { entries, links, slices, sends, senders, spans, span_senders } = self;
+        env.counters.sends += (sends.len() + spans.len()) as u64;
+        if !sends.is_empty() {
+            sockets.send(slices, sends);
+        }
+        sockets.send_spans(spans);
+        let on_sent = |entry: &mut FlushEntry, count: usize, requested: usize| {
+            entry.state = if count < requested { SocketState::Full } else { SocketState::Writable };
+            entry.bytes_sent += count;
+            advance(chunks, links, entry, count);
+        };
+        for (send, index) in sends.drain(..).zip(senders.drain(..)) {
+            match send.result {
+                Ok(count) => on_sent(&mut entries[index], count, slices[send.slices].iter().map(SharedSlice::size).sum()),
+                Err(error) => entries[index].state = SocketState::Failed(error),
+            }
+        }
+        for (send, index) in spans.drain(..).zip(span_senders.drain(..)) {
+            env.counters.file_size += send.sent as u64;
+            on_sent(&mut entries[index], send.sent, send.span.size);
+            match send.result {
+                Ok(()) => {}
+                Err(IoError::WOULD_BLOCK) => entries[index].state = SocketState::Unreadable,
+                Err(error) => entries[index].state = SocketState::Failed(error),
+            }
+        }
+    }
+
+    /// Links the chunks of each connection into a list.
+    fn group(&mut self, connections: &mut Connections, chunks: &[SendChunk], is_full: fn(&Connection) -> Option<bool>) {
+        let Self { entries, links, .. } = self;
+        assert!(entries.is_empty(), "the results of the last flush must have been taken");
         links.clear();
         links.resize(chunks.len(), None);
         for (index, chunk) in chunks.iter().enumerate() {
-            let Some(connection) = self.connections.get_mut(chunk.connection) else { continue };
+            let Some(connection) = connections.get_mut(chunk.connection) else { continue };
             let Some(is_full) = is_full(connection) else { continue };
             let index = index as u32;
             if let Some(known) = connection.flush_index {
@@ -200,8 +248,7 @@ impl<S: Sockets> Net<S> {
                     last: index,
                     chunks_sent: 0,
                     bytes_sent: 0,
-                    is_full,
-                    is_unreadable: false,
+                    state: if is_full { SocketState::Full } else { SocketState::Writable },
                 });
             }
         }
@@ -209,10 +256,10 @@ impl<S: Sockets> Net<S> {
 
     /// Prepares one send for each connection that can accept more: either all memory chunks up to its next file region, or
     /// that region. Returns false if there is nothing to send.
-    fn gather(&mut self, chunks: &[SendChunk], flush_state: &mut FlushState) -> bool {
-        let FlushState { entries, links, slices, sends, senders, spans, span_senders } = flush_state;
+    fn gather(&mut self, chunks: &[SendChunk]) -> bool {
+        let Self { entries, links, slices, sends, senders, spans, span_senders } = self;
         slices.clear();
-        for (index, entry) in entries.iter_mut().enumerate().filter(|(_, entry)| !entry.is_full) {
+        for (index, entry) in entries.iter_mut().enumerate().filter(|(_, entry)| entry.state == SocketState::Writable) {
             // Skip empty chunks.
             advance(chunks, links, entry, 0);
             let Some(first) = entry.next else { continue };
@@ -227,76 +274,6 @@ impl<S: Sockets> Net<S> {
             senders.push(index);
         }
         !sends.is_empty() || !spans.is_empty()
-    }
-
-    fn sent(
-        &mut self,
-        chunks: &[SendChunk],
-        links: &[Option<u32>],
-        entry: &mut FlushEntry,
-        requested: usize,
-        result: IoResult<usize>,
-    ) {
-        match result {
-            Ok(count) => {
-                self.counters.sent_size += count as u64;
-                entry.is_full = count < requested;
-                entry.bytes_sent += count;
-                advance(chunks, links, entry, count);
-                if count > 0 {
-                    let connection = self.connections.get_mut(entry.number).expect("a live connection");
-                    connection.last_active_ms = self.now_ms;
-                    connection.traffic.sent += count as u64;
-                    connection.traffic.last_sent_ms = self.now_ms;
-                }
-            }
-            Err(error) => {
-                entry.next = None;
-                entry.is_full = true;
-                self.finish_on_error(entry.number, error);
-            }
-        }
-    }
-
-    /// Buffers the remainder of a partly sent chunk and the owned bytes up to the next borrowed chunk or file region.
-    fn buffer_remainder(&mut self, chunks: &[SendChunk], links: &[Option<u32>], entry: &mut FlushEntry) {
-        let Some(connection) = self.connections.get_mut(entry.number) else { return };
-        if connection.is_blocked {
-            return;
-        }
-        while let Some(index) = entry.next {
-            let SendChunk { source: Source::Memory(slice), is_owned, .. } = &chunks[index as usize] else { break };
-            let rest = slice.sub_slice(entry.at, slice.size() - entry.at);
-            let memory = connection.buffered.memory_for(rest.size());
-            if !(*is_owned || entry.at > 0)
-                || !self.settings.may_buffer(connection.buffered_memory(), self.buffered_memory, memory)
-            {
-                return;
-            }
-            connection.buffered.push(rest.bytes(), &mut self.spare_buffers);
-            self.buffered_memory += memory;
-            self.counters.buffered_size += rest.size() as u64;
-            advance(chunks, links, entry, rest.size());
-        }
-    }
-
-    fn finish_flush(&mut self, entry: &FlushEntry, unfinished: &mut Vec<Unfinished>) {
-        let Some(connection) = self.connections.get_mut(entry.number) else { return };
-        connection.flush_index = None;
-        connection.is_blocked |= entry.next.is_some() && !entry.is_unreadable;
-        let had_unflushed = std::mem::replace(&mut connection.has_unflushed, entry.next.is_some());
-        if entry.next.is_some() || !connection.has_no_unsent() {
-            unfinished.push(Unfinished {
-                connection: entry.number,
-                chunks_sent: entry.chunks_sent,
-                chunk_bytes_sent: entry.at,
-                buffered: connection.buffered.size(),
-                is_unreadable: entry.is_unreadable,
-            });
-        }
-        if had_unflushed && entry.next.is_none() {
-            self.close_if_done(entry.number);
-        }
     }
 }
 
@@ -315,7 +292,7 @@ fn gather_memory(chunks: &[SendChunk], links: &[Option<u32>], entry: &FlushEntry
 }
 
 /// Advances past `count` bytes and any empty chunks.
-pub(super) fn advance(chunks: &[SendChunk], links: &[Option<u32>], entry: &mut FlushEntry, count: usize) {
+fn advance(chunks: &[SendChunk], links: &[Option<u32>], entry: &mut FlushEntry, count: usize) {
     let mut left = count;
     while let Some(index) = entry.next {
         let rest = chunks[index as usize].source.size() - entry.at;

@@ -1,3 +1,4 @@
+use super::connections::Connection;
 use super::event::ConnectionNumber;
 use std::collections::VecDeque;
 
@@ -25,12 +26,18 @@ impl ReceiveQueue {
         self.round
     }
 
-    pub fn push(&mut self, connection: ConnectionNumber) {
-        self.current.push_back(connection);
+    /// Queues the connection unless it is queued already.
+    pub fn push(&mut self, connection: &mut Connection) {
+        if !std::mem::replace(&mut connection.is_queued, true) {
+            self.current.push_back(connection.number);
+        }
     }
 
-    pub fn defer(&mut self, connection: ConnectionNumber) {
-        self.deferred.push_back(connection);
+    /// Queues a connection that was just popped for the start of the next round.
+    pub fn defer(&mut self, connection: &mut Connection) {
+        assert!(!connection.is_queued, "a connection is queued only once");
+        connection.is_queued = true;
+        self.deferred.push_back(connection.number);
     }
 
     pub fn pop(&mut self) -> Option<ConnectionNumber> {

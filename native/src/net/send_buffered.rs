@@ -4,12 +4,11 @@
 //!
 //! Connections can subscribe to channels. A chunk sent to a channel goes to all its subscribers.
 
-use super::connections::{Connection, Connections};
+use super::connections::Connection;
 use super::event::{ConnectionNumber, NetEvent};
-use super::output::{advance, FlushEntry, SendChunk, Source, Unfinished};
-use super::Net;
-use crate::io::socket::Sockets;
-use crate::io::SharedSlice;
+use super::output::{Flushed, SendChunk, Source};
+use super::unsent_buffer::SpareBuffers;
+use super::Environment;
 use std::collections::HashMap;
 
 pub type ChannelNumber = u32;
@@ -21,6 +20,24 @@ pub(super) struct Channels {
 }
 
 impl Channels {
+    pub fn subscribers(&self, channel: ChannelNumber) -> &[ConnectionNumber] {
+        self.subscribers.get(&channel).map_or(&[], Vec::as_slice)
+    }
+
+    pub fn subscribe(&mut self, connection: &mut Connection, channel: ChannelNumber) {
+        if !connection.channels.contains(&channel) {
+            connection.channels.push(channel);
+            self.subscribers.entry(channel).or_default().push(connection.number);
+        }
+    }
+
+    pub fn unsubscribe(&mut self, connection: &mut Connection, channel: ChannelNumber) {
+        if let Some(at) = connection.channels.iter().position(|subscribed| *subscribed == channel) {
+            connection.channels.swap_remove(at);
+            self.leave(channel, connection.number);
+        }
+    }
+
     fn leave(&mut self, channel: ChannelNumber, number: ConnectionNumber) {
         let Some(subscribers) = self.subscribers.get_mut(&channel) else { return };
         if let Some(at) = subscribers.iter().position(|subscriber| *subscriber == number) {
@@ -31,124 +48,97 @@ impl Channels {
         }
     }
 
-    pub fn leave_all(&mut self, channels: &[ChannelNumber], number: ConnectionNumber) {
-        channels.iter().for_each(|channel| self.leave(*channel, number));
+    pub fn leave_all(&mut self, connection: &Connection) {
+        connection.channels.iter().for_each(|channel| self.leave(*channel, connection.number));
     }
 }
 
-/// Updates a `Drained` event with the current unsent size, because more may have been buffered since the event was queued.
-pub(super) fn refresh_event(event: NetEvent, connections: &Connections) -> NetEvent {
-    match event {
-        NetEvent::Drained { connection, unsent } => {
-            let unsent = connections.get(connection).map_or(unsent, Connection::unsent);
-            NetEvent::Drained { connection, unsent }
-        }
-        other => other,
-    }
+/// Fills and empties the connections' unsent buffers and send queues, and accounts for their memory.
+#[derive(Default)]
+pub(super) struct SendBuffers {
+    /// The sum of every connection's `buffered_memory`.
+    memory: usize,
+    spares: SpareBuffers,
 }
 
-impl<S: Sockets> Net<S> {
-    /// Subscribes the connection to the channel.
-    pub fn subscribe(&mut self, number: ConnectionNumber, channel: ChannelNumber) {
-        let Some(connection) = self.connections.get_mut(number) else { return };
-        if !connection.channels.contains(&channel) {
-            connection.channels.push(channel);
-            self.channels.subscribers.entry(channel).or_default().push(number);
+impl SendBuffers {
+    pub fn memory(&self) -> usize {
+        self.memory
+    }
+
+    /// Buffers the remainder of a partly sent chunk and the owned bytes up to the next borrowed chunk or file region.
+    pub fn buffer_remainder(&mut self, env: &mut Environment, connection: &mut Connection, flushed: &mut Flushed<'_>) {
+        if connection.is_blocked {
+            return;
         }
-    }
-
-    pub fn unsubscribe(&mut self, number: ConnectionNumber, channel: ChannelNumber) {
-        let Some(connection) = self.connections.get_mut(number) else { return };
-        if let Some(at) = connection.channels.iter().position(|subscribed| *subscribed == channel) {
-            connection.channels.swap_remove(at);
-            self.channels.leave(channel, number);
-        }
-    }
-
-    /// Appends one chunk to `chunks` for each subscriber of the channel.
-    pub fn fan_out(&self, channel: ChannelNumber, slice: &SharedSlice, chunks: &mut Vec<SendChunk>) {
-        let subscribers = self.channels.subscribers.get(&channel).into_iter().flatten();
-        chunks.extend(subscribers.map(|number| SendChunk { connection: *number, source: slice.clone().into(), is_owned: true }));
-    }
-
-    #[must_use]
-    pub fn subscriber_count(&self, channel: ChannelNumber) -> usize {
-        self.channels.subscribers.get(&channel).map_or(0, Vec::len)
-    }
-
-    /// Updates an event just before delivery, because more output may have been buffered since it was queued.
-    #[must_use]
-    pub fn refresh_event(&self, event: NetEvent) -> NetEvent {
-        refresh_event(event, &self.connections)
-    }
-
-    /// Sends chunks and buffers what the sockets do not accept. The chunks' memory is not used after this returns. File
-    /// regions stay in use until they are completely sent, and a connection may have only one at a time.
-    pub fn send_buffered(&mut self, chunks: &[SendChunk], unfinished: &mut Vec<Unfinished>) {
-        let known = unfinished.len();
-        self.flush_with(chunks, unfinished, Self::buffer_all);
-        for one in &mut unfinished[known..] {
-            one.buffered = self.connections.get(one.connection).map_or(0, Connection::unsent);
+        while let Some((SendChunk { source: Source::Memory(slice), is_owned, .. }, at)) = flushed.next_chunk() {
+            let rest = &slice.bytes()[at..];
+            let memory = connection.buffered.memory_for(rest.len());
+            if !(*is_owned || at > 0) || !env.settings.may_buffer(connection.buffered_memory(), self.memory, memory) {
+                return;
+            }
+            connection.buffered.push(rest, &mut self.spares);
+            self.memory += memory;
+            env.counters.buffered_size += rest.len() as u64;
+            flushed.advance(rest.len());
         }
     }
 
     /// Buffers all unsent chunks. Everything from a file region onwards goes into the send queue.
-    fn buffer_all(&mut self, chunks: &[SendChunk], links: &[Option<u32>], entry: &mut FlushEntry) {
-        let Some(connection) = self.connections.get_mut(entry.number) else { return };
-        while let Some(index) = entry.next {
+    pub fn buffer_all(&mut self, env: &mut Environment, connection: &mut Connection, flushed: &mut Flushed<'_>) {
+        while let Some((chunk, at)) = flushed.next_chunk() {
             let memory = connection.buffered_memory();
-            let left = match &chunks[index as usize].source {
+            let left = match &chunk.source {
                 Source::File(span) => {
-                    connection.send_queue.push_file(span.from(entry.at));
-                    span.size - entry.at
+                    connection.send_queue.push_file(span.from(at));
+                    span.size - at
                 }
                 Source::Memory(slice) => {
-                    let rest = slice.sub_slice(entry.at, slice.size() - entry.at);
+                    let rest = &slice.bytes()[at..];
                     if connection.send_queue.is_empty() {
-                        connection.buffered.push(rest.bytes(), &mut self.spare_buffers);
+                        connection.buffered.push(rest, &mut self.spares);
                     } else {
-                        connection.send_queue.push_bytes(rest.bytes(), &mut self.spare_buffers);
+                        connection.send_queue.push_bytes(rest, &mut self.spares);
                     }
-                    self.counters.buffered_size += rest.size() as u64;
-                    rest.size()
+                    env.counters.buffered_size += rest.len() as u64;
+                    rest.len()
                 }
             };
-            self.buffered_memory += connection.buffered_memory() - memory;
-            advance(chunks, links, entry, left);
+            self.memory += connection.buffered_memory() - memory;
+            flushed.advance(left);
         }
-        if entry.is_unreadable {
-            entry.is_unreadable = false;
-            self.interrupt_sendfile(entry.number);
-        }
-    }
-
-    /// Reports that the socket has accepted some buffered output.
-    pub(super) fn report_drained(&mut self, number: ConnectionNumber) {
-        let Some(connection) = self.connections.get(number) else { return };
-        self.events.push_back(NetEvent::Drained { connection: number, unsent: connection.unsent() });
-    }
-
-    /// Reports that the connection's send queue cannot continue from its file.
-    pub(super) fn interrupt_sendfile(&mut self, number: ConnectionNumber) {
-        let Some(connection) = self.connections.get_mut(number) else { return };
-        let Some(left) = connection.send_queue.file_left() else { return };
-        if !std::mem::replace(&mut connection.is_sendfile_interrupted, true) {
-            self.events.push_back(NetEvent::SendfileInterrupted { connection: number, left });
+        if flushed.take_unreadable() {
+            interrupt_sendfile(env, connection);
         }
     }
 
-    /// Supplies the bytes that `SendfileInterrupted` asked for. They are copied, and sending resumes.
-    pub fn resume_interrupted_sendfile(&mut self, number: ConnectionNumber, bytes: &[u8]) {
-        let Some(connection) = self.connections.get_mut(number).filter(|connection| connection.is_sendfile_interrupted) else {
-            return;
-        };
+    /// Removes `count` bytes that the socket has accepted.
+    pub fn consume(&mut self, connection: &mut Connection, count: usize) {
         let memory = connection.buffered_memory();
-        connection.send_queue.replace_file_region(bytes, &mut self.spare_buffers);
+        let from_buffer = count.min(connection.buffered.size());
+        connection.buffered.consume(from_buffer, &mut self.spares);
+        connection.send_queue.consume(count - from_buffer, &mut self.spares);
+        self.memory -= memory - connection.buffered_memory();
+    }
+
+    /// Replaces the rest of an interrupted file region with a copy of its bytes.
+    pub fn replace_file_region(&mut self, connection: &mut Connection, bytes: &[u8]) {
+        let memory = connection.buffered_memory();
+        connection.send_queue.replace_file_region(bytes, &mut self.spares);
         connection.is_sendfile_interrupted = false;
-        self.buffered_memory += connection.buffered_memory() - memory;
-        self.counters.buffered_size += bytes.len() as u64;
-        // The socket may have been writable all along, in which case no event would follow.
-        self.writable.push(number);
-        self.resume_send();
+        self.memory += connection.buffered_memory() - memory;
+    }
+
+    /// Stops counting the memory of a closed connection.
+    pub fn forget(&mut self, connection: &Connection) {
+        self.memory -= connection.buffered_memory();
+    }
+}
+
+/// Reports that the connection's send queue cannot continue from its file.
+pub(super) fn interrupt_sendfile(env: &mut Environment, connection: &mut Connection) {
+    let Some(left) = connection.send_queue.file_left() else { return };
+    if !std::mem::replace(&mut connection.is_sendfile_interrupted, true) {
+        env.events.push_back(NetEvent::SendfileInterrupted { connection: connection.number, left });
     }
 }

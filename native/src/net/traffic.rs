@@ -1,8 +1,7 @@
 //! Per-connection traffic statistics, used to find the heaviest connections.
 
+use super::connections::Connections;
 use super::event::ConnectionNumber;
-use super::Net;
-use crate::io::socket::Sockets;
 use std::cmp::Reverse;
 use std::net::SocketAddr;
 
@@ -36,40 +35,30 @@ pub struct ConnectionUsage {
     pub blocked_ms: u64,
 }
 
-impl<S: Sockets> Net<S> {
-    /// Starts a new measurement interval for `heaviest`.
-    pub fn mark_traffic(&mut self) {
-        for number in self.connections.numbers() {
-            let traffic = &mut self.connections.get_mut(number).expect("the connection was just listed").traffic;
-            traffic.marked = [traffic.received, traffic.sent];
+/// See `Net::mark_traffic`.
+pub(super) fn mark(connections: &mut Connections) {
+    for number in connections.numbers() {
+        let traffic = &mut connections.live(number).traffic;
+        traffic.marked = [traffic.received, traffic.sent];
+    }
+}
+
+/// See `Net::heaviest`.
+pub(super) fn heaviest(connections: &Connections, count_max: usize, now_ms: u64) -> Vec<ConnectionUsage> {
+    let uses = connections.iter().map(|(number, connection)| {
+        let traffic = connection.traffic;
+        ConnectionUsage {
+            connection: number,
+            peer: connection.peer,
+            received: traffic.received - traffic.marked[0],
+            sent: traffic.sent - traffic.marked[1],
+            blocked_ms: if connection.is_full() { now_ms.saturating_sub(traffic.last_sent_ms) } else { 0 },
         }
-    }
-
-    /// When the connection's last byte was received, on the tick clock. Includes partial frames and frames handled by the
-    /// fast path.
-    #[must_use]
-    pub fn last_received_ms(&self, number: ConnectionNumber) -> u64 {
-        self.connections.get(number).map_or(0, |connection| connection.traffic.last_received_ms)
-    }
-
-    /// Up to `count_max` connections: up to a quarter are those blocked longest, and the rest are those with the most traffic.
-    #[must_use]
-    pub fn heaviest(&self, count_max: usize) -> Vec<ConnectionUsage> {
-        let uses = self.connections.iter().map(|(number, connection)| {
-            let traffic = connection.traffic;
-            ConnectionUsage {
-                connection: number,
-                peer: connection.peer,
-                received: traffic.received - traffic.marked[0],
-                sent: traffic.sent - traffic.marked[1],
-                blocked_ms: if connection.is_full() { self.now_ms.saturating_sub(traffic.last_sent_ms) } else { 0 },
-            }
-        });
-        let mut uses: Vec<ConnectionUsage> = uses.collect();
-        uses.sort_unstable_by_key(|one| Reverse(one.blocked_ms));
-        let blocked = uses.iter().take(count_max / 4).filter(|one| one.blocked_ms > 0).count();
-        uses[blocked..].sort_unstable_by_key(|one| Reverse(one.received + one.sent));
-        uses.truncate(count_max);
-        uses
-    }
+    });
+    let mut uses: Vec<ConnectionUsage> = uses.collect();
+    uses.sort_unstable_by_key(|one| Reverse(one.blocked_ms));
+    let blocked = uses.iter().take(count_max / 4).filter(|one| one.blocked_ms > 0).count();
+    uses[blocked..].sort_unstable_by_key(|one| Reverse(one.received + one.sent));
+    uses.truncate(count_max);
+    uses
 }

@@ -79,8 +79,9 @@ impl Inbox {
 
     /// Returns the frames that `count` more bytes have completed.
     pub fn finish(&mut self, memory: &mut ReceiveMemory, target: Target, count: usize) -> Result<Frames, FrameError> {
-        let Target { buffer, start, filled, .. } = target;
+        let Target { buffer, start, filled, end } = target;
         let filled = filled + count;
+        assert!(filled <= end, "the socket received more bytes than it was asked for");
         let mut whole = start;
         let incomplete_size = loop {
             match frame_size(buffer.io_slice(whole, filled - whole).bytes(), self.frame_size_max)? {
@@ -92,6 +93,7 @@ impl Inbox {
         // A small frame never stays in place, because a journal write may cover a small gap between two batches.
         if incomplete_size > CONTROL_SIZE_MAX && end <= buffer.size() {
             memory.claim(&buffer, end);
+            assert!(self.carried.is_empty(), "an incomplete frame is either carried or in place");
             self.in_place = Some(Target { buffer: Rc::clone(&buffer), start: whole, filled, end });
         } else {
             memory.claim(&buffer, whole);

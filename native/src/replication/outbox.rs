@@ -127,6 +127,7 @@ impl ByteQueue {
     }
 
     fn pop(&mut self, size: usize) {
+        assert!(size <= self.size(), "the socket accepted more bytes than it was given");
         self.start += size;
         if self.start == self.end {
             (self.start, self.end) = (0, 0);

@@ -92,6 +92,7 @@ impl ReceiveMemory {
 
     /// Keeps later receives out of the buffer's bytes below `end`.
     pub fn claim(&mut self, buffer: &Rc<AlignedBuffer>, end: usize) {
+        assert!(end <= buffer.size(), "a claim must lie within its chunk");
         if self.is_current(buffer) {
             self.position = self.position.max(end);
         }

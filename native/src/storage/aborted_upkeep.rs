@@ -2,12 +2,12 @@
 //! needed and spills entries from memory. A partition has one such task at a time, so a name is free before it is used again.
 
 use super::environment::Environment;
-use super::log::partition::Partition;
-use super::log::producer_state::{ProducerState, PRODUCERS_MAX};
 use super::log::transactions::aborted_file::{file_name, AbortedFile, Spill};
 use super::types::Offset;
 use crate::io::disk::task::Files;
 use crate::io::IoResult;
+use crate::storage::log::transactions::aborted::AbortedIndex;
+use crate::storage::types::PartitionId;
 use std::path::PathBuf;
 
 pub struct AbortedUpkeep {
@@ -17,13 +17,12 @@ pub struct AbortedUpkeep {
 }
 
 impl AbortedUpkeep {
-    /// Plans the work for a checkpoint at `recovery_point`, if there is any. Call it before the producer state is encoded.
-    pub fn plan(env: &Environment, state: &mut Partition, recovery_point: Offset) -> Option<Self> {
-        let settled = recovery_point.min(state.high_watermark());
-        let aborted = &mut state.producers.transactions.aborted;
+    /// Plans the work for a checkpoint, if there is any. The log below `settled` is committed and about to be synced. Call it
+    /// before the producer state is encoded.
+    pub fn plan(env: &Environment, id: &PartitionId, aborted: &mut AbortedIndex, settled: Offset) -> Option<Self> {
         let obsolete = aborted.take_obsolete();
         let spill = aborted.plan_spill(settled, env.config.aborted_spill);
-        (!obsolete.is_empty() || spill.is_some()).then(|| Self { directory: env.paths.partition(&state.id), obsolete, spill })
+        (!obsolete.is_empty() || spill.is_some()).then(|| Self { directory: env.paths.partition(id), obsolete, spill })
     }
 
     /// Returns the summary of the file that was spilled to. Without space or file descriptors, the entries stay in memory.
@@ -44,12 +43,4 @@ impl AbortedUpkeep {
             None => Ok(()),
         }
     }
-}
-
-/// Drops the spilled entries from memory, and from the snapshot that the checkpoint is about to record.
-pub fn on_spilled(state: &mut Partition, file: AbortedFile) {
-    state.producers.transactions.aborted.on_spilled(file);
-    let mut synced = ProducerState::decode(&state.synced_producers, PRODUCERS_MAX).expect("the snapshot was encoded in this run");
-    synced.transactions.aborted.on_spilled(file);
-    state.synced_producers = synced.snapshot(synced.end_offset());
 }

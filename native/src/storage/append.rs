@@ -24,7 +24,7 @@ use crate::storage::journal::writer::Journal;
 use crate::storage::log::compaction::note_copied_batch;
 use crate::storage::log::open_files::FileKey;
 use crate::storage::log::partition::{
-    Ack, AppendOrigin, BatchMemory, HotBatch, LogPosition, Partition, PendingAppend, SpaceState, UnwrittenBatch,
+    Ack, AppendOrigin, BatchMemory, HotBatch, LogPosition, Partition, PendingAppend, UnwrittenBatch,
 };
 use crate::storage::log::producer_state::SequenceCheck;
 use crate::storage::log::rejected_batches::Missing;
@@ -224,7 +224,7 @@ impl AppendPath {
         let Some(state) = cx.partitions.get_mut(partition) else {
             return reject(cx.env, cx.rings, partition, &append, AppendError::UnknownPartition);
         };
-        if state.is_leaving {
+        if state.lifecycle.is_leaving() {
             return reject(cx.env, cx.rings, partition, &append, AppendError::UnknownPartition);
         }
         // Checking here is enough, because a change of role rejects the appends that wait.
@@ -239,7 +239,7 @@ impl AppendPath {
         if !has_role {
             return reject_from(cx.env, state, cx.rings, partition, &append, AppendError::NotLeader);
         }
-        if state.is_paused || !state.waiting.is_empty() {
+        if state.lifecycle.is_paused() || !state.waiting.is_empty() {
             state.waiting.push_back(append);
             return;
         }
@@ -258,7 +258,7 @@ impl AppendPath {
         let mut can_continue = true;
         while can_continue {
             let Some(state) = cx.partitions.get_mut(partition) else { break };
-            if state.is_paused || state.space == SpaceState::Preparing {
+            if state.lifecycle.is_paused() || state.segments.is_reserving() {
                 break;
             }
             let Some(append) = state.waiting.pop_front() else { break };
@@ -303,7 +303,7 @@ impl AppendPath {
                 return decision;
             }
             rest.slice = after;
-            rest.origin = AppendOrigin::Import { expected_end: cx.partitions.live(handle).end };
+            rest.origin = AppendOrigin::Import { expected_end: cx.partitions.live(handle).end() };
         }
         self.try_append(cx, handle, rest)
     }
@@ -312,7 +312,7 @@ impl AppendPath {
         let now = cx.env.now;
         let batch_size_max = self.batch_size_max;
         let state = cx.partitions.live(handle);
-        if state.is_quarantined() {
+        if state.lifecycle.is_quarantined() {
             return Decision::Rejected(AppendError::Damaged);
         }
         let validate_records = |header: &BatchHeader, batch: &[u8]| self.validator.validate(handle, header, batch);
@@ -324,10 +324,10 @@ impl AppendPath {
         let next = plan.base + plan.header.last_offset_delta as u64 + 1;
         let awaits_cleaner = cx.env.is_disk_full
             && state.compaction.config.is_some()
-            && state.active().is_some_and(|active| active.size >= FULL_DISK_SEGMENT_SIZE);
+            && state.segments.last().is_some_and(|active| active.size >= FULL_DISK_SEGMENT_SIZE);
         let roll = (awaits_cleaner || state.must_roll(size, plan.base, next, now.monotonic_ms)).then_some(plan.base);
-        let position = state.active().filter(|_| roll.is_none()).map_or(FilePosition::START, Segment::end);
-        if roll.is_some() || position + size > state.reserved {
+        let position = state.segments.last().filter(|_| roll.is_none()).map_or(FilePosition::START, Segment::end);
+        if roll.is_some() || position + size > state.segments.reserved() {
             return Decision::NeedsSpace { roll, until: position + size };
         }
         self.append_to_log(cx, handle, append, &plan, next);
@@ -340,37 +340,32 @@ impl AppendPath {
         let timed = (cx.partitions.live(handle).config.is_log_append_time && !append.origin.is_copy()).then_some(now.wall_ms);
         let stamped = stamp(&append.slice, plan, timed);
         let state = cx.partitions.live(handle);
-        let segment = state.segments.last_mut().expect("a segment must exist after space was prepared");
-        let begins_segment = segment.size == 0;
-        if begins_segment {
-            segment.created_ms = now.monotonic_ms as i64;
-        }
-        let position = segment.end();
-        segment.add_batch(u64::from(stamped.size), stamped.max_timestamp);
+        let (size, end_before) = (u64::from(stamped.size), state.end());
+        let (segment, position) = state.segments.append(size, stamped.max_timestamp, now.monotonic_ms);
         let mut after =
-            LogPosition { offset: next, sequence: state.durable.sequence, segment: segment.base, position: segment.end() };
+            LogPosition { offset: next, sequence: state.positions.durable().sequence, segment, position: position + size };
         let ack = Ack {
             request_id: append.request_id,
             base: plan.base,
             next,
             crc: stamped.crc,
             timestamp: stamped.max_timestamp,
-            durability: state.durability,
+            durability: state.config.durability,
             acks: append.acks,
             leader_epoch: plan.leader_epoch,
             is_duplicate: false,
         };
-        let is_journaled = state.durability == Durability::Fsync;
+        let is_journaled = state.config.durability == Durability::Fsync;
         if is_journaled {
             let entry = Entry {
-                begins_segment,
+                begins_segment: position == FilePosition::START,
                 leader_epoch: plan.leader_epoch,
                 size: stamped.size,
                 batch_crc: stamped.crc,
                 value: next,
                 timestamp: stamped.max_timestamp,
                 ownership: state.ownership,
-                ..Entry::control(EntryKind::Batch, state.id, state.end, plan.base)
+                ..Entry::control(EntryKind::Batch, state.id, end_before, plan.base)
             };
             after.sequence = cx.journal.sequence_next();
             let tag = JournalTag::Batch { partition: handle, ack, after, memory: append.memory.clone() };
@@ -379,29 +374,25 @@ impl AppendPath {
         state.inherited_batches.before_append(plan.leader_epoch, &state.producers, &state.epochs, now.monotonic_ms);
         let is_assigned = state.epochs.assign(plan.leader_epoch, plan.base.signed()).is_ok();
         assert!(is_assigned, "a decreasing leader epoch must have been rejected earlier");
-        state.producers.append(&stamped, plan.marker, state.syncable().offset.signed(), now.wall_ms);
+        state.producers.append(&stamped, plan.marker, state.positions.syncable().offset.signed(), now.wall_ms);
         if stamped.attributes.is_transactional() && !append.origin.is_copy() {
-            transaction_rules::on_appended(cx.env, state, handle, &stamped, plan.marker, append.origin);
+            transaction_rules::on_appended(cx.env, &mut state.verifications, handle, &stamped, plan.marker, append.origin);
         }
         let is_abort = plan.marker.is_some_and(|marker| !marker.is_commit);
         if is_abort && (state.producers.transactions.aborted.recent_count() + 1).is_multiple_of(ABORTED_PER_CHECKPOINT) {
             cx.checkpointer.request();
         }
         state.rejected_batches.on_stored(&stamped);
-        assert!(state.end <= plan.base && plan.base < next, "a batch must extend the log");
-        assert!(after.position <= state.reserved, "a batch must lie in preallocated space");
+
         if append.origin.is_copy() {
-            note_copied_batch(&mut state.compaction.progress, &stamped, state.end);
-            if !is_journaled && plan.base > state.end {
+            note_copied_batch(&mut state.compaction.progress, &stamped, end_before);
+            if !is_journaled && plan.base > end_before {
                 cx.checkpointer.request();
             }
         }
-        state.end = next;
-        state.appended = after;
-        state.appended_size += u64::from(stamped.size);
-        state.appended_ms = now.monotonic_ms;
-        roles::on_append(cx.env, state, handle);
-        state.unwritten.push_back(UnwrittenBatch {
+        state.positions.append(plan.base, after);
+        roles::on_append(cx.env, &mut state.replica, handle, next);
+        state.unwritten.push(UnwrittenBatch {
             slice: append.slice.clone(),
             memory: append.memory.clone(),
             segment: after.segment,
@@ -413,21 +404,21 @@ impl AppendPath {
         });
         if let BatchMemory::Ring { ring, slot } = append.memory {
             let ring_position = cx.rings[ring].position_of(slot);
-            state.hot.push_back(HotBatch { base: plan.base, next, ring, ring_position, slice: append.slice.clone() });
+            state.hot.push(HotBatch { base: plan.base, next, ring, ring_position, slice: append.slice.clone() });
             // Replace the pin held during validation with one for the journal write and one for the segment write.
             let pins = &mut cx.rings[ring];
             pins.pin(slot);
             if !is_journaled {
                 pins.unpin(slot);
             }
-        } else if state.watchers_count > 0 && !state.replica.is_leader() {
-            state.hot.extend(cx.rings.copy_for_consumers(handle, plan.base..next, &append.slice));
+        } else if state.readers.watchers_count > 0 && !state.replica.is_leader() {
+            cx.rings.copy_for_consumers(handle, plan.base..next, &append.slice).into_iter().for_each(|copy| state.hot.push(copy));
         }
         let key = FileKey::appended(handle, after.segment);
         let interval = cx.partitions.live(handle).config.index_interval;
         cx.segments.indexes.add_batch(key, &stamped, position, interval);
         cx.env.counters.appended_batches += 1;
-        cx.env.counters.appended_bytes += u64::from(stamped.size);
+        cx.env.counters.appended_bytes += size;
         cx.checkpointer.note_change();
         cx.writeback.add_unwritten(cx.env, cx.partitions, handle, stamped.size as usize);
         self.reservations.reserve_ahead(cx, handle);
@@ -452,14 +443,13 @@ impl AppendPath {
             cx.segments.evict_files(cx.env, cx.partitions);
         }
         let Some(state) = cx.partitions.get_mut(handle) else { return Ok(()) };
-        state.space = SpaceState::Ready;
         // The file's directory entry exists only now, so only a later directory sync makes it durable.
-        state.is_directory_dirty |= state.reserved == FilePosition::START;
+        if state.segments.reserved() == FilePosition::START {
+            state.recovery.on_directory_changed();
+        }
+        state.segments.end_reserving(result.ok());
         match result {
-            Ok(end) => {
-                state.reserved = end;
-                self.retry.push_back(handle);
-            }
+            Ok(_) => self.retry.push_back(handle),
             // Reject all queued batches together, so that a producer's batches cannot overtake each other.
             Err(error) if error.is_no_space() => {
                 cx.env.has_lacked_space |= cx.env.is_disk_full && !state.waiting.is_empty();
@@ -491,7 +481,7 @@ fn prefetch_for(cx: &Context<'_>, group: &[(u32, PendingAppend)]) {
     states().for_each(|(_, state)| prefetch(state));
     states().for_each(|(_, state)| state.prefetch_for_append());
     for (partition, state) in states() {
-        if let Some(active) = state.active() {
+        if let Some(active) = state.segments.last() {
             cx.segments.indexes.prefetch(FileKey::of(partition, active));
         }
     }
@@ -518,12 +508,12 @@ fn plan(
     };
     let rejected = |error| Err(Decision::Rejected(error));
     match append.origin {
-        AppendOrigin::Follower { expected_end, .. } if expected_end != state.end => {
-            return rejected(AppendError::UnexpectedEnd { end: state.end, expected: expected_end })
+        AppendOrigin::Follower { expected_end, .. } if expected_end != state.end() => {
+            return rejected(AppendError::UnexpectedEnd { end: state.end(), expected: expected_end })
         }
         AppendOrigin::Import { .. } if state.replica.is_under_min_isr() => return rejected(AppendError::NotEnoughReplicas),
-        AppendOrigin::Import { expected_end: expected } if expected != state.end => {
-            return rejected(AppendError::UnexpectedEnd { end: state.end, expected })
+        AppendOrigin::Import { expected_end: expected } if expected != state.end() => {
+            return rejected(AppendError::UnexpectedEnd { end: state.end(), expected })
         }
         _ if append.acks == Acks::All && state.replica.is_under_min_isr() => return rejected(AppendError::NotEnoughReplicas),
         _ => {}
@@ -540,10 +530,10 @@ fn plan(
             Verdict::Deferred => return Err(Decision::Deferred),
         }
     }
-    let base = if append.origin.is_copy() { header.base() } else { state.end };
+    let base = if append.origin.is_copy() { header.base() } else { state.end() };
     let leader_epoch = if append.origin.keeps_leader_epoch() { header.leader_epoch } else { state.leader_epoch() };
-    if base < state.end {
-        return rejected(AppendError::OffsetBelowEnd { end: state.end, got: base });
+    if base < state.end() {
+        return rejected(AppendError::OffsetBelowEnd { end: state.end(), got: base });
     }
     if base + header.last_offset_delta as u64 >= Offset(OFFSET_MAX as u64) {
         return rejected(AppendError::OffsetOverflow);
@@ -557,11 +547,11 @@ fn plan(
     if matches!(append.origin, AppendOrigin::Follower { .. }) && leader_epoch > state.leader_epoch() {
         return rejected(AppendError::NotFollower);
     }
-    if !append.origin.keeps_leader_epoch() && leader_epoch < state.leader_epoch_min {
-        return rejected(AppendError::LeaderEpochUsed { needed: state.leader_epoch_min, got: leader_epoch });
+    if !append.origin.keeps_leader_epoch() && leader_epoch < state.used_epochs.first_unused {
+        return rejected(AppendError::LeaderEpochUsed { needed: state.used_epochs.first_unused, got: leader_epoch });
     }
     if matches!(append.origin, AppendOrigin::Import { .. }) {
-        transaction_rules::check_imported(state, &header).map_err(Decision::Rejected)?;
+        transaction_rules::check_imported(&state.producers, &header).map_err(Decision::Rejected)?;
     }
     let marker = Marker::of(&header, append.slice.bytes());
     if !append.origin.is_copy() && header.has_producer() {
@@ -590,7 +580,7 @@ fn plan(
                     next: Offset(last_offset as u64 + 1),
                     crc: header.crc,
                     timestamp,
-                    durability: state.durability,
+                    durability: state.config.durability,
                     acks: append.acks,
                     leader_epoch: state.epochs.epoch_of(base_offset).unwrap_or(-1),
                     is_duplicate: true,
@@ -608,7 +598,7 @@ fn check_sequence(state: &Partition, header: &BatchHeader) -> SequenceCheck {
     if !matches!(check, SequenceCheck::OutOfOrderSequence { .. }) {
         return check;
     }
-    let original = state.inherited_batches.original_of(header, &state.epochs, state.end.signed());
+    let original = state.inherited_batches.original_of(header, &state.epochs, state.end().signed());
     original.map_or(check, |batch| batch.duplicate())
 }
 

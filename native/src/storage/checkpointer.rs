@@ -9,7 +9,7 @@
 //! The record must be durable before the journal is freed (durability.md rule 7). In the opposite order, a crash would lose
 //! acknowledged batches.
 
-use super::aborted_upkeep::{on_spilled, AbortedUpkeep};
+use super::aborted_upkeep::AbortedUpkeep;
 use super::environment::Environment;
 use super::handover::Handovers;
 use super::partition_files::{close_all, open_all, release_preallocated, sync_opened};
@@ -253,15 +253,10 @@ impl Checkpointer {
 
     pub fn start(&mut self, cx: &mut Context<'_>) {
         let boundary = cx.journal.durable();
-        let changed = |partition: &Partition| {
-            let is_changed = partition.synced != partition.durable
-                || partition.checkpointed != partition.synced
-                || partition.is_directory_dirty
-                || partition.is_file_dirty;
-            is_changed && partition.is_resident()
-        };
+        assert!(self.boundary <= boundary, "the journal's durable write number never decreases");
+        let changed = |state: &Partition| state.recovery.is_behind(state.positions.durable()) && state.lifecycle.is_resident();
         let states = cx.partitions.iter().filter(|(_, state)| changed(state));
-        let queue = states.map(|(handle, state)| (handle, state.durable.offset)).collect();
+        let queue = states.map(|(handle, state)| (handle, state.positions.durable().offset)).collect();
 
         self.requested = false;
         self.retry = None;
@@ -297,15 +292,15 @@ impl Checkpointer {
                 return;
             }
             let Some((handle, until)) = self.queue.pop_front() else { break };
-            let Some(state) = cx.partitions.get(handle).filter(|state| !state.is_leaving) else { continue };
+            let Some(state) = cx.partitions.get(handle).filter(|state| !state.lifecycle.is_leaving()) else { continue };
             // After a failed write the file is not retried. Recovery replays its data from the journal.
-            if state.write_error.is_some() {
+            if state.unwritten.error().is_some() {
                 continue;
             }
             // Wait if a partition operation is modifying the files, if durable data is not written yet, or if a superseded
             // checkpoint is still syncing this partition.
             let is_busy = cx.ops.is_changing(handle) || self.is_syncing(handle);
-            if is_busy || state.written.offset < until.min(state.durable.offset) {
+            if is_busy || state.positions.written().offset < until.min(state.positions.durable().offset) {
                 cx.writeback.make_due(cx.partitions, handle);
                 self.queue.push_back((handle, until));
                 continue;
@@ -319,8 +314,9 @@ impl Checkpointer {
             }
             // Sync again any partition truncated since its sync. Otherwise the record would treat the truncation entry as
             // applied before it is durable in the files.
-            let truncated = cx.partitions.iter().filter(|(_, state)| state.is_file_dirty && state.is_resident());
-            self.queue = truncated.map(|(handle, state)| (handle, state.durable.offset)).collect();
+            let truncated =
+                cx.partitions.iter().filter(|(_, state)| state.recovery.has_unsynced_files() && state.lifecycle.is_resident());
+            self.queue = truncated.map(|(handle, state)| (handle, state.positions.durable().offset)).collect();
             if self.queue.is_empty() {
                 self.write_record(cx);
             } else {
@@ -334,10 +330,11 @@ impl Checkpointer {
         // Files that are about to be truncated or removed must not be resized, which could restore their old state.
         let is_about_to_change = cx.ops.is_closed_to_readers(handle);
         let state = cx.partitions.live(handle);
-        let log_position = state.syncable();
-        let from = state.synced.segment;
+        let log_position = state.positions.syncable();
+        let from = state.recovery.synced().segment;
         // An empty segment may have no file yet if the disk was full. A segment emptied by a truncation does have one.
-        let was_truncated = state.is_file_dirty;
+        let changes = state.recovery.begin_sync();
+        let was_truncated = changes.has_files;
         let filled = state.segments.iter().filter(|segment| segment.size > 0 || was_truncated);
         let unsynced = filled.filter(|segment| (from..=log_position.segment).contains(&segment.base));
         let paths: Vec<PathBuf> = unsynced.map(|segment| cx.env.paths.log(&state.id, segment.name())).collect();
@@ -346,8 +343,8 @@ impl Checkpointer {
         let sealed = state.segments.iter().filter(|segment| is_sealed(segment.base));
         let sealed: Vec<(PathBuf, u64)> =
             sealed.map(|segment| (cx.env.paths.log(&state.id, segment.name()), segment.size)).collect();
-        let directory = std::mem::take(&mut state.is_directory_dirty).then(|| cx.env.paths.partition(&state.id));
-        state.is_file_dirty = false;
+        let directory = changes.has_directory.then(|| cx.env.paths.partition(&state.id));
+
         if let Some(expiry_ms) = cx.env.expiry_ms() {
             state.producers.expire(expiry_ms, state.config.producer_expiration_ms);
         }
@@ -355,9 +352,11 @@ impl Checkpointer {
         state.inherited_batches.expire(now.monotonic_ms);
         state.verifications.expire(now.monotonic_ms);
         // A truncation works on a copy of the producer state, which would not know about these changes.
-        let upkeep = if is_about_to_change { None } else { AbortedUpkeep::plan(cx.env, state, log_position.offset) };
+        let (settled, aborted) = (log_position.offset.min(state.high_watermark()), &mut state.producers.transactions.aborted);
+        let upkeep = if is_about_to_change { None } else { AbortedUpkeep::plan(cx.env, &state.id, aborted, settled) };
         let producers = producers_at(&mut state.producers, log_position.offset);
-        let truncation_count = state.truncation_count;
+        let truncation_count = state.recovery.truncation_count();
+        assert!(!self.is_syncing(handle), "a partition has one sync at a time");
         self.syncing.push(handle);
         let files = cx.env.files();
         cx.env.spawn(async move {
@@ -389,20 +388,21 @@ impl Checkpointer {
             Ok(count) => {
                 cx.env.counters.file_syncs += count;
                 match cx.partitions.get_mut(partition) {
-                    Some(state) if state.truncation_count == truncation_count => {
-                        state.synced = log_position;
-                        state.synced_producers = producers;
-                        spilled.into_iter().for_each(|file| on_spilled(state, file));
-                        state.assert_positions();
-                        let is_idle = state.is_idle() && state.durable.offset == log_position.offset;
-                        if is_idle && !state.is_paused {
+                    Some(state) if state.recovery.truncation_count() == truncation_count => {
+                        state.recovery.on_synced(log_position, producers, &state.positions);
+                        if let Some(file) = spilled {
+                            state.producers.transactions.aborted.on_spilled(file);
+                            state.recovery.on_spilled(file);
+                        }
+                        let is_idle = state.is_idle() && state.positions.durable().offset == log_position.offset;
+                        if is_idle && !state.lifecycle.is_paused() {
                             cx.segments.indexes.evict_idle(cx.env, cx.partitions, partition);
                         }
                     }
                     // The partition was truncated during the sync, so the synced position may be past its end. Sync
                     // it again.
                     Some(state) => {
-                        let until = state.durable.offset;
+                        let until = state.positions.durable().offset;
                         self.queue.push_back((partition, until));
                     }
                     None => {}
@@ -419,6 +419,7 @@ impl Checkpointer {
     /// appends once it is full.
     pub fn on_record_written(&mut self, cx: &mut Context<'_>, written: RecordWritten) -> IoResult<()> {
         let RecordWritten { ab_file, positions, result } = written;
+        assert!(matches!(self.phase, Phase::WritingRecord), "no checkpoint record is being written");
         self.ab_file = Some(ab_file);
         self.phase = Phase::Idle;
         if let Some(error) = result.err().filter(|error| error.is_transient()) {
@@ -428,13 +429,15 @@ impl Checkpointer {
         for CheckpointedPartition { partition, log_position, truncation_count } in &positions {
             // Skip partitions truncated in the meantime: replay will reach the truncation and needs the
             // files from that point on.
-            if let Some(state) = cx.partitions.get_mut(*partition).filter(|state| state.truncation_count == *truncation_count) {
+            if let Some(state) =
+                cx.partitions.get_mut(*partition).filter(|state| state.recovery.truncation_count() == *truncation_count)
+            {
                 let recoverable_end = state.recoverable_end();
-                state.previously_checkpointed = std::mem::replace(&mut state.checkpointed, *log_position);
+                state.recovery.on_checkpointed(*log_position);
                 if state.recoverable_end() != recoverable_end {
                     roles::on_log_changed(cx.env, state, *partition);
                 }
-                self.requested |= state.recoverable_end() < state.durable.offset;
+                self.requested |= state.recoverable_end() < state.positions.durable().offset;
             }
         }
         cx.handovers.on_checkpoint_durable(|handle| positions.iter().any(|recorded| recorded.partition == handle));
@@ -458,20 +461,20 @@ impl Checkpointer {
     fn sync_later(&mut self, cx: &mut Context<'_>, handle: u32, was_truncated: bool) {
         cx.segments.pause_files(cx.env);
         let Some(state) = cx.partitions.get_mut(handle) else { return };
-        state.is_directory_dirty = true;
-        state.is_file_dirty |= was_truncated;
-        let until = state.durable.offset;
+        state.recovery.on_sync_failed(was_truncated);
+        let until = state.positions.durable().offset;
         self.queue.push_back((handle, until));
     }
 
     fn write_record(&mut self, cx: &mut Context<'_>) {
+        assert!(self.queue.is_empty() && self.syncing.is_empty(), "the record must follow the syncs (rule 7)");
         let (position, number) = cx.journal.replay_start_after(self.boundary);
-        let states = || cx.partitions.iter().filter(|(_, state)| state.is_resident());
+        let states = || cx.partitions.iter().filter(|(_, state)| state.lifecycle.is_resident());
         let positions = states()
             .map(|(partition, state)| CheckpointedPartition {
                 partition,
-                log_position: state.synced,
-                truncation_count: state.truncation_count,
+                log_position: state.recovery.synced(),
+                truncation_count: state.recovery.truncation_count(),
             })
             .collect();
         let partitions = states().map(|(_, state)| partition_record(state)).chain(cx.handovers.records()).collect();
@@ -568,10 +571,10 @@ async fn sync_each(files: &Files, paths: &[PathBuf], mode: OpenMode) -> IoResult
 
 /// The checkpoint record of a partition, as of its recovery point.
 pub(super) fn partition_record(partition: &Partition) -> PartitionRecord {
-    if let Some(record) = &partition.quarantined {
+    if let Some(record) = partition.lifecycle.quarantined_record() {
         return PartitionRecord::clone(record);
     }
-    let log_position = partition.synced;
+    let log_position = partition.recovery.synced();
     let upto = partition.segments.iter().filter(|segment| segment.base <= log_position.segment);
     let segments = upto.map(|segment| {
         let size = if segment.base == log_position.segment { log_position.position.0 } else { segment.size };
@@ -581,18 +584,18 @@ pub(super) fn partition_record(partition: &Partition) -> PartitionRecord {
     let _ = epochs.truncate_to(log_position.offset.signed());
     PartitionRecord {
         id: partition.id,
-        durability: partition.durability,
+        durability: partition.config.durability,
         ownership: partition.ownership,
         is_released: false,
         is_damaged: false,
-        log_start: partition.log_start,
+        log_start: partition.log_start(),
         recovery_point: log_position.offset,
         last_sequence: log_position.sequence,
         // Keep the last segment even if it is empty. After a truncation to a log start inside a batch, the log continues in
         // that segment at an offset other than its base offset.
         segments: segments.filter(|segment| segment.size > 0 || segment.base == log_position.segment).collect(),
         epochs: epochs.encode(),
-        producers: partition.synced_producers.clone(),
+        producers: partition.recovery.producers().to_vec(),
         high_watermark: partition.replica.is_replicated().then(|| partition.high_watermark().min(log_position.offset)),
         compaction: partition.compaction.progress,
     }

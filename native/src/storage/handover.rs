@@ -20,7 +20,7 @@ use super::{roles, Event, JournalTag, StoreError};
 use crate::storage::journal::entry::{Entry, EntryKind};
 use crate::storage::journal::writer::Journal;
 use crate::storage::log::config::LogConfig;
-use crate::storage::log::partition::{LogPosition, Partition};
+use crate::storage::log::partition::{Lifecycle, LogPosition, Partition, Transition, UsedEpochs};
 use crate::storage::types::partition_record::PartitionRecord;
 use crate::storage::types::{PartitionId, RequestId};
 use std::collections::BTreeMap;
@@ -32,8 +32,7 @@ pub struct Handover {
     pub config: LogConfig,
     /// The epoch in which this node leads the partition. A move changes the owning shard but not the leader.
     pub leader_epoch: i32,
-    pub has_assigned_epoch: bool,
-    pub leader_epoch_min: i32,
+    pub used_epochs: UsedEpochs,
 }
 
 /// A message to relay to the other shard.
@@ -115,9 +114,9 @@ impl Handovers {
     /// Emits the handover of a released partition that has left this shard. Its record holds all its state.
     pub fn hand_over(&mut self, state: &Partition, request_id: RequestId) {
         let record = self.released[&state.id].clone();
-        let Partition { config, has_assigned_epoch, leader_epoch_min, .. } = *state;
+        let Partition { config, used_epochs, .. } = *state;
         let leader_epoch = state.leader_epoch();
-        let handover = Handover { record, config, leader_epoch, has_assigned_epoch, leader_epoch_min };
+        let handover = Handover { record, config, leader_epoch, used_epochs };
         self.steps.push(HandoverStep::Released { request_id, handover: Box::new(handover) });
     }
 
@@ -135,24 +134,17 @@ impl Handovers {
         }
         let replay = Replay::from_record(&handover.record, handover.config, &[], env.now.wall_ms);
         let mut partition = replay.map_err(|_| StoreError::Damaged)?.into_partition(handover.leader_epoch);
-        partition.leader_epoch_min = handover.leader_epoch_min;
-        partition.has_assigned_epoch = handover.has_assigned_epoch;
+        partition.used_epochs = handover.used_epochs;
         roles::initialize(env, &mut partition);
         partition.ownership += 1;
-        partition.is_paused = true;
-        partition.is_arriving = true;
-        partition.is_move_pending = true;
-        // No checkpoint of this shard includes its segments yet.
-        (partition.checkpointed, partition.previously_checkpointed) = (LogPosition::default(), LogPosition::default());
-        let now_ms = env.now.monotonic_ms as i64;
-        partition.segments.iter_mut().for_each(|segment| segment.created_ms = now_ms);
+        partition.lifecycle = Lifecycle::ADOPTING;
+        partition.recovery.on_adopted();
         let entry = Entry {
             ownership: partition.ownership,
-            value: partition.log_start,
-            ..Entry::control(EntryKind::Adopt, partition.id, partition.end, partition.end)
+            value: partition.log_start(),
+            ..Entry::control(EntryKind::Adopt, partition.id, partition.end(), partition.end())
         };
-        let after = LogPosition { sequence: journal.sequence_next(), ..partition.appended };
-        partition.appended = after;
+        let after = partition.positions.append_control_entry(journal.sequence_next());
         // If this shard released the partition earlier, the incoming record supersedes that one.
         self.released.remove(&partition.id);
         let handle = partitions.add(partition, env.now.monotonic_ms);
@@ -173,11 +165,10 @@ impl Handovers {
     ) {
         self.arriving.retain(|(arriving, _)| *arriving != handle);
         let state = partitions.live(handle);
-        state.advance_sequence(after.sequence);
+        state.positions.advance_sequence(after.sequence);
         // The previous owner synced everything up to here.
-        state.synced.sequence = after.sequence;
-        state.is_paused = false;
-        state.is_arriving = false;
+        state.recovery.include_entry(after.sequence);
+        state.lifecycle.apply(Transition::Arrived);
         let id = state.id;
         self.unsettled.push((handle, id));
         checkpointer.note_change();

@@ -284,7 +284,9 @@ impl Inspector<'_> {
         self.findings.extend(report.damaged.into_iter().map(|what| Finding::Corrupt { what }));
         self.findings.extend(report.quarantined.into_iter().map(|name| Finding::Unknown { name }));
         let mut partitions: Vec<Partition> = shards.into_iter().flat_map(|shard| shard.partitions).collect();
-        partitions.retain(|partition| !partition.is_quarantined() && self.part.is_none_or(|part| part.partition == partition.id));
+        partitions.retain(|partition| {
+            !partition.lifecycle.is_quarantined() && self.part.is_none_or(|part| part.partition == partition.id)
+        });
         partitions.sort_unstable_by_key(|partition| partition.id);
         for partition in &partitions {
             if !survey.truncated.contains(&partition.id) {
@@ -303,7 +305,7 @@ impl Inspector<'_> {
             let (segment, kept) = (name.base, partition.segments.iter().find(|kept| kept.name() == name).map(|kept| kept.size));
             // A file below the log start that is no longer part of the log was being deleted.
             let is_leftover =
-                kept.is_none() && (segment < partition.log_start || name.is_left_by_cleaning(&partition.compaction.progress));
+                kept.is_none() && (segment < partition.log_start() || name.is_left_by_cleaning(&partition.compaction.progress));
             let position = kept.unwrap_or(0);
             if size > position && !is_leftover && self.part.is_none_or(|part| part.segment == name) {
                 self.findings.push(Finding::TornTail {

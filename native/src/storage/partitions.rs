@@ -20,9 +20,9 @@ pub struct Partitions {
 
 impl Partitions {
     pub fn add(&mut self, mut partition: Partition, now_ms: u64) -> u32 {
-        partition.assert_positions();
+        partition.assert_offsets();
         let handle = self.slots.len() as u32;
-        partition.appended_ms = now_ms;
+        partition.segments.start_clock(now_ms);
         self.by_id.insert(partition.id, handle);
         self.changed.insert(handle);
         self.slots.push(Some(Box::new(partition)));
@@ -96,20 +96,20 @@ impl Partitions {
         if env.offline.is_some() {
             return Err(StoreError::Offline);
         }
-        let served = self.get_mut(partition).filter(|state| !state.is_leaving);
+        let served = self.get_mut(partition).filter(|state| !state.lifecycle.is_leaving());
         let state = served.ok_or(StoreError::UnknownPartition)?;
         let used = state.leader_epoch_used();
         if leader_epoch <= used {
             return Err(StoreError::LeaderEpochUsed { used, given: leader_epoch });
         }
         state.replica.set_leader_epoch_alone(leader_epoch);
-        state.has_assigned_epoch = true;
+        state.used_epochs.includes_current = true;
         Ok(())
     }
 
     /// See `Store::configure`.
     pub fn configure(&mut self, partition: u32, config: LogConfig) -> Result<(), StoreError> {
-        let served = self.get_mut(partition).filter(|state| !state.is_leaving);
+        let served = self.get_mut(partition).filter(|state| !state.lifecycle.is_leaving());
         let state = served.ok_or(StoreError::UnknownPartition)?;
         state.config = LogConfig { durability: state.config.durability, ..config };
         Ok(())

@@ -46,12 +46,15 @@ impl ShardRing {
     /// Registers a slot that was just read and returns its number. The slot starts with one pin, held while the append is
     /// validated.
     pub fn add(&mut self, slot: &Slot, partition: u32) -> u64 {
+        assert!(self.unpinned <= slot.position, "slots must be read in ring order");
         self.pinned.push_back(PinnedSlot { position: slot.position, end: slot.end, pins: 1, partition });
         self.first + self.pinned.len() as u64 - 1
     }
 
     pub fn pin(&mut self, number: u64) {
-        self.pinned[(number - self.first) as usize].pins += 1;
+        let pins = &mut self.pinned[(number - self.first) as usize].pins;
+        assert!(*pins > 0, "a slot that has lost its last pin may already be overwritten");
+        *pins += 1;
     }
 
     pub fn unpin(&mut self, number: u64) {
@@ -119,6 +122,7 @@ impl ShardRing {
         if self.pinned.is_empty() {
             floor_at = floor;
         }
+        assert!(floor_at <= self.unpinned, "the floor must not pass a pinned slot");
         if floor_at > self.reader.floor() {
             self.reader.advance_floor(floor_at);
         }
@@ -192,7 +196,7 @@ impl Rings {
         for (index, ring) in self.rings.iter_mut().enumerate() {
             ring.reclaim(|partition, end| {
                 if let Some(state) = partitions.get_mut(partition) {
-                    state.evict_hot(index as u32, end);
+                    state.hot.evict(index as u32, end);
                 }
             });
         }

@@ -48,15 +48,15 @@ pub fn deadline_ms(env: &Environment) -> Option<u64> {
 pub fn initialize(env: &Environment, state: &mut Partition) {
     if env.config.needs_roles {
         state.replica = Replica::without_role(state.high_watermark(), state.replica.is_replicated());
-        state.has_assigned_epoch = false;
+        state.used_epochs.includes_current = false;
     } else {
-        state.replica = Replica::alone(state.leader_epoch(), state.durable.offset);
+        state.replica = Replica::alone(state.leader_epoch(), state.positions.durable().offset);
     }
 }
 
 /// See `Store::replica_status`.
 pub fn status(env: &Environment, state: &Partition, has_operation: bool) -> ReplicaStatus {
-    let is_unusable = env.offline.is_some() || state.is_leaving || state.is_quarantined();
+    let is_unusable = env.offline.is_some() || !state.lifecycle.is_readable();
     // Followers must not compare their logs with one that is about to be cut.
     let is_end_unknown = state.replica.is_leader() && state.replica.is_truncating();
     ReplicaStatus {
@@ -65,7 +65,10 @@ pub fn status(env: &Environment, state: &Partition, has_operation: bool) -> Repl
         offsets: state.offsets(),
         recoverable_end: state.recoverable_end(),
         held_by_all: state.compaction.config.as_ref().map_or(Offset(0), |_| state.replica.held_by_all()),
-        is_settled: !has_operation && !state.is_paused && state.waiting.is_empty() && state.recoverable_end() == state.end,
+        is_settled: !has_operation
+            && !state.lifecycle.is_paused()
+            && state.waiting.is_empty()
+            && state.recoverable_end() == state.end(),
     }
 }
 
@@ -94,8 +97,8 @@ pub fn assign(
         env.replicas.changed.insert(handle);
     }
     state.replica.lag_max_ms = env.config.replica_lag_max_ms;
-    with_replica(env, state, handle, |replica, release| replica.assign(node, assignment, log, now_ms, release));
-    state.has_assigned_epoch = true;
+    with_replica(env, &mut state.replica, handle, |replica, release| replica.assign(node, assignment, log, now_ms, release));
+    state.used_epochs.includes_current = true;
     if let (false, Some(before), Some(after)) = (is_new_role, isr_before, state.replica.isr_count()) {
         env.counters.isr_shrinks += u64::from(after < before);
         env.counters.isr_expands += u64::from(after > before);
@@ -122,24 +125,25 @@ pub fn set_active_nodes(env: &mut Environment, partitions: &mut Partitions, node
 }
 
 /// Call this after a batch was appended.
-pub fn on_append(env: &mut Environment, state: &mut Partition, handle: u32) {
-    if state.replica.is_replicated() {
-        state.replica.on_append(state.end, env.now.monotonic_ms);
+pub fn on_append(env: &mut Environment, replica: &mut Replica, handle: u32, log_end: Offset) {
+    if replica.is_replicated() {
+        replica.on_append(log_end, env.now.monotonic_ms);
         env.replicas.changed.insert(handle);
-        start_timer(env, state, handle);
+        start_timer(env, replica, handle);
     }
 }
 
 /// Takes the acknowledgement of a batch that is durable here, and sends it as soon as its guarantee is met.
 pub fn on_durable(env: &mut Environment, state: &mut Partition, handle: u32, ack: Ack) {
     let now_ms = env.now.monotonic_ms;
+    assert!(ack.next <= state.local_durable_offset(), "{ack:?} is for a batch that is not durable");
     let must_wait = ack.acks == Acks::All && state.replica.is_replicated() && ack.next > state.high_watermark();
     if env.offline.is_some() {
         // The append was rejected as unconfirmed when the store went offline.
     } else if must_wait && env.replicas.held_acks_count >= env.config.held_acks_max {
         env.events.push(event_of(handle, ack, Err(AckFailure::TimedOut)));
     } else {
-        with_replica(env, state, handle, |replica, release| replica.on_durable(ack, now_ms, release));
+        with_replica(env, &mut state.replica, handle, |replica, release| replica.on_durable(ack, now_ms, release));
     }
     on_log_changed(env, state, handle);
 }
@@ -150,20 +154,20 @@ pub fn on_operation_ended(env: &mut Environment, state: &mut Partition, handle: 
     if state.replica.is_truncating() && state.replica.is_leader() {
         env.replicas.advanced.insert(handle);
     }
-    state.replica.end_truncation(state.end, env.now.monotonic_ms);
+    state.replica.end_truncation(state.end(), env.now.monotonic_ms);
     on_log_changed(env, state, handle);
 }
 
 /// Call this when the partition has left the shard.
 pub fn on_removed(env: &mut Environment, state: &mut Partition, handle: u32) {
-    with_replica(env, state, handle, |replica, release| replica.resign(release));
+    with_replica(env, &mut state.replica, handle, |replica, release| replica.resign(release));
     on_log_changed(env, state, handle);
 }
 
 /// Fails every held acknowledgement, because an offline store acknowledges nothing.
 pub fn on_offline(env: &mut Environment, partitions: &mut Partitions) {
     for (handle, state) in partitions.iter_mut() {
-        with_replica(env, state, handle, |replica, release| replica.fail_held_acks(AckFailure::Offline, release));
+        with_replica(env, &mut state.replica, handle, |replica, release| replica.fail_held_acks(AckFailure::Offline, release));
         on_log_changed(env, state, handle);
     }
 }
@@ -187,7 +191,8 @@ pub fn on_follower_changed(env: &mut Environment, state: &mut Partition, handle:
 /// Draws the conclusions from whatever the replica has learned.
 pub fn advance(env: &mut Environment, state: &mut Partition, handle: u32) {
     let log = state.log_ends();
-    let has_moved = with_replica(env, state, handle, |replica, release| replica.advance(log, release));
+    let has_moved = with_replica(env, &mut state.replica, handle, |replica, release| replica.advance(log, release));
+    state.assert_offsets();
     if has_moved && state.replica.serves_consumers() {
         env.replicas.advanced.insert(handle);
     }
@@ -198,7 +203,7 @@ pub fn advance(env: &mut Environment, state: &mut Partition, handle: u32) {
     if has_moved {
         env.replicas.changed.insert(handle);
     }
-    if state.replica.log_start_to_follow() > Some(state.log_start) {
+    if state.replica.log_start_to_follow() > Some(state.log_start()) {
         env.replicas.log_starts_due.insert(handle);
     }
     propose(env, state, handle, false);
@@ -221,14 +226,14 @@ pub fn sweep(env: &mut Environment, partitions: &mut Partitions) {
     for handle in env.replicas.timed.drain().collect::<Vec<u32>>() {
         let Some(state) = partitions.get_mut(handle) else { continue };
         let log = state.log_ends();
-        with_replica(env, state, handle, |replica, release| replica.sweep(log, now_ms, release));
+        with_replica(env, &mut state.replica, handle, |replica, release| replica.sweep(log, now_ms, release));
         propose(env, state, handle, true);
     }
 }
 
 fn propose(env: &mut Environment, state: &mut Partition, handle: u32, may_remove: bool) {
     // A leader that cannot serve its followers must not remove them, because one of them has to take over.
-    if env.offline.is_some() || state.is_leaving || state.is_quarantined() {
+    if env.offline.is_some() || !state.lifecycle.is_readable() {
         return;
     }
     if let Some(proposal) = state.replica.propose(handle, &env.replicas.active_nodes, may_remove, env.now.monotonic_ms) {
@@ -237,11 +242,11 @@ fn propose(env: &mut Environment, state: &mut Partition, handle: u32, may_remove
         }
         env.replicas.proposals.insert(handle, proposal);
     }
-    start_timer(env, state, handle);
+    start_timer(env, &state.replica, handle);
 }
 
-fn start_timer(env: &mut Environment, state: &Partition, handle: u32) {
-    if state.replica.needs_timer() {
+fn start_timer(env: &mut Environment, replica: &Replica, handle: u32) {
+    if replica.needs_timer() {
         if env.replicas.timed.is_empty() {
             env.replicas.sweep_ms = env.now.monotonic_ms + SWEEP_INTERVAL_MS;
         }
@@ -253,13 +258,13 @@ fn start_timer(env: &mut Environment, state: &Partition, handle: u32) {
 #[inline]
 fn with_replica<T>(
     env: &mut Environment,
-    state: &mut Partition,
+    replica: &mut Replica,
     handle: u32,
     call: impl FnOnce(&mut Replica, &mut dyn FnMut(Ack, AckResult)) -> T,
 ) -> T {
-    env.replicas.held_acks_count -= state.replica.held_acks_count();
-    let result = call(&mut state.replica, &mut |ack, result| env.events.push(event_of(handle, ack, result)));
-    env.replicas.held_acks_count += state.replica.held_acks_count();
+    env.replicas.held_acks_count -= replica.held_acks_count();
+    let result = call(replica, &mut |ack, result| env.events.push(event_of(handle, ack, result)));
+    env.replicas.held_acks_count += replica.held_acks_count();
     result
 }
 

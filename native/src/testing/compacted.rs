@@ -58,7 +58,7 @@ pub fn stored_batches(disk: &SimDisk, harness: &Harness, log: &Partition) -> Res
         batches
             .extend(file.and_then(|file| decode(file.get(..segment.size as usize)?)).ok_or(format!("{segment:?} is invalid"))?);
     }
-    batches.retain(|batch| batch.header.next() > log.log_start);
+    batches.retain(|batch| batch.header.next() > log.log_start());
     Ok(batches)
 }
 
@@ -99,21 +99,21 @@ impl History {
     /// A description of the violated guarantee.
     pub fn check(&mut self, harness: &Harness, log: &Partition, stored: &[StoredBatch]) -> Result<(), String> {
         self.observe(stored)?;
-        let stored_end = stored.last().map_or(log.log_start, |last| last.header.next());
-        if stored_end != log.end {
-            return Err(format!("the batches end at {stored_end} and the log at {}", log.end));
+        let stored_end = stored.last().map_or(log.log_start(), |last| last.header.next());
+        if stored_end != log.end() {
+            return Err(format!("the batches end at {stored_end} and the log at {}", log.end()));
         }
         // This compares the store's aborted transactions with the markers that remain.
         let delivered = transactions::check(harness, log, &logged(stored.iter()))?;
-        let found = table_of(stored.iter().filter(|batch| delivered.contains(&batch.header.base())), log.log_start);
+        let found = table_of(stored.iter().filter(|batch| delivered.contains(&batch.header.base())), log.log_start());
 
         let outcomes = transactions::outcomes(&logged(self.0.values()), log.high_watermark());
         let is_committed = |base: &Offset| outcomes.get(base) == Some(&Some(true));
         if let Some(base) = delivered.iter().find(|base| !is_committed(base)) {
             return Err(format!("a committed reader gets the batch at {base}, which was not committed"));
         }
-        let stable = self.0.iter().filter(|(base, _)| is_committed(base) && log.log_start.max(**base) < log.last_stable());
-        let expected = table_of(stable.map(|(_, batch)| batch), log.log_start);
+        let stable = self.0.iter().filter(|(base, _)| is_committed(base) && log.log_start().max(**base) < log.last_stable());
+        let expected = table_of(stable.map(|(_, batch)| batch), log.log_start());
         if found != expected {
             return Err(format!("the latest value of each key is at {found:?}, not at {expected:?}"));
         }

@@ -78,7 +78,7 @@ pub fn consume(
 /// # Errors
 /// A description of the difference.
 pub fn check(harness: &Harness, state: &Partition, batches: &[LoggedBatch]) -> Result<Vec<Offset>, String> {
-    let (log_start, high_watermark, last_stable) = (state.log_start, state.high_watermark(), state.last_stable());
+    let (log_start, high_watermark, last_stable) = (state.log_start(), state.high_watermark(), state.last_stable());
     let outcomes = outcomes(batches, high_watermark);
     let oldest_open = outcomes.iter().find(|(_, outcome)| outcome.is_none()).map_or(high_watermark, |(base, _)| *base);
     // The model cannot see a transaction that began below the log start, but it can see that no marker has ended it.

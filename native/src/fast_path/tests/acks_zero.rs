@@ -27,7 +27,7 @@ fn acks_zero_gets_no_response_and_later_requests_get_theirs() {
     client.send(&fetch(8, FetchOptions { wait_ms: 0, ..DEFAULT_FETCH }, "t", &[(0, 0)]));
     assert_eq!(contents_of(&fixture.await_fetch_response(&mut client).1[0].records), (0..202).collect::<Vec<_>>());
     assert_eq!(
-        (fixture.js_frames.len(), fixture.fast_path.counters.requests, fixture.fast_path.request_memory_size()),
+        (fixture.js_frames.len(), fixture.fast_path.env.counters.requests, fixture.fast_path.request_memory_size()),
         (0, 203, 0)
     );
 }
@@ -41,9 +41,9 @@ fn rejected_batch_closes_the_connection_without_further_responses() {
     *damaged.last_mut().unwrap() ^= 1;
     client.send(&produce(1, 0, "t", &[(0, batch_of(0, 200)), (1, damaged)]));
     client.send(&produce(2, -1, "t", &[(0, batch_of(2, 200))]));
-    fixture.run_until(|fixture| fixture.fast_path.rejections_count() == 1);
+    fixture.run_until(|fixture| fixture.fast_path.kafka.produces.rejections_count() == 1);
     (0..50).for_each(|_| fixture.run());
-    let rejection = fixture.fast_path.take_rejection().unwrap();
+    let rejection = fixture.fast_path.kafka.produces.take_rejection().unwrap();
     assert!(matches!(rejection.outcomes[..], [(Outcome::Stored(_), _), (Outcome::Rejected(_), _)]));
     fixture.net.complete_frame(rejection.connection);
     fixture.net.close(rejection.connection);
@@ -60,11 +60,11 @@ fn timed_out_acks_zero_request_is_released() {
     let mut client = fixture.connect();
     fixture.is_disk_stalled = true;
     send_without_acks(&client, 0, 100);
-    fixture.run_until(|fixture| fixture.fast_path.counters.requests == 1);
+    fixture.run_until(|fixture| fixture.fast_path.env.counters.requests == 1);
     fixture.elapsed_ms += 10_000;
-    fixture.run_until(|fixture| fixture.fast_path.rejections_count() == 1);
-    let rejection = fixture.fast_path.take_rejection().unwrap();
-    fixture.fast_path.respond_to_rejected(rejection.connection, rejection.request, Vec::new());
+    fixture.run_until(|fixture| fixture.fast_path.kafka.produces.rejections_count() == 1);
+    let rejection = fixture.fast_path.kafka.produces.take_rejection().unwrap();
+    fixture.fast_path.kafka.clients.respond_to_rejected(rejection.connection, rejection.request, Vec::new());
     (0..50).for_each(|_| fixture.run());
     assert_eq!(fixture.fast_path.request_memory_size(), 0);
     fixture.is_disk_stalled = false;

@@ -161,7 +161,7 @@ fn ineligible_fetches_take_the_slow_path() {
         client.send(frame);
         fixture.run_until(|fixture| fixture.js_frames.len() == index + 1);
     }
-    assert_eq!(fixture.fast_path.counters.requests, 0);
+    assert_eq!(fixture.fast_path.env.counters.requests, 0);
 }
 
 #[test]
@@ -268,10 +268,10 @@ fn read_memory_is_granted_in_fifo_order_skipping_closed_connections() {
         client.send(&fetch(1, FetchOptions { partition_size_max: size, wait_ms: 300_000, ..DEFAULT_FETCH }, "t", &[(0, 0)]));
         (0..50).for_each(|_| fixture.run());
     }
-    assert_eq!(fixture.fast_path.lookups.memory.used(), 600 << 10);
+    assert_eq!(fixture.fast_path.kafka.lookups.memory.used(), 600 << 10);
     clients.remove(1).reset();
     (0..50).for_each(|_| fixture.run());
-    assert_eq!(fixture.fast_path.lookups.memory.used(), 900 << 10);
+    assert_eq!(fixture.fast_path.kafka.lookups.memory.used(), 900 << 10);
     fixture.is_disk_stalled = false;
     for client in &mut clients {
         assert_eq!(contents_of(&fixture.await_fetch_response(client).1[0].records)[..3], [0, 1, 2]);
@@ -333,7 +333,7 @@ fn requests_that_cost_more_than_their_partitions_explain_take_the_slow_path() {
         let client = fixture.connect();
         client.send(&request);
         fixture.run_until(|fixture| fixture.js_frames.len() == 1);
-        assert_eq!(fixture.fast_path.counters.requests, 0);
+        assert_eq!(fixture.fast_path.env.counters.requests, 0);
     }
 }
 
@@ -345,5 +345,5 @@ fn connection_that_pipelines_wide_fetches_leaves_the_fast_path() {
     (0..2).for_each(|id| client.send(&fetch(id, FetchOptions { wait_ms: 100_000, ..DEFAULT_FETCH }, "t", &offsets)));
     fixture.await_response(&mut client);
     fixture.run_until(|fixture| fixture.js_frames.len() == 1);
-    assert_eq!(fixture.fast_path.counters.requests, 1);
+    assert_eq!(fixture.fast_path.env.counters.requests, 1);
 }

@@ -126,7 +126,7 @@ impl Fixture {
             elapsed_ms: 0,
             is_disk_stalled: false,
         };
-        fixture.fast_path.routing.accepts_writes = true;
+        fixture.fast_path.env.routing.accepts_writes = true;
         fixture
     }
 
@@ -168,7 +168,7 @@ impl Fixture {
             follower_racks: Vec::new(),
         };
         change(&mut policy);
-        self.fast_path.routing.insert(policy);
+        self.fast_path.env.routing.insert(policy);
     }
 
     pub fn store(&mut self) -> &mut Store {
@@ -199,7 +199,7 @@ impl Fixture {
         self.run_fast_path(now);
         self.store_events.extend(self.instance.store.take_events());
         let mut js_events = Vec::new();
-        self.fast_path.take_events(1000, &mut js_events);
+        self.fast_path.kafka.take_events(1000, &mut js_events);
         js_events.into_iter().for_each(|event| self.record_event(event));
         if !self.is_disk_stalled && self.instance.store.io().in_flight() > 0 {
             self.instance.store.wait(now);
@@ -213,7 +213,7 @@ impl Fixture {
         self.instance.store.poll_io(now);
         self.run_fast_path(now);
         let mut js_events = Vec::new();
-        self.fast_path.take_events(1000, &mut js_events);
+        self.fast_path.kafka.take_events(1000, &mut js_events);
         js_events.into_iter().for_each(|event| self.record_event(event));
     }
 
@@ -266,7 +266,7 @@ impl Fixture {
         }
         self.net.release(recv_buffer);
         self.net.complete_frame(connection);
-        self.fast_path.on_js_responded(connection);
+        self.fast_path.kafka.clients.on_js_responded(connection);
     }
 
     pub fn run_until(&mut self, condition: impl Fn(&Self) -> bool) {

@@ -30,9 +30,9 @@ pub(super) fn connect(fixture: &mut Fixture, granted: &[Access]) -> (Client, Con
 /// Whether a fetch and a produce are served on the fast path.
 pub(super) fn served(fixture: &mut Fixture, client: &mut Client) -> [bool; 2] {
     [fetch(1, IMMEDIATE, "t", &[(1, 0)]), produce(2, -1, "t", &[(2, batch_of(0, 100))])].map(|frame| {
-        let before = fixture.fast_path.counters.requests;
+        let before = fixture.fast_path.env.counters.requests;
         client.send(&frame);
-        fixture.run_until(|fixture| !fixture.js_frames.is_empty() || fixture.fast_path.counters.requests > before);
+        fixture.run_until(|fixture| !fixture.js_frames.is_empty() || fixture.fast_path.env.counters.requests > before);
         let is_served = fixture.js_frames.is_empty();
         if !is_served {
             fixture.respond_from_js(&[1]);
@@ -79,7 +79,7 @@ fn revocation_ends_waiting_and_queued_fetches_without_records() {
     assert_eq!(contents_of(&fixture.await_fetch_response(&mut client).1[0].records), [5]);
     client.send(&fetch(2, PATIENT, "t", &[(0, 1)]));
     client.send(&fetch(3, PATIENT, "t", &[(0, 0)]));
-    fixture.run_until(|fixture| fixture.fast_path.counters.requests == 4);
+    fixture.run_until(|fixture| fixture.fast_path.env.counters.requests == 4);
     assert!(client.read_response(usize::MAX).is_none());
     fixture.fast_path.revoke_all_grants();
     for expected in [2, 3] {

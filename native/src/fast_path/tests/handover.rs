@@ -20,7 +20,7 @@ fn fast_path_does_not_interleave_with_a_partial_javascript_response() {
     fixture.net.flush(&[part(0, 8, true), part(4, 4, false)], &mut Vec::new());
     fixture.net.release(recv_buffer);
     fixture.net.complete_frame(connection);
-    fixture.fast_path.on_js_responded(connection);
+    fixture.fast_path.kafka.clients.on_js_responded(connection);
     assert!(client.read_response(usize::MAX).is_none());
     client.send(&fetch(2, FetchOptions { wait_ms: 0, ..DEFAULT_FETCH }, "t", &[(0, 0)]));
     (0..50).for_each(|_| fixture.run());
@@ -42,7 +42,7 @@ fn client_that_sends_but_never_reads_is_reported_as_stalled() {
     reader.send(&Frame::request(3, 0, 2).0);
     (0..50).for_each(|_| fixture.run());
     let now_ms = fixture.harness.now().monotonic_ms;
-    assert!(fixture.fast_path.stalled(now_ms).is_some() && fixture.js_frames.is_empty());
+    assert!(fixture.fast_path.kafka.clients.stalled(now_ms).is_some() && fixture.js_frames.is_empty());
 }
 
 /// A client may authenticate in one request and fetch in the next. Without the authentication check, the fast path would
@@ -50,7 +50,7 @@ fn client_that_sends_but_never_reads_is_reported_as_stalled() {
 #[test]
 fn unauthenticated_client_stays_on_the_slow_path() {
     let mut fixture = Fixture::standard(3);
-    fixture.fast_path.require_authentication(0);
+    fixture.fast_path.kafka.clients.require_authentication(0);
     let mut client = fixture.connect();
     let fetch_as = |number| fetch(number, FetchOptions { wait_ms: 0, ..DEFAULT_FETCH }, "t", &[(0, 0)]);
     client.send(&fetch_as(1));
@@ -60,11 +60,11 @@ fn unauthenticated_client_stays_on_the_slow_path() {
     fixture.respond_from_js(&[1]);
     assert_eq!(fixture.await_response(&mut client), [1]);
     (0..50).for_each(|_| fixture.run());
-    assert_eq!((fixture.js_frames.len(), fixture.fast_path.counters.requests), (1, 0));
-    fixture.fast_path.admit(connection);
+    assert_eq!((fixture.js_frames.len(), fixture.fast_path.env.counters.requests), (1, 0));
+    fixture.fast_path.kafka.clients.admit(connection);
     fixture.respond_from_js(&[2]);
     assert_eq!(fixture.await_response(&mut client), [2]);
     client.send(&fetch_as(3));
     assert_eq!(decode_fetch_response(&fixture.await_response(&mut client)).0, 3);
-    assert_eq!(fixture.fast_path.counters.requests, 1);
+    assert_eq!(fixture.fast_path.env.counters.requests, 1);
 }

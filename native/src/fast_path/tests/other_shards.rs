@@ -128,7 +128,7 @@ fn expensive_fetch_that_finds_too_little_pauses_between_its_passes() {
     let mut reader = pair.0[0].connect();
     let offsets: Vec<_> = (3..1003).chain([2]).map(|index| (index, 0)).collect();
     reader.send(&fetch(1, FetchOptions { size_min: 1000, session_epoch: -1, ..PATIENT }, "t", &offsets));
-    pair.run_until(|pair| pair.0[0].fast_path.waiting_count() == 1);
+    pair.run_until(|pair| pair.0[0].fast_path.kafka.clients.waiting_count() == 1);
     pair.fill(0..1, 100);
     pair.0[0].run();
     pair.fill(1..2, 1000);
@@ -236,7 +236,7 @@ impl Scenario {
                     .pair
                     .0
                     .iter()
-                    .all(|thread| thread.js_frames.is_empty() && thread.fast_path.lookups.memory.used() == 0));
+                    .all(|thread| thread.js_frames.is_empty() && thread.fast_path.kafka.lookups.memory.used() == 0));
                 return self.pair;
             }
         }
@@ -261,7 +261,7 @@ fn random_consumers_get_the_same_from_file_regions() {
     let io_factory = || -> Box<dyn Io> { open_io(IoChoice::Auto, PageCache::Buffered).expect("an I/O backend").io };
     let harness = |directory: &TempDir| Harness::on_real_files(Box::new(io_factory), directory.path().to_owned(), small_config());
     let pair = Scenario::new(directories.each_ref().map(harness), 3).run();
-    assert!(pair.0.iter().any(|thread| thread.net.counters.file_size > 0));
+    assert!(pair.0.iter().any(|thread| thread.net.counters().file_size > 0));
 }
 
 mod long {

@@ -21,7 +21,7 @@ fn batches_are_stored_and_responses_are_in_request_order() {
         assert_eq!(fixture.await_produce_response(&mut client), (number as i32, vec![stored(0), stored(2)]));
     }
     assert!(fixture.js_frames.is_empty());
-    assert_eq!(fixture.fast_path.counters.requests, 20);
+    assert_eq!(fixture.fast_path.env.counters.requests, 20);
 }
 
 #[test]
@@ -32,15 +32,15 @@ fn rejection_response_from_javascript_keeps_its_position_in_the_order() {
     *damaged.last_mut().unwrap() ^= 1;
     client.send(&produce(1, -1, "t", &[(0, batch_of(0, 200)), (1, damaged)]));
     client.send(&produce(2, -1, "t", &[(0, batch_of(2, 200))]));
-    fixture.run_until(|fixture| fixture.fast_path.rejections_count() == 1);
+    fixture.run_until(|fixture| fixture.fast_path.kafka.produces.rejections_count() == 1);
     (0..50).for_each(|_| fixture.run());
     assert!(client.read_response(usize::MAX).is_none(), "the second response waits for the first");
-    let rejection = fixture.fast_path.take_rejection().unwrap();
+    let rejection = fixture.fast_path.kafka.produces.take_rejection().unwrap();
     let outcomes: Vec<&Outcome> = rejection.outcomes.iter().map(|(outcome, _)| outcome).collect();
     assert!(matches!(outcomes[0], Outcome::Stored(ack) if ack.base == Offset(0)));
     assert!(matches!(outcomes[1], Outcome::Rejected(AppendError::Batch(BatchError::CorruptBatch { .. }))));
     assert!(rejection.outline.len() < 100, "the outline has no records");
-    fixture.fast_path.respond_to_rejected(rejection.connection, rejection.request, vec![0, 0, 0, 4, 9, 9, 9, 9]);
+    fixture.fast_path.kafka.clients.respond_to_rejected(rejection.connection, rejection.request, vec![0, 0, 0, 4, 9, 9, 9, 9]);
     assert_eq!(fixture.await_response(&mut client), [9; 4]);
     assert_eq!(fixture.await_produce_response(&mut client).1[0].base, 1);
 }
@@ -54,13 +54,13 @@ fn forced_slow_path_applies_until_the_client_is_admitted_again() {
     let number = fixture.js_frames[0].0;
     fixture.respond_from_js(&[0; 4]);
     fixture.await_response(&mut client);
-    fixture.fast_path.force_slow_path(number);
+    fixture.fast_path.kafka.clients.force_slow_path(number);
     client.send(&produce(1, -1, "t", &[(0, batch_of(0, 200))]));
     fixture.run_until(|fixture| !fixture.js_frames.is_empty());
     fixture.respond_from_js(&[0; 4]);
     fixture.await_response(&mut client);
-    assert_eq!(fixture.fast_path.counters.requests, 0);
-    fixture.fast_path.admit(number);
+    assert_eq!(fixture.fast_path.env.counters.requests, 0);
+    fixture.fast_path.kafka.clients.admit(number);
     client.send(&produce(3, -1, "t", &[(0, batch_of(0, 200))]));
     assert_eq!(fixture.await_produce_response(&mut client).1[0].base, 0);
 }
@@ -74,16 +74,16 @@ fn timed_out_request_is_reported_and_its_late_ack_is_ignored() {
     fixture.await_produce_response(&mut client);
     fixture.is_disk_stalled = true;
     client.send(&produce(1, -1, "t", &[(0, batch_of(1, 200))]));
-    fixture.run_until(|fixture| fixture.fast_path.counters.requests == 2);
+    fixture.run_until(|fixture| fixture.fast_path.env.counters.requests == 2);
     // The request asked for 1 s, but the minimum timeout is 5 s.
     fixture.elapsed_ms += 4_000;
     (0..20).for_each(|_| fixture.run());
-    assert_eq!(fixture.fast_path.rejections_count(), 0);
+    assert_eq!(fixture.fast_path.kafka.produces.rejections_count(), 0);
     fixture.elapsed_ms += 6_000;
-    fixture.run_until(|fixture| fixture.fast_path.rejections_count() == 1);
-    let rejection = fixture.fast_path.take_rejection().unwrap();
+    fixture.run_until(|fixture| fixture.fast_path.kafka.produces.rejections_count() == 1);
+    let rejection = fixture.fast_path.kafka.produces.take_rejection().unwrap();
     assert_eq!(rejection.outcomes, [(Outcome::TimedOut, 0)]);
-    fixture.fast_path.respond_to_rejected(rejection.connection, rejection.request, vec![0, 0, 0, 1, 7]);
+    fixture.fast_path.kafka.clients.respond_to_rejected(rejection.connection, rejection.request, vec![0, 0, 0, 1, 7]);
     assert_eq!(fixture.await_response(&mut client), [7]);
     fixture.is_disk_stalled = false;
     client.send(&fetch(2, DEFAULT_FETCH, "t", &[(0, 0)]));
@@ -96,7 +96,7 @@ fn batch_stored_before_its_deadline_is_checked_does_not_time_out() {
     let mut client = fixture.connect();
     fixture.is_disk_stalled = true;
     client.send(&produce(1, -1, "t", &[(0, batch_of(0, 200))]));
-    fixture.run_until(|fixture| fixture.fast_path.counters.requests == 1);
+    fixture.run_until(|fixture| fixture.fast_path.env.counters.requests == 1);
     let now = fixture.now();
     while !fixture.store().has_events() {
         fixture.store().wait(now);
@@ -144,13 +144,13 @@ fn pipelining_client_returns_to_the_fast_path() {
     }
     fixture.run_until(|fixture| fixture.js_frames.len() == 1);
     (0..50).for_each(|_| fixture.run());
-    assert_eq!(fixture.fast_path.counters.requests, 0, "responses must be in request order");
+    assert_eq!(fixture.fast_path.env.counters.requests, 0, "responses must be in request order");
     fixture.respond_from_js(&[7]);
     assert_eq!(fixture.await_response(&mut client), [7]);
     for number in 0..5 {
         assert_eq!(fixture.await_produce_response(&mut client).0, number);
     }
-    assert_eq!((fixture.fast_path.counters.requests, fixture.js_frames.len()), (5, 0));
+    assert_eq!((fixture.fast_path.env.counters.requests, fixture.js_frames.len()), (5, 0));
 }
 
 #[test]
@@ -170,10 +170,10 @@ fn ineligible_produce_requests_take_the_slow_path() {
         client.send(frame);
         fixture.run_until(|fixture| fixture.js_frames.len() == index + 1);
     }
-    fixture.fast_path.routing.accepts_writes = false;
+    fixture.fast_path.env.routing.accepts_writes = false;
     fixture.connect().send(&produce(1, -1, "t", &[(0, batch())]));
     fixture.run_until(|fixture| fixture.js_frames.len() == ineligible.len() + 1);
-    assert_eq!((fixture.fast_path.counters.requests, fixture.fast_path.counters.copied_size), (0, 0));
+    assert_eq!((fixture.fast_path.env.counters.requests, fixture.fast_path.env.counters.copied_size), (0, 0));
 }
 
 #[test]

@@ -89,8 +89,8 @@ fn resignation_ends_waiting_fetches_and_fails_waiting_produces() {
     assert_waiting(&mut fixture, &mut [&mut reader]);
     elect(&mut fixture, 2, 2);
     fixture.run();
-    assert_eq!(fixture.fast_path.waiting_count(), 0);
-    let rejection = fixture.fast_path.take_rejection().expect("TypeScript builds the error response");
+    assert_eq!(fixture.fast_path.kafka.clients.waiting_count(), 0);
+    let rejection = fixture.fast_path.kafka.produces.take_rejection().expect("TypeScript builds the error response");
     assert_eq!(rejection.outcomes[0].0, Outcome::Rejected(AppendError::LeaderChanged));
     assert_eq!(fixture.await_fetch_response(&mut reader).1[0].error_code, 6);
 }

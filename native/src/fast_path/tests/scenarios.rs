@@ -175,7 +175,7 @@ impl Scenario {
             let left: Vec<i32> = actor.expected.iter().map(|(number, _)| *number).collect();
             assert!(left.is_empty(), "requests without a response: {left:?}");
         }
-        let fast_path_count = self.fixture.fast_path.counters.requests as usize;
+        let fast_path_count = self.fixture.fast_path.env.counters.requests as usize;
         assert!(
             self.acknowledged > 50 && self.javascript.responses_count > 5 && fast_path_count > 50,
             "{} {fast_path_count}",

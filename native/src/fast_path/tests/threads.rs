@@ -98,7 +98,7 @@ fn request_spanning_both_threads_is_stored_on_both() {
         assert_eq!(pair.produced(&mut client), [stored(0), stored(3)]);
     }
     assert_eq!(pair.contents(3), (100..120).collect::<Vec<_>>());
-    assert_eq!(pair.0[0].fast_path.counters.requests, 20);
+    assert_eq!(pair.0[0].fast_path.env.counters.requests, 20);
     assert!(pair.0.iter().all(|fixture| fixture.js_frames.is_empty() && fixture.fast_path.request_memory_size() == 0));
     let handle = pair.0[1].handles[1];
     assert_eq!(pair.0[1].store().partition(handle).map(|state| state.high_watermark().0), Some(20));
@@ -111,11 +111,11 @@ fn rejection_by_another_thread_reaches_the_requesting_thread() {
     let mut damaged = batch_of(1, 200);
     *damaged.last_mut().unwrap() ^= 1;
     client.send(&produce(1, -1, "t", &[(0, batch_of(0, 200)), (2, damaged)]));
-    pair.run_until(|pair| pair.0[0].fast_path.rejections_count() == 1);
-    let rejection = pair.0[0].fast_path.take_rejection().unwrap();
+    pair.run_until(|pair| pair.0[0].fast_path.kafka.produces.rejections_count() == 1);
+    let rejection = pair.0[0].fast_path.kafka.produces.take_rejection().unwrap();
     assert!(matches!(rejection.outcomes[0].0, Outcome::Stored(ack) if ack.base == Offset(0)));
     assert!(matches!(rejection.outcomes[1].0, Outcome::Rejected(AppendError::Batch(BatchError::CorruptBatch { .. }))));
-    assert_eq!(pair.0[1].fast_path.rejections_count(), 0);
+    assert_eq!(pair.0[1].fast_path.kafka.produces.rejections_count(), 0);
 }
 
 #[test]
@@ -133,11 +133,13 @@ fn request_starts_on_no_thread_if_one_ring_is_full() {
         (0..20).for_each(|_| pair.0[0].run());
         assert!(sent < 20);
     }
-    let started = pair.0[0].fast_path.counters.requests;
+    let started = pair.0[0].fast_path.env.counters.requests;
     assert_eq!(started, sent - 1);
     pair.0[1].is_disk_stalled = false;
     client.send(&produce(1, 0, "t", &[(1, batch_of(2, 100))]));
-    pair.run_until(|pair| pair.0[0].fast_path.request_memory_size() == 0 && pair.0[0].fast_path.counters.requests == started + 1);
+    pair.run_until(|pair| {
+        pair.0[0].fast_path.request_memory_size() == 0 && pair.0[0].fast_path.env.counters.requests == started + 1
+    });
     assert_eq!((pair.contents(0).len() as u64, pair.contents(2).len() as u64), (started, started));
 }
 

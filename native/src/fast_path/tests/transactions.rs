@@ -11,7 +11,7 @@ impl Fixture {
     /// Appends one-record batches to partition 0 through the ring, all in one journal write.
     pub(super) fn append_in_transactions(&mut self, batches: &[Vec<u8>]) {
         let handle = self.handles[0];
-        let end = self.store().partition(handle).unwrap().end + batches.len() as u64;
+        let end = self.store().partition(handle).unwrap().end() + batches.len() as u64;
         for batch in batches {
             let (_, flags) = prepare(self.store(), handle, batch);
             self.publish(handle, flags, batch);

@@ -28,8 +28,8 @@ fn small_frames_share_one_receive() {
         peer.write(&frame(&body(index, 4)));
     }
     harness.tick_until(|harness| harness.frames_of(number) == 6);
-    assert_eq!(harness.net.counters.moved_size, 0);
-    assert!(harness.net.counters.receives < 12);
+    assert_eq!(harness.net.counters().moved_size, 0);
+    assert!(harness.net.counters().receives < 12);
 }
 
 #[test]
@@ -41,7 +41,7 @@ fn equal_sized_frames_are_not_copied_once_their_size_is_known() {
         peer.write(&frame(&body(index, size)));
         harness.run_until(|harness| harness.frames_of(number) == index + 1);
     }
-    let moved = harness.net.counters.moved_size as usize;
+    let moved = harness.net.counters().moved_size as usize;
     assert!(moved <= 3 * UNIT, "{moved} bytes of {} moved", 50 * size);
 }
 

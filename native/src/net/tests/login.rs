@@ -66,7 +66,7 @@ fn partial_frames_before_the_login_keep_a_quarter_of_the_pool_and_the_oldest_are
         assert!(kept.iter().all(|(_, number)| harness.reason_of(*number).is_none()));
         member.write(&large[10..]);
         harness.run_until(|harness| harness.frames_of(member_number) == 1);
-        assert_eq!(harness.net.counters.waits, 0);
+        assert_eq!(harness.net.counters().waits, 0);
     }
 }
 

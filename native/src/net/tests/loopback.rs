@@ -122,7 +122,7 @@ fn run_echo_server(sockets: Box<dyn Sockets>, clients: usize, client: impl Fn(us
         net.tick(0, 100, &mut events);
     }
     assert_eq!((net.pool().used(), net.buffered_memory(), net.connections_count()), (0, 0, 0));
-    assert_eq!(net.counters.closed as usize, clients);
+    assert_eq!(net.counters().closed as usize, clients);
 }
 
 #[test]

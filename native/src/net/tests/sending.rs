@@ -15,7 +15,7 @@ fn many_chunks_of_many_connections_are_sent_in_one_flush() {
     let mut harness = Harness::new(1, settings(), 64);
     let connections: Vec<_> = (0..5).map(|_| harness.connected()).collect();
     let memory = buffer_of(&body(1, 3000));
-    let sends = harness.net.counters.sends;
+    let sends = harness.net.counters().sends;
     let mut chunks = Vec::new();
     // More chunks than one vectored send accepts, interleaved across connections and with empty ones in between.
     for round in 0..2500 {
@@ -31,7 +31,7 @@ fn many_chunks_of_many_connections_are_sent_in_one_flush() {
     let mut unfinished = Vec::new();
     harness.net.flush(&chunks, &mut unfinished);
     assert_eq!(unfinished, []);
-    assert_eq!(harness.net.counters.sends - sends, 5 * 2);
+    assert_eq!(harness.net.counters().sends - sends, 5 * 2);
     let expected: Vec<u8> = (0..2500).flat_map(|round| body(1, 3000)[round..round + [1, 0, 2][round % 3]].to_vec()).collect();
     connections.iter().for_each(|(peer, _)| assert_eq!(peer.read(usize::MAX), expected));
 }
@@ -76,7 +76,7 @@ fn a_partly_sent_borrowed_chunk_is_buffered_and_the_next_is_returned() {
         unfinished,
         [Unfinished { connection: number, chunks_sent: 3, chunk_bytes_sent: 0, buffered: 108, is_unreadable: false }]
     );
-    assert_eq!(harness.net.counters.buffered_size, 108);
+    assert_eq!(harness.net.counters().buffered_size, 108);
     // Until `Writable`, no new output overtakes what the caller still holds.
     assert_eq!(harness.flush(number, &[(&head, 4, true)])[0].chunks_sent, 0);
     let mut read = Vec::new();

@@ -211,6 +211,7 @@ impl Follower {
         let Some((ack, size)) = session.acknowledge(&status, has_consumers) else { return };
         *is_failing &= size == 0;
         leader.settled_size += size as u64;
+        assert!(status.recoverable_end <= status.offsets.durable_end, "a follower must acknowledge only what is durable");
         leader.link.outbox.push(&ack);
     }
 
@@ -254,7 +255,10 @@ impl Follower {
             State::Unlinked => {}
             State::Unsettled => drop(self.unsettled.insert(partition)),
             State::Delayed { until_ms } => drop(self.delayed.insert((*until_ms, partition))),
-            State::Open(Session { id, .. }) | State::Truncating(id) => drop(self.sessions.insert(*id, partition)),
+            State::Open(Session { id, .. }) | State::Truncating(id) => {
+                let previous = self.sessions.insert(*id, partition);
+                assert!(previous.is_none(), "a session belongs to one partition");
+            }
         }
     }
 
@@ -284,8 +288,8 @@ impl Follower {
             session: self.last_session,
             partition: state.id,
             leader_epoch,
-            log_start: state.log_start,
-            log_end: state.end,
+            log_start: state.log_start(),
+            log_end: state.end(),
             epochs: state.epochs.clone(),
             predates_unclean_election: state.replica.may_predate_unclean_election(known_epoch),
             terms: terms(cx.store, partition, self.must_pause(&self.partitions[&partition])),
@@ -310,7 +314,7 @@ impl Follower {
             Ok(())
         });
         self.memory.flush_oldest(|partition, next| {
-            let is_unwritten = cx.store.partition(partition).is_some_and(|state| state.written.offset < next);
+            let is_unwritten = cx.store.partition(partition).is_some_and(|state| state.positions.written().offset < next);
             if is_unwritten {
                 cx.store.flush(partition);
                 cx.has_unsubmitted = true;
@@ -371,13 +375,13 @@ impl Follower {
         cx.report.counters.received_size += size;
         if let Some(&mut Session { partition, next, .. }) = self.session_on(link, header.session) {
             let log = cx.store.partition(partition).expect("a session ends with its partition");
-            let is_blank_at_base = log.epochs.latest().is_none() && (log.log_start, next) == (header.base, header.base);
+            let is_blank_at_base = log.epochs.latest().is_none() && (log.log_start(), next) == (header.base, header.base);
             if header.is_reset && !is_blank_at_base {
                 if header.is_rebuild {
                     cx.store.allow_rebuild(partition, next);
                 }
                 self.truncate(cx, partition, PartitionOp::Reset { to: header.base });
-            } else if log.is_paused && size > 0 {
+            } else if log.lifecycle.is_paused() && size > 0 {
                 // Batches that wait for an operation would keep the link's credit from every other partition.
                 self.set_state(partition, State::Unsettled);
             } else if self.is_disk_full
@@ -463,6 +467,7 @@ impl Follower {
         self.for_each_link(cx, |follower, cx, id| {
             let LeaderLink { link, settled_size, credit_limit } = follower.leader(id);
             let limit = *settled_size + cx.settings.window_size;
+            assert!(*credit_limit <= limit, "a link's credit never decreases");
             if limit - *credit_limit > cx.settings.window_size / 4 {
                 *credit_limit = limit;
                 link.outbox.push(&Frame::Credit { limit });
@@ -487,7 +492,7 @@ fn truncation_to(store: &mut Store, partition: u32, to: Offset) -> PartitionOp {
     let log = store.partition(partition);
     match log.filter(|log| log.replica.may_predate_unclean_election(log.epochs.latest().map(|latest| latest.leader_epoch))) {
         Some(log) if to < log.compaction.progress.reach() => {
-            let reset = PartitionOp::Reset { to: log.log_start };
+            let reset = PartitionOp::Reset { to: log.log_start() };
             store.allow_rebuild(partition, to);
             reset
         }
@@ -496,7 +501,7 @@ fn truncation_to(store: &mut Store, partition: u32, to: Offset) -> PartitionOp {
 }
 
 fn terms(store: &Store, partition: u32, is_paused: bool) -> FollowerTerms {
-    let is_buffered = store.partition(partition).is_some_and(|log| log.durability == Durability::Buffered);
+    let is_buffered = store.partition(partition).is_some_and(|log| log.config.durability == Durability::Buffered);
     FollowerTerms { batch_size_max: store.batch_size_max() as u32, is_buffered, is_paused }
 }
 

@@ -73,7 +73,8 @@ impl Sender {
     }
 
     pub fn add(&mut self, session: SessionId, stream: Stream) {
-        self.streams.insert(session, stream);
+        let previous = self.streams.insert(session, stream);
+        assert!(previous.is_none(), "a repeated session id must have been rejected earlier");
     }
 
     /// Lets the waiting sessions take another turn, because the throttle may no longer apply to them.
@@ -141,6 +142,7 @@ impl Sender {
             }
             link.flush(cx.sockets)?;
             self.borrowed.clear();
+            debug_assert_eq!(self.loaded_count, self.streams.values().filter(|stream| stream.read.is_some()).count());
             if link.is_blocked() || !self.can_send_batches() {
                 return Ok(std::mem::take(&mut self.ended));
             }
@@ -216,6 +218,7 @@ impl Sender {
     }
 
     fn start_read<S>(&mut self, cx: &mut Context<'_, S>, peer: Peer, session: SessionId, frame_size: usize) {
+        assert!(self.can_read(), "a link has at most {READS_MAX} reads");
         let request_id = loop {
             self.last_read = self.last_read.wrapping_add(1);
             let request_id = request_id(self.link << LINK_SHIFT | u64::from(self.last_read));
@@ -251,6 +254,7 @@ impl Sender {
         let stream = self.streams.get_mut(&session).expect("a session that ends gives up its read");
         match result {
             Ok(read) if read.size > 0 => {
+                assert!(stream.read.is_none(), "a session has one read at a time");
                 stream.read = Some(read);
                 self.loaded_count += 1;
             }

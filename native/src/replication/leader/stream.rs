@@ -67,7 +67,7 @@ impl Stream {
     /// Tells the store the follower's offsets, if the follower may be in sync. It may not while it is paused, or while it still
     /// acknowledges from the page cache for a topic that has changed to `fsync`.
     pub fn report(&self, store: &mut Store, peer: Peer, durable_end: Offset, log_start: Offset) {
-        let needs_sync = store.partition(self.partition).is_some_and(|log| log.durability == Durability::Fsync);
+        let needs_sync = store.partition(self.partition).is_some_and(|log| log.config.durability == Durability::Fsync);
         if self.terms.is_paused || (needs_sync && self.terms.is_buffered) {
             return;
         }

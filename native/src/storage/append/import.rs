@@ -21,8 +21,8 @@ pub fn split_payload(payload: &SharedSlice) -> (AppendOrigin, SharedSlice) {
 pub fn next_batch(state: &Partition, import: &PendingAppend) -> Option<(PendingAppend, SharedSlice)> {
     let header = BatchHeader::parse(import.slice.bytes()).ok()?;
     let unacknowledged = |slice, memory| PendingAppend { request_id: NO_REQUEST_ID, acks: Acks::None, slice, memory, ..*import };
-    if header.base() > state.end && ends_previous_epoch(state) {
-        return Some((unacknowledged(empty_batch_at(state.end), BatchMemory::Owned), import.slice.clone()));
+    if header.base() > state.end() && ends_previous_epoch(state) {
+        return Some((unacknowledged(empty_batch_at(state.end()), BatchMemory::Owned), import.slice.clone()));
     }
     let size = header.size as usize;
     let rest_size = import.slice.size().checked_sub(size).filter(|rest_size| *rest_size > 0)?;

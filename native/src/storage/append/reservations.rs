@@ -4,7 +4,6 @@ use super::Context;
 use crate::io::{Op, OpenMode, LARGE_PAGE_SIZE};
 use crate::storage::environment::Environment;
 use crate::storage::log::open_files::FileKey;
-use crate::storage::log::partition::SpaceState;
 use crate::storage::log::segment::Segment;
 use crate::storage::types::{FilePosition, Offset};
 use crate::storage::TaskResult;
@@ -31,23 +30,19 @@ impl Reservations {
         let now_ms = cx.env.now.monotonic_ms;
         let step_max = step_max(cx.env);
         let state = cx.partitions.live(handle);
-        if state.space == SpaceState::Preparing {
+        if state.segments.is_reserving() {
             return;
         }
         if let Some(base) = roll {
-            let sealed = state.active().map(|segment| FileKey::of(handle, segment));
+            let sealed = state.segments.last().map(|segment| FileKey::of(handle, segment));
             if let Some(key) = sealed {
                 cx.segments.indexes.save(cx.env, cx.partitions, key);
             }
-            let state = cx.partitions.live(handle);
-            // A follower may have rolled for a batch after a gap, which it then could not store.
-            while state.segments.pop_if(|active| active.size == 0 && active.base >= base).is_some() {}
-            state.segments.push(Segment::new(base, now_ms));
-            state.reserved = FilePosition::START;
+            cx.partitions.live(handle).segments.roll(base, now_ms);
             cx.checkpointer.note_roll();
         }
         let state = cx.partitions.live(handle);
-        let active = *state.active().expect("there must be an active segment after a roll");
+        let active = *state.segments.last().expect("there must be an active segment after a roll");
         let end = reserve_end(&active, until, step_max, state.config.segment_size_max);
         self.reserve(cx, handle, active.base, end);
     }
@@ -56,17 +51,17 @@ impl Reservations {
     pub fn reserve_ahead(&mut self, cx: &mut Context<'_>, handle: u32) {
         let step_max = step_max(cx.env);
         let state = cx.partitions.live(handle);
-        let active = *state.active().expect("there must be an active segment after an append");
-        let left = state.reserved - active.end();
+        let active = *state.segments.last().expect("there must be an active segment after an append");
+        let left = state.segments.reserved() - active.end();
         let is_low = active.size >= RESERVE_MIN && left < active.size.min(step_max) / 4;
         let end = reserve_end(&active, active.end(), step_max, state.config.segment_size_max);
-        if is_low && state.space == SpaceState::Ready && end > state.reserved {
+        if is_low && !state.segments.is_reserving() && end > state.segments.reserved() {
             self.reserve(cx, handle, active.base, end);
         }
     }
 
     pub fn reserve(&mut self, cx: &mut Context<'_>, handle: u32, base: Offset, end: FilePosition) {
-        cx.partitions.live(handle).space = SpaceState::Preparing;
+        cx.partitions.live(handle).segments.begin_reserving();
         self.waiting.push_back((handle, base, end));
         self.start_queued(cx);
     }
@@ -85,6 +80,7 @@ impl Reservations {
     }
 
     pub fn on_finished(&mut self, cx: &mut Context<'_>) {
+        assert!(self.in_flight > 0, "no preallocation is in flight");
         self.in_flight -= 1;
         self.start_queued(cx);
     }
@@ -100,7 +96,7 @@ fn step_max(env: &Environment) -> u64 {
 
 fn start_reservation(cx: &mut Context<'_>, handle: u32, base: Offset, end: FilePosition) {
     let state = cx.partitions.live(handle);
-    let position = state.reserved;
+    let position = state.segments.reserved();
     let path_id = state.id;
     let key = FileKey::appended(handle, base);
     let path = cx.env.paths.log(&path_id, key.name());

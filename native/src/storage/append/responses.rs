@@ -4,6 +4,7 @@ use crate::protocol::records::batch::BatchHeader;
 use crate::storage::environment::Environment;
 use crate::storage::journal::writer::Journal;
 use crate::storage::log::partition::{Ack, AppendOrigin, Partition, PendingAppend};
+use crate::storage::log::rejected_batches::RejectedBatches;
 use crate::storage::partitions::Partitions;
 use crate::storage::rings::Rings;
 use crate::storage::types::RequestId;
@@ -15,7 +16,7 @@ pub fn ack_duplicates(env: &mut Environment, partitions: &mut Partitions, partit
     if state.duplicates.is_empty() {
         return;
     }
-    let durable_offset = state.durable.offset;
+    let durable_offset = state.positions.durable().offset;
     let (due, rest): (Vec<Ack>, Vec<Ack>) = state.duplicates.drain(..).partition(|ack| ack.next <= durable_offset);
     state.duplicates = rest;
     due.into_iter().for_each(|ack| roles::on_durable(env, state, partition, ack));
@@ -49,7 +50,7 @@ pub fn reject_from(
     error: AppendError,
 ) {
     use AppendError::{NotFollower, NotLeader};
-    record_rejection(env, state, append, &error);
+    record_rejection(env, &mut state.rejected_batches, append, &error);
     // The partition may have become settled.
     if state.replica.is_replicated() {
         env.replicas.changed.insert(partition);
@@ -59,7 +60,7 @@ pub fn reject_from(
 }
 
 /// Records a batch that its producer will resend. The producer has already sent later ones.
-fn record_rejection(env: &Environment, state: &mut Partition, append: &PendingAppend, error: &AppendError) {
+fn record_rejection(env: &Environment, rejected: &mut RejectedBatches, append: &PendingAppend, error: &AppendError) {
     use AppendError::{Damaged, NoSpace, NotEnoughReplicas, NotLeader, OutOfFiles, PrematureSequence, TooManyTransactions};
     let header = BatchHeader::parse(append.slice.bytes()).ok().filter(BatchHeader::has_producer);
     let (AppendOrigin::Leader, Some(BatchHeader { producer_id, producer_epoch, base_sequence, .. })) = (append.origin, header)
@@ -74,9 +75,9 @@ fn record_rejection(env: &Environment, state: &mut Partition, append: &PendingAp
         | TooManyTransactions
         | Damaged
         | AppendError::DecompressionBacklog => {
-            state.rejected_batches.record((producer_id, producer_epoch), base_sequence, env.now.monotonic_ms);
+            rejected.record((producer_id, producer_epoch), base_sequence, env.now.monotonic_ms);
         }
-        PrematureSequence { .. } => state.rejected_batches.count_premature(producer_id),
+        PrematureSequence { .. } => rejected.count_premature(producer_id),
         _ => {}
     }
 }
@@ -97,7 +98,7 @@ pub fn reject_unconfirmed(env: &mut Environment, partitions: &mut Partitions, jo
     });
     let mut unconfirmed: Vec<(u32, RequestId)> = journaled.collect();
     for (handle, state) in partitions.iter_mut() {
-        let written = state.unwritten.iter_mut().filter_map(|batch| batch.ack.take());
+        let written = state.unwritten.take_acks();
         let pending_acks = written.chain(state.duplicates.drain(..));
         unconfirmed.extend(pending_acks.map(|ack| (handle, ack.request_id)));
     }

@@ -5,6 +5,8 @@ use crate::protocol::records::marker::Marker;
 use crate::storage::environment::Environment;
 use crate::storage::log::leader_epochs::is_read_only_epoch;
 use crate::storage::log::partition::{AppendOrigin, Partition};
+use crate::storage::log::producer_state::ProducerState;
+use crate::storage::log::transactions::verifications::Verifications;
 use crate::storage::log::transactions::OPEN_TRANSACTIONS_MAX;
 use crate::storage::types::BatchOffsets;
 use crate::storage::{AppendError, Event};
@@ -19,7 +21,7 @@ pub fn check(state: &Partition, header: &BatchHeader, marker: Option<Marker>, or
     if state.is_read_only() && !is_local_producer(state, header.producer_id) {
         return Err(AppendError::ReadOnly);
     }
-    check_epoch(state, producer)?;
+    check_epoch(&state.producers, producer)?;
     let Some(marker) = marker else {
         return if may_write(state, producer)? { Ok(()) } else { Err(AppendError::NoTransaction) };
     };
@@ -39,8 +41,8 @@ pub fn check(state: &Partition, header: &BatchHeader, marker: Option<Marker>, or
 }
 
 /// Checks an imported batch. Its source has applied the other rules, but may not limit its open transactions.
-pub fn check_imported(state: &Partition, header: &BatchHeader) -> Result<(), AppendError> {
-    let all = &state.producers.transactions;
+pub fn check_imported(producers: &ProducerState, header: &BatchHeader) -> Result<(), AppendError> {
+    let all = &producers.transactions;
     let is_data = header.attributes.is_transactional() && !header.attributes.is_control() && header.records_count > 0;
     if is_data && all.open_of(header.producer_id).is_none() && all.open().len() >= OPEN_TRANSACTIONS_MAX {
         return Err(AppendError::TooManyTransactions);
@@ -55,9 +57,9 @@ fn is_local_producer(state: &Partition, producer_id: i64) -> bool {
     state.producers.contains(producer_id) && !opened_in.is_some_and(is_read_only_epoch)
 }
 
-fn check_epoch(state: &Partition, (producer_id, got): (i64, i16)) -> Result<(), AppendError> {
-    let known = state.producers.get(producer_id).map(|known| known.producer_epoch);
-    let open = state.producers.transactions.open_of(producer_id).map(|open| open.producer_epoch);
+fn check_epoch(producers: &ProducerState, (producer_id, got): (i64, i16)) -> Result<(), AppendError> {
+    let known = producers.get(producer_id).map(|known| known.producer_epoch);
+    let open = producers.transactions.open_of(producer_id).map(|open| open.producer_epoch);
     known
         .max(open)
         .filter(|current| got < *current)
@@ -78,7 +80,7 @@ fn may_write(state: &Partition, producer: (i64, i16)) -> Result<bool, AppendErro
 /// Call this after a leader has appended a transactional batch.
 pub fn on_appended(
     env: &mut Environment,
-    state: &mut Partition,
+    verifications: &mut Verifications,
     partition: u32,
     header: &BatchHeader,
     marker: Option<Marker>,
@@ -86,11 +88,11 @@ pub fn on_appended(
 ) {
     let BatchHeader { producer_id, producer_epoch, .. } = *header;
     let Some(Marker { is_commit, .. }) = marker else {
-        return state.verifications.void(producer_id, producer_epoch);
+        return verifications.void(producer_id, producer_epoch);
     };
     // The next transaction may be verified before a strict marker arrives. It has the marker's epoch.
     let is_next_spared = origin == AppendOrigin::StrictMarker && producer_epoch < i16::MAX;
-    state.verifications.void(producer_id, if is_next_spared { producer_epoch - 1 } else { i16::MAX });
+    verifications.void(producer_id, if is_next_spared { producer_epoch - 1 } else { i16::MAX });
     env.events.push(Event::MarkerAppended { partition, offset: header.base(), producer_id, producer_epoch, is_commit });
 }
 
@@ -106,7 +108,7 @@ pub fn begin_verification(
     if base_sequence >= 0 && !state.producers.contains(producer.0) {
         state.rejected_batches.record(producer, base_sequence, now_ms);
     }
-    check_epoch(state, producer)?;
+    check_epoch(&state.producers, producer)?;
     if may_write(state, producer)? {
         return Ok(None);
     }

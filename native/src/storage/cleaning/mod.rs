@@ -19,11 +19,11 @@ pub(super) use replaced::remove_replaced_now;
 
 use super::log::compaction::ReplacedSegment;
 use super::log::open_files::FileKey;
-use super::log::partition::{LogPosition, Partition};
+use super::log::partition::Partition;
 use super::log::segment::Segment;
 use super::partition_ops::Context;
 use super::replica::Role;
-use super::types::{FilePosition, Generation, Offset};
+use super::types::{Generation, Offset};
 use replaced::{unlink, ReplacedFiles};
 
 /// Replaces a longer `file.delete.delay.ms` on a full disk.
@@ -40,7 +40,7 @@ pub(super) struct Cleaning {
 impl Cleaning {
     /// See `Store::plan_cleaning`.
     pub fn plan(&mut self, cx: &mut Context<'_>, handle: u32) -> Option<CleaningPlan> {
-        let state = cx.partitions.get_mut(handle).filter(|state| cx.env.offline.is_none() && !state.is_paused)?;
+        let state = cx.partitions.get_mut(handle).filter(|state| cx.env.offline.is_none() && !state.lifecycle.is_paused())?;
         let config = config_of(state).filter(|_| state.compaction.planned.is_none())?;
         let cleanable = survey::cleanable(state, &config, cx.env.expiry_ms());
         let end = cleanable.last()?.1;
@@ -53,18 +53,18 @@ impl Cleaning {
         };
         let segments = Some(filled.iter().zip(nexts).map(planned).collect::<Vec<_>>()).filter(|segments| !segments.is_empty())?;
         self.last_generation = self.last_generation.max(state.compaction.progress.generation).next();
-        state.compaction.planned = Some((self.last_generation, state.truncation_count));
+        state.compaction.planned = Some((self.last_generation, state.recovery.truncation_count()));
         Some(CleaningPlan {
             partition: state.id,
             directory: cx.env.paths.partition(&state.id),
             generation: self.last_generation,
             segments,
-            log_start: state.log_start,
+            log_start: state.log_start(),
             first_dirty: survey::first_dirty(state),
             end,
             removable_below: state.replica.held_by_all(),
             last_batches: state.producers.last_batches().collect(),
-            aborted: state.producers.transactions.aborted.lookup(cx.env.paths.partition(&state.id), state.log_start, end),
+            aborted: state.producers.transactions.aborted.lookup(cx.env.paths.partition(&state.id), state.log_start(), end),
             config,
             segment_size_max: state.config.segment_size_max,
             batch_size_max: cx.appends.batch_size_max,
@@ -85,8 +85,9 @@ impl Cleaning {
         let delay_max_ms = if cx.env.is_disk_full { FULL_DISK_DELETE_DELAY_MS } else { u64::MAX };
         let keep_until_ms = cx.env.now.monotonic_ms.saturating_add(plan.config.file_delete_delay_ms.min(delay_max_ms));
         let state = cx.partitions.live(handle);
-        for replacement in &result.replacements {
-            let replaced = replace(state, replacement, plan.generation).into_iter().map(|(segment, next)| ReplacedSegment {
+        for &Replacement { base, next, size, max_timestamp } in &result.replacements {
+            let displaced = state.segments.replace(base..next, plan.generation, size, max_timestamp);
+            let replaced = displaced.into_iter().map(|(segment, next)| ReplacedSegment {
                 segment,
                 next,
                 replaced_by: plan.generation,
@@ -96,8 +97,8 @@ impl Cleaning {
             state.compaction.replaced.extend(replaced);
         }
         let rewritten_to = result.replacements.last().map_or(Offset(0), |last| last.next);
-        state.hot.retain(|hot| hot.base >= rewritten_to);
-        state.known_boundary = state.known_boundary.filter(|known| known.at.segment >= rewritten_to);
+        state.hot.retain_within(rewritten_to, Offset::MAX);
+        state.recovery.forget_boundary_below(rewritten_to);
         state.compaction.planned = None;
         state.producers.transactions.aborted.forget_below(result.cleaned_to);
         let progress = &mut state.compaction.progress;
@@ -127,7 +128,10 @@ impl Cleaning {
 
 /// The partition's compaction settings, if it may be cleaned.
 fn config_of(state: &Partition) -> Option<CompactionConfig> {
-    state.compaction.config.filter(|_| state.is_resident() && !state.is_quarantined() && state.replica.role() != Role::None)
+    state
+        .compaction
+        .config
+        .filter(|_| state.lifecycle.is_resident() && !state.lifecycle.is_quarantined() && state.replica.role() != Role::None)
 }
 
 /// See `Store::dirty_logs`.
@@ -138,7 +142,7 @@ pub(super) fn dirty_logs(cx: &mut Context<'_>) -> Vec<DirtyLog> {
     let survey = |(handle, config): (u32, CompactionConfig)| {
         roll_if_old(cx, handle);
         let state = cx.partitions.live(handle);
-        if state.checkpointed.segment < state.durable.segment {
+        if state.recovery.checkpointed().segment < state.positions.durable().segment {
             cx.checkpointer.request();
         }
         survey::dirty_log(handle, state, &config, cx.env.expiry_ms(), now.monotonic_ms)
@@ -151,25 +155,21 @@ fn roll_if_old(cx: &mut Context<'_>, handle: u32) {
     let now_ms = cx.env.now.monotonic_ms;
     let state = cx.partitions.live(handle);
     let is_old = |active: &&Segment| active.size > 0 && active.age_ms(now_ms) >= state.segment_age_max_ms();
-    let is_at_rest = state.is_idle() && !state.is_paused && state.waiting.is_empty();
-    let Some(key) = state.active().filter(is_old).filter(|_| is_at_rest).map(|active| FileKey::of(handle, active)) else {
+    let is_at_rest = state.is_idle() && !state.lifecycle.is_paused() && state.waiting.is_empty();
+    let Some(key) = state.segments.last().filter(is_old).filter(|_| is_at_rest).map(|active| FileKey::of(handle, active)) else {
         return;
     };
     cx.segments.indexes.save(cx.env, cx.partitions, key);
     let state = cx.partitions.live(handle);
-    state.segments.push(Segment::new(state.end, now_ms));
-    state.reserved = FilePosition::START;
-    // The positions move on too, so that the next checkpoint no longer ends in the closed segment.
-    for at in [&mut state.appended, &mut state.durable, &mut state.written] {
-        *at = LogPosition { segment: at.offset, position: FilePosition::START, ..*at };
-    }
+    state.segments.roll(state.end(), now_ms);
+    state.positions.begin_segment();
 }
 
 /// Whether the log is still the one that the plan describes, and every replica still holds what the pass removed for good.
 fn is_current(state: &Partition, plan: &CleaningPlan, result: &CleaningResult) -> bool {
     let has_segments =
         state.segments.first().zip(plan.segments.first()).is_some_and(|(first, planned)| first.base <= planned.base);
-    state.compaction.planned == Some((plan.generation, state.truncation_count))
+    state.compaction.planned == Some((plan.generation, state.recovery.truncation_count()))
         && config_of(state).is_some()
         && !state.replica.is_truncating()
         && has_segments
@@ -184,16 +184,6 @@ fn check_result(plan: &CleaningPlan, result: &CleaningResult) {
         let has_next = plan.segments.binary_search_by_key(next, |segment| segment.next).is_ok();
         assert!(base < next && has_base && has_next, "the replacement of {base}..{next} does not match planned segments");
     }
-}
-
-/// Puts the replacement into the segment list. Returns the segments that it displaced, each with the following base offset.
-fn replace(state: &mut Partition, replacement: &Replacement, generation: Generation) -> Vec<(Segment, Offset)> {
-    let Replacement { base, next, size, max_timestamp } = *replacement;
-    let [from, until] = [base, next].map(|offset| state.segments.partition_point(|segment| segment.base < offset));
-    let displaced = state.segments[from..=until].windows(2).map(|pair| (pair[0], pair[1].base)).collect();
-    let new = Segment { generation, size, max_timestamp, ..state.segments[from] };
-    state.segments.splice(from..until, (size > 0).then_some(new));
-    displaced
 }
 
 /// See `Store::discard_cleaning`.

@@ -42,7 +42,7 @@ impl ReplacedFiles {
             return;
         }
         for handle in std::mem::take(&mut self.handles) {
-            if cx.partitions.get(handle).is_none_or(|state| state.is_leaving) {
+            if cx.partitions.get(handle).is_none_or(|state| state.lifecycle.is_leaving()) {
                 continue;
             }
             remove_due(cx, handle, now_ms);
@@ -61,7 +61,7 @@ pub fn remove_replaced_now(cx: &mut Context<'_>, handle: u32) -> bool {
 fn remove_due(cx: &mut Context<'_>, handle: u32, now_ms: u64) {
     let state = cx.partitions.live(handle);
     // A segment's index may still be on its way to the file.
-    if state.index_writes_in_flight > 0 {
+    if !state.index_writes.is_zero() {
         return;
     }
     let (id, mut paths) = (state.id, Vec::new());
@@ -95,8 +95,8 @@ fn try_free(cx: &mut Context<'_>, key: FileKey, replaced: &ReplacedSegment) -> b
 
 pub fn unlink(cx: &mut Context<'_>, handle: u32, paths: Vec<PathBuf>) {
     if let Some(state) = cx.partitions.get_mut(handle) {
-        state.is_directory_dirty = true;
-        state.removals_in_flight += 1;
+        state.recovery.on_directory_changed();
+        state.removals.begin();
     }
     let files = cx.env.files();
     cx.env.spawn(async move {

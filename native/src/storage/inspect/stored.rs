@@ -28,7 +28,7 @@ impl StoredLog {
     pub fn of(partition: &Partition, only: Option<SegmentName>) -> Self {
         let wanted = |segment: &&Segment| segment.size > 0 && only.is_none_or(|name| name == segment.name());
         let segments = partition.segments.iter().filter(wanted).copied().collect();
-        Self { id: partition.id, log_start: partition.log_start, segments }
+        Self { id: partition.id, log_start: partition.log_start(), segments }
     }
 
     pub async fn read(&self, files: &Files, paths: &DataPaths) -> Result<Batches, ReadError> {

@@ -182,6 +182,7 @@ impl<T> Journal<T> {
         self.sequence_next = sequence.next();
         entry.sequence = sequence;
         let payload_size = payload.as_ref().map_or(0, SharedSlice::size);
+        assert!(payload.is_none() || payload_size == entry.size as usize, "an entry must state the size of its batch");
         if !self.groups.back().is_some_and(|group| group.has_capacity(payload_size, self.config.write_size_max)) {
             if let Some(group) = self.groups.back_mut() {
                 group.is_closed = true;
@@ -242,6 +243,12 @@ impl<T> Journal<T> {
         let extent = self.space.allocate(group.size() as u64).expect("journal space was checked before submitting");
         assert_eq!(extent.number, self.durable + 1 + self.in_flight.len() as u64, "journal write numbers must have no gaps");
         let Gathered { mut memory, slices, payload_positions } = self.gather(&group);
+        debug_assert!(group.entries.is_sorted_by(|a, b| a.sequence.next() == b.sequence), "sequences must have no gaps");
+        debug_assert_eq!(
+            slices.iter().map(|slice| slice.size() as u64).sum::<u64>(),
+            extent.size,
+            "a write must fill its extent"
+        );
         let batches = group.entries.iter_mut().filter(|entry| entry.kind == EntryKind::Batch);
         for (entry, position) in batches.zip(payload_positions) {
             entry.payload_position = position;
@@ -317,6 +324,7 @@ impl<T> Journal<T> {
             return;
         }
         let write = self.in_flight.iter_mut().find(|write| write.number == number).expect("the journal write must be in flight");
+        assert!(!write.is_complete, "a journal write completes only once");
         match result {
             Ok(count) if count == write.size => write.is_complete = true,
             Ok(_) => self.fail(IoError::SHORT_WRITE),
@@ -328,6 +336,7 @@ impl<T> Journal<T> {
     /// Handles the completion of one direct append of write `number`. If it failed, the journal write fails too.
     pub fn complete_direct_append(&mut self, number: u64, result: IoResult<()>) {
         let write = self.in_flight.iter_mut().find(|write| write.number == number).expect("the journal write must be in flight");
+        assert!(write.pending_direct_appends > 0, "the journal write has no direct append in flight");
         match result {
             Ok(()) => write.pending_direct_appends -= 1,
             Err(error) => self.fail(error),
@@ -343,6 +352,7 @@ impl<T> Journal<T> {
     fn acknowledge(&mut self) {
         while self.failed.is_none() && self.in_flight.front().is_some_and(JournalWrite::is_durable) {
             let write = self.in_flight.pop_front().expect("the queue is not empty");
+            assert_eq!(write.number, self.durable + 1, "journal writes must be acknowledged in order");
             self.durable = write.number;
             if write.has_entries {
                 self.durable_with_entries = write.number;

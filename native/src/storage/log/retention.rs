@@ -23,11 +23,11 @@ pub fn expired_start(state: &Partition, expiry_ms: Option<i64>, monotonic_ms: u6
 /// Like `expired_start`, with the limits of `config`. A tiered partition has two sets of limits, and the store applies neither.
 #[must_use]
 pub fn expired_start_under(config: &LogConfig, state: &Partition, expiry_ms: Option<i64>, monotonic_ms: u64) -> Option<Offset> {
-    let mut remaining_size = state.size();
+    let mut remaining_size = state.segments.size();
     let mut start = None;
     for (index, segment) in state.segments.iter().enumerate() {
         let next = state.segments.get(index + 1);
-        let idle_ms = next.map_or(monotonic_ms.saturating_sub(state.appended_ms), |next| next.age_ms(monotonic_ms));
+        let idle_ms = next.map_or(state.segments.idle_ms(monotonic_ms), |next| next.age_ms(monotonic_ms));
         let is_old = config.retention_ms.zip(expiry_ms).is_some_and(|(age_ms, wall_ms)| {
             let is_older = is_older(segment, age_ms, wall_ms, idle_ms);
             // A follower of a compacted log can close a segment that is still empty.
@@ -42,7 +42,7 @@ pub fn expired_start_under(config: &LogConfig, state: &Partition, expiry_ms: Opt
             break;
         }
         remaining_size -= segment.size;
-        start = Some(next.map_or(state.end, |next| next.base));
+        start = Some(next.map_or(state.end(), |next| next.base));
     }
     start
 }
@@ -60,9 +60,9 @@ fn is_older(segment: &Segment, age_ms: u64, wall_ms: i64, idle_ms: u64) -> bool 
 /// one.
 #[must_use]
 pub fn deletable_count(state: &Partition) -> usize {
-    let bound = state.log_start.min(state.checkpointed.offset);
-    let is_active_deletable = state.end <= bound && state.active().is_some_and(|active| active.size > 0);
-    if is_active_deletable && state.is_idle() && state.index_writes_in_flight == 0 {
+    let bound = state.log_start().min(state.recovery.checkpointed().offset);
+    let is_active_deletable = state.end() <= bound && state.segments.last().is_some_and(|active| active.size > 0);
+    if is_active_deletable && state.is_idle() && state.index_writes.is_zero() {
         return state.segments.len();
     }
     state.segments.windows(2).take_while(|pair| pair[1].base <= bound).count()
@@ -71,18 +71,24 @@ pub fn deletable_count(state: &Partition) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::types::PartitionId;
+    use crate::storage::log::partition::{LogPosition, LogPositions, Segments};
+    use crate::storage::types::{FilePosition, PartitionId};
 
     const END: u64 = 40;
 
     fn log(retention_ms: Option<u64>, retention_size: Option<u64>) -> Partition {
+        changed_log(retention_ms, retention_size, |segment| segment)
+    }
+
+    fn changed_log(retention_ms: Option<u64>, retention_size: Option<u64>, change: fn(Segment) -> Segment) -> Partition {
         let config = LogConfig { retention_ms, retention_size, ..LogConfig::default() };
         let mut state = Partition::new(PartitionId::default(), config, 0);
-        state.segments = [(0, 100, 1000), (10, 100, 3000), (20, 100, 2000), (30, 100, 9000)]
-            .map(|(base, size, max_timestamp)| Segment { size, max_timestamp, ..Segment::new(Offset(base), 50) })
-            .to_vec();
-        state.end = Offset(END);
-        state.appended_ms = 100;
+        // The segments were created at 50 ms, and the last append was at 100 ms.
+        let list = [(0, 100, 1000), (10, 100, 3000), (20, 100, 2000), (30, 100, 9000)]
+            .map(|(base, size, max_timestamp)| Segment { size, max_timestamp, created_ms: -50, ..Segment::new(Offset(base), 0) });
+        state.segments = Segments::new(list.into_iter().map(change).collect(), FilePosition::START);
+        state.segments.start_clock(100);
+        state.positions = LogPositions::new(Offset(0), LogPosition { offset: Offset(END), ..LogPosition::default() });
         state
     }
 
@@ -106,8 +112,8 @@ mod tests {
 
     #[test]
     fn an_empty_closed_segment_does_not_stop_time_retention() {
-        let mut state = log(Some(500), None);
-        (state.segments[1].size, state.segments[1].max_timestamp) = (0, -1);
+        let empty_second = |segment: Segment| if segment.base == Offset(10) { Segment::new(segment.base, 0) } else { segment };
+        let state = changed_log(Some(500), None, empty_second);
         assert_eq!(expired_start(&state, Some(3000), 600), Some(Offset(30)));
     }
 
@@ -122,8 +128,7 @@ mod tests {
 
     #[test]
     fn segments_without_timestamps_expire_by_the_monotonic_clock() {
-        let mut state = log(Some(500), None);
-        state.segments.iter_mut().for_each(|segment| segment.max_timestamp = -1);
+        let state = changed_log(Some(500), None, |segment| Segment { max_timestamp: -1, ..segment });
         assert_eq!(expired_start(&state, Some(i64::MAX), 550), None);
         assert_eq!(expired_start(&state, Some(0), 551), Some(Offset(30)), "the active segment's last batch is more recent");
         assert_eq!(expired_start(&state, Some(0), 601), Some(Offset(END)));

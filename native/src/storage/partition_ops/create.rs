@@ -5,7 +5,7 @@ use crate::io::IoResult;
 use crate::storage::append::responses::reject;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::identity::Identity;
-use crate::storage::log::partition::Partition;
+use crate::storage::log::partition::{Lifecycle, Partition, Transition};
 use crate::storage::partition_files::create_directories;
 use crate::storage::types::{PartitionId, RequestId};
 use crate::storage::{roles, AppendError, Event, TaskResult};
@@ -34,8 +34,7 @@ impl Creations {
         for (id, config, leader_epoch) in wanted {
             let mut partition = Partition::new(*id, *config, *leader_epoch);
             roles::initialize(cx.env, &mut partition);
-            partition.is_paused = true;
-            partition.is_arriving = true;
+            partition.lifecycle = Lifecycle::CREATING;
             handles.push(cx.partitions.add(partition, cx.env.now.monotonic_ms));
         }
         self.waiting.push(Creation { request_id, handles: handles.clone() });
@@ -62,7 +61,7 @@ fn create_files(cx: &mut Context<'_>, Creation { request_id, handles }: Creation
     let mut directories = Vec::new();
     for handle in &handles {
         let state = cx.partitions.live(*handle);
-        let identity = Identity { partition: state.id, durability: state.durability, ownership: state.ownership };
+        let identity = Identity { partition: state.id, durability: state.config.durability, ownership: state.ownership };
         directories.push((cx.env.paths.partition(&state.id), identity.encode()));
     }
     let (topics, files) = (cx.env.paths.topics(), cx.env.files());
@@ -76,8 +75,7 @@ pub fn created(cx: &mut Context<'_>, request_id: RequestId, partitions: &[u32], 
         match result {
             Ok(()) => {
                 let state = cx.partitions.live(*handle);
-                state.is_paused = false;
-                state.is_arriving = false;
+                state.lifecycle.apply(Transition::Arrived);
                 // See `Store::set_role`. No checkpoint could record the partition until now.
                 if state.replica.is_replicated() {
                     cx.checkpointer.request();

@@ -30,10 +30,11 @@ use super::{read, repair, roles, AppendError, Event, JournalTag, ReadError, Stor
 use crate::io::{IoError, IoResult};
 use crate::storage::journal::entry::{Entry, EntryKind};
 use crate::storage::journal::writer::Journal;
+use crate::storage::log::compaction::Compaction;
 use crate::storage::log::leader_epochs::LeaderEpochs;
 use crate::storage::log::offset_index::OffsetIndex;
 use crate::storage::log::open_files::FileKey;
-use crate::storage::log::partition::{producers_at, LogPosition, Partition};
+use crate::storage::log::partition::{producers_at, LogPosition, Partition, Transition};
 use crate::storage::log::segment::{Segment, SegmentName};
 use crate::storage::replica::Role;
 use crate::storage::types::{Durability, FilePosition, Offset, RequestId};
@@ -42,7 +43,7 @@ use keeping::{keep_from, keep_records};
 use retention::{follow_log_starts, remove_old_segments};
 use std::collections::HashMap;
 use std::path::PathBuf;
-use truncation::{set_log_end, Located, TruncationPoint};
+use truncation::{set_log_bounds, Located, TruncationPoint};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PartitionOp {
@@ -160,7 +161,7 @@ impl PartitionOps {
         let role = cx.partitions.get(partition).filter(|_| cx.env.config.needs_roles && !is_own);
         role.map_or(Ok(()), |state| check_role(state, partition_op))?;
         self.check(cx.env, cx.partitions, partition, partition_op)?;
-        let step = if needs_settled_swaps(cx.partitions.live(partition), partition_op) {
+        let step = if needs_settled_swaps(&cx.partitions.live(partition).compaction, partition_op) {
             OpStep::RemovingReplaced
         } else {
             OpStep::Draining
@@ -172,8 +173,7 @@ impl PartitionOps {
             return Ok(());
         }
         let state = cx.partitions.live(partition);
-        state.is_paused = true;
-        state.is_leaving = matches!(partition_op, PartitionOp::Delete);
+        state.lifecycle.apply(if partition_op == PartitionOp::Delete { Transition::Delete } else { Transition::Pause });
         if matches!(partition_op, PartitionOp::Truncate { .. } | PartitionOp::Reset { .. }) {
             state.replica.begin_truncation();
         }
@@ -191,29 +191,30 @@ impl PartitionOps {
     ) -> Result<(), StoreError> {
         let is_in_progress = self.running.contains_key(&partition);
         let is_delete_retry = partition_op == PartitionOp::Delete && !is_in_progress;
-        let state = partitions.get(partition).filter(|state| !state.is_leaving || is_delete_retry);
+        let state = partitions.get(partition).filter(|state| !state.lifecycle.is_leaving() || is_delete_retry);
         let state = state.ok_or(StoreError::UnknownPartition)?;
         if env.offline.is_some() {
             return Err(StoreError::Offline);
         }
-        if state.is_quarantined() && partition_op != PartitionOp::Delete {
+        if state.lifecycle.is_quarantined() && partition_op != PartitionOp::Delete {
             return Err(StoreError::Damaged);
         }
         let is_removal = matches!(partition_op, PartitionOp::Delete | PartitionOp::Release);
         let is_being_cleaned = partition_op == PartitionOp::Release && state.compaction.planned.is_some();
-        if is_in_progress || state.is_paused || (is_removal && state.is_move_pending) || is_being_cleaned {
+        if is_in_progress || state.lifecycle.is_paused() || (is_removal && state.lifecycle.is_move_pending()) || is_being_cleaned
+        {
             return Err(StoreError::Busy);
         }
         let within = |to: Offset, end: Offset| {
-            let is_within = to >= state.log_start && to <= end;
+            let is_within = to >= state.log_start() && to <= end;
             if is_within {
                 Ok(())
             } else {
-                Err(StoreError::OutOfRange { start: state.log_start, end })
+                Err(StoreError::OutOfRange { start: state.log_start(), end })
             }
         };
         match partition_op {
-            PartitionOp::Truncate { to } => within(to, state.end),
+            PartitionOp::Truncate { to } => within(to, state.end()),
             PartitionOp::LogStart { to } => within(to, state.high_watermark()),
             PartitionOp::Durability(_) | PartitionOp::Reset { .. } | PartitionOp::Delete | PartitionOp::Release => Ok(()),
         }
@@ -270,7 +271,8 @@ impl PartitionOps {
     fn advance_awaiting_checkpoint(&mut self, cx: &mut Context<'_>) {
         for handle in self.ops_at(|step| matches!(step, OpStep::AwaitingCheckpoint)) {
             let state = cx.partitions.live(handle);
-            let is_checkpointed = state.checkpointed.offset == state.end && state.checkpointed.sequence >= state.durable.sequence;
+            let is_checkpointed = state.recovery.checkpointed().offset == state.end()
+                && state.recovery.checkpointed().sequence >= state.positions.durable().sequence;
             if is_checkpointed {
                 self.stage_op_entry(cx, handle);
             } else if !cx.checkpointer.is_running() {
@@ -371,12 +373,12 @@ impl PartitionOps {
         let (kind, offset) = match partition_op {
             PartitionOp::Truncate { .. } => (EntryKind::Truncate, truncation.offset),
             PartitionOp::LogStart { to } => (EntryKind::LogStart, to),
-            PartitionOp::Durability(_) => (EntryKind::Durability, state.end),
+            PartitionOp::Durability(_) => (EntryKind::Durability, state.end()),
             PartitionOp::Reset { to } => (EntryKind::Reset, to),
-            PartitionOp::Release => (EntryKind::Fence, state.end),
+            PartitionOp::Release => (EntryKind::Fence, state.end()),
             PartitionOp::Delete => unreachable!("a deletion is recorded in the metadata, not in the journal"),
         };
-        let mut entry = Entry { ownership: state.ownership, ..Entry::control(kind, state.id, state.end, offset) };
+        let mut entry = Entry { ownership: state.ownership, ..Entry::control(kind, state.id, state.end(), offset) };
         match partition_op {
             PartitionOp::Durability(durability) => entry.durability = durability,
             PartitionOp::Truncate { .. } => {
@@ -386,9 +388,7 @@ impl PartitionOps {
             }
             _ => {}
         }
-        let mut after = state.appended;
-        after.sequence = cx.journal.sequence_next();
-        cx.partitions.live(handle).appended.sequence = after.sequence;
+        let after = state.positions.append_control_entry(cx.journal.sequence_next());
         cx.journal.stage(entry, None, JournalTag::PartitionOp { partition: handle, after });
         cx.checkpointer.note_change();
         self.running(handle).step = OpStep::Journaling(truncation);
@@ -402,7 +402,7 @@ impl PartitionOps {
         let partition_op = self.running(handle).partition_op;
         match self.running(handle).step {
             OpStep::Confirming => {
-                cx.partitions.live(handle).advance_sequence(after.sequence);
+                cx.partitions.live(handle).positions.advance_sequence(after.sequence);
                 self.complete_op(cx, handle);
             }
             OpStep::Journaling(truncation) => match partition_op {
@@ -420,25 +420,24 @@ impl PartitionOps {
     fn raise_log_start(&mut self, cx: &mut Context<'_>, handle: u32, to: Offset, after: LogPosition) {
         let state = cx.partitions.live(handle);
         let last_stable = state.last_stable();
-        state.log_start = state.log_start.max(to);
-        state.producers.transactions.aborted.forget_below(state.log_start);
+        state.positions.raise_start(to, after.sequence);
+        state.producers.transactions.aborted.forget_below(state.log_start());
         if state.replica.serves_consumers() && state.last_stable() > last_stable {
             cx.env.replicas.advanced.insert(handle);
         }
-        state.durable.sequence = state.durable.sequence.max(after.sequence);
+
         let _ = state.epochs.drop_below(to.signed());
-        state.assert_positions();
         self.complete_op(cx, handle);
         remove_old_segments(cx, self, handle);
     }
 
     /// Handles a durable fence entry. The partition now belongs to its next owner, and this shard only lets its readers finish.
     fn on_fence_durable(&mut self, cx: &mut Context<'_>, handle: u32, after: LogPosition) {
-        cx.partitions.live(handle).advance_sequence(after.sequence);
         let state = cx.partitions.live(handle);
-        state.is_leaving = true;
+        state.positions.advance_sequence(after.sequence);
+        state.lifecycle.apply(Transition::Release);
         // The fence entry changed no file, so the record kept for the partition can include it.
-        state.synced.sequence = after.sequence;
+        state.recovery.include_entry(after.sequence);
         let record = partition_record(state);
         cx.handovers.release(record);
         self.running(handle).step = OpStep::Leaving;
@@ -448,14 +447,11 @@ impl PartitionOps {
 
     fn change_durability(&mut self, cx: &mut Context<'_>, handle: u32, durability: Durability, after: LogPosition) {
         let state = cx.partitions.live(handle);
-        state.durability = durability;
         state.config.durability = durability;
-        state.synced = LogPosition { sequence: after.sequence, ..state.appended };
-        state.synced_producers = producers_at(&mut state.producers, state.appended.offset);
-        state.assert_positions();
-        // Force a checkpoint of this partition: the record does not have the new recovery point and durability yet.
-        state.is_file_dirty = true;
-        cx.partitions.live(handle).advance_sequence(after.sequence);
+        state.positions.advance_sequence(after.sequence);
+        state.recovery.on_synced(after, producers_at(&mut state.producers, after.offset), &state.positions);
+        // The checkpoint record does not have the new recovery point and durability yet.
+        state.recovery.force_checkpoint();
         self.complete_op(cx, handle);
     }
 
@@ -469,16 +465,14 @@ impl PartitionOps {
             position: truncation.position,
         };
         let state = cx.partitions.live(handle);
-        let mut removed = state.segments.clone();
-        state.segments.retain(|segment| segment.base <= truncation.segment);
-        if let Some(active) = state.segments.last_mut() {
-            active.truncate_to(truncation.position, truncation.max_timestamp);
-        }
+        let mut removed = state.segments.to_vec();
+        assert!(truncation.offset <= state.end(), "a truncation must not extend the log");
+        state.segments.truncate(truncation.segment, truncation.position, truncation.max_timestamp);
         let last = state.segments.last().copied();
         removed.retain(|segment| !state.has_file(segment.name()));
         state.producers = producers;
         let _ = state.epochs.truncate_to(truncation.offset.signed());
-        set_log_end(cx.partitions, handle, log_position);
+        set_log_bounds(state, state.log_start(), log_position);
         self.change_files(cx, handle, &removed, last);
         put_active_index(cx, handle, index);
     }
@@ -486,15 +480,13 @@ impl PartitionOps {
     fn reset(&mut self, cx: &mut Context<'_>, handle: u32, to: Offset, after: LogPosition) {
         let log_position = LogPosition { offset: to, sequence: after.sequence, segment: to, position: FilePosition::START };
         let state = cx.partitions.live(handle);
-        let removed = std::mem::take(&mut state.segments);
-        state.log_start = to;
+        let removed = state.segments.clear();
         state.compaction.progress.reset();
         state.epochs = LeaderEpochs::new();
         state.producers.reset(to.signed());
-        set_log_end(cx.partitions, handle, log_position);
+        set_log_bounds(state, to, log_position);
         // No earlier data is left, so the recovery point moves here too.
-        cx.partitions.live(handle).synced = log_position;
-        cx.partitions.live(handle).synced_producers.clear();
+        state.recovery.on_synced(log_position, Vec::new(), &state.positions);
         self.change_files(cx, handle, &removed, None);
     }
 
@@ -502,8 +494,8 @@ impl PartitionOps {
     fn change_files(&mut self, cx: &mut Context<'_>, handle: u32, removed: &[Segment], last: Option<Segment>) {
         let state = cx.partitions.live(handle);
         let id = state.id;
-        let is_synced = state.durability == Durability::Buffered;
-        let continued = last.map_or(SegmentName::appended(state.end), |last| last.name());
+        let is_synced = state.config.durability == Durability::Buffered;
+        let continued = last.map_or(SegmentName::appended(state.end()), |last| last.name());
         for segment in removed.iter().chain(&last) {
             cx.segments.indexes.remove(FileKey::of(handle, segment));
         }
@@ -533,7 +525,7 @@ impl PartitionOps {
             }
             OpTaskResult::Kept(Ok(())) => self.prepare_op(cx, handle),
             OpTaskResult::Kept(Err(error)) => self.fail_op(cx, handle, StoreError::Io(error)),
-            OpTaskResult::Located(located) if located.point.offset == cx.partitions.live(handle).end => {
+            OpTaskResult::Located(located) if located.point.offset == cx.partitions.live(handle).end() => {
                 put_active_index(cx, handle, located.index);
                 self.complete_op(cx, handle);
             }
@@ -572,10 +564,8 @@ impl PartitionOps {
         }
         let state = cx.partitions.live(handle);
         let entry =
-            Entry { ownership: state.ownership, ..Entry::control(EntryKind::TruncateDone, state.id, state.end, state.end) };
-        let mut after = state.appended;
-        after.sequence = cx.journal.sequence_next();
-        cx.partitions.live(handle).appended.sequence = after.sequence;
+            Entry { ownership: state.ownership, ..Entry::control(EntryKind::TruncateDone, state.id, state.end(), state.end()) };
+        let after = state.positions.append_control_entry(cx.journal.sequence_next());
         cx.journal.stage(entry, None, JournalTag::PartitionOp { partition: handle, after });
         self.running(handle).step = OpStep::Confirming;
     }
@@ -613,7 +603,7 @@ impl PartitionOps {
     fn resume_partition(&self, cx: &mut Context<'_>, handle: u32) {
         let is_offline = cx.env.offline.is_some();
         let state = cx.partitions.live(handle);
-        state.is_paused = false;
+        state.lifecycle.apply(Transition::OperationEnded);
         roles::on_operation_ended(cx.env, state, handle);
         if !is_offline {
             cx.appends.resume(handle);
@@ -627,7 +617,7 @@ impl PartitionOps {
         for (handle, RunningOp { partition_op, .. }) in &self.running {
             let state = partitions.get(*handle).expect("an operation must not outlive its partition");
             let needs_pause = !matches!(partition_op, PartitionOp::LogStart { .. });
-            assert_eq!(state.is_paused, needs_pause, "{:?}: wrong pause state during {partition_op:?}", state.id);
+            assert_eq!(state.lifecycle.is_paused(), needs_pause, "{:?}: wrong pause state during {partition_op:?}", state.id);
         }
     }
 }
@@ -647,17 +637,17 @@ fn check_role(state: &Partition, partition_op: PartitionOp) -> Result<(), StoreE
 
 /// Whether the operation has to wait until no checkpoint lists a replaced file. A truncation's entry gives a position in the
 /// current file, and the log that continues after a truncation or reset may reuse a replaced file's name.
-fn needs_settled_swaps(state: &Partition, partition_op: PartitionOp) -> bool {
+fn needs_settled_swaps(compaction: &Compaction, partition_op: PartitionOp) -> bool {
     match partition_op {
-        PartitionOp::Truncate { to } => state.compaction.has_replaced_from(to),
-        PartitionOp::Reset { .. } | PartitionOp::Release => !state.compaction.replaced.is_empty(),
+        PartitionOp::Truncate { to } => compaction.has_replaced_from(to),
+        PartitionOp::Reset { .. } | PartitionOp::Release => !compaction.replaced.is_empty(),
         PartitionOp::LogStart { .. } | PartitionOp::Durability(_) | PartitionOp::Delete => false,
     }
 }
 
 /// Returns the index that locating a truncation took from the last segment.
 fn put_active_index(cx: &mut Context<'_>, handle: u32, index: Option<OffsetIndex>) {
-    if let Some(key) = cx.partitions.live(handle).active().map(|active| FileKey::of(handle, active)) {
+    if let Some(key) = cx.partitions.live(handle).segments.last().map(|active| FileKey::of(handle, active)) {
         cx.segments.indexes.put(cx.partitions, key, index);
     }
 }
@@ -671,7 +661,7 @@ fn has_no_reader(cx: &mut Context<'_>, handle: u32) -> bool {
 
 /// Whether the partition has no pending or in-flight file changes.
 fn is_drained(cx: &Context<'_>, handle: u32) -> bool {
-    let is_idle = |state: &Partition| state.is_idle() && state.removals_in_flight == 0 && state.index_writes_in_flight == 0;
+    let is_idle = |state: &Partition| state.is_idle() && state.removals.is_zero() && state.index_writes.is_zero();
     cx.partitions.get(handle).is_some_and(is_idle) && !cx.checkpointer.is_syncing(handle)
 }
 

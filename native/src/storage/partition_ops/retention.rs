@@ -18,7 +18,7 @@ pub fn apply_retention(cx: &mut Context<'_>, ops: &mut PartitionOps) -> usize {
             // Without a role the settings may be uncommitted ones, and a follower takes its log start from its leader.
             let state = cx.partitions.get(handle).filter(|state| state.replica.is_leader())?;
             let start = expired_start(state, cx.env.expiry_ms(), now.monotonic_ms)?;
-            Some((handle, start.min(state.high_watermark()))).filter(|(_, start)| *start > state.log_start)
+            Some((handle, start.min(state.high_watermark()))).filter(|(_, start)| *start > state.log_start())
         })
         .collect();
     for (handle, to) in &expired {
@@ -36,7 +36,7 @@ pub fn apply_retention(cx: &mut Context<'_>, ops: &mut PartitionOps) -> usize {
 pub fn follow_log_starts(cx: &mut Context<'_>, ops: &mut PartitionOps) {
     for handle in cx.env.replicas.log_starts_due.drain().collect::<Vec<u32>>() {
         let Some(state) = cx.partitions.get(handle) else { continue };
-        let Some(to) = state.replica.log_start_to_follow().filter(|to| *to > state.log_start) else { continue };
+        let Some(to) = state.replica.log_start_to_follow().filter(|to| *to > state.log_start()) else { continue };
         if ops.check(cx.env, cx.partitions, handle, PartitionOp::LogStart { to }).is_ok() {
             ops.start(cx, handle, NO_REQUEST_ID, PartitionOp::LogStart { to });
         }
@@ -58,7 +58,7 @@ pub fn remove_old_segments(cx: &mut Context<'_>, ops: &PartitionOps, handle: u32
     if cx.env.offline.is_some() || ops.is_running(handle) || cx.checkpointer.is_syncing(handle) {
         return;
     }
-    let Some(state) = cx.partitions.get(handle).filter(|state| !state.is_arriving) else { return };
+    let Some(state) = cx.partitions.get(handle).filter(|state| !state.lifecycle.is_arriving()) else { return };
     let id = state.id;
     let deletable = state.segments[..deletable_count(state)].iter();
     let mut keys: Vec<FileKey> = deletable.map(|segment| FileKey::of(handle, segment)).collect();
@@ -76,9 +76,9 @@ pub fn remove_old_segments(cx: &mut Context<'_>, ops: &PartitionOps, handle: u32
         cx.segments.close(cx.env, *key);
     }
     let state = cx.partitions.live(handle);
-    state.segments.drain(..free);
-    state.is_directory_dirty = true;
-    state.removals_in_flight += 1;
+    state.segments.remove_oldest(free);
+    state.recovery.on_directory_changed();
+    state.removals.begin();
     let unlinks = keys.iter().flat_map(|key| [cx.env.paths.log(&id, key.name()), cx.env.paths.index(&id, key.name())]).collect();
     let files = cx.env.files();
     cx.env.spawn(async move {

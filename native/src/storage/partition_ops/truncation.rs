@@ -8,11 +8,10 @@ use crate::io::disk::task::Files;
 use crate::io::{FileId, OpenMode};
 use crate::storage::log::offset_index::OffsetIndex;
 use crate::storage::log::open_files::FileKey;
-use crate::storage::log::partition::{producers_at, KnownBoundary, LogPosition, Partition};
+use crate::storage::log::partition::{KnownBoundary, LogPosition, Partition};
 use crate::storage::log::producer_state::{ProducerState, Truncated, PRODUCERS_MAX};
 use crate::storage::log::segment::SegmentName;
 use crate::storage::log::transactions::aborted::AbortedIndex;
-use crate::storage::partitions::Partitions;
 use crate::storage::segments::index::{shorten, start_at_offset, IndexLookup};
 use crate::storage::segments::walk::{self, SegmentFile, WalkStart};
 use crate::storage::types::{BatchOffsets, FilePosition, Generation, Offset};
@@ -63,22 +62,22 @@ struct ProducerScan {
 /// Starts the task that locates a truncation. The partition must be drained.
 pub fn locate(cx: &mut Context<'_>, handle: u32, to: Offset) {
     let state = cx.partitions.live(handle);
-    let target = Target { to, log_start: state.log_start };
+    let target = Target { to, log_start: state.log_start() };
     let segments: Vec<(PathBuf, SegmentFile)> =
         segments_up_to(state, to).map(|(name, segment)| (cx.env.paths.log(&state.id, name), segment)).collect();
     let generation = segments_up_to(state, to).last().map_or(Generation::APPENDED, |(name, _)| name.generation);
     // Compaction may have removed every segment below the offset.
-    let first_base = state.segments.first().map_or(state.end, |segment| segment.base).min(to);
+    let first_base = state.segments.first().map_or(state.end(), |segment| segment.base).min(to);
     let last = segments.last().cloned();
     let mut producers = state.producers.clone();
     let scan = ProducerScan {
-        start: if state.synced.offset <= to { state.synced_producers.clone() } else { Vec::new() },
-        first_base: first_base.min(state.log_start),
+        start: if state.recovery.synced().offset <= to { state.recovery.producers().to_vec() } else { Vec::new() },
+        first_base: first_base.min(state.log_start()),
         history_start: if state.replica.is_replicated() { state.high_watermark().min(to).signed() } else { i64::MAX },
         segments,
         wall_ms: cx.env.now.wall_ms,
     };
-    let known = state.known_boundary.filter(|known| known.at.offset <= to);
+    let known = state.recovery.known_boundary().filter(|known| known.at.offset <= to);
     let segment = last.as_ref().map_or(first_base, |(_, segment)| segment.base);
     let search = last.filter(|(_, segment)| segment.size > 0).map(|(path, segment)| {
         let key = FileKey { partition: handle, base: segment.base, generation };
@@ -112,7 +111,7 @@ pub fn locate(cx: &mut Context<'_>, handle: u32, to: Offset) {
 
 fn segments_up_to(state: &Partition, to: Offset) -> impl Iterator<Item = (SegmentName, SegmentFile)> + '_ {
     state.segments.iter().enumerate().take_while(move |(_, segment)| segment.base <= to).map(|(index, segment)| {
-        let next = state.segments.get(index + 1).map_or(state.end, |next| next.base);
+        let next = state.segments.get(index + 1).map_or(state.end(), |next| next.base);
         (segment.name(), SegmentFile { base: segment.base, size: segment.size, next })
     })
 }
@@ -187,38 +186,20 @@ impl ProducerScan {
     }
 }
 
-/// Sets the in-memory log end to `log_position`. Dropped batches are removed from the hot list before any read can see
-/// them (rule 5).
-pub fn set_log_end(partitions: &mut Partitions, handle: u32, log_position: LogPosition) {
-    let state = partitions.live(handle);
-    assert!(state.unwritten.is_empty(), "a log must be drained before its end is moved");
-    state.end = log_position.offset;
-    state.appended = log_position;
-    state.durable = log_position;
-    state.written = log_position;
-    // A recovery point above the new end is no longer valid. One below it stays unchanged.
-    if state.synced.offset > log_position.offset || state.synced.segment > log_position.segment {
-        state.synced = log_position;
-        state.synced_producers = producers_at(&mut state.producers, log_position.offset);
+/// Sets the in-memory log start and end after a truncation or reset. Dropped batches are removed from the hot list before any
+/// read can see them (rule 5).
+pub fn set_log_bounds(state: &mut Partition, start: Offset, end: LogPosition) {
+    state.positions.restart(start, end);
+    state.recovery.on_truncated(end, &mut state.producers);
+    if state.segments.is_empty() {
+        state.recovery.forget_boundary_below(Offset::MAX);
     }
-    // Replay from the checkpoint will also reach the truncation, and continues from there with the data that the files
-    // hold after it.
-    if state.checkpointed.offset > log_position.offset || state.checkpointed.segment > log_position.segment {
-        state.checkpointed = LogPosition { sequence: state.checkpointed.sequence, ..log_position };
-    }
-    state.known_boundary =
-        state.known_boundary.filter(|known| known.at.offset <= log_position.offset && !state.segments.is_empty());
-    state.reserved = FilePosition::START;
-    state.compaction.progress.truncate_to(log_position.offset);
-    state.replica.on_truncated(state.log_start, state.end);
+    state.compaction.progress.truncate_to(end.offset);
+    state.replica.on_truncated(start, end.offset);
     // A follower needs no such limit, because it can only lead in a later epoch than the one in which it truncates.
     if state.replica.is_alone() {
-        state.leader_epoch_min = state.leader_epoch_min.max(state.leader_epoch() + 1);
+        state.used_epochs.first_unused = state.used_epochs.first_unused.max(state.leader_epoch() + 1);
     }
-    state.hot.retain(|hot| hot.next <= log_position.offset);
-    state.is_file_dirty = true;
-    state.is_directory_dirty = true;
-    state.truncation_count += 1;
-    state.truncation_sequence = log_position.sequence;
-    state.assert_positions();
+    state.hot.retain_within(Offset(0), end.offset);
+    state.assert_offsets();
 }

@@ -68,7 +68,7 @@ pub fn copy_received(state: &Partition, read: &FileRead, buffers: &ReadBuffers) 
 
 /// The batches that are not in their segment yet, from the one that contains `offset`. This finds those that are in no ring.
 fn unwritten_batches(state: &Partition, offset: Offset, size_max: usize) -> Vec<StoredBatch> {
-    if offset < state.written.offset {
+    if offset < state.positions.written().offset {
         return Vec::new();
     }
     let first = state.unwritten.partition_point(|batch| batch.after.offset <= offset);

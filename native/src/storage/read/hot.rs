@@ -32,14 +32,12 @@ pub struct Tail {
 /// See `Store::tail`.
 #[must_use]
 pub fn tail(partitions: &Partitions, rings: &Rings, partition: u32, from: Offset, size_max: usize) -> Option<Tail> {
-    let state = partitions
-        .get(partition)
-        .filter(|state| !state.is_leaving && !state.is_quarantined() && state.replica.serves_consumers())?;
-    let (log_start, high_watermark) = (state.log_start, state.high_watermark());
+    let state = partitions.get(partition).filter(|state| state.lifecycle.is_readable() && state.replica.serves_consumers())?;
+    let (log_start, high_watermark) = (state.log_start(), state.high_watermark());
     let is_new = from >= log_start && from < high_watermark;
     let slices = if is_new { hot(partitions, rings, partition, from, high_watermark, size_max) } else { Vec::new() };
     let (last_stable, is_committed) = (state.last_stable(), state.is_committed(from, high_watermark));
-    Some(Tail { log_start: state.earliest_offset(), high_watermark, last_stable, is_committed, slices })
+    Some(Tail { log_start: state.positions.earliest_offset(), high_watermark, last_stable, is_committed, slices })
 }
 
 /// The requested batches that are in ring memory.

@@ -236,10 +236,10 @@ impl ReadPath {
         }
         let state = cx.partitions.live(read.partition);
         if is_generation_gone(state, &read) {
-            return read_failed(cx.env, &read, ReadError::OutOfRange { log_start: state.log_start, end: state.end });
+            return read_failed(cx.env, &read, ReadError::OutOfRange { log_start: state.log_start(), end: state.end() });
         }
-        if read.offset >= state.written.offset {
-            if let Some(error) = state.write_error {
+        if read.offset >= state.positions.written().offset {
+            if let Some(error) = state.unwritten.error() {
                 return read_failed(cx.env, &read, error.into());
             }
             self.parked.park(cx.partitions, read.partition, Parked::Read(read));
@@ -466,8 +466,8 @@ impl ReadPath {
 }
 
 fn served(partitions: &Partitions, partition: u32) -> Result<&Partition, ReadError> {
-    let state = partitions.get(partition).filter(|state| !state.is_leaving).ok_or(ReadError::UnknownPartition)?;
-    if state.is_quarantined() {
+    let state = partitions.get(partition).filter(|state| !state.lifecycle.is_leaving()).ok_or(ReadError::UnknownPartition)?;
+    if state.lifecycle.is_quarantined() {
         return Err(ReadError::Damaged);
     }
     Ok(state)
@@ -479,14 +479,14 @@ fn readable_until(partitions: &Partitions, read: &FileRead) -> Result<Offset, Re
     let FileRead { partition, offset, limit, reader, .. } = *read;
     let state = served(partitions, partition)?;
     // Only the leader knows whether an offset beyond a follower's log exists.
-    let is_served_by_follower = reader == Reader::Consumer && state.replica.serves_consumers() && offset <= state.end;
+    let is_served_by_follower = reader == Reader::Consumer && state.replica.serves_consumers() && offset <= state.end();
     if !state.replica.is_leader() && !is_served_by_follower {
         return Err(ReadError::NotLeader);
     }
-    if offset < state.log_start || offset > state.end || is_generation_gone(state, read) {
-        return Err(ReadError::OutOfRange { log_start: state.log_start, end: state.end });
+    if offset < state.log_start() || offset > state.end() || is_generation_gone(state, read) {
+        return Err(ReadError::OutOfRange { log_start: state.log_start(), end: state.end() });
     }
-    Ok(limit.min(if reader == Reader::Follower { state.end } else { state.high_watermark() }))
+    Ok(limit.min(if reader == Reader::Follower { state.end() } else { state.high_watermark() }))
 }
 
 /// Whether the read continues a response whose bytes compaction has since replaced and deleted.

@@ -60,10 +60,10 @@ pub fn begin(cx: &mut Context<'_>, parked: &mut ParkedRequests, partition: u32, 
 
 /// Continues the search in the next segment that may contain a match.
 pub fn advance(cx: &mut Context<'_>, parked: &mut ParkedRequests, search: Search) {
-    let Some(state) = cx.partitions.get(search.partition).filter(|state| !state.is_leaving) else {
+    let Some(state) = cx.partitions.get(search.partition).filter(|state| !state.lifecycle.is_leaving()) else {
         return finish(cx.env, &search, Err(ReadError::UnknownPartition));
     };
-    if state.is_quarantined() {
+    if state.lifecycle.is_quarantined() {
         return finish(cx.env, &search, Err(ReadError::Damaged));
     }
     if !state.replica.is_leader() {
@@ -73,8 +73,8 @@ pub fn advance(cx: &mut Context<'_>, parked: &mut ParkedRequests, search: Search
         return parked.park(cx.partitions, search.partition, Parked::Search(search));
     }
     // A truncation may have removed some of the data that the search is waiting for.
-    if state.written.offset < search.until.min(state.high_watermark()) {
-        if let Some(error) = state.write_error {
+    if state.positions.written().offset < search.until.min(state.high_watermark()) {
+        if let Some(error) = state.unwritten.error() {
             return finish(cx.env, &search, Err(error.into()));
         }
         parked.park(cx.partitions, search.partition, Parked::Search(search));
@@ -98,7 +98,7 @@ pub fn scan_segment(cx: &mut Context<'_>, search: Search, key: FileKey, file: Fi
         return finish(cx.env, &search, Err(ReadError::UnknownPartition));
     };
     let state = cx.partitions.live(key.partition);
-    let wanted = SearchTarget { timestamp: search.timestamp, log_start: state.log_start, limit: readable_end(state) };
+    let wanted = SearchTarget { timestamp: search.timestamp, log_start: state.log_start(), limit: readable_end(state) };
     let SearchTarget { timestamp, log_start, .. } = wanted;
     // A partial index is never sufficient, because the timestamps in the unindexed part are unknown.
     let lookup = cx.segments.indexes.lookup(
@@ -130,7 +130,7 @@ pub fn on_segment_scanned(
     if let Err(error) = &result {
         crate::storage::repair::on_read_error(cx.env, key.partition, key.base, error);
     }
-    let log_start = cx.partitions.get(key.partition).map_or(Offset(0), |state| state.log_start);
+    let log_start = cx.partitions.get(key.partition).map_or(Offset(0), |state| state.log_start());
     match result {
         Ok(None) => advance(cx, parked, Search { from: key.base + 1, ..search }),
         // The log start has moved past the match in the meantime.
@@ -145,11 +145,11 @@ pub fn finish(env: &mut Environment, search: &Search, result: Result<Option<Time
 
 /// The end of the searchable range: data that is both committed and written to the segments.
 fn readable_end(state: &Partition) -> Offset {
-    state.high_watermark().min(state.written.offset)
+    state.high_watermark().min(state.positions.written().offset)
 }
 
 fn next_segment<'a>(state: &'a Partition, search: &Search) -> Option<&'a Segment> {
-    let first = state.segment_of(state.log_start)?;
+    let first = state.segments.index_of(state.log_start())?;
     let end = readable_end(state);
     let in_range = state.segments[first..].iter().take_while(|segment| segment.base < end);
     let mut candidates = in_range.filter(|segment| segment.size > 0 && segment.max_timestamp >= search.timestamp);

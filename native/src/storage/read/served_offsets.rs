@@ -27,15 +27,15 @@ impl ServedOffsets {
             return Err(ReadError::NotLeader);
         }
         Ok(Self {
-            log_start: state.earliest_offset(),
-            local_start: state.log_start,
+            log_start: state.positions.earliest_offset(),
+            local_start: state.log_start(),
             high_watermark: state.high_watermark(),
             last_stable: state.last_stable(),
             aborted_end: state.producers.transactions.aborted.end(),
             is_leader: state.replica.is_leader(),
             leader_epoch: state.leader_epoch(),
             generation: state.generation(),
-            truncation_count: state.truncation_count,
+            truncation_count: state.recovery.truncation_count(),
         })
     }
 

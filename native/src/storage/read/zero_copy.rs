@@ -180,7 +180,8 @@ impl ZeroCopy {
         if is_generation_gone(state, read) {
             return None;
         }
-        let (begin, end) = self.verified.find(key, read.offset, read.limit.min(state.written.offset), read.size_max)?;
+        let (begin, end) =
+            self.verified.find(key, read.offset, read.limit.min(state.positions.written().offset), read.size_max)?;
         let size = end.position - begin.position;
         if size < SIZE_MIN || !self.open(cx.env, cx.partitions, key) {
             return None;

@@ -11,7 +11,7 @@ use crate::storage::journal::header::Incarnation;
 use crate::storage::journal::space::{batch_size_max, journal_size_min, JOURNAL_START};
 use crate::storage::journal::superblock::{JournalLocation, Superblock};
 use crate::storage::log::config::LogConfig;
-use crate::storage::log::partition::Partition;
+use crate::storage::log::partition::{Lifecycle, Partition};
 use crate::storage::log::segment::absent_is_empty;
 use crate::storage::recovery::journal_replay::{journal_identity, owner_of, write_first_step, write_zeros, Owner};
 use crate::storage::types::partition_record::PartitionRecord;
@@ -206,7 +206,7 @@ impl Recovery<'_> {
                 continue;
             };
             let mut partition = Partition::new(*id, config, epoch);
-            partition.quarantined = Some(Box::new(self.damaged_record(id)));
+            partition.lifecycle = Lifecycle::quarantined(self.damaged_record(id));
             shards[shard_of(id, count) as usize].partitions.push(partition);
         }
         for (id, replay) in self.replays.into_iter().filter(|(id, _)| !self.damaged.contains(id)) {

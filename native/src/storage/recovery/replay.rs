@@ -18,7 +18,9 @@ use crate::storage::journal::entry::{Entry, EntryKind};
 use crate::storage::log::compaction::note_copied_batch;
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::leader_epochs::LeaderEpochs;
-use crate::storage::log::partition::{producers_at, KnownBoundary, LogPosition, Partition};
+use crate::storage::log::partition::{
+    producers_at, KnownBoundary, LogPosition, LogPositions, Partition, RecoveryPoint, Segments,
+};
 use crate::storage::log::producer_state::{ProducerState, Truncated, PRODUCERS_MAX};
 use crate::storage::log::segment::{DataPaths, Segment, SegmentName};
 use crate::storage::partition_files::{release_preallocated, unlink_and_truncate};
@@ -646,29 +648,22 @@ impl Replay {
 
     pub fn into_partition(mut self, leader_epoch: i32) -> Partition {
         let mut partition = Partition::new(self.id, self.config, leader_epoch);
-        partition.has_assigned_epoch = false;
+        partition.used_epochs.includes_current = false;
         partition.replica = Replica::recovered(leader_epoch, self.high_watermark, self.log_start, self.cursor.offset);
-        partition.known_boundary = self.known_boundary;
-        partition.segments_with_holes = self.segments_with_holes;
+
+        partition.damage.segments_with_holes = self.segments_with_holes;
         let log_position = LogPosition { sequence: Sequence(0), ..self.cursor };
-        partition.durability = self.durability;
+
         partition.config.durability = self.durability;
         partition.ownership = self.ownership;
-        partition.log_start = self.log_start;
-        partition.end = log_position.offset;
+        partition.positions = LogPositions::new(self.log_start, log_position);
         let ages_ms = &self.ages_ms;
         self.segments.iter_mut().for_each(|segment| segment.created_ms = -ages_ms.get(&segment.name()).copied().unwrap_or(0));
-        partition.segments = self.segments;
+        partition.segments = Segments::new(self.segments, log_position.position);
         partition.compaction.progress = self.compaction;
         partition.epochs = self.epochs;
-        partition.synced_producers = producers_at(&mut self.producers, log_position.offset);
+        partition.recovery = RecoveryPoint::new(log_position, &mut self.producers, self.known_boundary);
         partition.producers = self.producers;
-        for field in [&mut partition.appended, &mut partition.durable, &mut partition.written, &mut partition.synced] {
-            *field = log_position;
-        }
-        // The first checkpoint of this incarnation has this position in both copies.
-        (partition.checkpointed, partition.previously_checkpointed) = (log_position, log_position);
-        partition.reserved = log_position.position;
         partition
     }
 

@@ -32,6 +32,7 @@ impl HeldAcks {
     pub fn hold(&mut self, ack: Ack, due_ms: u64) {
         // Only a duplicate belongs before the end of the queue.
         let at = if ack.is_duplicate { self.queue.partition_point(|(held, _)| held.next <= ack.next) } else { self.queue.len() };
+        assert!(at == 0 || self.queue[at - 1].0.next <= ack.next, "acknowledgements must be held in log order");
         self.queue.insert(at, (ack, due_ms));
         self.earliest_due_ms = self.earliest_due_ms.min(due_ms);
     }

@@ -116,6 +116,7 @@ impl Leader {
 
     /// Moves the start of the epoch to the end of a truncation that was running at the election. Nothing was appended since.
     pub fn restart_epoch_at(&mut self, log_end: Offset, now_ms: u64) {
+        assert!(self.log_end == self.epoch_start, "a leader must not append during a truncation");
         (self.epoch_start, self.log_end) = (log_end, log_end);
         self.followers.iter_mut().for_each(|follower| follower.target = Some(Target { end: log_end, since_ms: now_ms }));
     }
@@ -164,6 +165,7 @@ impl Leader {
     }
 
     pub fn on_append(&mut self, log_end: Offset, now_ms: u64) {
+        assert!(self.log_end < log_end, "a leader's log only grows during its epoch");
         self.log_end = log_end;
         for follower in &mut self.followers {
             follower.target.get_or_insert(Target { end: log_end, since_ms: now_ms });
@@ -171,6 +173,7 @@ impl Leader {
     }
 
     pub fn on_progress(&mut self, (node, broker_epoch): (NodeId, u64), end: Offset, log_end: Offset, now_ms: u64) {
+        assert!(end <= log_end, "a report above the log end must have been ignored earlier");
         let Some(follower) = self.follower(node) else { return };
         (follower.end, follower.last_end, follower.broker_epoch) = (Some(end), Some(end), broker_epoch);
         if follower.target.is_none_or(|target| end >= target.end) {

@@ -363,6 +363,7 @@ impl Replica {
     /// Raises the high watermark as far as it may go, and releases the acknowledgements whose outcome is known. Returns true if
     /// the high watermark moved.
     pub fn advance(&mut self, log: LogEnds, mut release: impl FnMut(Ack, AckResult)) -> bool {
+        assert!(log.durable <= log.appended, "only appended batches can be durable: {log:?}");
         let committed = match &self.state {
             State::Alone => Some(log.durable),
             _ if self.is_truncating => None,
@@ -516,11 +517,16 @@ impl Replica {
     }
 
     pub fn begin_truncation(&mut self) {
+        assert!(
+            !self.is_truncating && self.leader().is_none(),
+            "only a follower or a sole replica truncates, one truncation at a time"
+        );
         self.is_truncating = true;
     }
 
     /// Records that the log was cut back, or emptied, and now spans `log_start` to `log_end`.
     pub fn on_truncated(&mut self, log_start: Offset, log_end: Offset) {
+        assert_eq!(self.held_acks_count(), 0, "an acknowledgement must not outlive its batch");
         self.high_watermark = self.high_watermark.clamp(log_start, log_end);
     }
 

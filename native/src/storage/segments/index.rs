@@ -8,7 +8,6 @@ use crate::protocol::records::batch::BatchHeader;
 use crate::storage::environment::Environment;
 use crate::storage::log::offset_index::{OffsetIndex, ScanStart, CHUNK_SIZE, INTERVAL_DEFAULT};
 use crate::storage::log::open_files::FileKey;
-use crate::storage::log::partition::Partition;
 use crate::storage::partitions::Partitions;
 use crate::storage::types::{FilePosition, Offset};
 use crate::storage::{ReadError, TaskResult};
@@ -52,7 +51,7 @@ impl Indexes {
         let path = index_path(env, partitions, key);
         let files = env.files();
         self.trim(partitions);
-        partitions.live(key.partition).index_writes_in_flight += 1;
+        partitions.live(key.partition).index_writes.begin();
         env.spawn(async move {
             TaskResult::IndexWritten { partition: key.partition, result: write_index(&files, &path, position, bytes).await }
         });
@@ -61,7 +60,7 @@ impl Indexes {
     /// Saves and evicts the active segment's index if it is large. Called for partitions that were idle since their checkpoint.
     pub fn evict_idle(&mut self, env: &mut Environment, partitions: &mut Partitions, partition: u32) {
         const IDLE_ENTRIES_MAX: usize = 256;
-        let Some(active) = partitions.get(partition).and_then(|state| state.active()) else { return };
+        let Some(active) = partitions.get(partition).and_then(|state| state.segments.last()) else { return };
         let key = FileKey::of(partition, active);
         if self.by_segment.get(&key).is_some_and(|index| index.in_memory_count() > IDLE_ENTRIES_MAX) {
             self.save(env, partitions, key);
@@ -74,7 +73,7 @@ impl Indexes {
         }
         let partitions = &partitions;
         self.by_segment.retain(|key, _| {
-            let active = partitions.get(key.partition).and_then(Partition::active);
+            let active = partitions.get(key.partition).and_then(|state| state.segments.last());
             active.is_some_and(|segment| segment.name() == key.name())
         });
     }

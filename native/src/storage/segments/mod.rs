@@ -155,10 +155,13 @@ pub fn written_part(partitions: &Partitions, key: FileKey) -> Option<SegmentFile
         return Some(SegmentFile { base: key.base, size: replaced.segment.size, next: replaced.next });
     };
     let segment = &state.segments[index];
-    let next = state.segments.get(index + 1).map_or(state.written.offset, |next| next.base.min(state.written.offset));
-    let size = match state.written.segment.cmp(&key.base) {
+    let next = state
+        .segments
+        .get(index + 1)
+        .map_or(state.positions.written().offset, |next| next.base.min(state.positions.written().offset));
+    let size = match state.positions.written().segment.cmp(&key.base) {
         std::cmp::Ordering::Greater => segment.size,
-        std::cmp::Ordering::Equal => state.written.position.0,
+        std::cmp::Ordering::Equal => state.positions.written().position.0,
         std::cmp::Ordering::Less => 0,
     };
     Some(SegmentFile { base: key.base, size, next })
@@ -166,9 +169,9 @@ pub fn written_part(partitions: &Partitions, key: FileKey) -> Option<SegmentFile
 
 fn has_unsynced(partitions: &Partitions, key: FileKey) -> bool {
     let (Some(state), Some(part)) = (partitions.get(key.partition), written_part(partitions, key)) else { return false };
-    let synced = match key.base.cmp(&state.synced.segment) {
+    let synced = match key.base.cmp(&state.recovery.synced().segment) {
         Ordering::Less => FilePosition(u64::MAX),
-        Ordering::Equal => state.synced.position,
+        Ordering::Equal => state.recovery.synced().position,
         Ordering::Greater => FilePosition::START,
     };
     let is_partly_written = state.unwritten.front().is_some_and(|batch| batch.segment == key.base && batch.written_prefix > 0);

@@ -31,8 +31,7 @@ use super::{
     JOURNAL,
 };
 use crate::io::disk::task::block_on;
-use crate::io::SharedSlice;
-use crate::io::{Completion, Io, IoError, IoResult, OpenMode};
+use crate::io::{Completion, Io, IoError, IoResult, OpenMode, SharedSlice};
 use crate::latency_histogram::LatencyHistogram;
 use crate::ring::{RingReader, RingWriter};
 use crate::storage::journal::space::JOURNAL_START;
@@ -105,14 +104,12 @@ impl Store {
             completions: Vec::new(),
         };
         for mut partition in partitions {
-            // Recovery reports these times relative to the start of this run.
-            partition.segments.iter_mut().for_each(|segment| segment.created_ms += now.monotonic_ms as i64);
             if config.needs_roles {
                 // Recovery also reads settings that were never committed. Nothing expires until `configure` confirms them.
                 (partition.config.retention_ms, partition.config.retention_size) = (None, None);
             }
             roles::initialize(&store.env, &mut partition);
-            let holes = partition.segments_with_holes.clone();
+            let holes = partition.damage.segments_with_holes.clone();
             let handle = store.partitions.add(partition, now.monotonic_ms);
             store.env.repair.suspects.extend(holes.into_iter().map(|segment| (handle, segment)));
         }
@@ -262,13 +259,13 @@ impl Store {
     /// Sets the number of readers outside the fast path that need `Event::HighWatermark` for this partition.
     pub fn set_watchers_count(&mut self, partition: u32, count: u32) {
         if let Some(state) = self.partitions.get_mut(partition) {
-            state.watchers_count = count;
+            state.readers.watchers_count = count;
         }
     }
 
     #[must_use]
     pub fn watchers_count(&self, partition: u32) -> u32 {
-        self.partitions.get(partition).map_or(0, |state| state.watchers_count)
+        self.partitions.get(partition).map_or(0, |state| state.readers.watchers_count)
     }
 
     /// The batches from `from` on that are committed and still in ring memory. It never reads a file and produces no event.
@@ -381,7 +378,7 @@ impl Store {
         } else if offset_of(now).abs_diff(offset_of(since)) >= CORRECTION_MIN_MS {
             for handle in self.partitions.handles().collect::<Vec<u32>>() {
                 let Some(state) = self.partitions.get_mut(handle) else { continue };
-                state.segments.iter_mut().for_each(|segment| segment.created_ms = now.monotonic_ms as i64);
+                state.segments.restart_ages(now.monotonic_ms);
                 state.producers.restart_idle_times(now.wall_ms);
             }
         }
@@ -407,7 +404,7 @@ impl Store {
     /// Completes a move. No other shard's checkpoint lists the partition any more.
     pub fn settle(&mut self, id: &PartitionId) {
         if let Some(handle) = self.handle(id) {
-            self.partitions.live(handle).is_move_pending = false;
+            self.partitions.live(handle).lifecycle.settle_move();
         }
     }
 

@@ -1,7 +1,8 @@
 //! Each test corrupts the state of a simulated store and expects an assertion to notice.
 
 use super::Store;
-use crate::storage::log::partition::Partition;
+use crate::storage::log::partition::{Partition, Segments};
+use crate::storage::types::{Offset, Sequence};
 use crate::testing::sim::harness::small_log;
 use crate::testing::sim::tests::fixture::{batch_of, id, Fixture};
 
@@ -28,19 +29,24 @@ fn tick_after(corrupt: impl FnOnce(&mut Store)) {
 #[test]
 #[should_panic(expected = "is above the durable position")]
 fn a_log_start_above_the_durable_offset_is_caught() {
-    tick_after(|store| partition(store).log_start = partition(store).end + 1);
+    tick_after(|store| partition(store).positions.raise_start(Offset(1000), Sequence(0)));
 }
 
 #[test]
 #[should_panic(expected = "segments are out of order")]
 fn segments_out_of_order_are_caught() {
-    tick_after(|store| partition(store).segments.swap(0, 1));
+    tick_after(|store| {
+        let segments = &mut partition(store).segments;
+        let mut list = segments.to_vec();
+        list.swap(0, 1);
+        *segments = Segments::new(list, segments.reserved());
+    });
 }
 
 #[test]
-#[should_panic(expected = "the unwritten size differs from the unwritten queue")]
+#[should_panic(expected = "the total unwritten size differs")]
 fn a_wrong_unwritten_size_is_caught() {
-    tick_after(|store| partition(store).unwritten_size += 1);
+    tick_after(|store| partition(store).unwritten.on_partly_written(1));
 }
 
 #[test]
@@ -58,6 +64,6 @@ fn a_batch_that_becomes_durable_twice_is_caught_without_the_full_check() {
     let mut fixture = busy_store();
     fixture.store().env.config.checks_invariants = false;
     let state = partition(fixture.store());
-    state.durable = state.appended;
+    state.positions.advance_durable(state.positions.appended());
     fixture.run_until_idle();
 }

@@ -194,7 +194,7 @@ impl Store {
             TaskResult::AbortedSearched(searched) => on_searched(&mut self.env, &self.partitions, searched),
             // A missing index is rebuilt on demand, so running out of disk space or file descriptors here is harmless.
             TaskResult::IndexWritten { partition, result } => {
-                self.partitions.live(partition).index_writes_in_flight -= 1;
+                self.partitions.live(partition).index_writes.end();
                 if let Some(error) = result.err().filter(|error| !error.is_transient()) {
                     self.take_offline(error, OfflineCause::Segment);
                 }
@@ -206,7 +206,7 @@ impl Store {
             }
             TaskResult::Removed { partition, result } => {
                 if let Some(state) = self.partitions.get_mut(partition) {
-                    state.removals_in_flight -= 1;
+                    state.removals.end();
                 }
                 self.check_segment_io(result);
             }
@@ -224,7 +224,7 @@ impl Store {
                 JournalTag::Batch { partition, ack, after, memory } => {
                     self.rings.unpin(&memory);
                     let state = self.partitions.live(partition);
-                    state.advance_durable(after);
+                    state.positions.advance_durable(after);
                     roles::on_durable(&mut self.env, state, partition, ack);
                     ack_duplicates(&mut self.env, &mut self.partitions, partition);
                 }
@@ -296,7 +296,7 @@ impl Store {
     }
 
     fn on_direct_append_acknowledged(&mut self, write: &SegmentWrite) {
-        self.partitions.live(write.partition).direct_appends.unacknowledged -= 1;
+        self.partitions.live(write.partition).unwritten.on_direct_append_acknowledged();
         self.with_writeback(|writeback, cx| writeback.finish_segment_write(cx, write, false));
         self.resume_after_write(write.partition);
     }
@@ -310,9 +310,7 @@ impl Store {
 
     /// Handles a failed segment write. The unwritten batches remain readable only as long as the ring retains them.
     fn on_write_failed(&mut self, partition: u32, error: IoError) {
-        let state = self.partitions.live(partition);
-        state.write_in_flight = false;
-        state.write_error = Some(error);
+        self.partitions.live(partition).unwritten.fail(error);
         self.reads.fail_parked_reads(&mut self.env, &mut self.partitions, partition, &error.into());
         self.take_offline(error, OfflineCause::Segment);
     }

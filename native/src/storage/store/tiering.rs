@@ -9,7 +9,7 @@ impl Store {
     /// Sets the first offset in the bucket, which clients then see as the log start.
     pub fn set_remote_start(&mut self, partition: u32, start: Offset) {
         if let Some(state) = self.partitions.get_mut(partition) {
-            state.remote_start = Some(start);
+            state.positions.set_remote_start(start);
         }
     }
 
@@ -19,6 +19,6 @@ impl Store {
         let state = self.partition(partition)?;
         let config = LogConfig { retention_ms, retention_size, ..state.config };
         let expired = expired_start_under(&config, state, self.env.expiry_ms(), self.env.now.monotonic_ms);
-        Some(expired.unwrap_or_default().min(state.high_watermark()).max(state.log_start))
+        Some(expired.unwrap_or_default().min(state.high_watermark()).max(state.log_start()))
     }
 }

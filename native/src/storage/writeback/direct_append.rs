@@ -16,11 +16,12 @@ use crate::storage::checkpointer::{Checkpointer, UNCHECKPOINTED_WRITES_MAX};
 use crate::storage::environment::Environment;
 use crate::storage::journal::direct_append::DirectAppend;
 use crate::storage::journal::group::Group;
+use crate::storage::log::config::LogConfig;
 use crate::storage::log::open_files::FileKey;
-use crate::storage::log::partition::Partition;
+use crate::storage::log::partition::WriteQueue;
 use crate::storage::partitions::Partitions;
 use crate::storage::segments::SegmentCache;
-use crate::storage::types::{FilePosition, Offset};
+use crate::storage::types::{Durability, FilePosition, Offset};
 use crate::storage::{JournalTag, DIRECT_APPEND, KIND_SHIFT};
 use std::collections::{BTreeMap, HashMap};
 
@@ -74,10 +75,7 @@ impl DirectAppender {
     ) {
         for PlannedDirectAppend { partition, key, file, position, slices } in writes {
             let size: u64 = slices.iter().map(|slice| slice.size() as u64).sum();
-            let state = partitions.live(partition);
-            state.direct_appends.unacknowledged += 1;
-            state.direct_appends.in_flight += 1;
-            state.direct_appends.end = position + size;
+            partitions.live(partition).unwritten.begin_direct_append(position + size);
             env.counters.segment_writes += 1;
             env.counters.segment_bytes += size;
             let token: Token = DIRECT_APPEND + (self.write_next & ((1 << KIND_SHIFT) - 1));
@@ -99,7 +97,7 @@ impl DirectAppender {
             self.in_flight.remove(&token).expect("the direct append must be in flight");
         segments.release(key);
         segments.evict_files(env, partitions);
-        partitions.live(partition).direct_appends.in_flight -= 1;
+        partitions.live(partition).unwritten.on_direct_append_done();
         let result = match result {
             Ok(count) if count == size => Ok(()),
             Ok(_) => Err(IoError::SHORT_WRITE),
@@ -126,9 +124,10 @@ pub fn plan(
     for (handle, share) in shares(group).into_iter().filter(|(_, share)| share.size >= size_min) {
         let key = FileKey::appended(handle, share.segments[0]);
         let Some(state) = partitions.get(handle) else { continue };
-        let is_checkpointed = state.is_segment_checkpointed(share.segments[0]);
-        let Some((gathered, slices)) = gather(state, &share) else {
-            if !is_checkpointed && is_worth_a_checkpoint(state, write_size) {
+        let is_checkpointed = state.recovery.is_segment_checkpointed(share.segments[0]);
+        let may_append = is_checkpointed && state.config.durability == Durability::Fsync && !state.lifecycle.is_paused();
+        let Some((gathered, slices)) = may_append.then(|| gather(&state.unwritten, &share)).flatten() else {
+            if !is_checkpointed && is_worth_a_checkpoint(&state.config, write_size) {
                 checkpointer.note_uncheckpointed_write(share.size);
             }
             continue;
@@ -149,8 +148,8 @@ pub fn plan(
 
 /// Whether it pays to checkpoint early so that direct appends become possible. A small segment would fill up soon and need
 /// another checkpoint.
-fn is_worth_a_checkpoint(state: &Partition, write_size: usize) -> bool {
-    state.config.segment_size_max >= (8 * UNCHECKPOINTED_WRITES_MAX * write_size) as u64
+fn is_worth_a_checkpoint(config: &LogConfig, write_size: usize) -> bool {
+    config.segment_size_max >= (8 * UNCHECKPOINTED_WRITES_MAX * write_size) as u64
 }
 
 /// Groups the batches by partition, sorted by handle to keep runs deterministic.
@@ -169,19 +168,19 @@ fn shares(group: &Group<JournalTag>) -> BTreeMap<u32, PartitionShare> {
 }
 
 /// Collects the whole blocks from the end of the previous write up to the end of the partition's share.
-fn gather(state: &Partition, share: &PartitionShare) -> Option<(GatheredWrite, Vec<SharedSlice>)> {
+fn gather(unwritten: &WriteQueue, share: &PartitionShare) -> Option<(GatheredWrite, Vec<SharedSlice>)> {
     let [segment, last] = share.segments;
-    let from = state.direct_append_start(segment).filter(|_| segment == last && state.accepts_direct_appends(segment))?;
+    let from = unwritten.direct_append_start(segment).filter(|_| segment == last)?;
     let until = share.end.align_down(BLOCK_SIZE as u64);
     // A background write may already have covered part of the share.
     if from > share.begin || until <= share.begin {
         return None;
     }
-    let first = state.unwritten.partition_point(|batch| batch.segment == segment && batch.after.position <= from);
+    let first = unwritten.partition_point(|batch| batch.segment == segment && batch.after.position <= from);
     let mut gathered =
         GatheredWrite { position: from, size: (until - from) as usize, batches: 0, partial_size: 0, is_split: false };
     let mut slices = Vec::new();
-    for batch in state.unwritten.range(first..).take_while(|batch| batch.segment == segment && batch.position < until) {
+    for batch in unwritten.range(first..).take_while(|batch| batch.segment == segment && batch.position < until) {
         let (begin, end) = (batch.position.max(from), batch.after.position.min(until));
         slices.push(batch.slice.sub_slice((begin - batch.position) as usize, (end - begin) as usize));
         if end == batch.after.position {

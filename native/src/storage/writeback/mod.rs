@@ -37,7 +37,7 @@ pub struct SegmentWrite {
     pub is_awaited: bool,
 }
 
-/// Queues of partitions whose next write may start. `is_write_due` is authoritative: a partition already written through the
+/// Queues of partitions whose next write may start. `WriteQueue::is_due` is authoritative: a partition already written through the
 /// other queue is skipped.
 #[derive(Default)]
 struct DueQueues {
@@ -75,7 +75,7 @@ pub struct Writeback {
     /// Segment writes in flight.
     writes: HashMap<Token, SegmentWrite>,
     write_next: u64,
-    /// The sum of every partition's `unwritten_size`.
+    /// The sum of every partition's `WriteQueue::size`.
     unwritten_size: usize,
 }
 
@@ -95,9 +95,9 @@ impl Writeback {
         self.unwritten_size += size;
         let write_size = env.config.write_size;
         let state = partitions.live(handle);
-        state.unwritten_size += size;
-        let is_due = state.durability == Durability::Buffered || state.unwritten_size >= write_size;
-        if !std::mem::replace(&mut state.is_write_queued, true) {
+
+        let is_due = state.config.durability == Durability::Buffered || state.unwritten.size() >= write_size;
+        if state.unwritten.start_aging() {
             self.by_age.push_back(handle);
         }
         if is_due {
@@ -107,9 +107,7 @@ impl Writeback {
 
     pub fn make_due(&mut self, partitions: &mut Partitions, handle: u32) {
         let is_awaited = is_write_awaited(partitions, handle);
-        let state = partitions.live(handle);
-        let may_write = !state.unwritten.is_empty() && state.write_error.is_none();
-        if may_write && !std::mem::replace(&mut state.is_write_due, true) {
+        if partitions.live(handle).unwritten.make_due() {
             self.due.queue(is_awaited).push_back(handle);
         }
     }
@@ -125,7 +123,7 @@ impl Writeback {
     /// Makes the partition's write due and marks it as awaited.
     pub fn expedite(&mut self, partitions: &mut Partitions, handle: u32) {
         self.make_due(partitions, handle);
-        if partitions.live(handle).is_write_due && !self.due.awaited.contains(&handle) {
+        if partitions.live(handle).unwritten.is_due() && !self.due.awaited.contains(&handle) {
             self.due.awaited.push_back(handle);
         }
     }
@@ -154,17 +152,8 @@ impl Writeback {
             }
             let Some(handle) = self.due.queue(is_awaited).pop_front() else { return };
             let Some(state) = cx.partitions.get_mut(handle) else { continue };
-            let is_due = std::mem::replace(&mut state.is_write_due, false);
-            // An in-flight write requeues the partition when it completes, and so do direct appends. That also holds while
-            // the store is offline, unless the journal itself failed.
-            let is_busy = state.write_in_flight
-                || state.direct_appends.in_flight > 0
-                || (state.direct_appends.unacknowledged > 0 && has_journal);
-            if !is_due || is_busy || state.unwritten.is_empty() {
-                continue;
-            }
-            let key = FileKey::appended(handle, state.unwritten[0].segment);
-            state.write_in_flight = true;
+            let Some(segment) = state.unwritten.begin_write(has_journal) else { continue };
+            let key = FileKey::appended(handle, segment);
             if let Some(file) = cx.segments.lease_or_open(cx.env, cx.partitions, key, Waiter::Write(handle)) {
                 self.submit_write(cx, handle, key, file);
             }
@@ -194,8 +183,8 @@ impl Writeback {
             if !is_old && excess == 0 {
                 return;
             }
-            state.is_write_queued = false;
-            excess = excess.saturating_sub(state.unwritten_size);
+            state.unwritten.stop_aging();
+            excess = excess.saturating_sub(state.unwritten.size());
             self.by_age.pop_front();
             self.make_due(cx.partitions, handle);
         }
@@ -233,15 +222,15 @@ impl Writeback {
             segment: key.base,
             size_max,
             // No ack waits for this write, because the journal provides the acknowledgement.
-            may_split_batch: state.durability == Durability::Fsync,
+            may_split_batch: state.config.durability == Durability::Fsync,
             may_leave_rest: is_only_for_memory && !is_old,
             split_size_min,
-            offset_max: if durable_only { state.durable.offset } else { Offset::MAX },
+            offset_max: if durable_only { state.positions.durable().offset } else { Offset::MAX },
         };
         let mut slices = Vec::new();
         let gathered = gather(&state.unwritten, &limits, &mut slices);
         if slices.is_empty() {
-            state.write_in_flight = false;
+            state.unwritten.end_write();
             cx.segments.release(key);
             return;
         }
@@ -258,8 +247,7 @@ impl Writeback {
     pub fn segment_written(&mut self, cx: &mut Context<'_>, token: Token, result: IoResult<u64>) -> (u32, IoResult<()>) {
         let write = self.writes.remove(&token).expect("the segment write must be in flight");
         cx.segments.release(write.key);
-        let state = cx.partitions.live(write.partition);
-        state.write_in_flight = false;
+        cx.partitions.live(write.partition).unwritten.end_write();
         let failure = match result {
             Ok(count) if count == write.gathered.size as u64 => None,
             Ok(_) => Some(IoError::SHORT_WRITE),
@@ -280,7 +268,7 @@ impl Writeback {
 
     /// Retries a write whose segment could not be opened. All its batches are still in memory.
     pub fn write_later(&mut self, cx: &mut Context<'_>, handle: u32) {
-        cx.partitions.live(handle).write_in_flight = false;
+        cx.partitions.live(handle).unwritten.end_write();
         self.make_due(cx.partitions, handle);
         cx.segments.pause_files(cx.env);
     }
@@ -293,9 +281,10 @@ impl Writeback {
         let is_prefix_cached = cx.env.io.caches_bulk_write(cx.env.config.write_size as u64);
         for left in (0..write.gathered.batches).rev() {
             let state = cx.partitions.live(write.partition);
-            let batch = state.unwritten.pop_front().expect("every written batch must be in the unwritten queue");
-            let before = state.written;
-            state.advance_written(batch.after);
+            let batch = state.unwritten.pop_written();
+            assert_eq!(batch.segment, write.key.base, "a write must cover only batches of its own segment");
+            let before = state.positions.written();
+            state.positions.advance_written(batch.after);
             let offset = if before.segment == batch.segment { before.offset } else { batch.segment };
             let begin = BatchStart { offset, position: batch.position };
             let end = BatchStart { offset: batch.after.offset, position: batch.after.position };
@@ -304,21 +293,17 @@ impl Writeback {
             if stays_cached && (batch.written_prefix == 0 || is_prefix_cached) {
                 builder.add_batch(begin, end, left == 0, |from, to| cx.reads.mark_verified(write.key, from, to));
             }
-            let state = cx.partitions.live(write.partition);
-            let size = batch.slice.size() - batch.written_prefix;
-            state.unwritten_size -= size;
+
             if let Some(ack) = batch.ack {
-                state.advance_durable(batch.after);
+                state.positions.advance_durable(batch.after);
                 roles::on_durable(cx.env, state, write.partition, ack);
             }
-            self.unwritten_size -= size;
+            self.unwritten_size -= batch.unwritten_size();
             cx.rings.unpin(&batch.memory);
         }
         let partial_size = write.gathered.partial_size;
         if partial_size > 0 {
-            let state = cx.partitions.live(write.partition);
-            state.unwritten_size -= partial_size;
-            state.unwritten.front_mut().expect("a split batch must be in the unwritten queue").written_prefix += partial_size;
+            cx.partitions.live(write.partition).unwritten.on_partly_written(partial_size);
             self.unwritten_size -= partial_size;
         }
     }
@@ -329,17 +314,17 @@ impl Writeback {
         let write_size = env.config.write_size;
         let is_offline = env.offline.is_some();
         let state = partitions.live(handle);
-        assert_eq!(state.unwritten.is_empty(), state.unwritten_size == 0, "the unwritten size must match the unwritten queue");
+
         if state.unwritten.is_empty() {
             return;
         }
         let is_due = is_offline
-            || state.is_paused
-            || state.durability == Durability::Buffered
-            || state.unwritten_size >= write_size
+            || state.lifecycle.is_paused()
+            || state.config.durability == Durability::Buffered
+            || state.unwritten.size() >= write_size
             || state.unwritten[0].pins_owned_buffer()
-            || state.written.segment != state.unwritten[0].segment;
-        if !std::mem::replace(&mut state.is_write_queued, true) {
+            || state.positions.written().segment != state.unwritten[0].segment;
+        if state.unwritten.start_aging() {
             self.by_age.push_back(handle);
         }
         if is_due {
@@ -349,30 +334,26 @@ impl Writeback {
 
     /// See `Store::check_invariants`.
     pub fn check_invariants(&self, env: &Environment, partitions: &Partitions) {
-        let total: usize = partitions.iter().map(|(_, state)| state.unwritten_size).sum();
+        let total: usize = partitions.iter().map(|(_, state)| state.unwritten.size()).sum();
         assert_eq!(self.unwritten_size, total, "the total unwritten size differs from the sum over the partitions");
         let queued = || self.by_age.iter().filter_map(|handle| partitions.get(*handle));
-        let flagged_count = partitions.iter().filter(|(_, state)| state.is_write_queued).count();
-        let is_consistent = queued().all(|state| state.is_write_queued) && queued().count() == flagged_count;
+        let flagged_count = partitions.iter().filter(|(_, state)| state.unwritten.is_aging()).count();
+        let is_consistent = queued().all(|state| state.unwritten.is_aging()) && queued().count() == flagged_count;
         assert!(is_consistent, "the write queue differs from the partitions that are marked as queued");
         for write in self.writes.values() {
-            let is_marked = partitions.get(write.partition).is_some_and(|state| state.write_in_flight);
+            let is_marked = partitions.get(write.partition).is_some_and(|state| state.unwritten.is_writing());
             assert!(is_marked || env.offline.is_some(), "{:?} has a write in flight that its partition does not know", write.key);
         }
         for (_, state) in partitions.iter().filter(|(_, state)| !state.unwritten.is_empty() && env.offline.is_none()) {
-            let is_writing = state.write_in_flight || state.direct_appends.unacknowledged > 0;
-            assert!(
-                is_writing || state.is_write_queued || state.is_write_due,
-                "{:?}: no write is scheduled for its batches",
-                state.id
-            );
+            assert!(state.unwritten.is_scheduled(), "{:?}: no write is scheduled for its batches", state.id);
         }
     }
 }
 
 fn is_write_awaited(partitions: &Partitions, handle: u32) -> bool {
-    let is_blocking =
-        |state: &Partition| state.durability == Durability::Buffered || state.is_paused || state.has_parked_requests;
+    let is_blocking = |state: &Partition| {
+        state.config.durability == Durability::Buffered || state.lifecycle.is_paused() || state.readers.has_parked_requests
+    };
     partitions.get(handle).is_some_and(is_blocking)
 }
 

@@ -1,13 +1,12 @@
 //! Ends a run: heals every fault, waits for progress, and compares the replicas' files with each other and with the model.
 
-use super::cleaners;
 use super::controller::PartitionState;
-use super::faulty_disks;
 use super::model::KnownBatch;
 use super::node::Node;
 use super::plan::partition_id;
 use super::producer::Producer;
 use super::world::World;
+use super::{cleaners, faulty_disks};
 use crate::io::disk::sim::FaultPlan;
 use crate::protocol::records::batch::{split_batches, validate, BatchHeader, BatchRules};
 use crate::storage::log::segment::DataPaths;
@@ -35,7 +34,8 @@ pub fn heal_and_audit(world: &mut World) -> Result<(), String> {
         process.shards.iter_mut().for_each(|shard| shard.running.store.flush_all());
         process.due_ms = 0;
     }
-    let is_written = |world: &World, partition| logs(world, partition).all(|(_, log)| log.written.offset == log.end);
+    let is_written =
+        |world: &World, partition| logs(world, partition).all(|(_, log)| log.positions.written().offset == log.end());
     let has_flushed =
         world.run_until(RECOVERY_MS, |world| (0..world.models.len()).all(|partition| is_written(world, partition)))?;
     assert!(has_flushed, "the stores did not write their batches");
@@ -82,8 +82,9 @@ pub fn is_in_sync(world: &World, partition: usize) -> bool {
     let leader = (role.isr.len() == role.replicas.len()).then(|| world.nodes[role.leader as usize - 1].log(partition));
     let Some(leader) = leader.flatten() else { return false };
     let in_sync = logs(world, partition).filter(|(_, log)| {
-        let has_offsets = (log.end, log.high_watermark()) == (leader.end, leader.end) && log.log_start >= leader.log_start;
-        has_offsets && log.leader_epoch() == role.leader_epoch && !log.is_paused
+        let has_offsets =
+            (log.end(), log.high_watermark()) == (leader.end(), leader.end()) && log.log_start() >= leader.log_start();
+        has_offsets && log.leader_epoch() == role.leader_epoch && !log.lifecycle.is_paused()
     });
     in_sync.count() == role.replicas.len()
 }
@@ -108,7 +109,7 @@ fn settle(world: &mut World, when: &str) -> Result<(), String> {
 /// The batches in a replica's segment files that hold records from `from` on.
 pub fn stored_batches(node: &Node, partition: usize, from: Offset) -> Result<Vec<(BatchHeader, Vec<u8>)>, String> {
     let (paths, mut batches) = (DataPaths::new(&node.harness.data), Vec::new());
-    for segment in node.log(partition).into_iter().flat_map(|log| &log.segments).filter(|segment| segment.size > 0) {
+    for segment in node.log(partition).into_iter().flat_map(|log| log.segments.iter()).filter(|segment| segment.size > 0) {
         let file = node.disk.file(&paths.log(&partition_id(partition), segment.name())).ok_or("a segment file is missing")?;
         for batch in split_batches(&file[..segment.size as usize]) {
             let parsed = batch.and_then(|batch| Ok((validate(batch, &BatchRules::replica())?, batch.to_vec())));
@@ -120,16 +121,16 @@ pub fn stored_batches(node: &Node, partition: usize, from: Offset) -> Result<Vec
 }
 
 fn audit(world: &World, partition: usize) -> Result<(), String> {
-    let (longest, log) = logs(world, partition).min_by_key(|(_, log)| log.log_start).expect("the partition has replicas");
-    let batches = stored_batches(longest, partition, log.log_start)?;
+    let (longest, log) = logs(world, partition).min_by_key(|(_, log)| log.log_start()).expect("the partition has replicas");
+    let batches = stored_batches(longest, partition, log.log_start())?;
     for (node, other) in logs(world, partition) {
-        let skipped = batches.partition_point(|(header, _)| header.next() <= other.log_start);
-        if stored_batches(node, partition, other.log_start)? != batches[skipped..] {
+        let skipped = batches.partition_point(|(header, _)| header.next() <= other.log_start());
+        if stored_batches(node, partition, other.log_start())? != batches[skipped..] {
             return Err(format!("the logs of nodes {} and {} differ", longest.id, node.id));
         }
         check_transactions(world, node, partition, &batches[skipped..]).map_err(|error| format!("node {}: {error}", node.id))?;
     }
-    let mut next = batches.first().map_or(log.log_start, |(first, _)| first.base().min(log.log_start));
+    let mut next = batches.first().map_or(log.log_start(), |(first, _)| first.base().min(log.log_start()));
     let mut stored = BTreeMap::new();
     for (header, _) in &batches {
         if std::mem::replace(&mut next, header.next()) != header.base() {
@@ -138,9 +139,9 @@ fn audit(world: &World, partition: usize) -> Result<(), String> {
         stored.insert(header.base(), KnownBatch { next, crc: header.crc });
     }
     let model = &world.models[partition];
-    match model.committed.iter().find(|(base, batch)| batch.next > log.log_start && stored.get(base) != Some(batch)) {
+    match model.committed.iter().find(|(base, batch)| batch.next > log.log_start() && stored.get(base) != Some(batch)) {
         Some((base, batch)) => Err(format!("the committed {batch:?} at {base} is lost; the log has {:?}", stored.get(base))),
-        None if next != log.end => Err(format!("the files end at {next} and the log at {}", log.end)),
+        None if next != log.end() => Err(format!("the files end at {next} and the log at {}", log.end())),
         None => check_sequences(&batches, !world.plan.partitions[partition].may_delete() && !model.has_lost_records()),
     }
 }

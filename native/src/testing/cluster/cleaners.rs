@@ -66,7 +66,7 @@ pub fn audit(world: &mut World, partition: usize) -> Result<(), String> {
         if let Some(open) = log.producers.transactions.open().next() {
             return Err(format!("{open:?} hangs on node {}", node.id));
         }
-        log_start = log_start.min(log.log_start);
+        log_start = log_start.min(log.log_start());
     }
     let mut committed = model.committed.iter().filter(|(_, batch)| batch.next > log_start);
     match committed.find(|(base, batch)| history.crc_at(**base) != Some(batch.crc)) {

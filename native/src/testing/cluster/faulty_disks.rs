@@ -101,7 +101,7 @@ pub struct Copies {
 }
 
 fn holds(log: &Partition, leader_epoch: i32, base: Offset) -> bool {
-    base < log.durable.offset && log.epochs.epoch_of(base.signed()) == Some(leader_epoch)
+    base < log.positions.durable().offset && log.epochs.epoch_of(base.signed()) == Some(leader_epoch)
 }
 
 impl Copies {
@@ -113,7 +113,7 @@ impl Copies {
 
     pub fn observe(&mut self, partition: usize, log: &Partition) {
         let deleted_below = self.deleted_below.entry(partition).or_default();
-        *deleted_below = log.log_start.max(*deleted_below);
+        *deleted_below = log.log_start().max(*deleted_below);
     }
 
     pub fn forget(&mut self, id: NodeId, is_affected: impl Fn(usize) -> bool) {

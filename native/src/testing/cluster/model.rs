@@ -85,7 +85,7 @@ impl Model {
         if durable_end < high_watermark {
             return Err(format!("may be elected but is durable only to {durable_end}, below the committed {high_watermark}"));
         }
-        let found = (high_watermark > log.log_start).then(|| log.epochs.epoch_of(high_watermark.signed() - 1));
+        let found = (high_watermark > log.log_start()).then(|| log.epochs.epoch_of(high_watermark.signed() - 1));
         match (self.last_epoch, found) {
             (Some(expected), Some(found)) if found != Some(expected) => {
                 Err(format!("may be elected but has epoch {found:?} below {high_watermark}, where epoch {expected} is committed"))
@@ -98,12 +98,12 @@ impl Model {
         if !self.has_lost_records() && log.high_watermark() > self.high_watermark {
             return Err(format!("has high watermark {}, but only {} is committed", log.high_watermark(), self.high_watermark));
         }
-        let is_exposed = |first: &&Offset| !self.has_lost_records() && (log.log_start..log.last_stable()).contains(first);
+        let is_exposed = |first: &&Offset| !self.has_lost_records() && (log.log_start()..log.last_stable()).contains(first);
         if let Some(first) = self.undecided.values().find(is_exposed) {
             return Err(format!("has last stable offset {}, but a transaction is open at {first}", log.last_stable()));
         }
-        if !self.has_retention && log.log_start > self.deleted_below {
-            return Err(format!("starts at {}, but only records below {} were deleted", log.log_start, self.deleted_below));
+        if !self.has_retention && log.log_start() > self.deleted_below {
+            return Err(format!("starts at {}, but only records below {} were deleted", log.log_start(), self.deleted_below));
         }
         Ok(())
     }

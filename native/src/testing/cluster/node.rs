@@ -8,8 +8,7 @@ use crate::io::disk::sim::{DiskSnapshot, SimDisk, SimOptions};
 use crate::io::socket::SocketId;
 use crate::io::AlignedBuffer;
 use crate::replication::{LinkError, Notice, Peer, ReplicationSettings, Replicator, Side};
-use crate::ring::layout::payload_size_max;
-use crate::ring::layout::CAPACITY_MIN;
+use crate::ring::layout::{payload_size_max, CAPACITY_MIN};
 use crate::ring::OwnedRing;
 use crate::storage::log::partition::{AppendOrigin, Partition};
 use crate::storage::replica::{IsrProposal, NodeId, RoleAssignment, NO_NODE};
@@ -138,8 +137,8 @@ impl Node {
         for store in opened.shards.iter_mut().map(|shard| &mut shard.store).filter(|_| self.has_flipped_bits) {
             let suspects = store.take_repair_notices().suspects;
             for (handle, log) in store.handles().filter_map(|handle| Some((handle, store.partition(handle)?))) {
-                if log.is_quarantined() || suspects.iter().any(|(suspect, _)| *suspect == handle) {
-                    stats.add(if log.is_quarantined() { "quarantined replicas" } else { "replicas with holes" }, 1);
+                if log.lifecycle.is_quarantined() || suspects.iter().any(|(suspect, _)| *suspect == handle) {
+                    stats.add(if log.lifecycle.is_quarantined() { "quarantined replicas" } else { "replicas with holes" }, 1);
                     self.damaged.insert(log.id.index as usize);
                 }
             }

@@ -87,7 +87,7 @@ pub fn open_topics(io: &mut dyn Io, data: &Path) -> Result<Topics, OpenError> {
 
 fn read_partition(harness: &Harness, shard: &mut RunningShard, handle: u32) -> Result<Vec<SeenBatch>, String> {
     let state = shard.store.partition(handle).ok_or("no such partition")?;
-    let (mut offset, end) = (state.log_start, state.local_durable_offset());
+    let (mut offset, end) = (state.log_start(), state.local_durable_offset());
     let mut seen = Vec::new();
     while offset < end {
         let bytes = read_at(harness, shard, handle, offset.0)?;

@@ -113,7 +113,7 @@ fn open(disk: &SimDisk) -> Result<u64, OpenError> {
     let config = LogConfig { durability: Durability::Buffered, ..LogConfig::default() };
     let catalog = Catalog { live: [(ID, config)].into(), ..Catalog::default() };
     let recovered = recover(&mut SimIo::new(disk), &options, &catalog)?;
-    Ok(recovered.shards.iter().flat_map(|shard| &shard.partitions).map(|partition| partition.end.0).sum())
+    Ok(recovered.shards.iter().flat_map(|shard| &shard.partitions).map(|partition| partition.end().0).sum())
 }
 
 /// Recomputes the CRC of each batch that can be found by following the length fields.

@@ -39,7 +39,7 @@ pub fn content_of(batch: &[u8]) -> Option<ContentId> {
 /// A read fails or returns malformed batches.
 pub fn read_all(harness: &Harness, shard: &mut RunningShard, handle: u32) -> Result<Vec<ReadBatch>, String> {
     let state = shard.store.partition(handle).ok_or("no such partition")?;
-    let (mut offset, end) = (state.log_start, state.local_durable_offset());
+    let (mut offset, end) = (state.log_start(), state.local_durable_offset());
     let mut batches = Vec::new();
     while offset < end {
         let bytes = read_at(harness, shard, handle, offset.0)?;
@@ -104,7 +104,7 @@ pub fn audit(
     handle: u32,
 ) -> Result<(), String> {
     let state = shard.store.partition(handle).ok_or("no such partition")?;
-    let (log_start, log_end, durability) = (state.log_start, state.local_durable_offset(), state.durability);
+    let (log_start, log_end, durability) = (state.log_start(), state.local_durable_offset(), state.config.durability);
     let batches = read_all(harness, shard, handle)?;
     check_batches(model, log_start.0, log_end.0, &batches)?;
     check_guarantees(model, shutdown, log_start.0, log_end.0, &batches)?;

@@ -118,11 +118,11 @@ impl Scenario {
         shard.store.set_leader_epoch(0, leader_epoch);
         shard.store.configure_compaction(0, Some(self.config)).map_err(|error| format!("{error:?}"))?;
         let log = log_of(shard)?;
-        if log.end < self.safe_end {
-            return Err(format!("the log ends at {}, but {} was acknowledged", log.end, self.safe_end));
+        if log.end() < self.safe_end {
+            return Err(format!("the log ends at {}, but {} was acknowledged", log.end(), self.safe_end));
         }
-        self.safe_end = log.end;
-        self.history.truncate_to(log.end);
+        self.safe_end = log.end();
+        self.history.truncate_to(log.end());
         let directory = DataPaths::new(&self.harness.data).partition(&ID);
         let entries = (self.harness.io_factory)().list(&directory).map_err(|error| error.to_string())?;
         let names = entries.iter().filter_map(|entry| SegmentName::of_log(&entry.name).or(SegmentName::of_index(&entry.name)));
@@ -135,7 +135,7 @@ impl Scenario {
     /// Reads the whole log as a consumer, and compares it with the files and with the model.
     fn check(&mut self, shard: &mut RunningShard) -> Outcome {
         self.settle(shard)?;
-        let (mut offset, end) = (log_of(shard)?.log_start, log_of(shard)?.end);
+        let (mut offset, end) = (log_of(shard)?.log_start(), log_of(shard)?.end());
         let mut read: Vec<StoredBatch> = Vec::new();
         while offset < end {
             read.extend(decode(&read_at(&self.harness, shard, 0, offset.0)?).ok_or("a read returned invalid batches")?);
@@ -158,8 +158,9 @@ impl Scenario {
             96..=98 => self.truncate(shard)?,
             _ => {
                 let log = log_of(shard)?;
-                let to =
-                    Offset(self.random.between(log.log_start.0, (log.log_start + (log.last_stable() - log.log_start) / 2).0));
+                let to = Offset(
+                    self.random.between(log.log_start().0, (log.log_start() + (log.last_stable() - log.log_start()) / 2).0),
+                );
                 shard.store.partition_op(0, REQUEST, PartitionOp::LogStart { to });
                 self.await_op(shard)?;
             }
@@ -184,7 +185,7 @@ impl Scenario {
         claim.payload().write(0, &batch);
         shard.ring.publish(claim, 0, flags, REQUEST.0);
         // The journal write stays in flight. A marker that ends no transaction may be acknowledged without being appended.
-        let (base, leader_epoch) = (log_of(shard)?.end, log_of(shard)?.leader_epoch());
+        let (base, leader_epoch) = (log_of(shard)?.end(), log_of(shard)?.leader_epoch());
         let mut stamped = batch;
         stamped[..8].copy_from_slice(&base.0.to_be_bytes());
         stamped[12..16].copy_from_slice(&leader_epoch.to_be_bytes());
@@ -201,7 +202,7 @@ impl Scenario {
                 let Some(plan) = is_due.then(|| shard.store.plan_cleaning(0)).flatten() else { return };
                 let result = run_cleaner(&self.harness, &plan, [200, 1 << 12][self.random.below(2) as usize]);
                 assert!(result.is_some() || !self.disk.has_power() || plan.log_start > Offset(0), "the cleaner failed");
-                self.pass = Some((plan, result, shard.store.partition(0).expect("it was just planned").end));
+                self.pass = Some((plan, result, shard.store.partition(0).expect("it was just planned").end()));
             }
             Some((plan, Some(result), end)) if self.random.below(8) > 0 => {
                 let is_swapped = shard.store.swap_cleaned(0, &plan, &result);
@@ -216,17 +217,17 @@ impl Scenario {
     /// Truncates records that no swap has relied on, although a pass that is under way may have.
     fn truncate(&mut self, shard: &mut RunningShard) -> Outcome {
         let log = log_of(shard)?;
-        let to = Offset(self.random.between(log.end.0.saturating_sub(30), log.end.0));
+        let to = Offset(self.random.between(log.end().0.saturating_sub(30), log.end().0));
         let leader_epoch = log.leader_epoch();
         // A batch has at most three records.
-        if to < self.relied_on.max(log.log_start) + 3 {
+        if to < self.relied_on.max(log.log_start()) + 3 {
             return Ok(());
         }
         self.settle(shard)?;
         self.safe_end = self.safe_end.min(Offset(to.0 - 3));
         shard.store.partition_op(0, REQUEST, PartitionOp::Truncate { to });
         self.await_op(shard)?;
-        self.history.truncate_to(log_of(shard)?.end);
+        self.history.truncate_to(log_of(shard)?.end());
         shard.store.set_leader_epoch(0, leader_epoch + 1);
         Ok(())
     }

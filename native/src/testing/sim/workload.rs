@@ -243,8 +243,9 @@ impl Workload {
         }
         let to = (from + 1 + self.random.below(others as u64) as usize) % node.shards.len();
         let store = &mut node.shards[from].store;
-        let is_free =
-            store.partition(handle).is_some_and(|state| !state.is_paused && !state.is_move_pending && !state.is_leaving);
+        let is_free = store.partition(handle).is_some_and(|state| {
+            !state.lifecycle.is_paused() && !state.lifecycle.is_move_pending() && !state.lifecycle.is_leaving()
+        });
         if is_free && self.models[&id].pending_op.is_none() {
             let request_id = self.register_request(Request::Move(Move::Release { id, to }));
             node.shards[from].store.partition_op(handle, RequestId(request_id), PartitionOp::Release);
@@ -367,7 +368,7 @@ impl Workload {
         }
         let read = read_at(harness, shard, handle, wanted.base.max(model.log_start));
         // The partition may have moved to another shard while the read was pending.
-        let is_removed = shard.store.partition(handle).is_none_or(|state| state.is_leaving);
+        let is_removed = shard.store.partition(handle).is_none_or(|state| state.lifecycle.is_leaving());
         if !has_power() || shard.store.offline().is_some() || is_removed {
             return Ok(());
         }
@@ -396,8 +397,9 @@ impl Workload {
         let Some((id, shard_index, handle)) = self.pick(node) else { return };
         let shard = &mut node.shards[shard_index];
         let Some(state) = shard.store.partition(handle) else { return };
-        let (start, durable_end, end) = (state.log_start, state.local_durable_offset(), state.end);
-        let (is_held, is_settling) = (state.is_paused || state.is_leaving, state.is_move_pending);
+        let (start, durable_end, end) = (state.log_start(), state.local_durable_offset(), state.end());
+        let (is_held, is_settling) =
+            (state.lifecycle.is_paused() || state.lifecycle.is_leaving(), state.lifecycle.is_move_pending());
         let model = self.models.get_mut(&id).expect("picked");
         if model.pending_op.is_some() || is_idempotent(id) || is_held {
             return;

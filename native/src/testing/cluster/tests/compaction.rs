@@ -91,7 +91,7 @@ fn a_wiped_follower_copies_a_compacted_log_with_its_epochs_and_producers_and_can
         world.network.break_connections(1, 3);
         await_sync(&mut world);
         let [leader, follower] = [0, 2].map(|index| world.nodes[index].log(0).unwrap());
-        assert!(follower.size() < world.nodes[1].log(0).unwrap().size());
+        assert!(follower.segments.size() < world.nodes[1].log(0).unwrap().segments.size());
         assert_eq!(follower.epochs.entries(), leader.epochs.entries());
         world.controller.move_leader(0, 3);
         write(&mut world, 1, Some(b"last"));

@@ -55,7 +55,7 @@ fn a_partition_that_is_catching_up_does_not_hold_up_another_on_its_link() {
     world.producers[2].push(1, 100, world.now_ms);
     await_acks(&mut world);
     world.start(3).unwrap();
-    await_that(&mut world, 5000, "the small partition is copied", |world| world.nodes[2].log(1).unwrap().end == Offset(1));
+    await_that(&mut world, 5000, "the small partition is copied", |world| world.nodes[2].log(1).unwrap().end() == Offset(1));
     assert!(offsets(&world, 3).log_end < Offset(30));
 }
 

@@ -46,7 +46,7 @@ fn a_follower_that_is_not_in_sync_is_copied_at_the_throttled_rate() {
 #[test]
 fn a_throttle_holds_up_no_other_partition_and_lifting_it_takes_effect_at_once() {
     let mut world = behind(1);
-    await_that(&mut world, 5000, "the other partition is copied", |world| world.nodes[2].log(1).unwrap().end == Offset(1));
+    await_that(&mut world, 5000, "the other partition is copied", |world| world.nodes[2].log(1).unwrap().end() == Offset(1));
     world.run_for(10_000).unwrap();
     assert!(!has_caught_up(&world));
     throttle(&mut world, None);

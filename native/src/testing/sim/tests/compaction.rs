@@ -73,7 +73,7 @@ impl Fixture {
     /// The segment files that are not part of the log.
     fn spare_files(&mut self) -> Vec<SegmentName> {
         let names = self.disk.files().into_keys().filter_map(|path| SegmentName::of_log(path.file_name()?.to_str()?));
-        let segments = self.partition(id(1)).segments.clone();
+        let segments = self.partition(id(1)).segments.to_vec();
         names.filter(|name| segments.iter().all(|segment| segment.name() != *name)).collect()
     }
 }

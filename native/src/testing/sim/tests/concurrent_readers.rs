@@ -92,7 +92,7 @@ fn reads_and_searches_during_a_truncation_get_a_response() {
                 (0..steps).for_each(|_| fixture.tick_and_step());
                 let (search, read) = (fixture.request_find(id(1), 0), fixture.request_read(id(1), 20, u64::MAX, 4 << 10));
                 assert_eq!(fixture.await_response(truncation), Response::Done, "{op:?}, {steps} steps");
-                let end = fixture.partition(id(1)).end;
+                let end = fixture.partition(id(1)).end();
                 match fixture.await_response(read) {
                     Response::Read(Ok(bytes)) => assert_eq!(contents_of(&bytes).first(), Some(&20)),
                     Response::Read(Err(ReadError::OutOfRange { end: reported_end, .. })) => assert_eq!(reported_end, end),

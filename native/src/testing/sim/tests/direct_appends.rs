@@ -43,6 +43,7 @@ fn fill_a_block(fixture: &mut Fixture, partition: u8) {
     fixture.append(id(partition), &batch_of(1, BATCH));
     assert!(fixture.run_until(|fixture| fixture
         .partition(id(partition))
+        .unwritten
         .direct_append_start(Offset(0))
         .is_some_and(|start| start > FilePosition::START)));
 }

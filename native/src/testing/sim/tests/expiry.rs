@@ -26,14 +26,14 @@ fn idle_partition_expires_its_records_and_deletes_the_segment() {
             let mut fixture = with_old_records(seed, config);
             assert_eq!(fixture.store().apply_retention(), 1);
             fixture.run_until_idle();
-            assert_eq!((fixture.partition(id(1)).log_start, log_files(&fixture)), (Offset(4), vec![]), "seed {seed}");
+            assert_eq!((fixture.partition(id(1)).log_start(), log_files(&fixture)), (Offset(4), vec![]), "seed {seed}");
             assert_eq!(fixture.contents(id(1)), Vec::<u64>::new());
             if seed % 2 == 1 {
                 fixture.reopen_after_power_loss(seed);
             }
             assert_eq!(fixture.append(id(1), &batch_of(4, 1000)).base, Offset(4), "seed {seed}: offsets are never reused");
             fixture.reopen_after_kill();
-            assert_eq!((fixture.partition(id(1)).log_start, fixture.contents(id(1))), (Offset(4), vec![4]), "seed {seed}");
+            assert_eq!((fixture.partition(id(1)).log_start(), fixture.contents(id(1))), (Offset(4), vec![4]), "seed {seed}");
         }
     }
 }
@@ -80,7 +80,7 @@ fn offset_gap_after_an_expired_segment_is_not_corruption() {
     let batch = builder_of(50, 100).base_offset(50).leader_epoch(leader_epoch).finish();
     assert!(matches!(fixture.append_as_follower(id(1), &batch), Response::Appended(_)));
     fixture.reopen_after_kill();
-    assert_eq!((fixture.partition(id(1)).log_start, fixture.contents(id(1))), (Offset(4), vec![50]));
+    assert_eq!((fixture.partition(id(1)).log_start(), fixture.contents(id(1))), (Offset(4), vec![50]));
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn power_loss_during_expiry_neither_restores_expired_nor_loses_new_records() {
             let (mut fixture, _) = run(config, Some(count));
             let is_durable = fixture.acks.len() == 5 && config.durability == Durability::Fsync;
             fixture.reopen_after_power_loss(count);
-            let found = (fixture.partition(id(1)).log_start, fixture.contents(id(1)));
+            let found = (fixture.partition(id(1)).log_start(), fixture.contents(id(1)));
             let is_expected = match found.0 {
                 Offset(0) => found.1 == [0, 1, 2, 3] && fixture.acks.len() == 4,
                 Offset(4) => found.1 == [4] || (found.1.is_empty() && !is_durable),

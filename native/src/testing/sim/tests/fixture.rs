@@ -307,7 +307,7 @@ impl Fixture {
 
     /// Reads every batch that is visible to readers.
     pub fn batches(&mut self, id: PartitionId) -> Vec<(BatchHeader, Vec<u8>)> {
-        let (mut offset, end) = (self.partition(id).log_start, self.partition(id).local_durable_offset());
+        let (mut offset, end) = (self.partition(id).log_start(), self.partition(id).local_durable_offset());
         let mut batches = Vec::new();
         while offset < end {
             let bytes = self.read(id, offset.0).unwrap_or_else(|error| panic!("{id:?} at {offset}: {error:?}"));

@@ -208,7 +208,7 @@ fn a_consumer_at_the_tail_forces_no_segment_write() {
     assert!(fixture.run_until(|fixture| fixture.offsets().durable_end == Offset(3)));
     fixture.leader_reports(2, 0);
     assert_eq!(contents_of(&fixture.read(id(1), 1).unwrap()), [1]);
-    assert!(fixture.partition(id(1)).written.offset <= Offset(1));
+    assert!(fixture.partition(id(1)).positions.written().offset <= Offset(1));
 }
 
 #[test]

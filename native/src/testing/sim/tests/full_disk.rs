@@ -47,7 +47,7 @@ fn append_on_a_full_disk_is_rejected_before_it_gets_an_offset() {
     for request_id in [first, second, other] {
         assert_eq!(fixture.await_response(request_id), Response::Rejected(AppendError::NoSpace));
     }
-    assert_eq!((fixture.partition(id(1)).end, fixture.offline), (Offset(0), None));
+    assert_eq!((fixture.partition(id(1)).end(), fixture.offline), (Offset(0), None));
     fixture.disk.set_capacity(None);
     let missing = fixture.premature_error(id(1), 0, 1);
     assert_eq!(
@@ -85,7 +85,7 @@ fn smaller_batch_does_not_overtake_one_rejected_for_lack_of_space() {
     let mut fixture = Fixture::with_partition(1, LogConfig { segment_size_max: 1 << 20, ..small_log() });
     fixture.append_each(id(1), 0..1, 1000);
     fixture.run_until_idle();
-    let preallocated = fixture.partition(id(1)).reserved - fixture.partition(id(1)).appended.position;
+    let preallocated = fixture.partition(id(1)).segments.reserved() - fixture.partition(id(1)).positions.appended().position;
     fixture.disk.set_capacity(Some(0));
     // The first batch exceeds the preallocated space, but the second would fit.
     let large = builder_of(1, preallocated as usize).producer(7, 0, 0).finish();
@@ -128,7 +128,7 @@ fn segment_roll_on_a_full_disk_is_rejected_and_succeeds_later() {
 /// Appends until the log holds `count` batches, retrying on `NoSpace`. Returns the number of rejections.
 fn append_with_retries(fixture: &mut Fixture, count: u64) -> usize {
     let mut rejections = 0;
-    let mut content = fixture.partition(id(1)).end;
+    let mut content = fixture.partition(id(1)).end();
     while content < Offset(count) {
         let request_id =
             fixture.try_submit(id(1), &batch_of(content.0, 4000), AppendOrigin::Leader).expect("free space in the ring");

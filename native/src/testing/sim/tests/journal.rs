@@ -234,7 +234,7 @@ fn checkpoints_free_a_full_journal_while_partition_operations_wait_for_it() {
             };
             assert!(fixture.run_until(try_submit), "round {round}: the ring never freed any space");
             if index % 4 == round % 4 {
-                let end = fixture.partition(*id).end;
+                let end = fixture.partition(*id).end();
                 let op = if index % 2 == 0 {
                     PartitionOp::Truncate { to: Offset(end.0.saturating_sub(1)) }
                 } else {

@@ -77,7 +77,7 @@ fn epoch_end_offset_is_the_start_of_the_next_epoch() {
     fixture.submit(id(1), &batch_of(6, 100));
     let now = fixture.harness.now();
     fixture.store().tick(now);
-    assert_eq!((fixture.partition(id(1)).end, end_of(&mut fixture, 9)), (Offset(7), last));
+    assert_eq!((fixture.partition(id(1)).end(), end_of(&mut fixture, 9)), (Offset(7), last));
     assert_eq!(end_of(&mut fixture, 5), fifth);
     fixture.run_until_idle();
     for _ in 0..20 {
@@ -96,7 +96,7 @@ fn config_changes_apply_from_the_next_batch_and_do_not_change_durability() {
     let handle = fixture.handle(id(1));
     fixture.append_each(id(1), 0..8, 1000);
     assert_eq!(fixture.partition(id(1)).segments.len(), 1);
-    assert!(fixture.partition(id(1)).size() > 8 * 1000);
+    assert!(fixture.partition(id(1)).segments.size() > 8 * 1000);
     let new_config = LogConfig {
         batch_size_max: 1200,
         segment_size_max: 2000,
@@ -107,7 +107,7 @@ fn config_changes_apply_from_the_next_batch_and_do_not_change_durability() {
         ..small_log()
     };
     assert_eq!(fixture.store().configure(handle, new_config), Ok(()));
-    let durability = fixture.partition(id(1)).durability;
+    let durability = fixture.partition(id(1)).config.durability;
     assert_eq!(durability, small_log().durability);
     assert_eq!(fixture.partition(id(1)).config.durability, durability);
     assert!(matches!(

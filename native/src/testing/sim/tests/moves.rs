@@ -243,7 +243,7 @@ fn nothing_is_appended_before_the_adoption_is_durable() {
     running.ring.publish(claim, handle, 0, 99);
     let commits = running.store.journal_counters().writes;
     running.store.read_all_rings();
-    assert_eq!(running.store.partition(handle).expect("held").end, Offset(3), "the batch waits");
+    assert_eq!(running.store.partition(handle).expect("held").end(), Offset(3), "the batch waits");
     assert_eq!(running.store.journal_counters().writes, commits);
     assert!(matches!(pair.await_response(NEW, 99), Response::Appended(ack) if ack.base == Offset(3)));
 }
@@ -257,7 +257,7 @@ fn adopted_partition_is_not_marked_as_checkpointed_on_the_new_shard() {
     let request_id = pair.allocate_request_id();
     let store = &mut pair.node().shards[NEW].store;
     let handle = store.adopt(RequestId(request_id), &handover).expect("the shard is online");
-    assert!(!store.partition(handle).expect("held").is_segment_checkpointed(Offset(0)));
+    assert!(!store.partition(handle).expect("held").recovery.is_segment_checkpointed(Offset(0)));
 }
 
 #[test]
@@ -325,9 +325,9 @@ fn damaged_journal_also_sets_aside_partitions_released_by_other_shards() {
     let (shard, handle) = pair.node().find(&partition_id()).expect("known");
     let state = pair.node().shards[shard].store.partition(handle).expect("known");
     assert!(
-        state.is_quarantined(),
+        state.lifecycle.is_quarantined(),
         "the partition must be damaged without its new shard's journal, but it ends at {}",
-        state.end
+        state.end()
     );
 }
 
@@ -348,7 +348,7 @@ fn losing_one_shards_journal_or_checkpoint_does_not_affect_other_shards() {
         pair.node = Some(pair.harness.open_node().unwrap_or_else(|error| panic!("{lost}: {error:?}")));
         assert_eq!(pair.node().shards[OLD].report.damaged.len(), 1);
         let (shard, handle) = pair.node().find(&partition_id()).expect("known");
-        pair.node().shards[shard].store.partition(handle).expect("known").is_quarantined()
+        pair.node().shards[shard].store.partition(handle).expect("known").lifecycle.is_quarantined()
     };
     assert_eq!(
         ["00001.journal", "checkpoint/00001"].map(is_damaged_without),

@@ -225,7 +225,7 @@ fn reset_waits_for_pending_segment_unlinks() {
         let mut fixture = Fixture::with_partition(seed, small_log());
         fixture.append_each(id(1), 0..20, 9000);
         fixture.checkpoint();
-        let end = fixture.partition(id(1)).end;
+        let end = fixture.partition(id(1)).end();
         fixture.partition_op(id(1), PartitionOp::LogStart { to: end });
         assert!(fixture.partition(id(1)).segments.is_empty(), "the segments are being deleted");
         assert_eq!(fixture.partition_op(id(1), PartitionOp::Reset { to: Offset(0) }), Response::Done);

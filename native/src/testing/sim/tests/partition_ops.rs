@@ -147,7 +147,7 @@ fn raised_log_start_never_moves_back() {
                 assert_eq!(fixture.partition_op(id(1), PartitionOp::LogStart { to: Offset(6) }), Response::Done);
                 sync_if_buffered(&mut fixture, config);
                 restart(&mut fixture, seed);
-                assert_eq!(fixture.partition(id(1)).log_start, Offset(6), "{:?} after {name}, seed {seed}", config.durability);
+                assert_eq!(fixture.partition(id(1)).log_start(), Offset(6), "{:?} after {name}, seed {seed}", config.durability);
                 assert_eq!(fixture.contents(id(1)), vec![6, 7], "{:?} after {name}, seed {seed}", config.durability);
             }
         }
@@ -168,7 +168,7 @@ fn reset_removes_all_batches_and_continues_at_its_offset() {
                 restart(&mut fixture, seed);
                 let state = fixture.partition(id(1));
                 assert_eq!(
-                    (state.log_start, state.end),
+                    (state.log_start(), state.end()),
                     (Offset(100), Offset(101)),
                     "{:?} after {name}, seed {seed}",
                     config.durability
@@ -188,7 +188,7 @@ fn switching_to_fsync_makes_existing_batches_durable() {
         assert_eq!(ack.durability, Durability::Fsync);
         fixture.reopen_after_power_loss(seed);
         assert_eq!(fixture.contents(id(1)), (0..9).collect::<Vec<u64>>(), "seed {seed}");
-        assert_eq!(fixture.partition(id(1)).durability, Durability::Fsync);
+        assert_eq!(fixture.partition(id(1)).config.durability, Durability::Fsync);
     }
 }
 
@@ -203,7 +203,7 @@ fn switching_to_buffered_keeps_durable_batches_and_survives_a_kill() {
         fixture.reopen_after_power_loss(seed);
         let contents = fixture.contents(id(1));
         assert_eq!(contents[..8], (0..8).collect::<Vec<u64>>(), "seed {seed}");
-        assert_eq!(fixture.partition(id(1)).durability, Durability::Buffered);
+        assert_eq!(fixture.partition(id(1)).config.durability, Durability::Buffered);
     }
 }
 

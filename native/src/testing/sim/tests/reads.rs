@@ -106,7 +106,7 @@ fn batch_is_not_readable_until_it_is_durable() {
         fixture.run_until_idle();
         let request_id = fixture.submit(id(1), &batch_of(2, 100));
         (0..5).for_each(|_| fixture.tick());
-        assert_eq!(fixture.partition(id(1)).end, Offset(2), "the batch has an offset");
+        assert_eq!(fixture.partition(id(1)).end(), Offset(2), "the batch has an offset");
         assert_eq!(fixture.read(id(1), 1), Ok(Vec::new()));
         assert_eq!(contents_of(&fixture.read(id(1), 0).expect("readable")), vec![1]);
         fixture.await_response(request_id);
@@ -163,7 +163,7 @@ fn a_raised_log_start_removes_whole_segments() {
     assert_eq!(fixture.append(id(1), &batch_of(20, 100)).base, Offset(20));
     fixture.reopen_after_power_loss(1);
     assert_eq!(fixture.contents(id(1)), vec![20]);
-    assert_eq!(fixture.partition(id(1)).log_start, Offset(20));
+    assert_eq!(fixture.partition(id(1)).log_start(), Offset(20));
 }
 
 #[test]
@@ -192,10 +192,10 @@ fn retention_moves_the_log_start_by_whole_segments_durably_and_keeps_the_active_
     fixture.checkpoint();
     let kept = log_files(&fixture);
     assert_eq!(kept, bases[bases.len() - 2..], "the remaining size is at the limit or at most one segment above it");
-    let start = fixture.partition(id(1)).log_start;
+    let start = fixture.partition(id(1)).log_start();
     assert_eq!(start, Offset(kept[0]));
     fixture.reopen_after_power_loss(3);
-    assert_eq!((fixture.partition(id(1)).log_start, fixture.contents(id(1))), (start, (start.0..40).collect()));
+    assert_eq!((fixture.partition(id(1)).log_start(), fixture.contents(id(1))), (start, (start.0..40).collect()));
     assert_eq!(fixture.store().apply_retention(), 0, "nothing has expired since");
 }
 

@@ -154,7 +154,7 @@ fn with_small_work_limit() -> Fixture {
 
 fn ends_after_tick(fixture: &mut Fixture) -> [u64; 3] {
     fixture.tick();
-    [1, 2, 3].map(|number| fixture.partition(id(number)).end.0)
+    [1, 2, 3].map(|number| fixture.partition(id(number)).end().0)
 }
 
 #[test]
@@ -188,7 +188,7 @@ fn batches_beyond_the_inline_size_are_validated_on_another_thread_in_turns() {
     fixture.submit(id(2), &bomb(5, 2 << 20));
     fixture.submit(id(3), &batch_of(6, 10));
     assert_eq!(ends_after_tick(&mut fixture), [1, 1, 2]);
-    assert!(fixture.run_until(|fixture| fixture.partition(id(2)).end.0 == 2));
+    assert!(fixture.run_until(|fixture| fixture.partition(id(2)).end().0 == 2));
     assert!(fixture.response(invalid).is_none(), "the second partition does not wait for all batches of the first");
     assert!(matches!(fixture.await_response(invalid), Response::Rejected(AppendError::Records(_))));
     for (request_id, base) in [(first[0], 1), (first[1], 2), (last, 3)] {

@@ -62,7 +62,7 @@ fn search_completes_under_continuous_appends() {
         fixture.tick_and_step();
     };
     let unwritten = |fixture: &mut Fixture| {
-        fixture.partition(id(1)).local_durable_offset().0.saturating_sub(fixture.partition(id(1)).written.offset.0)
+        fixture.partition(id(1)).local_durable_offset().0.saturating_sub(fixture.partition(id(1)).positions.written().offset.0)
     };
     while unwritten(&mut fixture) < 100 {
         append(&mut fixture);
@@ -218,7 +218,7 @@ fn apply_step(fixture: &mut Fixture, step: Step, content: &mut u64) {
             }
         }
         Step::RaiseLogStart(percent) => {
-            let (start, end) = (fixture.partition(id(1)).log_start, fixture.partition(id(1)).local_durable_offset());
+            let (start, end) = (fixture.partition(id(1)).log_start(), fixture.partition(id(1)).local_durable_offset());
             let to = start + (end - start) * percent / 100;
             assert_eq!(fixture.partition_op(id(1), PartitionOp::LogStart { to }), Response::Done);
         }
@@ -231,7 +231,7 @@ fn apply_step(fixture: &mut Fixture, step: Step, content: &mut u64) {
 
 /// Reads the offset and timestamp of every retained record, in order.
 fn records_of(fixture: &mut Fixture) -> Vec<(u64, i64)> {
-    let log_start = fixture.partition(id(1)).log_start;
+    let log_start = fixture.partition(id(1)).log_start();
     let mut found = Vec::new();
     for (_, batch) in fixture.batches(id(1)) {
         let records = Records::open(&batch, 1 << 20).expect("a valid batch");

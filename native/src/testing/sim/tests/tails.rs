@@ -23,7 +23,7 @@ fn tail_returns_only_durable_batches() {
     fixture.submit(id(1), &batch_of(3, 200));
     let now = fixture.harness.now();
     fixture.store().tick(now);
-    assert_eq!(fixture.partition(id(1)).end, Offset(4), "the batch has an offset");
+    assert_eq!(fixture.partition(id(1)).end(), Offset(4), "the batch has an offset");
     let seen = tail(&mut fixture, 1, 1 << 20);
     assert_eq!((seen.log_start, seen.high_watermark, contents(&seen)), (Offset(0), Offset(3), vec![1, 2]));
     assert_eq!(contents(&tail(&mut fixture, 1, 1)), vec![1], "at least one batch is returned");
@@ -64,7 +64,7 @@ fn slice_is_valid_until_the_ring_floor_passes_it() {
     // The floor has passed the slice, so a lease on it would be denied and tail reads no longer return it.
     let now = tail(&mut fixture, 0, 1 << 20);
     assert!(now.slices.is_empty() && now.high_watermark > Offset(0), "the reader must fall back to reading by offset");
-    let from = fixture.partition(id(1)).end - Offset(1);
+    let from = fixture.partition(id(1)).end() - Offset(1);
     assert_eq!(contents(&tail(&mut fixture, from, 1)), vec![content - 1]);
 }
 

@@ -115,7 +115,7 @@ fn writes_outside_their_transaction_and_control_batches_from_clients_store_nothi
     fixture.end((1, 0), ABORT);
     assert_eq!(fixture.send(&data((1, 0), 1), Leader), Err(AppendError::NoTransaction));
     assert_eq!(fixture.send(&data((1, 0), 0), Leader), Ok(0), "a resent batch is still recognized");
-    assert_eq!(fixture.partition(id(1)).end, Offset(2));
+    assert_eq!(fixture.partition(id(1)).end(), Offset(2));
 }
 
 #[test]

@@ -54,7 +54,7 @@ fn memory_and_checkpoints_do_not_grow_with_the_number_of_aborts() {
         (0..5).for_each(|_| fixture.abort_each(0..10));
         fixture.checkpoint();
         let state = fixture.partition(id(1));
-        assert!(state.producers.transactions.aborted.recent_count() < 127 && state.synced_producers.len() < 7000);
+        assert!(state.producers.transactions.aborted.recent_count() < 127 && state.recovery.producers().len() < 7000);
     }
     fixture.end((100, 0), ABORT);
     fixture.reopen_after_power_loss(1);
