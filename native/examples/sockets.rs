@@ -60,7 +60,7 @@ fn measure(load: &Load, choice: SocketsChoice) {
     serve(&mut net, load.connections);
     let (wall, cpu) = (start.elapsed().as_secs_f64(), thread_cpu_seconds() - cpu);
     threads.into_iter().for_each(|thread| thread.join().expect("a client"));
-    let counters = net.counters;
+    let counters = net.counters();
     let moved = counters.moved_size as f64 / counters.received_size as f64;
     let calls = net.sockets().system_calls() as f64 / counters.frames as f64;
     let (name, sockets) = (load.name, net.sockets().name());
@@ -71,7 +71,7 @@ fn measure(load: &Load, choice: SocketsChoice) {
 }
 
 /// Responds to every frame until all connections have closed.
-fn serve(net: &mut Net<Box<dyn Sockets>>, connections: usize) {
+fn serve(net: &mut Net<impl Sockets>, connections: usize) {
     let mut response = AlignedBuffer::new(RESPONSE_SIZE);
     response.bytes_mut()[..4].copy_from_slice(&(RESPONSE_SIZE as u32 - 4).to_be_bytes());
     let (mut events, mut parts, mut done, mut unfinished) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
