@@ -351,7 +351,8 @@ impl<S: Sockets> Net<S> {
         self.listeners.close(&mut self.sockets);
     }
 
-    /// Applies the limits in `login.rs` to the connections that the listener accepts from now on. The listener need not exist yet.
+    /// Applies the limits in `login.rs` to the connections that the listener accepts from now on. The listener need
+    /// not exist yet.
     pub fn require_login(&mut self, listener: u32, frame_size_max: u32) {
         self.login.require(listener, frame_size_max.min(self.env.settings.frame_size_max));
     }

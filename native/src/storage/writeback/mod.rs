@@ -37,8 +37,8 @@ pub struct SegmentWrite {
     pub is_awaited: bool,
 }
 
-/// Queues of partitions whose next write may start. `WriteQueue::is_due` is authoritative: a partition already written through the
-/// other queue is skipped.
+/// Queues of partitions whose next write may start. `WriteQueue::is_due` is authoritative: a partition already written
+/// through the other queue is skipped.
 #[derive(Default)]
 struct DueQueues {
     awaited: VecDeque<u32>,

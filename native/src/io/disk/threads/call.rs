@@ -90,7 +90,8 @@ impl Call {
     pub(super) fn run(&self, bounce_buffers: &BounceBuffers, iovecs: &mut Vec<libc::iovec>, count: &mut u64) -> IoResult<u64> {
         let mut call = |attempt: &dyn Fn() -> libc::ssize_t| retry_on_eintr(count, attempt);
         iovecs.clear();
-        // SAFETY (for all arms): descriptors stay open until their last operation completes, and `self` owns the strings and slices.
+        // SAFETY (for all arms): descriptors stay open until their last operation completes, and `self` owns the strings
+        // and slices.
         match self {
             Self::Open { path, flags } => {
                 call(&|| unsafe { libc::open(path.as_ptr(), *flags, FILE_PERMISSIONS) as libc::ssize_t })
