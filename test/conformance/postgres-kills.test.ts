@@ -40,7 +40,10 @@ async function startPipeline(bootstrap: string, origin: TestDatabase, copy: Test
   return {
     startSink: () => worker.put('sink', { ...sink, 'topics.regex': `${origin.name}\\..*`, 'tasks.max': '2' }),
     /** The committed part of the transaction that the source is reading. */
-    committedChanges: async () => (await worker.request('GET', '/connectors/source/offsets')).body.offsets[0].offset.changes,
+    committedChanges: async () => {
+      const { offsets } = (await worker.request('GET', '/connectors/source/offsets')).body;
+      return offsets.find(({ offset }: { offset: object }) => 'lsn' in offset).offset.changes;
+    },
     peakSize: () => 1024 * Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${worker.pid}/status`, 'utf8'))?.[1]),
     kill: () => worker.kill('SIGKILL'),
     async restart(): Promise<void> {

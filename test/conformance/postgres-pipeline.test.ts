@@ -120,6 +120,17 @@ const expectEqualItems = async (origin: TestDatabase, copy: TestDatabase) =>
   expect.poll(() => copy.dump('items'), patiently).toEqual(await origin.dump('items'));
 const unwrap = { transforms: 'unwrap', 'transforms.unwrap.type': 'ExtractNewRecordState' };
 
+test('the copy follows a table that is dropped and recreated while the connectors run', async () => {
+  const table = 'CREATE TABLE items (id integer PRIMARY KEY)';
+  const [origin, copy] = [await newDatabase(`${table}; INSERT INTO items VALUES (1)`), await newDatabase(table)];
+  await copyItems(origin, copy, { 'status.update.interval.ms': '100' }, {});
+  await expectEqualItems(origin, copy);
+  await origin.query(`DROP TABLE items; ${table}; INSERT INTO items VALUES (2)`);
+  await expectEqualItems(origin, copy);
+  await origin.query('INSERT INTO items VALUES (3)');
+  await expectEqualItems(origin, copy);
+});
+
 describe.each(['avro', 'protobuf', 'json-schema'])('in %s', (format) => {
   const table = 'CREATE TABLE items (id integer PRIMARY KEY, n integer)';
   const converter = { 'value.converter': format };

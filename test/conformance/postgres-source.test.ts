@@ -108,6 +108,71 @@ describe('a snapshot', () => {
   });
 });
 
+describe('a table that appears while the task runs', () => {
+  const create = (name: string, id: number) => `${items.replace('items', name)}; INSERT INTO ${name} VALUES (${id})`;
+  const allTables = { 'publication.autocreate.mode': 'all_tables' };
+  const recreate = `DROP TABLE items; ${create('items', 7)}`;
+
+  async function afterMigration(migration: string, config: Record<string, string> = {}) {
+    const database = await newDatabase(`${create('items', 1)}; ${create('items_next', 2)}; ${create('other', 3)}`);
+    const source = new SteppedSource(database, { 'table.include.list': 'public.items.*', ...config });
+    await source.drain();
+    await database.query(migration);
+    return { database, source };
+  }
+
+  /** Drains the source until a check of the tables, which runs on a timer, has had its effect. */
+  const eventually = <Result>(source: SteppedSource, read: () => Result) =>
+    expect.poll(() => source.drain().then(read), { timeout: 20_000 });
+
+  test.each([
+    ['created', 'items_new', create('items_new', 7), {}],
+    ['created, with snapshot.mode=no_data', 'items_new', create('items_new', 7), { 'snapshot.mode': 'no_data' }],
+    ['dropped and recreated', 'items', recreate, {}],
+    ['dropped and recreated in a publication of all tables', 'items', recreate, allTables],
+    ['renamed to a selected name', 'items_new', 'ALTER TABLE other RENAME TO items_new', {}],
+    ['renamed to the name of another', 'items', 'ALTER TABLE items RENAME TO old; ALTER TABLE items_next RENAME TO items', {}],
+    [
+      'renamed, changed and renamed back',
+      'items',
+      'ALTER TABLE items RENAME TO x; DELETE FROM x; ALTER TABLE x RENAME TO items',
+      {},
+    ],
+    ['filled under another name', 'items_new', `${create('x', 7)}; ALTER TABLE x RENAME TO items_new`, allTables],
+  ])('is captured completely if it was %s', async (_, table, migration, config) => {
+    const { database, source } = await afterMigration(`${migration}; INSERT INTO ${table} VALUES (8)`, config);
+    await eventually(source, () => source.rebuilt(table)).toEqual(canonicalRows(await database.query(`TABLE ${table}`)));
+    await database.query(`UPDATE ${table} SET version = 1`);
+    await expectRebuilt(source, database, table);
+  });
+
+  test('needs no snapshot if it was created in a publication of all tables', async () => {
+    const { database, source } = await afterMigration(create('items_new', 7), allTables);
+    await eventually(source, () => JSON.stringify(source.committedOffsets)).toContain('items_new');
+    await database.query('DELETE FROM items_new');
+    await source.drain();
+    expect(source.events.slice(2).map(({ value }) => value?.op)).toEqual(['c', 'd', undefined]);
+  });
+
+  test('fails the task if it replaces a captured table and cannot be published, until that is repaired', async () => {
+    const { database, source } = await afterMigration('DROP TABLE items; CREATE TABLE items AS SELECT 7 AS id');
+    const failure = () => source.drain().catch(String);
+    await expect.poll(failure, { timeout: 20_000 }).toMatch(/public.items is not captured.*Add a primary key/);
+    await source.stop();
+    await database.query('ALTER TABLE items ADD PRIMARY KEY (id)');
+    await expectRebuilt(source, database);
+  });
+
+  test('is reported if the connector may not publish it, and is captured once it is published', async () => {
+    const { database, source } = await afterMigration(create('items_new', 7));
+    await source.stop();
+    source.reconfigure({ 'publication.autocreate.mode': 'disabled' });
+    await eventually(source, () => source.observed.log).toEqual([expect.stringMatching(/items_new is not captured.*ADD TABLE/)]);
+    await database.query('ALTER PUBLICATION dbz_publication ADD TABLE items_new');
+    await eventually(source, () => source.rebuilt('items_new')).toEqual(canonicalRows([{ id: 7 }]));
+  });
+});
+
 describe('the stream', () => {
   test('resumes within a transaction whose rows share LSNs, and delivers each row once', async () => {
     const database = await newDatabase(items);

@@ -156,7 +156,7 @@ const otherClients: readonly Stage[] = [
 /** The connectors' tests again, on PostgreSQL 18. One file runs at a time, because the first one installs the server. */
 const onPostgres18: Stage = {
   name: 'postgres-all-on-18',
-  command: [...vitest('conformance'), '--no-file-parallelism', '--exclude=**/*-example.*', 'test/conformance/postgres-'],
+  command: [...vitest('conformance'), '--no-file-parallelism', 'test/conformance/postgres-'],
   ...vitestResults,
   env: { MILLRACE_POSTGRES_18: '1' },
   needs: 'postgresAndMicromamba',

@@ -15,16 +15,19 @@ export class SteppedSource extends SourceTestDriver {
   /** The records that `step` has committed. */
   readonly records: SourceRecord[] = [];
   readonly #database: TestDatabase;
+  readonly #settings: Record<string, string>;
 
   constructor(database: TestDatabase, config: RawConfig = {}) {
-    super(postgresSource, {
-      ...database.sourceConfig,
-      'heartbeat.interval.ms': '0',
-      'status.update.interval.ms': '50',
-      ...config,
-    });
+    const settings = { ...database.sourceConfig, 'heartbeat.interval.ms': '0', 'status.update.interval.ms': '50', ...config };
+    super(postgresSource, settings);
+    this.#settings = settings;
     this.#database = database;
     onTestFinished(() => this.stop());
+  }
+
+  /** Changes settings for the next start. */
+  reconfigure(config: RawConfig): void {
+    Object.assign(this.#settings, config);
   }
 
   get committedLsn(): number {
@@ -67,7 +70,7 @@ export class SteppedSource extends SourceTestDriver {
     // Writing to the WAL ensures that there is a next batch.
     await this.#database.query(`SELECT pg_logical_emit_message(true, 'drain', '')`);
     const lsn = await this.#database.flushedLsn();
-    const isInSnapshot = () => this.committedOffsets.length > 1;
+    const isInSnapshot = () => this.committedOffsets.some(({ partition }) => 'tableOid' in partition);
     let wasInSnapshot = false;
     while (this.committedLsn < lsn || isInSnapshot()) {
       wasInSnapshot = isInSnapshot();

@@ -1,7 +1,8 @@
 // The records that connectors produce and receive.
 //
 // A key or value is a plain JavaScript value: null, a boolean, number, bigint, string, Uint8Array, array or object. It may come with a
-// schema, which converters for typed formats need.
+// schema, which converters for typed formats need. A number from JSON that is not an integer, and that a double would round, is
+// `RawJson` whose `toString` returns its text.
 
 export type Json = null | boolean | number | string | readonly Json[] | JsonObject;
 export type JsonObject = { readonly [name: string]: Json };
@@ -98,7 +99,7 @@ export interface PartitionOffset extends TopicPartition {
   readonly offset: number;
 }
 
-/** A record after conversion and transforms. Its key and value are never `RawJson`. */
+/** A record after conversion and transforms. Its key and value are never `RawJson`, except for a number that a double would round. */
 export interface SinkRecord extends SourceRecord {
   readonly key: unknown;
   /** Where the record is stored. A transform may change `topic`, but never this. */

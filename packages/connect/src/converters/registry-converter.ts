@@ -112,7 +112,7 @@ export class RegistryConverter implements Converter {
     if (writer === undefined) return this.#addWriterSchema(id, record).then(() => this.decode(bytes, record));
     // In Protobuf, a leading zero selects the first message, which is the one that the mapping describes.
     const schema = writer.type === 'PROTOBUF' && payload[0] !== 0 ? undefined : writer.schema;
-    if (writer.type === 'JSON') return { value: restoreTypes(parseJson(textOf(payload)), schema), schema };
+    if (writer.type === 'JSON') return { value: restoreTypes(parseJson(textOf(payload)), schema, true), schema };
     return { value: normalize(this.#read(record), schema), schema };
   }
 

@@ -1,43 +1,52 @@
-// JSON that keeps 64-bit integers exact and writes bytes as base64, as Kafka's JsonConverter does.
+// JSON that keeps every number exact and writes bytes as base64, as Kafka's JsonConverter does.
 
 import { randomUUID } from 'node:crypto';
 import { isRawJson, rawJsonKey, type Schema } from '../api/records.js';
-import { bufferOf, bytesOf, isStruct, textOf } from './values.js';
+import { bufferOf, bytesOf, isNumeric, isStruct, textOf, WideNumber } from './values.js';
 
-/** Matches every long integer value, and text inside a string that looks like one. */
-const longInteger = /(^|[:,[\s])(-?[1-9]\d{15,999})(?=\s*(?:[,}\]]|$))/g;
+/** Matches every number with many digits or a large exponent, and text inside a string that looks like one. */
+const longNumber = /(^|[:,[\s])(-?\d(?:[\d.]{15,}(?:[eE][+-]?\d+)?|[\d.]{0,14}[eE][+-]?\d{3,}))(?=\s*(?:[,}\]]|$))/g;
 const stringOrNumber = /"[^"\\]*(?:\\.[^"\\]*)*"?|-?\d[\d.eE+-]*/g;
-/** Marks an integer that is passed through JSON.parse as a string. Input cannot imitate it, because it is random. */
-const integerMark = randomUUID();
+const validNumber = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?$/;
+/** The integers that become bigints. The length is limited, because the time to parse a bigint is not linear. */
+const longInteger = /^-?[1-9]\d{15,999}$/;
+/** Marks a number that is passed through JSON.parse as a string. Input cannot imitate it, because it is random. */
+const numberMark = randomUUID();
 const nonFiniteNumbers: readonly unknown[] = ['NaN', 'Infinity', '-Infinity'];
 
-/** Parses JSON. Integers that a number cannot hold exactly become bigints. */
+/** Parses JSON. Of the numbers that a double would round, integers become bigints and the others become `WideNumber`s. */
 export function parseJson(text: string): unknown {
-  const marked = text.replace(longInteger, (_, before: string, token: string) => before + markIfLarge(token));
+  const marked = text.replace(longNumber, (_, before: string, token: string) => before + markIfRounded(token));
   if (marked.length === text.length) return JSON.parse(text);
   try {
-    return restoreIntegers(JSON.parse(marked));
+    return restoreNumbers(JSON.parse(marked));
   } catch {
     // A mark inside a string is always a syntax error. If the text itself is valid, mark it again, skipping the strings.
     JSON.parse(text);
-    return restoreIntegers(JSON.parse(text.replace(stringOrNumber, markIfLarge)));
+    return restoreNumbers(JSON.parse(text.replace(stringOrNumber, markIfRounded)));
   }
 }
 
-function markIfLarge(token: string): string {
-  return isLargeInteger(token) ? `"${integerMark}${token}"` : token;
+function markIfRounded(token: string): string {
+  const isRounded = longInteger.test(token)
+    ? !Number.isSafeInteger(Number(token))
+    : validNumber.test(token) && significantDigits(token) !== significantDigits(String(Number(token)));
+  return isRounded ? `"${numberMark}${token}"` : token;
+}
+
+function significantDigits(number: string): string | undefined {
+  return /[1-9](?:\d*[1-9])?/.exec(number.replace(/\.|e.*/gi, ''))?.[0];
 }
 
 /** Replaces the marked strings in place, which is faster than a reviver. Every change event has such integers. */
-function restoreIntegers(value: unknown): unknown {
-  if (typeof value === 'string') return value.startsWith(integerMark) ? BigInt(value.slice(integerMark.length)) : value;
-  if (Array.isArray(value)) return value.map(restoreIntegers);
-  if (isStruct(value)) for (const name of Object.keys(value)) value[name] = restoreIntegers(value[name]);
+function restoreNumbers(value: unknown): unknown {
+  if (typeof value === 'string' && value.startsWith(numberMark)) {
+    const token = value.slice(numberMark.length);
+    return longInteger.test(token) ? BigInt(token) : new WideNumber(token);
+  }
+  if (Array.isArray(value)) return value.map(restoreNumbers);
+  if (isStruct(value)) for (const name of Object.keys(value)) value[name] = restoreNumbers(value[name]);
   return value;
-}
-
-function isLargeInteger(token: string): boolean {
-  return /^-?\d{16,1000}$/.test(token) && !Number.isSafeInteger(Number(token));
 }
 
 export function stringifyJson(value: unknown): string {
@@ -60,19 +69,22 @@ export function displayText(value: unknown): string {
   return typeof value === 'string' ? value : stringifyJson(value);
 }
 
-/** Restores what JSON has no type for in a freshly parsed value, in place: bytes, NaN and the infinities. Throws at invalid base64. */
-export function restoreTypes(value: unknown, schema: Schema | undefined): unknown {
+/**
+ * Restores what JSON has no type for in a freshly parsed value, in place: bytes, NaN and the infinities. Throws at invalid base64.
+ * A float or a double becomes a number, unless `keepsDigits` is set. That is for JSON Schema, whose `number` has unlimited precision.
+ */
+export function restoreTypes(value: unknown, schema: Schema | undefined, keepsDigits = false): unknown {
   if (schema === undefined || value === null) return value;
   if (schema.type === 'bytes' && typeof value === 'string') return bytesOf(value);
   if (schema.type === 'float' || schema.type === 'double')
-    return typeof value === 'bigint' || nonFiniteNumbers.includes(value) ? Number(value) : value;
-  if (Array.isArray(value)) return value.map((item) => restoreTypes(item, schema.items));
+    return (isNumeric(value) && !keepsDigits) || nonFiniteNumbers.includes(value) ? Number(value) : value;
+  if (Array.isArray(value)) return value.map((item) => restoreTypes(item, schema.items, keepsDigits));
   if (!isStruct(value)) return value;
   if (schema.type === 'map') {
-    for (const name of Object.keys(value)) value[name] = restoreTypes(value[name], schema.values);
+    for (const name of Object.keys(value)) value[name] = restoreTypes(value[name], schema.values, keepsDigits);
   }
   for (const member of schema.fields ?? []) {
-    if (Object.hasOwn(value, member.field)) value[member.field] = restoreTypes(value[member.field], member);
+    if (Object.hasOwn(value, member.field)) value[member.field] = restoreTypes(value[member.field], member, keepsDigits);
   }
   return value;
 }

@@ -1,4 +1,4 @@
-import type { Schema, SchemaField } from '../api/records.js';
+import { type RawJson, rawJsonKey, type Schema, type SchemaField } from '../api/records.js';
 
 export type Struct = Record<string, unknown>;
 
@@ -11,7 +11,30 @@ export interface Data {
 const cacheCapacity = 1_000;
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
+/** A JSON number that a double would round, such as 0.12345678901234567890. It keeps the text. */
+export class WideNumber implements RawJson {
+  readonly [rawJsonKey]: string;
+
+  constructor(text: string) {
+    this[rawJsonKey] = text;
+  }
+
+  toString(): string {
+    return this[rawJsonKey];
+  }
+
+  /** Throws, as for a bigint. JSON.stringify would otherwise write an empty object. */
+  toJSON(): never {
+    throw new TypeError('JSON.stringify cannot write a number with more digits than a double has; use stringifyJson');
+  }
+}
+
+export function isNumeric(value: unknown): value is number | bigint | WideNumber {
+  return typeof value === 'number' || typeof value === 'bigint' || value instanceof WideNumber;
+}
+
 export function isStruct(value: unknown): value is Struct {
+  if (value instanceof WideNumber) return false;
   return typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof Uint8Array);
 }
 
@@ -22,6 +45,7 @@ export function requireStruct(value: unknown): Struct {
 
 export function typeNameOf(value: unknown): string {
   if (value === null) return 'null';
+  if (value instanceof WideNumber) return 'a number with more digits than a double has';
   if (value instanceof Uint8Array) return 'bytes';
   return Array.isArray(value) ? 'array' : typeof value;
 }

@@ -5,7 +5,7 @@ import type { Schema } from '../api/records.js';
 import { logical } from '../connectors/postgres/types/names.js';
 import { decimalText, isDecimal } from '../connectors/postgres/types/numbers.js';
 import { displayText } from '../data/json.js';
-import { bufferOf, fieldOf, requireStruct, typeNameOf } from '../data/values.js';
+import { bufferOf, fieldOf, isNumeric, requireStruct, typeNameOf } from '../data/values.js';
 import { type DataChange, keyAndValueTransforms, timestampSchema, withFields } from './data-transform.js';
 import { checkTimeFormat, formatTime, microsPerUnit, parseTime } from './dates.js';
 
@@ -41,7 +41,7 @@ function convertFields(conversions: ReadonlyMap<string, Conversion>): DataChange
 }
 
 function toNumber(value: unknown): number {
-  const number = typeof value === 'object' || String(value).trim() === '' ? Number.NaN : Number(value);
+  const number = (typeof value === 'object' && !isNumeric(value)) || String(value).trim() === '' ? Number.NaN : Number(value);
   if (Number.isNaN(number)) throw new Error(`cannot convert this ${typeNameOf(value)} to a number`);
   return number;
 }
@@ -85,7 +85,7 @@ const cast = keyAndValueTransforms('Cast', { spec: field.list('Casts as field:ty
 
 function masked(value: unknown, replacement: string | undefined): unknown {
   if (typeof value === 'string') return replacement ?? '';
-  if (typeof value === 'number' || typeof value === 'bigint') return toNumber(replacement ?? 0);
+  if (isNumeric(value)) return toNumber(replacement ?? 0);
   if (typeof value === 'boolean') return false;
   if (value instanceof Uint8Array) return new Uint8Array();
   return Array.isArray(value) ? [] : {};

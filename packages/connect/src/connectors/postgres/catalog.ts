@@ -24,8 +24,6 @@ export interface Column {
   readonly isNotNull: boolean;
   readonly hasDefault: boolean;
   readonly isGenerated: boolean;
-  /** Whether the catalog shows that adding this column left it null in the existing rows: it has no default, and had none then. */
-  readonly startsNull: boolean;
 }
 
 export interface TableName {
@@ -64,7 +62,6 @@ const tableQuery = `
 const columnsQuery = `
   SELECT attname AS name, atttypid AS "typeOid", atttypmod AS modifier, attnotnull AS "isNotNull",
     atthasdef AS "hasDefault", attgenerated <> '' AS "isGenerated",
-    NOT (attnotnull OR atthasdef OR atthasmissing OR (SELECT typdefault IS NOT NULL FROM pg_type WHERE oid = atttypid)) AS "startsNull",
     format_type(atttypid, atttypmod) || coalesce(' COLLATE ' || nullif(attcollation, 0)::regcollation, '') AS declaration
   FROM pg_attribute WHERE attrelid = $1 AND attnum > 0 AND NOT attisdropped ORDER BY attnum`;
 

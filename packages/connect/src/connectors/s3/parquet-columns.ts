@@ -5,7 +5,7 @@ import type { SchemaElement } from 'hyparquet-writer';
 import type { Schema, SchemaField } from '../../api/records.js';
 import { elementOf, unsignedInt64 } from '../../converters/schema-mapping.js';
 import { stringifyJson } from '../../data/json.js';
-import { requireStruct, typeNameOf } from '../../data/values.js';
+import { isNumeric, requireStruct, typeNameOf } from '../../data/values.js';
 import { messageOf } from '../../errors.js';
 import { logical } from '../postgres/types/names.js';
 import { decimalText, isDecimal } from '../postgres/types/numbers.js';
@@ -60,8 +60,8 @@ const to64Bits = (wrap: typeof BigInt.asIntN) => (value: unknown) => {
   return integer;
 };
 
-/** Also accepts a bigint, which the JSON parser returns for a large number without a fraction. */
-const toDouble = (value: unknown) => Number(typeof value === 'bigint' ? value : ofType('number')(value));
+/** Also accepts the forms in which the JSON parser returns a number with many digits. */
+const toDouble = (value: unknown) => Number(isNumeric(value) ? value : ofType('number')(value));
 
 function toFloat(value: unknown): number {
   const number = toDouble(value);

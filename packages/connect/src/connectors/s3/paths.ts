@@ -1,7 +1,7 @@
 // Builds the S3 key of a record's file: TOPIC/FIELD=VALUE/TIME/TOPIC+PARTITION+OFFSET.EXTENSION. The offset is that of the file's first record.
 
 import type { PartitionOffset, SinkRecord } from '../../api/records.js';
-import { type Data, fieldOf, isStruct, typeNameOf } from '../../data/values.js';
+import { type Data, fieldOf, isNumeric, isStruct, typeNameOf } from '../../data/values.js';
 import { formatTime, parseTime } from '../../transforms/dates.js';
 import { timeTypeOf } from './time-types.js';
 import { wrappedScalarOf } from './well-known-types.js';
@@ -85,7 +85,7 @@ function directoryValue(record: SinkRecord, path: string): string {
   if (value === nullDirectory) return nullDirectory.replace('_', '%5F');
   const timeType = timeTypeOf(schema);
   if (timeType?.kind === 'DATE') return timeDirectory(timeType.toMs(value), 'yyyy-MM-dd');
-  if (typeof value === 'object' || timeType !== undefined)
+  if ((typeof value === 'object' && !isNumeric(value)) || timeType !== undefined)
     throw new Error(`the field ${path} cannot name a directory, because it is not a string, a number, a boolean or a date`);
   return encodeURIComponent(String(value));
 }
@@ -99,7 +99,7 @@ function timeOf(record: SinkRecord, path: string | undefined): number {
   const { value, schema } = fieldAt(record, path);
   if (typeof value === 'string') return parseTime(value);
   const timeType = timeTypeOf(schema);
-  if ((typeof value !== 'number' && typeof value !== 'bigint') || timeType?.kind === 'TIME')
+  if (!isNumeric(value) || timeType?.kind === 'TIME')
     throw new Error(`the field ${path} is missing, or is not a date, a timestamp, ISO 8601 text or milliseconds since 1970`);
   return timeType?.toMs(value) ?? Number(value);
 }

@@ -117,7 +117,8 @@ function whyRowsWouldDiffer(
   const nullColumns: readonly string[] = JSON.parse(rowSchema?.parameters?.[nullColumnsParameter] ?? '[]');
   const filled = missing.filter((name) => !nullColumns.includes(name));
   if (filled.length === 0) return undefined;
-  const advice = 'Add the missing columns by hand, with the DEFAULT that the source used';
+  const advice =
+    'Add the missing columns by hand, with the DEFAULT that the source used, or update those rows in the source afterwards';
   return `the source's existing rows may have values for ${filled.join(', ')} that no event carries. ${advice}`;
 }
 

@@ -2,7 +2,7 @@
 
 import type { Schema, SchemaType } from '../../../api/records.js';
 import { stringifyJson } from '../../../data/json.js';
-import { bytesOf, isStruct, type Struct } from '../../../data/values.js';
+import { bytesOf, isNumeric, isStruct, type Struct, type WideNumber } from '../../../data/values.js';
 import type { ColumnType } from '../catalog.js';
 import { formatArray, formatHstore } from '../types/collections.js';
 import { logical } from '../types/names.js';
@@ -52,7 +52,7 @@ function losesPrecision(text: string, schema: Schema, { name, modifier }: Column
 }
 
 function exceedsScale(text: string, scale: number): boolean {
-  const [mantissa = '', exponent = '0'] = text.split('e');
+  const [mantissa = '', exponent = '0'] = text.split(/e/i);
   if (significantScale(mantissa) - Number(exponent) > Math.max(scale, 0)) return true;
   // A negative scale rounds to tens, hundreds and so on.
   return scale < 0 && /[1-9]/.test((mantissa.split('.')[0] ?? '').slice(scale)) && exponent === '0';
@@ -90,14 +90,14 @@ export function toText(value: unknown, schema: Schema | undefined, type: ColumnT
 function scalarToText(value: unknown, schema: Schema | undefined, type: ColumnType): string {
   // In a typed record, a string for a JSON column holds JSON text. Without a schema, it is a JSON string.
   if (isJson(type)) return typeof value === 'string' && schema !== undefined ? value : stringifyJson(value);
-  if (typeof value === 'number' || typeof value === 'bigint') return numberToText(value, schema, type);
+  if (isNumeric(value)) return numberToText(value, schema, type);
   if (typeof value === 'boolean') return type.name === 'bit' || type.name === 'varbit' ? String(Number(value)) : String(value);
   if (schema?.type === 'bytes' || value instanceof Uint8Array) return bytesToText(bytesOf(value), schema);
   if (typeof value === 'string') return stringToText(value, schema, type);
   return isStruct(value) ? structToText(value, schema, type) : stringifyJson(value);
 }
 
-function numberToText(value: number | bigint, schema: Schema | undefined, type: ColumnType): string {
+function numberToText(value: number | bigint | WideNumber, schema: Schema | undefined, type: ColumnType): string {
   switch (schema?.name) {
     case logical.date:
     case logical.connectDate:
@@ -178,7 +178,7 @@ const sqlByType = new Map<SchemaType, string>([
 /** Returns the type of a new column. No part of it is copied from the record, so it is safe in SQL. */
 export function sqlTypeOf(schema: Schema | undefined, value?: unknown): string {
   if (schema === undefined) {
-    if (typeof value === 'number' || typeof value === 'bigint') return 'numeric';
+    if (isNumeric(value)) return 'numeric';
     if (typeof value === 'string') return 'text';
     if (typeof value === 'boolean') return 'boolean';
     return value instanceof Uint8Array ? 'bytea' : 'jsonb';

@@ -1,5 +1,6 @@
 import type { ConnectorContext } from '../../../api/connector.js';
 import { type Catalog, displayName } from '../catalog.js';
+import type { CapturedTables } from './captured-tables.js';
 import { type SourceConfig, selectsTable } from './config.js';
 import type { Change, Transaction } from './events.js';
 import type { Message, Relation, RowMessage } from './pgoutput.js';
@@ -10,15 +11,17 @@ import { TableFormat, type TableLayout } from './table-format.js';
 export class ChangeReader {
   readonly #context: ConnectorContext<SourceConfig>;
   readonly #catalog: Catalog;
+  readonly #captured: CapturedTables;
   readonly #tracker: PositionTracker;
   /** The format of each table, by OID. It is null for a table that the settings do not select. */
   readonly #tables = new Map<number, TableFormat | null>();
   #transaction: Transaction = { id: null, timeMicros: 0, previousCommitLsn: null, snapshot: 'false' };
   #previousCommitLsn: number | null = null;
 
-  constructor(context: ConnectorContext<SourceConfig>, catalog: Catalog, tracker: PositionTracker) {
+  constructor(context: ConnectorContext<SourceConfig>, catalog: Catalog, captured: CapturedTables, tracker: PositionTracker) {
     this.#context = context;
     this.#catalog = catalog;
+    this.#captured = captured;
     this.#tracker = tracker;
   }
 
@@ -78,18 +81,18 @@ export class ChangeReader {
    * it supplies only what the message lacks, such as NOT NULL.
    */
   async #formatOf(relation: Relation): Promise<TableFormat | null> {
+    const nullColumns = await this.#captured.observe(relation);
     if (!selectsTable(this.#context.config, relation)) return null;
     const current = await this.#catalog.table(relation.oid);
     const columns: TableLayout['columns'][number][] = [];
     for (const { name, typeOid, modifier } of relation.columns) {
-      const {
-        isNotNull = false,
-        hasDefault = false,
-        startsNull = false,
-      } = current?.columns.find((column) => column.name === name) ?? {};
-      columns.push({ name, type: await this.#catalog.type(typeOid, modifier), isNotNull, hasDefault, startsNull });
+      const { isNotNull = false, hasDefault = false } = current?.columns.find((column) => column.name === name) ?? {};
+      columns.push({ name, type: await this.#catalog.type(typeOid, modifier), isNotNull, hasDefault });
     }
-    const format = new TableFormat({ ...relation, columns, key: keyColumns(relation, current?.key ?? []) }, this.#context);
+    const format = new TableFormat(
+      { ...relation, columns, nullColumns, key: keyColumns(relation, current?.key ?? []) },
+      this.#context,
+    );
     if (format.keySchema === undefined && current?.key.length !== 0)
       this.#context.log.warn(
         `older changes of ${displayName(relation)} have no key, because the table was dropped or its key altered since`,

@@ -1,4 +1,4 @@
-// The connector's offsets: one for the position in the WAL, and one for each table whose snapshot is not complete.
+// The connector's offsets: one for the position in the WAL, one for each name of a captured table, and one for each table whose snapshot is not complete.
 
 import type { JsonObject } from '../../../api/records.js';
 import type { SourceBatch, SourceContext, SourceOffset } from '../../../api/source.js';
@@ -13,6 +13,21 @@ export type TableProgress = {
   readonly order: string;
   /** The key of the last delivered row. */
   readonly lastKey: readonly string[];
+  /** Whether the topic has older rows, which a truncate event must remove first. */
+  readonly replacesRows?: boolean;
+};
+
+/** The table that a name, and so a topic, last referred to. It is kept after a DROP TABLE, because the topic still has the rows. */
+export type CapturedTable = {
+  readonly oid: number;
+  /** Whether the topic has received every change of the table since its snapshot was scheduled. */
+  readonly isCurrent: boolean;
+  /** A hash of the file numbers of the table and its partitions. It changes when the table is rewritten. */
+  readonly files: string;
+  /** The highest column number when `files` was read. */
+  readonly lastColumn: number;
+  /** The numbers of the columns that were added during the capture and were then null in all rows. */
+  readonly nullColumns: readonly number[];
 };
 
 export const notStarted: TableProgress = { rows: 0, order: '', lastKey: [] };
@@ -24,21 +39,28 @@ export class Progress {
   systemId: string | undefined;
   /** The timeline that the position belongs to. It is unknown until the first stream starts. */
   timeline: Timeline | undefined;
+  /** The highest OID of a table that existed when the captured tables were last updated. A table with a higher one is newer. */
+  oidMax = 0;
+  readonly #captured = new Map<string, CapturedTable>();
   readonly #server: string;
   readonly #pending = new Map<number, TableProgress>();
   #changedTables: SourceOffset[] = [];
   #durableLsn = 0;
+  #onCommit: ((offsets: readonly SourceOffset[]) => void) | undefined;
 
   constructor(context: SourceContext<SourceConfig>) {
     this.#server = context.config['topic.prefix'];
     const stored = context.offsetOf({ server: this.#server });
     if (stored !== undefined) this.#restore(stored);
     for (const { partition, offset } of context.offsets) {
-      const oid = partition['tableOid'];
-      if (partition['server'] === this.#server && typeof oid === 'number') this.#pending.set(oid, offset as TableProgress);
+      const { server, tableOid, table } = partition;
+      if (server !== this.#server) continue;
+      if (typeof tableOid === 'number') this.#pending.set(tableOid, offset as TableProgress);
+      if (typeof table === 'string') this.#captured.set(table, offset as CapturedTable);
     }
     context.onCommit((offsets) => {
       for (const { offset } of offsets) this.#durableLsn = Number(offset?.['lsn'] ?? this.#durableLsn);
+      this.#onCommit?.(offsets);
     });
   }
 
@@ -63,19 +85,41 @@ export class Progress {
     this.#changedTables.push({ partition: { server: this.#server, tableOid: oid }, offset: progress });
   }
 
+  /** The tables that are or were captured, by SCHEMA.TABLE. */
+  get captured(): ReadonlyMap<string, CapturedTable> {
+    return this.#captured;
+  }
+
+  setCaptured(name: string, table: CapturedTable): void {
+    this.#captured.set(name, table);
+    this.#changedTables.push({ partition: { server: this.#server, table: name }, offset: table });
+  }
+
+  /** Resolves when the worker has committed `batch`. No later batch may be yielded until then. */
+  whenCommitted(batch: SourceBatch): Promise<void> {
+    const position = batch.offsets.at(-1);
+    return new Promise((resolve) => {
+      this.#onCommit = (offsets) => {
+        if (offsets.some((offset) => offset === position)) resolve();
+      };
+    });
+  }
+
   /** Combines records with the current offsets, which must describe the state after them. */
   batchOf(records: SourceBatch['records']): SourceBatch {
-    const offset = { ...this.position, systemId: this.systemId ?? null, timeline: this.timeline ?? null };
+    const offset = { ...this.position, systemId: this.systemId ?? null, timeline: this.timeline ?? null, oidMax: this.oidMax };
     return { records, offsets: [...this.#changedTables.splice(0), { partition: { server: this.#server }, offset }] };
   }
 
   #restore(stored: JsonObject): void {
-    const { lsn, changes = 0, systemId, timeline } = stored;
+    const { lsn, changes = 0, systemId, timeline, oidMax } = stored;
     if (typeof lsn !== 'number' || typeof changes !== 'number')
       throw new Error(`the stored offset ${JSON.stringify(stored)} is invalid: "lsn" and "changes" must be numbers`);
     this.position = { lsn, changes };
     this.systemId = typeof systemId === 'string' ? systemId : undefined;
     this.timeline = (timeline ?? undefined) as Timeline | undefined;
+    // Without the stored value, no table counts as newer.
+    this.oidMax = typeof oidMax === 'number' ? oidMax : 2 ** 32;
     this.#durableLsn = lsn;
   }
 }

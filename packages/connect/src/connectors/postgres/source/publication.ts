@@ -55,12 +55,11 @@ const tablesQuery = `
   FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
   LEFT JOIN pg_publication_tables p ON p.pubname = $1 AND p.schemaname = n.nspname AND p.tablename = c.relname
   WHERE c.relkind IN ('r', 'p') AND c.relpersistence = 'p' AND n.nspname NOT IN ('pg_catalog', 'information_schema')
-    AND (p.pubname IS NOT NULL OR NOT $2)
   ORDER BY n.nspname, c.relname`;
 
 /** Lists the tables that can be published. */
-export function listTables(database: Database, config: SourceConfig, { onlyPublished = false } = {}): Promise<ListedTable[]> {
-  return database.rows<ListedTable>(tablesQuery, [config['publication.name'], onlyPublished]);
+export function listTables(database: Database, config: SourceConfig): Promise<ListedTable[]> {
+  return database.rows<ListedTable>(tablesQuery, [config['publication.name']]);
 }
 
 interface PublicationRow {
@@ -82,6 +81,11 @@ export interface PublicationPlan extends PublicationRow {
   readonly additions: readonly ListedTable[];
   /** The selected tables that will be in the publication once `additions` have been published. */
   readonly captured: readonly ListedTable[];
+  /** The selected tables that will not be in the publication, each with a message that says why and what to do. */
+  readonly uncaptured: readonly { readonly table: ListedTable; readonly problem: string }[];
+  readonly published: readonly ListedTable[];
+  /** The highest OID of any table. */
+  readonly oidMax: number;
 }
 
 export async function planPublication(database: Database, config: SourceConfig): Promise<PublicationPlan> {
@@ -91,23 +95,48 @@ export async function planPublication(database: Database, config: SourceConfig):
   const options = existing ?? { omitted: [], publishesGenerated: version >= generatedColumnsVersion };
   const tables = await listTables(database, config);
   const mode = config['publication.autocreate.mode'];
-  const wanted = tables.filter((table) => (mode === 'filtered' ? selectsTable(config, table) : mode === 'all_tables' && !exists));
   const published = tables.filter((table) => table.isPublished);
+  const isForAll = mode === 'all_tables' && !exists;
+  const wanted = tables.filter((table) => isForAll || selectsTable(config, table));
   // A partitioned table is published either as a whole or through its partitions.
   const wholeTables = new Set([...wanted, ...published].map((table) => table.oid));
   const publishedInParts = new Set(published.flatMap((table) => table.ancestors));
-  const additions = wanted.filter(
+  const missing = wanted.filter(
     (table) => !table.isPublished && !publishedInParts.has(table.oid) && !table.ancestors.some((oid) => wholeTables.has(oid)),
   );
+  const additions = isForAll || mode === 'filtered' ? missing : [];
   const captured = [...published, ...additions].filter((table) => selectsTable(config, table));
-  return { ...options, exists, version, additions, captured };
+  const uncaptured = (additions === missing ? [] : missing).map((table) =>
+    notCaptured(table, `it is not published. Run ALTER PUBLICATION ${config['publication.name']} ADD TABLE ${sqlName(table)}`),
+  );
+  const oidMax = tables.reduce((max, { oid }) => Math.max(max, oid), 0);
+  return { ...options, exists, version, additions, captured, uncaptured, published, oidMax };
+}
+
+function notCaptured(table: ListedTable, reason: string): PublicationPlan['uncaptured'][number] {
+  return { table, problem: `${displayName(table)} is not captured, because ${reason}` };
+}
+
+/** Returns the plan of a connector that has started before. It leaves out the new tables that it cannot publish safely. */
+export async function planUpdate(database: Database, config: SourceConfig): Promise<PublicationPlan> {
+  const plan = await planPublication(database, config);
+  const rejected = plan.additions.flatMap((table) => {
+    const reason = table.isOwned
+      ? whyUpdatesFail(table, plan)
+      : 'the role does not own it. Have its owner add it to the publication';
+    return reason === undefined ? [] : [notCaptured(table, reason)];
+  });
+  const rejectedTables = new Set(rejected.map(({ table }) => table));
+  return {
+    ...plan,
+    additions: plan.additions.filter((table) => !rejectedTables.has(table)),
+    captured: plan.captured.filter((table) => !rejectedTables.has(table)),
+    uncaptured: [...plan.uncaptured, ...rejected],
+  };
 }
 
 /** If PostgreSQL rejects the application's UPDATE and DELETE while the table is published, returns why and what to do. */
-export function whyUpdatesFail(
-  table: ListedTable,
-  plan: Pick<PublicationPlan, 'version' | 'publishesGenerated'>,
-): string | undefined {
+export function whyUpdatesFail(table: ListedTable, plan: PublicationPlan): string | undefined {
   if (!table.hasIdentity) return 'it has no replica identity. Add a primary key, or run ALTER TABLE … REPLICA IDENTITY FULL';
   if (plan.version < generatedColumnsVersion || table.generatedInIdentity.length === 0) return undefined;
   if (table.generatedInIdentity.includes('v'))
@@ -117,12 +146,10 @@ export function whyUpdatesFail(
 }
 
 /** Returns a message for each published table on which PostgreSQL now rejects the application's UPDATE and DELETE. */
-export async function findUnwritableTables(database: Database, config: SourceConfig): Promise<string[]> {
-  const [publication] = await database.rows<PublicationRow>(publicationQuery, [config['publication.name']]);
-  if (publication === undefined || ['u', 'd'].every((operation) => publication.omitted.includes(operation))) return [];
-  const version = await database.version();
-  return (await listTables(database, config, { onlyPublished: true })).flatMap((table) => {
-    const reason = whyUpdatesFail(table, { ...publication, version });
+export function findUnwritableTables(plan: PublicationPlan): string[] {
+  if (['u', 'd'].every((operation) => plan.omitted.includes(operation))) return [];
+  return plan.published.flatMap((table) => {
+    const reason = whyUpdatesFail(table, plan);
     return reason ? [`UPDATE and DELETE fail on ${displayName(table)} while it is published, because ${reason}`] : [];
   });
 }

@@ -24,16 +24,16 @@ export class SnapshotCopier {
     for (const oid of this.#progress.pending.keys()) if (!tables.has(oid)) this.#progress.setTable(oid, null);
     for (const [oid, table] of tables) {
       const progress = this.#progress.pending.get(oid) ?? notStarted;
-      if (progress.rows > 0 && !table.canResume(progress)) yield this.#startOver(oid, table);
+      if (progress.replacesRows) yield this.#startOver(oid, table, 'the table was replaced, or was not captured for a while');
+      else if (progress.rows > 0 && !table.canResume(progress))
+        yield this.#startOver(oid, table, 'its key is missing or has changed');
       yield* this.#copyTable(oid, table);
     }
   }
 
-  #startOver(oid: number, table: SnapshotTable): Change[] {
+  #startOver(oid: number, table: SnapshotTable, reason: string): Change[] {
     const name = displayName(table.format.layout);
-    this.#context.log.warn(
-      `the snapshot of ${name} starts over after a truncate event, because its key is missing or has changed`,
-    );
+    this.#context.log.warn(`the snapshot of ${name} starts over after a truncate event, because ${reason}`);
     this.#progress.setTable(oid, notStarted);
     return this.#reads(table, [[]], 'true').map((change) => ({ ...change, op: 't', after: undefined }));
   }

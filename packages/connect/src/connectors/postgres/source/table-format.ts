@@ -60,7 +60,9 @@ function envelopeSchema(topic: string, columns: readonly SchemaField[], nullColu
 /** A table's definition at the time when some rows were written. The columns are in the order of those rows' values. */
 export interface TableLayout extends TableName {
   readonly oid: number;
-  readonly columns: readonly Pick<Column, 'name' | 'type' | 'isNotNull' | 'hasDefault' | 'startsNull'>[];
+  readonly columns: readonly Pick<Column, 'name' | 'type' | 'isNotNull' | 'hasDefault'>[];
+  /** The columns that were added during the capture and were then null in all rows. */
+  readonly nullColumns?: readonly string[];
   readonly key: readonly string[];
 }
 
@@ -111,7 +113,9 @@ export class TableFormat {
     this.valueSchema = envelopeSchema(
       this.topic,
       this.#valueFields.map((field) => field.schema),
-      this.#valueFields.filter(({ index }) => layout.columns[index]?.startsNull).map(({ schema }) => schema.field),
+      layout.columns
+        .filter(({ name }) => layout.nullColumns?.includes(name))
+        .map(({ name }) => fieldNameOf(context.config, name)),
     );
   }
 

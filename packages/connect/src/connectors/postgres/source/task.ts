@@ -8,12 +8,14 @@
 
 import { setMaxListeners } from 'node:events';
 import { setTimeout } from 'node:timers/promises';
+import { unlessAborted } from '@millrace/common/async';
 import type { TaskContext } from '../../../api/connector.js';
 import type { SourceBatch, SourceContext } from '../../../api/source.js';
 import { messageOf } from '../../../errors.js';
-import { Catalog, displayName } from '../catalog.js';
+import { Catalog } from '../catalog.js';
 import { addressOf } from '../connection-config.js';
 import { Database, errorCodeOf } from '../database.js';
+import { CapturedTables } from './captured-tables.js';
 import { ChangeReader } from './change-reader.js';
 import { checkIntervalMs, type SourceConfig } from './config.js';
 import { type Change, EventWriter } from './events.js';
@@ -21,14 +23,7 @@ import { FailoverMonitor } from './failover.js';
 import type { Row } from './pgoutput.js';
 import { PositionTracker } from './position.js';
 import { notStarted, Progress } from './progress.js';
-import {
-  findUnwritableTables,
-  type ListedTable,
-  planPublication,
-  publish,
-  publishGeneratedColumns,
-  whyUpdatesFail,
-} from './publication.js';
+import { findUnwritableTables, planPublication, planUpdate, publish, publishGeneratedColumns } from './publication.js';
 import { Replication } from './replication.js';
 import { Slot, startOverAdvice, waitUntilReleased } from './slot.js';
 import { openSnapshot, type Snapshot } from './snapshot.js';
@@ -42,11 +37,14 @@ import { findProblems } from './validation.js';
 
 /** Reduces changes from before `snapshot` to their effect on the tables and key ranges that have been delivered. */
 async function keepDelivered(changes: readonly Change[], snapshot: Snapshot, { pending }: Progress): Promise<Change[]> {
-  const kept = changes.filter((change) => !pending.has(change.table.layout.oid));
+  // A change from before a rename belongs to the topic of the old name, which the snapshot does not write.
+  const isInSnapshot = ({ table: { layout, topic } }: Change) =>
+    pending.has(layout.oid) && (snapshot.tables.get(layout.oid)?.format.topic ?? topic) === topic;
+  const kept = changes.filter((change) => !isInSnapshot(change));
   for (const [oid, progress] of pending) {
     const table = snapshot.tables.get(oid);
     if (!table?.canResume(progress)) continue;
-    const own = changes.filter((change) => change.table.layout.oid === oid);
+    const own = changes.filter((change) => change.table.layout.oid === oid && isInSnapshot(change));
     if (own.length > 0) kept.push(...(await keepUpTo(progress.lastKey, own, table)));
   }
   return kept;
@@ -87,15 +85,20 @@ const lockTimeoutMs = 100;
 const lockNotAvailable = '55P03';
 
 /**
- * Reports published tables on which a migration has made the application's UPDATE and DELETE fail. PostgreSQL accepts such a
- * migration, and the connector cannot prevent it. The task keeps running, because its events are still correct.
+ * Checks the catalog for the effects of migrations. It notices when the tables to capture have changed. It also reports selected
+ * tables that cannot be captured, and published tables on which the application's UPDATE and DELETE now fail. The task keeps running
+ * in both cases, because its events are still correct.
  */
 class PublicationMonitor {
+  /** Whether a check has found that the captured tables need an update. The task resets it. */
+  hasFoundChanges = false;
+  readonly #tables: CapturedTables;
   readonly #context: TaskContext<SourceConfig>;
   readonly #database: Database;
   #problems: readonly string[] = [];
 
-  constructor(context: TaskContext<SourceConfig>, database: Database) {
+  constructor(context: TaskContext<SourceConfig>, database: Database, tables: CapturedTables) {
+    this.#tables = tables;
     this.#context = context;
     this.#database = database;
   }
@@ -109,15 +112,21 @@ class PublicationMonitor {
     const { config, log } = this.#context;
     await this.#database.execute(`SET lock_timeout = ${lockTimeoutMs}`);
     try {
-      const problems = await findUnwritableTables(this.#database, config);
+      const plan = await planUpdate(this.#database, config);
+      this.hasFoundChanges ||= !plan.exists || this.#tables.differFrom(plan);
+      const unwritable = findUnwritableTables(plan);
+      // Without a list of tables, a publication that the user manages is the selection.
+      const isSelectedBySettings =
+        config['publication.autocreate.mode'] === 'filtered' || config['table.include.list'].length > 0;
+      const problems = [...(isSelectedBySettings ? plan.uncaptured : []).map(({ problem }) => problem), ...unwritable];
       const known = new Set(this.#problems);
       for (const problem of problems) if (!known.has(problem)) log.warn(problem);
       this.#problems = problems;
-      this.#context.gauge('postgres_unwritable_tables', problems.length);
+      this.#context.gauge('postgres_unwritable_tables', unwritable.length);
     } catch (error) {
       // A table can be locked or dropped during the check. The next check tries again.
       if (errorCodeOf(error) !== lockNotAvailable && !this.#context.signal.aborted)
-        log.warn(`cannot check the replica identities of the published tables: ${messageOf(error)}`);
+        log.warn(`cannot check the catalog for new tables and changed replica identities: ${messageOf(error)}`);
     }
     await this.#database.execute('RESET lock_timeout');
   }
@@ -155,14 +164,16 @@ class CaptureTask {
   readonly #slot: Slot;
   readonly #events: EventWriter;
   readonly #failover: FailoverMonitor;
+  readonly #tables: CapturedTables;
   readonly #publication: PublicationMonitor;
 
   constructor(context: SourceContext<SourceConfig>, database: Database, failover: FailoverMonitor) {
     this.#context = context;
     this.#database = database;
     this.#failover = failover;
-    this.#publication = new PublicationMonitor(context, database);
     this.#progress = new Progress(context);
+    this.#tables = new CapturedTables(context, database, this.#progress);
+    this.#publication = new PublicationMonitor(context, database, this.#tables);
     this.#slot = new Slot(database, context);
     this.#events = new EventWriter(context.config);
   }
@@ -176,9 +187,14 @@ class CaptureTask {
   }
 
   async *run(): AsyncGenerator<SourceBatch> {
-    if (this.#progress.pending.size > 0) yield* this.#snapshot();
-    this.#context.gauge('postgres_snapshot_tables_remaining', 0);
-    for await (const changes of this.#changesUntil(Number.POSITIVE_INFINITY, 'streaming changes')) yield this.#batchOf(changes);
+    const hasFoundChanges = () => this.#publication.hasFoundChanges;
+    while (true) {
+      if (this.#progress.pending.size > 0) yield* this.#snapshot();
+      this.#context.gauge('postgres_snapshot_tables_remaining', 0);
+      for await (const changes of this.#changesUntil(Number.POSITIVE_INFINITY, 'streaming changes', hasFoundChanges))
+        yield this.#batchOf(changes);
+      yield* this.#updateTables();
+    }
   }
 
   /** Creates the publication and then the slot. This order is required, because decoding reads the catalog as of each change. */
@@ -191,38 +207,39 @@ class CaptureTask {
     await publishGeneratedColumns(this.#database, this.#context);
     this.#progress.position = { lsn: await this.#slot.ensure(), changes: 0 };
     this.#progress.systemId = await this.#slot.systemId();
-    return this.#scheduleSnapshot((await planPublication(this.#database, config)).captured);
+    const current = await planUpdate(this.#database, config);
+    if (config['snapshot.mode'] === 'initial') for (const { oid } of current.captured) this.#progress.setTable(oid, notStarted);
+    await this.#tables.update({ ...current, captured: current.captured.filter((table) => table.isPublished) });
+    return this.#batchOf([]);
   }
 
-  /** Checks the slot, and publishes the tables that have been created or selected since the last start. */
   async *#resume(): AsyncGenerator<SourceBatch> {
-    const { config, log } = this.#context;
     await this.#slot.assertNoGap(this.#progress);
     await publishGeneratedColumns(this.#database, this.#context);
-    const plan = await planPublication(this.#database, config);
-    if (!plan.exists) throw new Error(`the publication ${config['publication.name']} no longer exists. ${startOverAdvice}`);
-    const additions: ListedTable[] = [];
-    for (const table of plan.additions) {
-      const reason = table.isOwned ? whyUpdatesFail(table, plan) : 'the role does not own it';
-      if (reason === undefined) additions.push(table);
-      else log.warn(`${displayName(table)} is not captured, because ${reason}`);
-    }
-    if (additions.length === 0) return;
-    // Once a table is published, the next start no longer sees it as new. Its need for a snapshot must be durable before that.
-    const committed = new Promise((resolve) => {
-      this.#context.onCommit(resolve);
-      this.#context.signal.addEventListener('abort', resolve);
-    });
-    yield this.#scheduleSnapshot(additions);
-    await committed;
-    this.#context.signal.throwIfAborted();
-    await publish(this.#database, config, { ...plan, additions });
+    yield* this.#updateTables();
   }
 
-  #scheduleSnapshot(tables: readonly ListedTable[]): SourceBatch {
-    if (this.#context.config['snapshot.mode'] === 'initial')
-      for (const { oid } of tables) this.#progress.setTable(oid, notStarted);
-    return this.#batchOf([]);
+  /** Publishes the tables that have been created, renamed or selected since the last update, and schedules their snapshots. */
+  async *#updateTables(): AsyncGenerator<SourceBatch> {
+    const { config, signal } = this.#context;
+    // These statements may wait for locks, so they cannot share a connection with the monitor, which sets a short lock_timeout.
+    const database = await Database.connect(this.#context);
+    try {
+      const plan = await planUpdate(database, config);
+      if (!plan.exists) throw new Error(`the publication ${config['publication.name']} no longer exists. ${startOverAdvice}`);
+      if (this.#tables.differFrom(plan)) {
+        await this.#tables.update(plan);
+        // Whether a table gets a snapshot depends on whether it was already published, so that decision must be durable first.
+        const batch = this.#batchOf([]);
+        const committed = this.#progress.whenCommitted(batch);
+        yield batch;
+        await unlessAborted(committed, signal);
+      }
+      await publish(database, config, plan);
+      this.#publication.hasFoundChanges = false;
+    } finally {
+      database.close();
+    }
   }
 
   async *#snapshot(): AsyncGenerator<SourceBatch> {
@@ -240,11 +257,14 @@ class CaptureTask {
     }
   }
 
-  /** Streams from the current position and advances it. Yields an empty list now and then if only the position has moved. */
-  async *#changesUntil(endLsn: number, activity: string): AsyncGenerator<Change[]> {
+  /**
+   * Streams from the current position and advances it, until `endLsn` or until `shouldStop` returns true. Yields an empty list now
+   * and then if only the position has moved.
+   */
+  async *#changesUntil(endLsn: number, activity: string, shouldStop = () => false): AsyncGenerator<Change[]> {
     const progress = this.#progress;
     const tracker = new PositionTracker(progress.position, endLsn);
-    const reader = new ChangeReader(this.#context, new Catalog(this.#database), tracker);
+    const reader = new ChangeReader(this.#context, new Catalog(this.#database), this.#tables, tracker);
     await waitUntilReleased(this.#database, this.#context);
     const replication = await Replication.start(this.#context, progress.position.lsn, (connection) =>
       this.#slot.prepare(connection, progress),
@@ -253,7 +273,7 @@ class CaptureTask {
       // After the first message this connection holds the slot, so no other client can advance it after the check.
       let messages = await replication.next().finally(() => this.#slot.assertNoGap(progress));
       replication.startConfirming(() => progress.durableLsn);
-      for (let dueMs = 0; ; messages = await replication.next()) {
+      for (let dueMs = 0; !shouldStop(); messages = await replication.next()) {
         this.#database.assertConnected();
         const warning = this.#publication.warning ?? this.#failover.warning;
         this.#context.heartbeat(warning === undefined ? activity : `${activity}, but ${warning}`);

@@ -27,7 +27,7 @@ export const logical = {
 export const keyHeaders = { newKey: '__debezium.newkey', oldKey: '__debezium.oldkey' } as const;
 
 /**
- * A parameter of a captured row's schema. It is a JSON array of the columns that were null in all existing rows when they were added.
+ * A parameter of a captured row's schema. It is a JSON array of the columns that were added during the capture and were then null in all rows.
  * The WAL lacks the values that ADD COLUMN gives to existing rows, so a sink can add only these columns by itself.
  */
 export const nullColumnsParameter = 'millrace.initially.null.columns';
