@@ -1,5 +1,7 @@
+import { once } from 'node:events';
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
-import { get } from 'node:http';
+import { createServer, get } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { type Client, connect } from '@millrace/client';
 import { schemaRegistry } from '@millrace/client/registry';
@@ -377,7 +379,17 @@ test('requests from web pages, under foreign host names or with bad bodies are r
   expect(await statusCodeOf('GET', '/health')).toBe(200);
 });
 
-test('SIGTERM stops the tasks and leaves the group', async () => {
+test('SIGTERM stops the tasks, even those that wait for a registry, and leaves the group', async () => {
+  let requestsCount = 0;
+  const silent = createServer(() => requestsCount++).unref();
+  await once(silent.listen(0, '127.0.0.1'), 'listening');
+  const url = `http://127.0.0.1:${(silent.address() as AddressInfo).port}`;
+  const converter = { 'value.converter': 'avro', 'value.converter.schema.registry.url': url };
+  const source = { 'connector.class': 'list-source', topic: 'unanswered', values: '["1"]', schema: '{"type":"int32"}' };
+  await produce('waiting', ['\0\0\0\0z']);
+  await worker.put('waiting-sink', { ...converter, 'connector.class': 'log-sink', topics: 'waiting' });
+  await worker.put('waiting-source', { ...converter, ...source });
+  await eventually(() => requestsCount).toBeGreaterThanOrEqual(2);
   expect(await worker.kill('SIGTERM')).toBe(0);
   expect((await client.admin.describeGroup('millrace-connect')).members).toEqual([]);
   expect(worker.log.filter((line) => line.includes('did not stop') || !line.startsWith('{'))).toEqual([]);

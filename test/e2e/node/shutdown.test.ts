@@ -121,7 +121,7 @@ const commonOptions = ['--gateway', '127.0.0.1:0', '--kafka', '127.0.0.1:0', '--
 
 // Wraps the thread's own message listener. A second listener would consume messages that arrive before the real one is attached.
 const failing = `import { isMainThread, parentPort } from 'node:worker_threads';
-  const breaks = (listener) => (message) => listener(message.kind === 'listen' ? undefined : message);
+  const breaks = (listener) => (message) => listener(message.method === 'listen' ? { ...message, method: 'assign', args: [] } : message);
   if (!isMainThread) parentPort.on = (name, listener) => Object.getPrototypeOf(parentPort).on.call(parentPort, name, breaks(listener));`;
 /** Arguments that start a node in which a data thread crashes. */
 const failingNode = ['--import', `data:text/javascript,${encodeURIComponent(failing)}`, main, 'start', ...commonOptions];

@@ -1,4 +1,5 @@
 import type { ConsumerRecord, Producer } from '@millrace/client';
+import { unlessAborted } from '@millrace/common/async';
 import type { SinkRecord } from '../api/records.js';
 import type { SinkBatch, SinkTask } from '../api/sink.js';
 import type { SinkConfig } from '../config/connector-config.js';
@@ -30,7 +31,8 @@ export class SinkDelivery {
     this.#current = consumed;
     this.#rejections = [];
     this.#deadLetterCount = 0;
-    const records = await this.#decode(consumed);
+    // A converter may wait a long time for its schema registry.
+    const records = await unlessAborted(this.#decode(consumed), context.signal);
     // The sink may store `nextOffset`, so the dead letters before it must be durable first.
     await this.#producer.flush();
     await task.write({ ...batch, records });

@@ -99,7 +99,7 @@ export class SourceRunner implements TaskRunner {
   async #enqueue(batch: SourceBatch, encoder: SourceEncoder): Promise<void> {
     const { context, health, fail } = this.#attempt;
     try {
-      this.#queue.add(await encoder.encode(batch));
+      this.#queue.add(await unlessAborted(encoder.encode(batch), context.signal));
       if (batch.records.length > 0) health.hasFailedBatch = false;
     } catch (error) {
       if (!context.signal.aborted) health.hasFailedBatch = true;

@@ -1,22 +1,13 @@
 // Runs one shard on its own thread. It appends as fast as it can and reads back from memory and from files, until it is told
 // to stop or is terminated.
 import { parentPort, workerData } from 'node:worker_threads';
-
-const built = (/** @type {string} */ path) => import(new URL(path, workerData.dist).href);
-/** @type {typeof import('../../../../ts/native/log.js')} */
-const { LogStore } = await built('native/log.js');
-/** @type {typeof import('../../../../ts/native/wakeup.js')} */
-const { watchEvent } = await built('native/wakeup.js');
-/** @type {typeof import('../../../../ts/native/ring.js')} */
-const { initialiseRing } = await built('native/ring.js');
-/** @type {typeof import('../../../../ts/native/codec.js')} */
-const { crc32c } = await built('native/codec.js');
-/** @type {typeof import('../../../../ts/rpc/ring/memory.js')} */
-const { allocateRing, ringBytes } = await built('ring/memory.js');
-/** @type {typeof import('../../../../ts/rpc/ring/writer.js')} */
-const { RingWriter } = await built('ring/writer.js');
-/** @type {typeof import('@millrace/protocol/records/build')} */
-const { BatchPlan } = await built('wire/records/build.js');
+import { BatchPlan } from '@millrace/protocol/records/build';
+import { crc32c } from '#ts/native/codec';
+import { LogStore } from '#ts/native/log';
+import { initialiseRing } from '#ts/native/ring';
+import { watchEvent } from '#ts/native/wakeup';
+import { allocateRing, ringBytes } from '#ts/rpc/ring/memory';
+import { RingWriter } from '#ts/rpc/ring/writer';
 
 const { directory, shard, end, topic, index, leaderEpoch } = workerData;
 const clock = { monotonicMs: () => performance.now(), wallMs: () => Date.now() };

@@ -6,7 +6,6 @@ import { Worker } from 'node:worker_threads';
 import { DataDirectory, LogStore } from '#ts/native/log';
 
 const [root = '', rounds = '1'] = process.argv.slice(2);
-const dist = new URL('../../../../dist/', import.meta.url).href;
 
 const clock = { monotonicMs: () => performance.now(), wallMs: () => Date.now() };
 const ignoreEvents = new Proxy(/** @type {import('../../../../ts/native/log.js').LogEvents} */ ({}), {
@@ -59,7 +58,7 @@ function start(directory, shard, end) {
   };
   const index = Array.from({ length: partitionsCount }, (_, candidate) => candidate).find(isOwn);
   const leaderEpoch = directory.report.incarnation;
-  return new Worker(worker, { workerData: { dist, directory: directory.id, shard, end, topic: id, index, leaderEpoch } });
+  return new Worker(worker, { workerData: { directory: directory.id, shard, end, topic: id, index, leaderEpoch } });
 }
 
 /**

@@ -8,7 +8,6 @@ import { DataDirectory, LogStore } from '#ts/native/log';
 import { watchEvent } from '#ts/native/wakeup';
 
 const [data = '', how = ''] = process.argv.slice(2);
-const dist = new URL('../../../../dist/', import.meta.url).href;
 
 const clock = { monotonicMs: () => performance.now(), wallMs: () => Date.now() };
 const directory = must(DataDirectory.open({ data, shards: 2, journalSize: 4 << 20, batchSizeMax: 1 << 20, clock }));
@@ -44,7 +43,7 @@ function tick() {
 
 const watch = watchEvent(store.wakeupDescriptor(), tick);
 tick();
-const workerData = { dist, directory: directory.id, shard: 1, end: '', topic, index: partitionOf(1), leaderEpoch };
+const workerData = { directory: directory.id, shard: 1, end: '', topic, index: partitionOf(1), leaderEpoch };
 const worker = new Worker(new URL('./appending.worker.mjs', import.meta.url), { workerData });
 await once(worker, 'message');
 while (acked < 20) await new Promise((resolve) => setImmediate(resolve));
