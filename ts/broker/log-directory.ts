@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { Clock } from '@millrace/common/clock';
 import { failed, type Result } from '@millrace/common/result';
@@ -7,7 +8,31 @@ import type { ExitReason } from '../model/exit-codes.js';
 import { lockHolder } from '../native/lock-holder.js';
 import { DataDirectory } from '../native/log.js';
 import { removeNodeFile } from './node-file.js';
-import { unmountedDisk } from './unmounted.js';
+
+/**
+ * Returns the mount point that `fstab` lists above the absolute `path` but `mounts` lacks, if any. A data directory created
+ * there lands on the filesystem underneath, and the real data reappears over it once the disk is mounted.
+ */
+export function unmountedDisk(path: string, fstab = read('/etc/fstab'), mounts = read('/proc/self/mounts')): string | undefined {
+  const mounted = new Set(mountPoints(mounts));
+  return mountPoints(fstab).find((point) => `${path}/`.startsWith(`${point}/`) && !mounted.has(point));
+}
+
+/** The second field of each line, except for the root and for swap. Both files escape a space as \040. */
+function mountPoints(table: string): readonly string[] {
+  return [...table.matchAll(/^[ \t]*[^#\s]\S*[ \t]+(\/\S*[^\s/])\/*[ \t]/gm)].map(([, point = '']) =>
+    point.replaceAll('\\040', ' '),
+  );
+}
+
+function read(file: string): string {
+  try {
+    return readFileSync(file, 'utf8');
+  } catch {
+    // Containers often have no fstab.
+    return '';
+  }
+}
 
 export interface NodeExit {
   readonly reason: ExitReason;

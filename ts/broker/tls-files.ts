@@ -8,7 +8,7 @@ import type { BrokerConfig } from '../model/config/broker-config.js';
 import { usesTls } from '../model/config/listeners.js';
 import type { SystemClock } from '../model/ports.js';
 import { createTlsCredentials, type PemFiles, type TlsCredentials } from '../native/tls.js';
-import { nodeCertificateError } from '../rpc/peer/node-certificate.js';
+import { nodeCertificateError } from '../rpc/peer/tls-stream.js';
 import type { TlsStatus } from './threads/messages.js';
 
 const checkIntervalMs = 1000;

@@ -2,8 +2,7 @@ import type { Failure } from '@millrace/protocol/errors';
 import type { Principal } from '@millrace/protocol/security/principal';
 import type { SystemClock } from '../model/ports.js';
 import type { Login } from '../model/security/login.js';
-import { revocationKey, revokedAtMs } from '../model/security/revocations.js';
-import type { SecurityChange, SecurityView } from '../model/security/tables.js';
+import { revocationKey, revokedAtMs, type SecurityChange, type SecurityView } from '../model/security/tables.js';
 import { findUser, secretNames } from '../model/security/users.js';
 import { tokenKeyIdOf } from './tokens.js';
 

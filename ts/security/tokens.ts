@@ -27,8 +27,7 @@ import type { CryptoKey, JWSHeaderParameters, JWTPayload, JWTVerifyOptions } fro
 import type { ClusterView, SystemClock } from '../model/ports.js';
 import { keyLimitsProblem } from '../model/security/key-limits.js';
 import type { Login, TokenRequest } from '../model/security/login.js';
-import { revokedAtMs } from '../model/security/revocations.js';
-import type { SecurityTables } from '../model/security/tables.js';
+import { revokedAtMs, type SecurityTables } from '../model/security/tables.js';
 import { principalNameError, secretNames } from '../model/security/users.js';
 import { FairQueue } from './fair-queue.js';
 import type { KeySet } from './key-set.js';

@@ -44,13 +44,26 @@ import type { Partition } from './partition.js';
 import { Reads } from './reads.js';
 import { Removals } from './removals.js';
 import { ShardRepair, type Suspect } from './repair.js';
-import { replicaUsages } from './replica-usage.js';
 import { RequestIds } from './request-ids.js';
 import { Roles } from './roles.js';
 import { Tails } from './tails.js';
 import { ShardLocalLogs } from './tiering/local-logs.js';
 import { RemoteCalls } from './tiering/remote-calls.js';
 import { type TopicEnds, topicEnds } from './topic-ends.js';
+
+/** The size of each replica, and for those that lead, how far their followers are behind. */
+function replicaUsages(store: Pick<LogStore, 'extent'>, partitions: Iterable<Partition>): readonly ReplicaUsage[] {
+  return [...partitions].flatMap(({ handle, topicId, index: partition, isLeader }) => {
+    const extent = store.extent(handle);
+    if (extent === undefined) return [];
+    const { size, logEnd, followers = [] } = extent;
+    if (!isLeader) return { topicId, partition, size };
+    const lags = Array.from({ length: followers.length / 2 }, (_, at) => {
+      return [followers[2 * at] ?? 0, Math.max(0, logEnd - (followers[2 * at + 1] ?? 0))] as const;
+    });
+    return { topicId, partition, size, lags };
+  });
+}
 
 /** Maximum requests served per gateway and tick, so that no gateway starves the others. */
 const requestsPerTick = 256;

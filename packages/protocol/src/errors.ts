@@ -1,6 +1,12 @@
 // The table of all request errors, with their codes in proto/millrace/v1/error.proto and in the Kafka protocol. A code is
 // never reused for a different error. docs/generated/error-codes.md is generated from this table.
 
+/**
+ * The HTTP response header by which a gateway marks a request that it rejected for its Host or Origin header. The value is
+ * `host` or `origin`. Clients use it to tell this from a 403 of a proxy or another web server.
+ */
+export const rejectedHeader = 'millrace-rejected';
+
 export type Retry = 'never' | 'later' | 'reconnect' | 'refresh';
 
 interface ErrorRow {

@@ -1,3 +1,4 @@
+import type { Result } from '@millrace/common/result';
 import { effectiveConfig, listOf, type TopicConfigKey, type TopicConfigs, type TopicDefaults } from './topic-config.js';
 
 /** A topic's validation rules for produced batches. The gateway enforces them, and the log is unaware of them. */
@@ -19,7 +20,7 @@ export interface ProduceRules {
   readonly compression?: TopicCompression;
 }
 
-export interface SchemaIdRule {
+interface SchemaIdRule {
   readonly ofKeys: boolean;
   readonly ofValues: boolean;
 }
@@ -77,3 +78,18 @@ function limitOf(value: string): number {
   const limit = Number(value);
   return limit > Number.MAX_SAFE_INTEGER ? Number.POSITIVE_INFINITY : limit;
 }
+
+/** The first record of a batch whose key, or value, has this schema ID. */
+export interface SchemaUse {
+  readonly index: number;
+  readonly isKey: boolean;
+  /** A number, or a GUID as 32 hexadecimal digits. Absent if the record has neither. */
+  readonly id?: number | string;
+}
+
+/** Lists the distinct schema IDs in a batch, skipping null keys and values. Stops once it has more than `countMax`. */
+export type FindSchemaUses = (
+  batch: Uint8Array,
+  rule: SchemaIdRule,
+  countMax: number,
+) => Result<readonly SchemaUse[], { readonly message: string }>;

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { existsSync, readdirSync } from 'node:fs';
 import { connect as connectSocket } from 'node:net';
 import { connect } from '@millrace/client';
-import { firstLine } from '@millrace/client/internal/testing/first-line';
+import { firstLine } from '@millrace/client/internal/testing/temporary-node';
 import { startBroker } from '@millrace/client/testing';
 import { afterEach, expect, test, vi } from 'vitest';
 import { root } from '../../support/cli/command-wrapper.js';

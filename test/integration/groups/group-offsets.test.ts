@@ -5,7 +5,7 @@ import type { ProducerIdentity } from '@millrace/protocol/records/marker';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Operations } from '../../../ts/gateway/operations/operations.js';
 import { SerialTasks } from '../../../ts/gateway/operations/serial-tasks.js';
-import type { CommitGroupOffsets, GroupOffset } from '../../../ts/model/groups/group-offsets.js';
+import type { CommitGroupOffsets, GroupOffset } from '../../../ts/model/groups/group-calls.js';
 import type { TransactionalProducer } from '../../../ts/model/transactions.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Broker } from '../../support/groups/broker.mjs';

@@ -1,4 +1,4 @@
-import type { StartPosition } from '@millrace/client/internal/core/consumer/start';
+import type { StartPosition } from '@millrace/client/internal/core/consumer/positions';
 import type { BatchMetadata } from '@millrace/client/internal/core/producer/open-batch';
 import { BatchWriter } from '@millrace/protocol/records/batch-writer';
 import type { CompressionName } from '@millrace/protocol/records/header';

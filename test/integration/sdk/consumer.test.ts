@@ -3,8 +3,7 @@ import { codecLoaders } from '@millrace/client/internal/core/compression/loaders
 import type { Consumer } from '@millrace/client/internal/core/consumer/consumer';
 import type { ConsumerEvent } from '@millrace/client/internal/core/consumer/events';
 import type { ConsumerOptions } from '@millrace/client/internal/core/consumer/options';
-import type { Position } from '@millrace/client/internal/core/consumer/positions';
-import type { StartPosition } from '@millrace/client/internal/core/consumer/start';
+import type { Position, StartPosition } from '@millrace/client/internal/core/consumer/positions';
 import type { RecordError } from '@millrace/client/internal/core/errors';
 import { json, text } from '@millrace/client/internal/core/serde';
 import { systemClock } from '@millrace/common/clock';

@@ -14,7 +14,7 @@ import { keyCheckOf } from '../../../ts/gateway/authorization/key-limited-writes
 import { RequestScheduler, type SchedulerPorts, senderOf } from '../../../ts/gateway/requests/scheduler.js';
 import { defaultSettings } from '../../../ts/gateway/settings.js';
 import { noAuditLog } from '../../../ts/model/security/audit.js';
-import { revocationKey, revocationsMax } from '../../../ts/model/security/revocations.js';
+import { revocationKey, revocationsMax } from '../../../ts/model/security/tables.js';
 import { admin, client, errorIn, LoginFixture, origin, valueIn } from './login-fixture.js';
 
 const browser = { ...client, protocol: 'websocket' } as const;

@@ -4,7 +4,7 @@ import { gatewayMetricDefinitions } from '../../gateway/metric-definitions.js';
 import { shardMetrics } from '../../shard/metrics.js';
 import { threadMetrics } from '../threads/thread-metrics.js';
 import { limitingResource, limitMetrics } from './bottleneck.js';
-import { machineMetrics } from './machine-metrics.js';
+import { machineMetrics } from './machine-watch.js';
 
 const idle = {
   coresBusy: 0.4,

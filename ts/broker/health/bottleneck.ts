@@ -6,7 +6,7 @@ import type { Collected } from '@millrace/common/metrics/registry';
 import { gatewayMetricDefinitions } from '../../gateway/metric-definitions.js';
 import { shardMetrics } from '../../shard/metrics.js';
 import { threadMetrics } from '../threads/thread-metrics.js';
-import { machineMetrics } from './machine-metrics.js';
+import { machineMetrics } from './machine-watch.js';
 
 /** The resources that can be the bottleneck. */
 const resources = ['cores', 'data-thread', 'disk', 'memory', 'network', 'clients'] as const;

@@ -1,7 +1,7 @@
 import { MessageChannel, type MessagePort, type Worker } from 'node:worker_threads';
 import type { Clock } from '@millrace/common/clock';
 import { createMetricsBuffer, type MetricsBuffer, MetricsWriter } from '@millrace/common/metrics/buffer';
-import type { MetricDefinitions } from '@millrace/common/metrics/definitions';
+import { counter, gauge, type MetricDefinitions } from '@millrace/common/metrics/definitions';
 import { backupsTopic } from '@millrace/protocol/admin/backup';
 import { mirrorsTopic } from '@millrace/protocol/admin/mirror';
 import type { TopicId } from '@millrace/protocol/ids';
@@ -18,7 +18,16 @@ import { tierMetrics } from '../../services/tiering/metrics.js';
 import type { SharedTime } from '../clock.js';
 import { startServiceThread } from '../threads/threads.js';
 import type { ServiceLogLine, ServiceViewChange } from './messages.js';
-import { serviceMetrics } from './metrics.js';
+
+/** Each series has the label `service`. */
+export const serviceMetrics = {
+  running: gauge('service_running', 'none', "1 while the service's thread runs. A service starts when it is first used."),
+  restarts: counter(
+    'service_restarts',
+    'none',
+    "Times that the service's thread ended unexpectedly. The node log gives the reason.",
+  ),
+};
 
 /** What the cluster thread knows about a service. Its code is named in service-worker.ts, and only its own thread loads it. */
 export interface ServiceDefinition {

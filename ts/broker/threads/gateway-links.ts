@@ -1,3 +1,4 @@
+import type { MessagePort } from 'node:worker_threads';
 import type { Clock } from '@millrace/common/clock';
 import { encodeMarker, type TransactionMarker } from '@millrace/protocol/records/marker';
 import type { CopyInto } from '../../model/ports.js';
@@ -6,15 +7,37 @@ import { openDoorbell } from '../../native/wakeup.js';
 import { Lease } from '../../rpc/ring/lease.js';
 import { GatewayEnd } from '../../rpc/ring/link/gateway-end.js';
 import { HotMemory } from '../../rpc/ring/link/hot-memory.js';
-import { LargeBatches } from '../../rpc/ring/link/large-batches.js';
+import { type GatewayPort, LargeBatches, type LinkPort, type ShardLinkPort } from '../../rpc/ring/link/large-batches.js';
 import { RingViews, ringWords } from '../../rpc/ring/memory.js';
 import { MemoryBudget } from '../../rpc/ring/memory-budget.js';
 import { RingReader } from '../../rpc/ring/reader.js';
 import type { Doorbell } from '../../rpc/ring/wakeup.js';
 import { RingWriter } from '../../rpc/ring/writer.js';
-import { gatewayPort } from './link-ports.js';
 import type { TickLoop } from './tick-loop.js';
 import type { GatewayWiring, LinkEndWiring } from './wiring.js';
+
+/** `onMessage` is called after each message is delivered, because the receiver then has work to do. */
+function linkPort<Out, In>(port: MessagePort, onMessage: () => void): LinkPort<Out, In> {
+  return {
+    send: (message, transfer) => port.postMessage(message, [...transfer]),
+    receive: (callback) => {
+      port.on('message', (message: In) => {
+        callback(message);
+        onMessage();
+      });
+      // Only the control port keeps the thread alive.
+      port.unref();
+    },
+  };
+}
+
+export function shardPort(port: MessagePort, onMessage: () => void): ShardLinkPort {
+  return linkPort(port, onMessage);
+}
+
+function gatewayPort(port: MessagePort, onMessage: () => void): GatewayPort {
+  return linkPort(port, onMessage);
+}
 
 export interface GatewayLinkOptions {
   readonly loop: TickLoop;

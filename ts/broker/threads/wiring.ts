@@ -1,5 +1,4 @@
-import type { MessagePort } from 'node:worker_threads';
-import { MessageChannel } from 'node:worker_threads';
+import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { createMetricsBuffer, type MetricsBuffer } from '@millrace/common/metrics/buffer';
 import { coordinatorMetrics } from '../../coordinator/groups/metrics.js';
 import { transactionMetrics } from '../../coordinator/transactions/metrics.js';
@@ -11,7 +10,7 @@ import { allocateRing, type RingMemory } from '../../rpc/ring/memory.js';
 import { shardMetrics } from '../../shard/metrics.js';
 import { cleanerMetrics } from '../cleaner/metrics.js';
 import type { MemoryPlan } from '../config/memory.js';
-import { machineMetrics } from '../health/machine-metrics.js';
+import { machineMetrics } from '../health/machine-watch.js';
 import { repairMetrics } from '../repair/metrics.js';
 import { threadMetrics } from './thread-metrics.js';
 import type { ThreadPlan } from './thread-plan.js';

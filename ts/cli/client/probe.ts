@@ -3,7 +3,7 @@ import { request as requestTls } from 'node:https';
 import { connect } from 'node:tls';
 import { speaksKafka } from '@millrace/client/internal/node/kafka-port';
 import { formatAddress } from '@millrace/common/quantities';
-import { rejectedHeader } from '@millrace/protocol/rejected-header';
+import { rejectedHeader } from '@millrace/protocol/errors';
 import { accessErrorIn, errorIn } from './admin.js';
 import type { GatewayAddress } from './bootstrap.js';
 import { authorizationHeader } from './credentials.js';

@@ -1,10 +1,24 @@
-import { schemaIdHeaders } from '@millrace/client';
+import { type RecordPart, schemaIdHeaders } from '@millrace/client';
+import type { SchemaSerializer } from '@millrace/client/registry';
 import { decodeBase64 } from '@millrace/common/bytes';
-import { exactJson } from '@millrace/common/exact-json';
+import { exactJson } from '@millrace/common/json';
 import { suggestion } from '@millrace/common/nearest';
 import { InputError } from '../input.js';
-import { encodeValue, type Serializers } from './encoding.js';
 import type { OutgoingHeaders } from './record-batcher.js';
+
+/** The serializers of `--key-subject` and `--subject`. */
+export type Serializers = { readonly [Part in RecordPart]?: SchemaSerializer<unknown> | undefined };
+
+export function encodeValue(serialize: SchemaSerializer<unknown>, value: unknown, line: number): Uint8Array | null {
+  // The other formats know which fields are integers, and reject a rounded one themselves.
+  const exact = serialize.schema.type === 'JSON' ? exactJson(value) : undefined;
+  if (exact?.ok === false) throw new InputError(`line ${line}: ${exact.error}`);
+  try {
+    return serialize(value);
+  } catch (error) {
+    throw new InputError(`line ${line}: ${(error as Error).message}`);
+  }
+}
 
 /** A record parsed from one line of JSON. ts/cli/consume/json-lines.ts prints the same format. */
 export interface JsonRecord {

@@ -1,5 +1,4 @@
-import { encodeValue, type Serializers } from './encoding.js';
-import { parseJson, parseRecordLine } from './json-record.js';
+import { encodeValue, parseJson, parseRecordLine, type Serializers } from './json-record.js';
 import type { LineHandler } from './lines.js';
 import { checkPartition, type OutgoingHeaders, type RecordBatcher } from './record-batcher.js';
 

@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url';
 import { BatchWriter } from '@millrace/client';
 import type { Transport } from '@millrace/client/internal/core/connection/transport';
 import { dial } from '@millrace/client/internal/node/websocket';
-import { firstLine } from '@millrace/client/internal/testing/first-line';
+import { firstLine } from '@millrace/client/internal/testing/temporary-node';
 import { programFile } from '../program.js';
 import { latenciesAtRate, makeBatch, steadyValue } from './workloads.js';
 

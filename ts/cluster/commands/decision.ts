@@ -1,8 +1,15 @@
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { isInternalTopic } from '@millrace/protocol/internal-topics';
+import type { SecurityTableName } from '../../model/security/tables.js';
 import type { Image, NodeImage, TopicImage } from '../metadata/image.js';
+import type { SecurityEntrySet } from '../metadata/records/cluster.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
+
+/** The record that sets an entry, or deletes it if `value` is undefined. Both strings must be well-formed Unicode. */
+export function securityEntry(table: SecurityTableName, key: string, value: string | undefined): SecurityEntrySet {
+  return { type: 'security-entry-set', table, key, value };
+}
 
 /**
  * The outcome of a command: the records to commit, and the response to send once they are committed. With no records, the

@@ -14,11 +14,10 @@ import { manualBalancing } from '../balance/settings.js';
 import { type Image, type NodeImage, type PartitionImage, stayingNodes, type TopicImage } from '../metadata/image.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
 import { repeatable } from './command.js';
-import type { ClusterDefaults, Decision } from './decision.js';
+import { type ClusterDefaults, type Decision, securityEntry } from './decision.js';
 import { raiseMetadataVersion } from './metadata-version.js';
 import { PartitionChanges } from './partition-changes.js';
 import { replicasOn } from './place.js';
-import { securityEntry } from './security-entries.js';
 
 interface Limits extends Pick<ClusterDefaults, 'partitionsMax'> {
   /** For a request that names none. 0 is unlimited. */

@@ -4,8 +4,7 @@ import { checkFeature } from '../../model/metadata-features.js';
 import { anyObject, array, object } from '../../rpc/schema.js';
 import type { Image } from '../metadata/image.js';
 import { once } from './command.js';
-import type { Decision } from './decision.js';
-import { securityEntry } from './security-entries.js';
+import { type Decision, securityEntry } from './decision.js';
 
 const { entitiesMax, changesMax } = quotaLimits;
 

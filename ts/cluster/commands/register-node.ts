@@ -12,10 +12,9 @@ import { type Image, lastBrokerEpoch, type NodeImage, type SettingValues } from 
 import { epochMax } from '../metadata/partition-state.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
 import { repeatable } from './command.js';
-import { areSameValues, type Decision } from './decision.js';
+import { areSameValues, type Decision, securityEntry } from './decision.js';
 import { raiseMetadataVersion } from './metadata-version.js';
 import { PartitionChanges } from './partition-changes.js';
-import { securityEntry } from './security-entries.js';
 import { mergeStaticSettings, reconcileSettings } from './topic-defaults.js';
 
 /** What a starting node tells the controller. Plain JSON data. */

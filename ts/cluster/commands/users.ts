@@ -8,7 +8,7 @@ import {
   revocationsMax,
   revokedAtMs,
   type SubjectRevocation,
-} from '../../model/security/revocations.js';
+} from '../../model/security/tables.js';
 import {
   encodeUser,
   findUser,
@@ -39,8 +39,7 @@ import {
 import type { Image } from '../metadata/image.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
 import { once, repeatable } from './command.js';
-import type { Decision } from './decision.js';
-import { securityEntry } from './security-entries.js';
+import { type Decision, securityEntry } from './decision.js';
 
 /** Random values from the sender of a command. The command stores those that it needs, and stays a pure function. */
 const fresh = object({ userId: text, tokenKey: text, decoyKey: text });

@@ -4,7 +4,7 @@ import { failed, type Result } from '@millrace/common/result';
 import type { Stepwise } from '@millrace/common/stepwise';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { GroupCluster } from '../../model/groups/group-cluster.js';
-import type { GroupCoordinator } from '../../model/groups/group-ports.js';
+import { type GroupCoordinator, listGroups } from '../../model/groups/group-ports.js';
 import type {
   GroupOperation,
   GroupOperations,
@@ -13,7 +13,6 @@ import type {
   ListedGroup,
   ListRequest,
 } from '../../model/groups/group-requests.js';
-import { listGroups } from '../../model/groups/list-groups.js';
 import { partitionOfGroup } from '../../model/groups/partition-of-group.js';
 import { PacedQueue } from '../../model/paced-queue.js';
 import type { DebugLog, Random } from '../../model/ports.js';

@@ -5,8 +5,7 @@ import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { aclKey } from '../../model/security/acl-table.js';
 import { AclIndex } from './acl-index.js';
-import { type AccessPolicy, evaluate } from './evaluate.js';
-import { explain } from './explain.js';
+import { type AccessPolicy, evaluate, explain } from './evaluate.js';
 
 const alice: Principal = { name: 'User:alice', host: '10.0.0.1' };
 const aclOf = (changes: Partial<Acl>): Acl => ({

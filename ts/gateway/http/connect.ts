@@ -34,8 +34,7 @@ import { callerWithHeader } from './authentication.js';
 import { checkedBody, isFields, isFlag, isListOf, isText, optional } from './body.js';
 import type { HttpRequest, HttpResponse } from './message.js';
 import { badRequest, errorJson, failure, json } from './responses.js';
-import type { Route, RouteContext } from './route.js';
-import { arrayOf, objectOf, string } from './schemas.js';
+import { arrayOf, objectOf, type Route, type RouteContext, string } from './route.js';
 
 /** The signed contents of a ticket or a voucher. */
 interface Claims {

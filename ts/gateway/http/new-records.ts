@@ -1,5 +1,5 @@
 import { decodeBase64 } from '@millrace/common/bytes';
-import { exactJson } from '@millrace/common/exact-json';
+import { exactJson } from '@millrace/common/json';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { NewRecord } from '@millrace/protocol/records/build';
 import type { RecordHeader } from '@millrace/protocol/records/iterate';

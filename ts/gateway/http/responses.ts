@@ -1,5 +1,4 @@
-import { type ErrorName, errorRow, type Failure } from '@millrace/protocol/errors';
-import { rejectedHeader } from '@millrace/protocol/rejected-header';
+import { type ErrorName, errorRow, type Failure, rejectedHeader } from '@millrace/protocol/errors';
 import type { HttpResponse } from './message.js';
 
 /** Headers sent with every response. They forbid framing and content sniffing, and make caches revalidate. */

@@ -9,8 +9,7 @@ import type { HttpRequest } from './message.js';
 import { assignPartitions, type ParsedRecord, parseRecord } from './new-records.js';
 import { partitionCountOf, recordSchema } from './records.js';
 import { badRequest, failure, json } from './responses.js';
-import type { Route, RouteContext } from './route.js';
-import { arrayOf, integers, objectOf, string } from './schemas.js';
+import { arrayOf, integers, objectOf, type Route, type RouteContext, string } from './route.js';
 
 /** Bounds how long committed readers wait if this node dies during the request. */
 const timeoutMs = 60_000;

@@ -24,8 +24,7 @@ import {
 } from '../../model/groups/group-members.js';
 import type { GroupResponse } from '../../model/groups/group-requests.js';
 import type { Deadline, Deadlines } from '../deadlines.js';
-import { groupFailure } from '../operations/group-failures.js';
-import type { GroupRouting } from '../operations/group-routing.js';
+import { type GroupRouting, groupFailure } from '../operations/group-routing.js';
 import { type Leave, leaveGroup } from '../operations/leave-group.js';
 import { type MemberAssignment, Ownership } from './ownership.js';
 

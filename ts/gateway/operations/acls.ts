@@ -14,8 +14,7 @@ import {
   matchesFilter,
 } from '../../model/security/acl-table.js';
 import type { Access } from '../authorization/access.js';
-import type { AccessPolicy } from '../authorization/evaluate.js';
-import { explain } from '../authorization/explain.js';
+import { type AccessPolicy, explain } from '../authorization/evaluate.js';
 
 /**
  * Manages ACLs for every protocol. Each method authorizes its request, validates its arguments down to the types of their

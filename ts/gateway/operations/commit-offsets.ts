@@ -8,7 +8,7 @@ import { producerIdentityProblem } from '../../model/transactions.js';
 import type { Routing } from '../routing.js';
 import { type Groups, partitionsPerRequestMax } from './groups.js';
 import { mapBounded } from './map-bounded.js';
-import type { NamedTopic } from './named-topic.js';
+import type { NamedTopic } from './missing-topics.js';
 import { outcomesIn, type PartitionError, PartitionRequests } from './partition-requests.js';
 import type { Transactions } from './transactions.js';
 import type { Claim } from './verifier.js';

@@ -3,7 +3,7 @@ import type { TopicId } from '@millrace/protocol/ids';
 import type { CommittedOffset, FetchedOffsets, FetchOffsetsRequest, GroupRejection } from '../../model/groups/group-requests.js';
 import type { Routing } from '../routing.js';
 import type { Groups } from './groups.js';
-import { type NamedTopic, notFoundError, resolveTopic } from './named-topic.js';
+import { type NamedTopic, notFoundError, resolveTopic } from './missing-topics.js';
 import type { PartitionError } from './partition-requests.js';
 
 export interface FetchOffsets {

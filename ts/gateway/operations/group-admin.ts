@@ -18,7 +18,7 @@ import type { Access } from '../authorization/access.js';
 import { auditedCommands } from '../authorization/audited-commands.js';
 import { onWholeGroup } from '../requests/queue.js';
 import { describeTopic, type TopicUsage } from './describe-topic.js';
-import { groupFailure } from './group-failures.js';
+import { groupFailure } from './group-routing.js';
 import { mapBoundedAsync } from './map-bounded.js';
 import type { Operations } from './operations.js';
 

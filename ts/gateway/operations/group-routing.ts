@@ -1,17 +1,40 @@
 import { failed, ok, type Result } from '@millrace/common/result';
-import type { Failure } from '@millrace/protocol/errors';
+import { type ErrorName, errors, type Failure } from '@millrace/protocol/errors';
 import { offsetsTopic } from '@millrace/protocol/internal-topics';
 import { isIsolated } from '../../model/cluster-health.js';
 import type { ForwardedOperation, GroupCall, ListGroupsCall, OperationCall } from '../../model/groups/group-calls.js';
+import type { GroupError } from '../../model/groups/group-errors.js';
 import type { GroupOperations, GroupRejection, GroupResponse, ListedGroup } from '../../model/groups/group-requests.js';
 import { isLeaderFailure, leaderWaitMs } from '../leader-waits.js';
 import { type Leaders, remoteShard } from '../leaders.js';
 import { callRemote } from '../remote-calls.js';
 import { inRequest } from '../requests/queue.js';
 import type { RoutedPartition } from '../routing.js';
-import { groupFailure } from './group-failures.js';
 import type { Groups } from './groups.js';
 import { mapBounded } from './map-bounded.js';
+
+/** The coordinator's errors that only Kafka's protocol has, and what WebSocket and REST clients get instead. */
+const counterparts: Readonly<Partial<Record<GroupError | ErrorName, Required<Pick<Failure, 'error' | 'message'>>>>> = {
+  'invalid-group-id': { error: 'invalid-request', message: 'the group ID is empty or too long' },
+  'offset-metadata-too-large': { error: 'invalid-request', message: 'its metadata is longer than offset.metadata.max.bytes' },
+  'invalid-commit-offset-size': { error: 'limit-exceeded', message: 'the group has too many offsets' },
+  'policy-violation': { error: 'limit-exceeded', message: 'the coordinator is out of memory for groups; delete unused groups' },
+  'illegal-generation': { error: 'stale-member-epoch', message: errors['stale-member-epoch'].text },
+  'fenced-member-epoch': { error: 'unknown-member-id', message: 'the member was fenced and has lost its partitions; join again' },
+};
+
+/** Converts a coordinator's rejection. The coordinator's own message is kept if it sent one. */
+export function groupFailure(rejection: {
+  readonly error: GroupError | ErrorName;
+  readonly message?: string | undefined;
+}): Required<Pick<Failure, 'error' | 'message'>> {
+  const known = Object.hasOwn(errors, rejection.error) ? (rejection.error as ErrorName) : undefined;
+  const { error, message } = counterparts[rejection.error] ?? {
+    error: known ?? 'internal',
+    message: known === undefined ? `the group coordinator responded with ${rejection.error}` : errors[known].text,
+  };
+  return { error, message: rejection.message ?? message };
+}
 
 type Done<T> = (result: Result<T, Failure>) => void;
 

@@ -2,7 +2,7 @@ import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { offsetsTopic } from '@millrace/protocol/internal-topics';
 import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
-import type { GroupCoordinator } from '../../model/groups/group-ports.js';
+import { type GroupCoordinator, listGroups } from '../../model/groups/group-ports.js';
 import type {
   GroupOperation,
   GroupOperations,
@@ -11,7 +11,6 @@ import type {
   ListedGroup,
   ListRequest,
 } from '../../model/groups/group-requests.js';
-import { listGroups } from '../../model/groups/list-groups.js';
 import { partitionOfGroup } from '../../model/groups/partition-of-group.js';
 import type { PartitionRoute } from '../../model/ports.js';
 import { inRequest } from '../requests/queue.js';

@@ -2,8 +2,7 @@ import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { GroupError } from '../../model/groups/group-errors.js';
 import { memberEpochs } from '../../model/groups/group-members.js';
-import { groupFailure } from './group-failures.js';
-import type { GroupRouting } from './group-routing.js';
+import { type GroupRouting, groupFailure } from './group-routing.js';
 
 export interface Leave {
   readonly groupId: string;

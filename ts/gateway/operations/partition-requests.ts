@@ -4,7 +4,7 @@ import type { GroupError } from '../../model/groups/group-errors.js';
 import type { PartitionOutcomes } from '../../model/groups/group-requests.js';
 import type { TopicRoute } from '../../model/ports.js';
 import type { Routing } from '../routing.js';
-import { type NamedTopic, notFoundError, resolveTopic } from './named-topic.js';
+import { type NamedTopic, notFoundError, resolveTopic } from './missing-topics.js';
 
 /** The outcome for one requested partition. `undefined` means success. */
 export type PartitionError = GroupError | ErrorName | undefined;

@@ -12,13 +12,19 @@ import { leaderWaitMs } from '../leader-waits.js';
 import { type Leaders, mustWait, remoteShard, waitKeyOf } from '../leaders.js';
 import { inRequest } from '../requests/queue.js';
 import type { RoutedPartition } from '../routing.js';
-import { checkImportable, checkWritable, type ImportTerms } from './import-rules.js';
 import type { MissingTopics } from './missing-topics.js';
 import { Recompressor } from './recompressor.js';
 import type { SchemaValidator } from './schema-validator.js';
 import type { SequenceCheck } from './sequence-guard.js';
 import { validateTimestamp } from './timestamps.js';
-import { ExpansionBudget, type KeyCheck, validateRecords } from './topic-record-rules.js';
+import {
+  checkImportable,
+  checkWritable,
+  ExpansionBudget,
+  type ImportTerms,
+  type KeyCheck,
+  validateRecords,
+} from './topic-record-rules.js';
 import type { VerificationQueues } from './verification-queues.js';
 
 export type Acks = 'all' | 'leader' | 'none';

@@ -7,7 +7,7 @@
 import type { Clock } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
-import type { SchemaUse } from '@millrace/protocol/schema-ids';
+import type { SchemaUse } from '@millrace/protocol/produce-rules';
 import type { RecordProcessor, TopicRoute } from '../../model/ports.js';
 import type { ServiceCaller } from '../../model/services.js';
 import type { CancelHandle } from '../call-queue.js';

@@ -1,9 +1,8 @@
 // The schemas of the calls of a proxy connection that go to a group coordinator.
 
 import { parseScope } from '@millrace/protocol/security/token-limits';
-import type { ForwardedOperation } from '../../model/groups/group-calls.js';
+import type { CommitGroupOffsets, FetchGroupOffsets, ForwardedOperation, GroupOffset } from '../../model/groups/group-calls.js';
 import { groupErrors } from '../../model/groups/group-errors.js';
-import type { CommitGroupOffsets, FetchGroupOffsets, GroupOffset } from '../../model/groups/group-offsets.js';
 import type { GroupOperations, GroupRejection, ListedGroup } from '../../model/groups/group-requests.js';
 import { archiveCauses, type ShareState, type UnfinishedRange } from '../../model/groups/share-requests.js';
 import {

@@ -9,7 +9,7 @@ import {
 } from '../../model/groups/group-members.js';
 import type { GroupOperations, GroupResponse } from '../../model/groups/group-requests.js';
 import { type FetchedShare, partitionKeyOf, type SharedPartition, type ShareMember } from '../../model/groups/share-records.js';
-import { groupFailure } from '../operations/group-failures.js';
+import { groupFailure } from '../operations/group-routing.js';
 import type { Operations } from '../operations/operations.js';
 import type { Start } from '../operations/start.js';
 import { inRequest } from '../requests/queue.js';

@@ -2,7 +2,7 @@ import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { NamedPartitions } from '../../model/groups/group-members.js';
 import type { SharedPartition } from '../../model/groups/share-records.js';
-import { groupFailure } from '../operations/group-failures.js';
+import { groupFailure } from '../operations/group-routing.js';
 import { partitionsPerRequestMax } from '../operations/groups.js';
 import { type ListedOffsets, listOffsets } from '../operations/list-offsets.js';
 import { mapBoundedAsync } from '../operations/map-bounded.js';

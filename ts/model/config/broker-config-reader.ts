@@ -16,8 +16,18 @@ import {
 } from './broker-config.js';
 import { parseCores } from './core-list.js';
 import { type ListenerProtocol, type PrefixedAddress, parsePrefixedAddress } from './listeners.js';
-import { renamedSettings } from './renamed-settings.js';
 import { checkTopicDefault } from './topic-defaults.js';
+
+/** Former setting names. They are rejected with the new name, so that an old config file or profile is easy to fix. */
+export const renamedSettings: ReadonlyMap<string, BrokerSettingName> = new Map([
+  ['commits-max', 'journal-writes-max'],
+  ['commit-size-min', 'journal-write-size-min'],
+  ['deposit-size-min', 'direct-append-size-min'],
+  ['express-requests', 'fast-path'],
+  ['segment-reserve-max', 'segment-preallocate-max'],
+  ['set-aside-corrupt', 'quarantine-corrupt'],
+  ['websocket-sockets', 'websocket-implementation'],
+]);
 
 export interface SettingSources {
   /** The settings of a hardware profile, and its name for error messages. Every other source overrides them. */

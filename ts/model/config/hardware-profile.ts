@@ -4,8 +4,7 @@
 import { nearest } from '@millrace/common/nearest';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { BrokerSettingName } from './broker-config.js';
-import { readBrokerConfig } from './broker-config-reader.js';
-import { renamedSettings } from './renamed-settings.js';
+import { readBrokerConfig, renamedSettings } from './broker-config-reader.js';
 
 /** The settings that depend only on the hardware. The broker treats them the same whichever source they come from. */
 export const profileSettings = [

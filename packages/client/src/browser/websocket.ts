@@ -1,4 +1,4 @@
-import { rejectedHeader } from '@millrace/protocol/rejected-header';
+import { rejectedHeader } from '@millrace/protocol/errors';
 import { type Dial, subprotocol } from '../core/connection/transport.js';
 import { type BrowserSocket, page } from './page.js';
 

@@ -31,8 +31,7 @@ import {
 } from './arguments.js';
 import type { Body, Reply } from './connection/connection.js';
 import { type IsolationOption, isolationShape, wireIsolation } from './consumer/isolation.js';
-import type { Positions } from './consumer/positions.js';
-import { type StartPosition, startAt } from './consumer/start.js';
+import { type Positions, type StartPosition, startAt } from './consumer/positions.js';
 import { type Context, withRetries } from './context.js';
 import {
   type ClusterDescription,

@@ -36,9 +36,8 @@ export type { FetchOptions, FetchResult } from './consumer/fetch.js';
 export type { KeyFilter, RecordFilter } from './consumer/filter.js';
 export type { GetOptions } from './consumer/get.js';
 export type { ConsumerOptions, TopicSelection } from './consumer/options.js';
-export type { Position, Positions } from './consumer/positions.js';
+export type { Position, Positions, StartPosition } from './consumer/positions.js';
 export type { RangeOptions } from './consumer/range.js';
-export type { StartPosition } from './consumer/start.js';
 export type {
   ClusterDescription,
   NodeDescription,

@@ -1,4 +1,4 @@
-import { indentJson } from '@millrace/common/indent-json';
+import { indentJson } from '@millrace/common/json';
 import { type DiffLine, diffLines } from './line-diff.js';
 import type { Schema, SchemaType } from './schema.js';
 

@@ -1,7 +1,7 @@
 import type { Transaction } from '@millrace/client';
 import type { JsonObject } from '../api/records.js';
 import type { SourceOffset } from '../api/source.js';
-import { partitionKey, type StoredOffsets } from '../data/offsets.js';
+import { type StoredOffsets, sourcePartitionKey } from '../data/offsets.js';
 import type { CompactedTopic } from './compacted-topic.js';
 
 /** The offsets of source connectors. As in Kafka Connect, a key is the JSON array `[connector, partition]`. */
@@ -22,7 +22,7 @@ export class OffsetStore {
 
   async write(transaction: Transaction, connector: string, offsets: Iterable<SourceOffset>): Promise<void> {
     for (const { partition, offset } of offsets) {
-      await transaction.write(this.#topic.record(`${keyPrefix(connector)}${partitionKey(partition)}]`, offset));
+      await transaction.write(this.#topic.record(`${keyPrefix(connector)}${sourcePartitionKey(partition)}]`, offset));
     }
   }
 }

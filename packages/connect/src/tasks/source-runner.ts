@@ -13,7 +13,7 @@ import type { Transaction, TransactionalProducer } from '@millrace/client';
 import { unlessAborted } from '@millrace/common/async';
 import type { SourceBatch, SourceOffset } from '../api/source.js';
 import type { SourceConfig } from '../config/connector-config.js';
-import { offsetLookup, partitionKey, type StoredOffsets } from '../data/offsets.js';
+import { offsetLookup, type StoredOffsets, sourcePartitionKey } from '../data/offsets.js';
 import { transactionalIdOf } from '../storage/generations.js';
 import { BatchQueue } from './batch-queue.js';
 import type { Attempt, TaskRunner } from './context.js';
@@ -140,7 +140,7 @@ async function writeBatch(transaction: Transaction, batch: EncodedBatch, content
     const backPressure = transaction.write(record);
     if (backPressure !== undefined) await backPressure;
   }
-  for (const offset of batch.offsets) contents.offsets.set(partitionKey(offset.partition), offset);
+  for (const offset of batch.offsets) contents.offsets.set(sourcePartitionKey(offset.partition), offset);
   contents.recordCount += batch.records.length - batch.deadLetterCount;
   contents.deadLetterCount += batch.deadLetterCount;
 }

@@ -1,7 +1,7 @@
 import type { RawConfig } from '../api/config.js';
 import type { SourceRecord } from '../api/records.js';
 import type { SourceBatch, SourceConnector, SourceOffset } from '../api/source.js';
-import { offsetLookup, partitionKey, type StoredOffsets } from '../data/offsets.js';
+import { offsetLookup, type StoredOffsets, sourcePartitionKey } from '../data/offsets.js';
 import { withPlainData } from '../transforms/chain.js';
 import { parseSettings, TaskObservations, type TestOptions, testContext } from './context.js';
 
@@ -41,7 +41,7 @@ export class SourceTestDriver {
       const next = await batches.next();
       if (next.done) break;
       for (const record of next.value.records) records.push(withPlainData(record));
-      for (const offset of next.value.offsets) uncommitted.set(partitionKey(offset.partition), offset);
+      for (const offset of next.value.offsets) uncommitted.set(sourcePartitionKey(offset.partition), offset);
     } while (records.length < count);
     return records;
   }

@@ -8,8 +8,7 @@ import {
 import { useSignal } from '@preact/signals';
 import { count } from '../format/numbers.js';
 import { messageOf } from '../live/loaded.js';
-import { Fact } from '../parts/fact.js';
-import { Headings } from '../parts/headings.js';
+import { Fact, Headings } from '../parts/basics.js';
 import { hashOf } from '../route.js';
 import { ActionDialog } from '../views/action-dialog.js';
 import { useConsole } from '../views/context.js';

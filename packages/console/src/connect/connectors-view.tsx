@@ -1,8 +1,7 @@
 import { type ConnectorOverview, overallState, totalOf } from '@millrace/connect/internal/control/control-client';
 import { useEffect, useMemo } from 'preact/hooks';
 import { count } from '../format/numbers.js';
-import { Empty, Loading } from '../parts/empty.js';
-import { Headings } from '../parts/headings.js';
+import { Empty, Headings, Loading } from '../parts/basics.js';
 import { hashOf } from '../route.js';
 import { useConsole } from '../views/context.js';
 import { ConnectorDetails } from './connector-details.js';

@@ -1,4 +1,4 @@
-import { indentJson } from '@millrace/common/indent-json';
+import { indentJson } from '@millrace/common/json';
 
 const strict = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const lenient = new TextDecoder('utf-8', { ignoreBOM: true });

@@ -5,10 +5,7 @@ import { counted, size } from '../format/numbers.js';
 import { dateTime, duration } from '../format/times.js';
 import { admin, follow, poll } from '../live/http.js';
 import { type Loaded, loading, messageOf } from '../live/loaded.js';
-import { Bar } from '../parts/bar.js';
-import { Empty, Loading } from '../parts/empty.js';
-import { Fact } from '../parts/fact.js';
-import { Headings } from '../parts/headings.js';
+import { Bar, Empty, Fact, Headings, Loading } from '../parts/basics.js';
 import { useConsole } from './context.js';
 
 const intervalMs = 1000;

@@ -1,7 +1,7 @@
 import { useEffect } from 'preact/hooks';
 import { ConnectorsView } from '../connect/connectors-view.js';
 import { isDenied } from '../live/loaded.js';
-import { Empty } from '../parts/empty.js';
+import { Empty } from '../parts/basics.js';
 import { actionOf } from '../shortcuts.js';
 import { AclsView } from './acls-view.js';
 import { BackupsView } from './backups-view.js';

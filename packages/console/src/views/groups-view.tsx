@@ -5,9 +5,8 @@ import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { count } from '../format/numbers.js';
 import { GroupsMonitor } from '../live/groups-monitor.js';
 import { loading } from '../live/loaded.js';
-import { Empty, Loading } from '../parts/empty.js';
-import { GroupState } from '../parts/group-state.js';
-import { Headings } from '../parts/headings.js';
+import { Empty, Headings, Loading } from '../parts/basics.js';
+import { GroupState } from '../parts/states.js';
 import { hashOf } from '../route.js';
 import { useActions, useConsole } from './context.js';
 

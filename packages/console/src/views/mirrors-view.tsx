@@ -4,9 +4,7 @@ import { useEffect } from 'preact/hooks';
 import { count } from '../format/numbers.js';
 import { follow, poll } from '../live/http.js';
 import { type Loaded, loading } from '../live/loaded.js';
-import { Empty, Loading } from '../parts/empty.js';
-import { Fact } from '../parts/fact.js';
-import { Headings } from '../parts/headings.js';
+import { Empty, Fact, Headings, Loading } from '../parts/basics.js';
 import { hashOf } from '../route.js';
 
 const pollIntervalMs = 2_000;

@@ -2,8 +2,8 @@ import type { NodeReport } from '@millrace/client/admin';
 import type { ComponentChildren } from 'preact';
 import { count, latency, size, sizeRate } from '../format/numbers.js';
 import { duration } from '../format/times.js';
+import { Empty, Loading } from '../parts/basics.js';
 import { Chart } from '../parts/chart.js';
-import { Empty, Loading } from '../parts/empty.js';
 import { useConsole } from './context.js';
 
 const throughputLines = [

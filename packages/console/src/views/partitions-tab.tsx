@@ -2,11 +2,9 @@ import type { PartitionDescription, PartitionUsage } from '@millrace/client';
 import { count, recordRate, size } from '../format/numbers.js';
 import type { TopicMonitor } from '../live/topic-monitor.js';
 import type { UsageRow } from '../metrics/usage.js';
+import { Empty, Fact, Headings, Loading } from '../parts/basics.js';
 import { Chart } from '../parts/chart.js';
-import { Empty, Loading } from '../parts/empty.js';
-import { Fact } from '../parts/fact.js';
-import { Headings } from '../parts/headings.js';
-import { ReplicationCells, replicationHeadings } from '../parts/replication.js';
+import { ReplicationCells, replicationHeadings } from '../parts/states.js';
 import { useConsole } from './context.js';
 
 const lines = [{ label: 'Records', colour: '--accent' }] as const;

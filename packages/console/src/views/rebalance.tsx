@@ -11,10 +11,8 @@ import { count, counted, size, sizeRate } from '../format/numbers.js';
 import { throttleField } from '../forms/throttle.js';
 import { admin } from '../live/http.js';
 import { type Loaded, loadFailure, loading, messageOf, ready } from '../live/loaded.js';
-import { Bar } from '../parts/bar.js';
-import { Fact } from '../parts/fact.js';
+import { Bar, Fact, Headings } from '../parts/basics.js';
 import { ThrottleField } from '../parts/field.js';
-import { Headings } from '../parts/headings.js';
 import { ActionDialog } from './action-dialog.js';
 import { useConsole } from './context.js';
 

@@ -1,6 +1,6 @@
 import { formatNames } from '@millrace/client/internal/registry/display';
 import type { Inspected } from '@millrace/client/internal/registry/inspector';
-import { indentJson } from '@millrace/common/indent-json';
+import { indentJson } from '@millrace/common/json';
 import { useSignal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
 import { hex, json, text, utf8 } from '../format/bytes.js';

@@ -5,9 +5,9 @@ import { isInternalTopic } from '@millrace/protocol/internal-topics';
 import { type Signal, useSignal } from '@preact/signals';
 import { useEffect, useLayoutEffect, useRef } from 'preact/hooks';
 import type { Tail } from '../live/tail.js';
-import { Empty } from '../parts/empty.js';
+import { Empty } from '../parts/basics.js';
 import { rangeOf, scrollToRow, type Viewport } from '../tail/range.js';
-import type { SelectedRecord } from '../tail/selected-record.js';
+import type { SelectedRecord } from '../tail/row.js';
 import { useActions, useConsole } from './context.js';
 import { lineId, RecordLine, rowHeight } from './record-line.js';
 

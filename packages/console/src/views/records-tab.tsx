@@ -5,7 +5,7 @@ import { count, recordRate } from '../format/numbers.js';
 import { rowLimits, Tail } from '../live/tail.js';
 import type { TopicMonitor } from '../live/topic-monitor.js';
 import { parseFilter } from '../tail/filter.js';
-import type { SelectedRecord } from '../tail/selected-record.js';
+import type { SelectedRecord } from '../tail/row.js';
 import { countsText, summaryOf } from '../tail/summary.js';
 import { useActions, useConsole } from './context.js';
 import { JumpForm } from './jump-form.js';

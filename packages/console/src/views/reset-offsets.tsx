@@ -2,8 +2,8 @@ import type { Client, GroupReset, GroupStatus, OffsetChange } from '@millrace/cl
 import { useSignal } from '@preact/signals';
 import { count } from '../format/numbers.js';
 import { parseResetTarget, type ResetKind } from '../forms/reset-target.js';
+import { Headings } from '../parts/basics.js';
 import { Field } from '../parts/field.js';
-import { Headings } from '../parts/headings.js';
 import { ActionDialog } from './action-dialog.js';
 import { useConsole } from './context.js';
 

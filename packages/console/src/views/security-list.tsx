@@ -4,8 +4,7 @@ import { useEffect, useRef } from 'preact/hooks';
 import { count } from '../format/numbers.js';
 import { isDenied, type Loaded, loadFailure, loading, ready } from '../live/loaded.js';
 import { startPolling } from '../live/polling.js';
-import { Empty, Loading } from '../parts/empty.js';
-import { Headings } from '../parts/headings.js';
+import { Empty, Headings, Loading } from '../parts/basics.js';
 import { ActionDialog } from './action-dialog.js';
 import { useActions, useConsole } from './context.js';
 

@@ -3,7 +3,7 @@ import { useSignal } from '@preact/signals';
 import { useRef } from 'preact/hooks';
 import { byRelevance, hasEffect, readableValue } from '../format/topic-settings.js';
 import type { TopicMonitor } from '../live/topic-monitor.js';
-import { Empty, Loading } from '../parts/empty.js';
+import { Empty, Loading } from '../parts/basics.js';
 import { ChangeSetting } from './change-setting.js';
 import { useActions } from './context.js';
 

@@ -3,7 +3,7 @@ import { isInternalTopic } from '@millrace/protocol/internal-topics';
 import { useSignal } from '@preact/signals';
 import { useEffect, useMemo } from 'preact/hooks';
 import { TopicMonitor } from '../live/topic-monitor.js';
-import { Empty, Loading } from '../parts/empty.js';
+import { Empty, Loading } from '../parts/basics.js';
 import { Field } from '../parts/field.js';
 import { hashOf, type Tab, tabs } from '../route.js';
 import { ActionDialog } from './action-dialog.js';

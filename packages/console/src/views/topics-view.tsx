@@ -5,9 +5,8 @@ import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { count, recordRate, size, sizeRate } from '../format/numbers.js';
 import { TopicsMonitor } from '../live/topics-monitor.js';
 import type { Usage } from '../metrics/usage.js';
-import { Empty, Loading } from '../parts/empty.js';
-import { Headings } from '../parts/headings.js';
-import { HealthState } from '../parts/replication.js';
+import { Empty, Headings, Loading } from '../parts/basics.js';
+import { HealthState } from '../parts/states.js';
 import { hashOf } from '../route.js';
 import { useActions, useConsole } from './context.js';
 

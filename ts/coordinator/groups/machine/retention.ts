@@ -1,10 +1,21 @@
+import type { GroupError } from '../../../model/groups/group-errors.js';
 import type { CommittedOffset } from '../../../model/groups/group-requests.js';
-import { deleteGroup } from './deletion.js';
 import { type Group, hasMembers } from './group.js';
 import { addSaturating } from './later.js';
 import { forgetOffset } from './offsets.js';
 import type { StepContext } from './step-context.js';
 import { isConsumerGroup, isSubscribed } from './subscription.js';
+
+/** Deletes a group and all its offsets. Only an empty group can be deleted. Returns `undefined` on success. */
+export function deleteGroup(context: StepContext): GroupError | undefined {
+  const { group } = context;
+  if (group.state.name === 'Dead') return 'group-id-not-found';
+  if (group.state.name !== 'Empty' || hasMembers(group)) return 'non-empty-group';
+  for (const record of group.stored.tombstones()) context.record(record);
+  group.pending.clear();
+  context.transitionTo({ name: 'Dead' });
+  return undefined;
+}
 
 /**
  * Expires offsets that have been unused for the retention period, and then deletes the group if nothing is left. Offsets in

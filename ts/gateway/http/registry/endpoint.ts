@@ -1,11 +1,28 @@
 import type { Action } from '@millrace/protocol/security/actions';
+import { schemaTypes } from '../../../model/schema-registry.js';
 import type { HttpRequest } from '../message.js';
 import { text } from '../responses.js';
-import type { Parameter, Route } from '../route.js';
-import { integer, objectOf, string } from '../schemas.js';
+import { arrayOf, integer, objectOf, type Parameter, type Route, string } from '../route.js';
 import { RegistryCall } from './call.js';
 import { type ParameterName, parameterDescriptions } from './parameters.js';
 import { Rejection, registryBase, registryContentType } from './responses.js';
+
+// JSON Schemas of the registry's bodies, for /openapi.json.
+
+export const boolean = { type: 'boolean' };
+
+export const schemaShape = objectOf({
+  subject: string,
+  version: integer,
+  id: integer,
+  guid: string,
+  schemaType: { enum: schemaTypes },
+  schema: string,
+  references: arrayOf(objectOf({ name: string, subject: string, version: integer })),
+  metadata: objectOf({}),
+  ruleSet: objectOf({}),
+  deleted: boolean,
+});
 
 export interface Endpoint {
   readonly summary: string;

@@ -1,9 +1,8 @@
 import { actions } from '@millrace/protocol/security/actions';
 import { schemaTypes } from '../../../model/schema-registry.js';
-import { arrayOf, integer, objectOf, string } from '../schemas.js';
+import { arrayOf, integer, objectOf, string } from '../route.js';
 import type { RegistryCall } from './call.js';
-import { endpoint } from './endpoint.js';
-import { schemaShape } from './shapes.js';
+import { endpoint, schemaShape } from './endpoint.js';
 
 const paging = ['offset', 'limit'] as const;
 

@@ -1,10 +1,8 @@
 import { actions } from '@millrace/protocol/security/actions';
 import { compatibilityLevels, compatibilityPolicies, registryModes } from '../../../model/schema-registry.js';
-import type { Route } from '../route.js';
-import { objectOf } from '../schemas.js';
+import { objectOf, type Route } from '../route.js';
 import { configOf, fieldsOf, modeOf } from './bodies.js';
-import { type Endpoint, endpoint } from './endpoint.js';
-import { boolean } from './shapes.js';
+import { boolean, type Endpoint, endpoint } from './endpoint.js';
 
 interface Scope {
   readonly path: string;

@@ -1,10 +1,9 @@
 import { actions } from '@millrace/protocol/security/actions';
 import type { SchemaRequest, VersionKey } from '../../../model/schema-registry.js';
-import { arrayOf, integer, objectOf, string } from '../schemas.js';
+import { arrayOf, integer, objectOf, string } from '../route.js';
 import { contentOf, fieldsOf, placementOf } from './bodies.js';
 import type { RegistryCall } from './call.js';
-import { endpoint } from './endpoint.js';
-import { boolean, schemaShape } from './shapes.js';
+import { boolean, endpoint, schemaShape } from './endpoint.js';
 
 /** A reference reveals its target to the readers of the subject, so the client must be able to read the target already. */
 async function schemaRequestOf(call: RegistryCall, fields = fieldsOf(call.request)): Promise<SchemaRequest> {

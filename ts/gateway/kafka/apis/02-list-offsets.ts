@@ -8,7 +8,7 @@ import { actions } from '@millrace/protocol/security/actions';
 import type { FoundOffset, PartitionDescription } from '../../../model/ports.js';
 import { remoteReadPending } from '../../../model/tiering.js';
 import { visibleEndOf } from '../../isolation.js';
-import { newestRecord } from '../../operations/newest-record.js';
+import { newestRecord } from '../../operations/list-offsets.js';
 import type { RoutedPartition } from '../../routing.js';
 import { eachAllowedPartition } from './each-partition.js';
 import { apiHandler, codeOf, consumerCodeOf, isolationOf, type RequestContext } from './handler.js';

@@ -5,7 +5,7 @@ import type { Failure } from '@millrace/protocol/errors';
 import { clusterResourceName, type Operation } from '@millrace/protocol/security/acl';
 import { type Action, actions } from '@millrace/protocol/security/actions';
 import type { Access } from '../../authorization/access.js';
-import type { NamedTopic } from '../../operations/named-topic.js';
+import type { NamedTopic } from '../../operations/missing-topics.js';
 import { operationCodeOf } from './acls.js';
 import type { RequestContext } from './handler.js';
 

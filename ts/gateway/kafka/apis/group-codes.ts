@@ -4,7 +4,7 @@ import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { noTopicId } from '@millrace/protocol/kafka/field';
 import { groupErrors } from '../../../model/groups/group-errors.js';
 import type { GroupRejection, PartitionCommit } from '../../../model/groups/group-requests.js';
-import type { NamedTopic } from '../../operations/named-topic.js';
+import type { NamedTopic } from '../../operations/missing-topics.js';
 import type { PartitionError } from '../../operations/partition-requests.js';
 import { codeOf, messageOf, type Outcome } from './handler.js';
 

@@ -11,8 +11,7 @@ import type { Access } from '../../authorization/access.js';
 import { checkAutoCreation, visibleCluster, visibleTopics } from '../../authorization/web-rules.js';
 import { electLeaders as electLeadersOperation } from '../../operations/elect-leaders.js';
 import { describeCluster as describeClusterOperation, findTopics } from '../../operations/metadata.js';
-import { wireError } from './failure.js';
-import type { MessageHandler } from './handler.js';
+import { type MessageHandler, wireError } from './handler.js';
 import { wirePartition, wireTopic } from './topics.js';
 
 export const ping: MessageHandler<'ping'> = (context, requestId) => {

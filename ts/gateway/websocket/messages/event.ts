@@ -2,7 +2,7 @@ import { topicIdBytes } from '@millrace/protocol/ids';
 import type { SubscriptionEvent } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
 import type { SubscriberEvent } from '../../subscriptions/ports.js';
-import { wireError } from './failure.js';
+import { wireError } from './handler.js';
 
 type EventDetail = Draft<SubscriptionEvent>;
 

@@ -8,8 +8,7 @@ import { effectiveConfig } from '@millrace/protocol/topic-config';
 import { listOffsets as listOffsetsOperation } from '../../operations/list-offsets.js';
 import { type Fetched, fetchPartition } from '../../operations/partition-fetch.js';
 import { lookUpKey } from '../../subscriptions/lookup.js';
-import { wireError } from './failure.js';
-import type { MessageHandler } from './handler.js';
+import { type MessageHandler, wireError } from './handler.js';
 import { isolationOf, startOf } from './starts.js';
 
 const waitMsMax = 60_000;

@@ -4,8 +4,7 @@ import type { Draft } from '@millrace/protocol/proto/messages';
 import { ofVisibleTopics } from '../../authorization/web-rules.js';
 import { clientName } from '../../client-name.js';
 import type { MemberEvent, OnConfirmed } from '../../members/member.js';
-import { wireError } from './failure.js';
-import type { MessageContext, MessageHandler } from './handler.js';
+import { type MessageContext, type MessageHandler, wireError } from './handler.js';
 
 const defaultRebalanceTimeoutMs = 30_000;
 

@@ -4,7 +4,7 @@ import type { Failure } from '@millrace/protocol/errors';
 import { topicIdBytes, topicIdOf } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
 import type { CommitOffsetsRequest, TopicPartitions } from '@millrace/protocol/proto/generated/messages';
-import type { CommitGroupOffsets, GroupOffset } from '../../../model/groups/group-offsets.js';
+import type { CommitGroupOffsets, GroupOffset } from '../../../model/groups/group-calls.js';
 import { ofVisibleTopics, withoutTopicNames } from '../../authorization/web-rules.js';
 import { onPartitions } from '../../requests/queue.js';
 import type { Routing } from '../../routing.js';

@@ -1,9 +1,16 @@
-import type { Failure } from '@millrace/protocol/errors';
-import type { ClientMessage, FetchResponse, ServerMessage } from '@millrace/protocol/proto/generated/messages';
+import { errorRow, type Failure } from '@millrace/protocol/errors';
+import { retries } from '@millrace/protocol/proto/enums';
+import type {
+  ClientMessage,
+  FetchResponse,
+  ServerMessage,
+  Error as WireError,
+} from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
 import type { ClientTransport } from '../../../model/config/listeners.js';
 import type { Batches } from '../../../model/ports.js';
 import type { Access } from '../../authorization/access.js';
+import { abbreviate } from '../../client-name.js';
 import type { ConnectionMembers } from '../../members/members.js';
 import type { Operations } from '../../operations/operations.js';
 import type { ConnectionQueues } from '../../queues/connection-queues.js';
@@ -11,6 +18,21 @@ import type { ConnectionGrants } from '../../sockets/fast-path-grants.js';
 import type { ConnectionSubscriptions } from '../../subscriptions/subscriptions.js';
 import type { ConnectionIdentity } from '../identity.js';
 import type { BodyName } from '../session.js';
+
+const retryAfterMs = 200;
+
+export function wireError({ error, message, retry: retryOverride, recordIndex }: Failure): Draft<WireError> {
+  const { code, retry: defaultRetry, text } = errorRow(error);
+  const retry = retryOverride ?? defaultRetry;
+  const wait = retry === 'later' ? { retryAfterMs } : {};
+  return {
+    code,
+    text: abbreviate(message ?? text),
+    retry: retries[retry],
+    ...wait,
+    ...(recordIndex !== undefined && { recordIndex }),
+  };
+}
 
 /** The connection as seen by a request handler. Each request must get exactly one response. */
 export interface MessageContext {

@@ -12,8 +12,7 @@ import type { Access } from '../../authorization/access.js';
 import { allocateProducerFor, keyCheckOf } from '../../authorization/key-limited-writes.js';
 import { checkProduce } from '../../authorization/web-rules.js';
 import type { ProduceEntry, StoredBatch } from '../../operations/produce.js';
-import { wireError } from './failure.js';
-import type { MessageContext, MessageHandler } from './handler.js';
+import { type MessageContext, type MessageHandler, wireError } from './handler.js';
 
 const timeoutMsDefault = 30_000;
 const timeoutMsMax = 300_000;

@@ -5,9 +5,8 @@ import type { PartitionAcknowledgements, ShareMember } from '../../../model/grou
 import { hasFeature } from '../../../model/metadata-features.js';
 import { ensureDeadLetterTopic } from '../../queues/dead-letter-topic.js';
 import { memberProblem } from '../../share/checks.js';
-import { wireError } from './failure.js';
 import { clientHostOf } from './group-members.js';
-import type { MessageContext, MessageHandler } from './handler.js';
+import { type MessageContext, type MessageHandler, wireError } from './handler.js';
 import { startOf } from './starts.js';
 
 const rangesMax = 1_000;

@@ -2,7 +2,12 @@ import type { FileLocation } from '../../../model/ports.js';
 import type { Net } from '../../../native/net.js';
 import type { SlowPathState } from '../../../native/net-abi.js';
 import type { Frame } from '../../frame.js';
-import { withHeader } from './messages.js';
+import { frameHeader, opcodes } from '../frames.js';
+
+/** Prepends the WebSocket frame header for an unfragmented binary message. */
+export function withHeader({ parts, size }: Frame): readonly Uint8Array[] {
+  return [frameHeader(opcodes.binary, size), ...parts];
+}
 
 export interface SenderPorts {
   readonly net: Net;

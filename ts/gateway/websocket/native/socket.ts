@@ -8,8 +8,7 @@ import { closePayload, frameHeader, opcodes } from '../frames.js';
 import type { SocketEvents } from '../listener.js';
 import type { Budget, MessageAssembler } from '../message-assembler.js';
 import type { Incoming } from '../session.js';
-import { withHeader } from './messages.js';
-import type { Sender } from './sender.js';
+import { type Sender, withHeader } from './sender.js';
 
 /** Dependencies shared by all native sockets. */
 export interface SocketPorts {

@@ -28,7 +28,6 @@ import type { Sleeper } from '../wakeup.js';
 import { claimError, type RingWriter } from '../writer.js';
 import { Appends } from './appends.js';
 import { FileRegionChunk } from './file-region.js';
-import { freeBuffer } from './free-buffer.js';
 import type { HotMemory, Slice } from './hot-memory.js';
 import type { LargeBatches, LargeRead } from './large-batches.js';
 import {
@@ -56,6 +55,7 @@ import {
   offsetsAt,
   type ReplySlot,
 } from './read-reply.js';
+import { freeBuffer } from './reply-buffer-pool.js';
 import { TransactionCalls } from './transaction-calls.js';
 
 type Done<T> = (result: Result<T, Failure>) => void;

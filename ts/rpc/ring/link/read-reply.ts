@@ -2,9 +2,9 @@ import { ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { offset as offsetOf } from '@millrace/protocol/offset';
 import type { AbortedTransaction, Batches, HeldRead, PartitionOffsets, ReadResult, Tail } from '../../../model/ports.js';
-import { freeBuffer } from './free-buffer.js';
 import type { HotMemory, Slice } from './hot-memory.js';
 import { readWords, replyKind, sliceWords, wordSize } from './layout.js';
+import { freeBuffer } from './reply-buffer-pool.js';
 
 /** A slot of the reply ring. Valid until the ring is freed. */
 export interface ReplySlot {

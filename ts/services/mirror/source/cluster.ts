@@ -5,8 +5,7 @@ import type { TopicId, TopicPartition } from '@millrace/protocol/ids';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import type { Decoded } from '@millrace/protocol/kafka/field';
 import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
-import { SourceConnection } from './connection.js';
-import { errorText } from './error-codes.js';
+import { errorText, SourceConnection } from './connection.js';
 
 export interface SourceLeader {
   /** HOST:PORT. */

@@ -2,17 +2,32 @@ import { connect, isIP, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import type { Clock } from '@millrace/common/clock';
 import { type Address, formatAddress } from '@millrace/common/quantities';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { MirrorSource, SourceLogin } from '@millrace/protocol/admin/mirror';
 import type { Api, Versions } from '@millrace/protocol/kafka/api';
+import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import type { Decoded, Encodable, Fields } from '@millrace/protocol/kafka/field';
 import { encodeRequest, readResponseHeader } from '@millrace/protocol/kafka/frames';
 import { defaultMessageLimits, Reader } from '@millrace/protocol/kafka/reader';
 import { apiVersions } from '@millrace/protocol/kafka/schema/18-api-versions';
 import { saslAuthenticate, saslHandshake } from '@millrace/protocol/kafka/schema/login';
 import { messageOf } from '../errors.js';
-import { checkCode } from './error-codes.js';
 import { FrameReader } from './frame-reader.js';
 import { logIn } from './sasl.js';
+
+const texts = new Map<number, string>(Object.entries(kafkaErrors).map(([name, { code, text }]) => [code, `${name} (${text})`]));
+
+export function errorText(request: string, errorCode: number): string {
+  return `${request} failed at the source with ${texts.get(errorCode) ?? `error ${errorCode}`}`;
+}
+
+export function checkCode(request: string, errorCode: number): void {
+  if (errorCode !== 0) throw new Error(errorText(request, errorCode));
+}
+
+export function resultOfCode<T>(request: string, errorCode: number, value: T): Result<T, string> {
+  return errorCode === 0 ? ok(value) : failed(errorText(request, errorCode));
+}
 
 const clientId = 'millrace-mirror';
 /** Shared by the thread's sockets, because each read is copied out at once. */

@@ -11,8 +11,7 @@ import type { Isolation } from '@millrace/protocol/offset';
 import { messageOf } from '../errors.js';
 import type { PartitionResults } from '../partitions.js';
 import { leaderOf, type SourceCluster, type SourceMetadata } from './cluster.js';
-import type { SourceConnection } from './connection.js';
-import { checkCode, resultOfCode } from './error-codes.js';
+import { checkCode, resultOfCode, type SourceConnection } from './connection.js';
 
 export interface LedPartition extends TopicPartition {
   readonly currentLeaderEpoch: number;

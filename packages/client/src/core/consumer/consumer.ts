@@ -25,9 +25,8 @@ import {
   type TopicSelection,
 } from './options.js';
 import type { PartitionReader } from './partition-reader.js';
-import { checkPosition, encodeToken, type Position, type Positions } from './positions.js';
+import { checkPosition, encodeToken, type Position, type Positions, type StartPosition } from './positions.js';
 import { type DecodedBatch, PushReader } from './push-reader.js';
-import type { StartPosition } from './start.js';
 import { TopicReader } from './topic-reader.js';
 
 const windowMin = 64 * 1024;

@@ -20,8 +20,7 @@ import { type Deserializer, deserializersOf } from '../serde.js';
 import type { ConsumerEvent, Skip } from './events.js';
 import { type EncodedFilter, encodeFilter, type RecordFilter } from './filter.js';
 import { type IsolationOption, isolationShape } from './isolation.js';
-import { decodeToken, type Position } from './positions.js';
-import { type StartPosition, startAt } from './start.js';
+import { decodeToken, type Position, type StartPosition, startAt } from './positions.js';
 
 export interface TopicSelection {
   readonly topic: string;

@@ -1,5 +1,4 @@
-import { isPosition, type Position } from './positions.js';
-import type { StartPosition } from './start.js';
+import { isPosition, type Position, type StartPosition } from './positions.js';
 
 /** A consumer's state for one partition: how far records have been received, and how far they have been delivered. */
 export class PartitionReader {

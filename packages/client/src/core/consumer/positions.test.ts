@@ -1,8 +1,7 @@
 import type { TopicId } from '@millrace/protocol/ids';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { decodeToken, encodeToken, type Position } from './positions.js';
-import type { StartPosition } from './start.js';
+import { decodeToken, encodeToken, type Position, type StartPosition } from './positions.js';
 
 const topicId = '0123456789abcdef0123456789abcdef' as TopicId;
 const position: fc.Arbitrary<Position> = fc.record({

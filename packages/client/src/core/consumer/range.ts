@@ -4,8 +4,7 @@ import { UnknownTopicError } from '../errors.js';
 import type { ConsumerRecord } from './batch.js';
 import type { ConsumerEvent } from './events.js';
 import { type FetchOptions, type FetchResult, partitionReadShape } from './fetch.js';
-import { checkPosition, isPosition, type Position } from './positions.js';
-import type { StartPosition } from './start.js';
+import { checkPosition, isPosition, type Position, type StartPosition } from './positions.js';
 
 export interface RangeOptions<Key = Uint8Array | null, Value = Uint8Array | null>
   extends Omit<FetchOptions<Key, Value>, 'offset' | 'minBytes' | 'maxWaitMs'> {

@@ -11,8 +11,7 @@ import { LatestCredit } from './latest-credit.js';
 import type { Selection } from './options.js';
 import { PartitionReader } from './partition-reader.js';
 import { PausedPartitions } from './pauses.js';
-import { type Position, wirePosition } from './positions.js';
-import { type StartPosition, startAt } from './start.js';
+import { type Position, type StartPosition, startAt, wirePosition } from './positions.js';
 
 /** How long retriable subscribe errors (such as an unknown topic) are retried before the application sees them. */
 const retryTimeoutMs = 15_000;

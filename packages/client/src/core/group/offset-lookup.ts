@@ -1,7 +1,6 @@
 import type { Admin } from '../admin.js';
 import type { IsolationOption } from '../consumer/isolation.js';
-import type { Position } from '../consumer/positions.js';
-import type { StartPosition } from '../consumer/start.js';
+import type { Position, StartPosition } from '../consumer/positions.js';
 import type { Context } from '../context.js';
 import { ProtocolError } from '../errors.js';
 import { fetchStableOffsets } from '../transaction/offsets.js';

@@ -15,7 +15,7 @@ import {
 } from '../arguments.js';
 import type { ConsumerRecord, TopicPartition } from '../consumer/batch.js';
 import { type ConsumerOptions, consumerShape } from '../consumer/options.js';
-import { type StartPosition, startAt } from '../consumer/start.js';
+import { type StartPosition, startAt } from '../consumer/positions.js';
 import { invalidArgument, type MillraceError } from '../errors.js';
 import { aName } from '../transaction/options.js';
 

@@ -2,8 +2,7 @@ import type { TopicId } from '@millrace/protocol/ids';
 import type { BatchRecord } from '@millrace/protocol/records/iterate';
 import type { StoredRecords } from '../consumer/batch.js';
 import type { PartitionReader } from '../consumer/partition-reader.js';
-import { isPosition, type Position } from '../consumer/positions.js';
-import type { StartPosition } from '../consumer/start.js';
+import { isPosition, type Position, type StartPosition } from '../consumer/positions.js';
 
 /** A record or a batch that was read for the application. */
 export interface Work {

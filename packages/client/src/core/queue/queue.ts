@@ -5,7 +5,7 @@ import { checkOptions, checkRange } from '../arguments.js';
 import { invokeCallback } from '../callbacks.js';
 import { whenDisconnectedFor } from '../connection/disconnect-timeout.js';
 import { type ConsumerRecord, deserializeRecord, prepareRetryMs, rawRecord, type StoredRecords } from '../consumer/batch.js';
-import { startAt } from '../consumer/start.js';
+import { startAt } from '../consumer/positions.js';
 import type { Context } from '../context.js';
 import {
   CorruptDataError,

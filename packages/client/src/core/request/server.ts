@@ -15,7 +15,7 @@ import {
 } from '../arguments.js';
 import { invokeCallback } from '../callbacks.js';
 import type { ConsumerRecord } from '../consumer/batch.js';
-import { type StartPosition, startAt } from '../consumer/start.js';
+import { type StartPosition, startAt } from '../consumer/positions.js';
 import type { Context } from '../context.js';
 import { handlerFailed, type MillraceError, RecordError, reasonOf, TimeoutError, toMillraceError } from '../errors.js';
 import { GroupConsumer, type GroupPorts } from '../group/group-consumer.js';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { buildSync } from 'esbuild';
 import { afterEach, expect, test } from 'vitest';
-import { applySourceMaps } from './source-maps.js';
+import { applySourceMaps } from './fault.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'source-places-'));
 afterEach(() => rmSync(folder, { recursive: true }));

@@ -1,3 +1,5 @@
+// Components that show the state of partitions and groups.
+
 import type { PartitionHealth, PartitionStatus } from '@millrace/protocol/admin/cluster-status';
 
 const healthStates: Readonly<Record<PartitionHealth, readonly [text: string, kind: string]>> = {
@@ -27,4 +29,11 @@ export function ReplicationCells({ status }: { readonly status: PartitionStatus 
       <td>{replicas.filter((nodeId) => inSyncReplicas.includes(nodeId)).join(', ') || '–'}</td>
     </>
   );
+}
+
+const kinds: Readonly<Record<string, string>> = { Stable: 'connected', Empty: '' };
+
+/** A group's state under Kafka's name. Any state but Stable and Empty is part of a rebalance. */
+export function GroupState({ state }: { readonly state: string }) {
+  return <span class={`state ${kinds[state] ?? 'warning'}`}>{state}</span>;
 }
