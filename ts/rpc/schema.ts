@@ -67,7 +67,7 @@ export const offset = withType<Offset>(count);
 export const number = withType<number>(Type.Number());
 export const boolean = withType<boolean>(Type.Boolean());
 export const text = withType<string>(Type.String());
-/** An absent value. */
+/** The schema of a request or response that has no value. */
 export const nothing = optional(withType<undefined>(Type.Undefined()));
 export const anything = optional(withType<unknown>(Type.Unknown()));
 export const jsonObject = withType<Readonly<Record<string, unknown>>>(Type.Object({}));

@@ -48,13 +48,13 @@ export interface RestRequest {
   readonly body: Uint8Array;
 }
 
-/** A service's thread, as a gateway calls it. */
+/** The methods that a gateway can call on a service's thread. */
 export interface ServiceThread {
   /** Calls a method of the service once it has started. An exception becomes a failure. */
   handle(method: string, args: readonly unknown[]): Promise<Result<unknown, Failure>>;
 }
 
-/** A gateway, as a service calls it. */
+/** The methods that a service can call on a gateway. */
 export interface GatewayForServices extends Pick<ClusterCommands, 'createServiceTopic'> {
   serve(request: RestRequest): Promise<HttpResponse>;
   /** Serves the WebSocket protocol on the port. */

@@ -10,7 +10,7 @@ import { failure, forbidden, text } from './responses.js';
 /** One request and its response. */
 export interface HttpExchange {
   readonly head: Omit<HttpRequest, 'body'>;
-  /** Absent if the connection is not relayed. */
+  /** The limiter of a relayed client's input. Absent if the connection is not relayed. */
   readonly input?: RelayedClient['input'] | undefined;
   /** Registers the callback that runs once, when the response has been fully sent or the connection has closed. */
   onFinished(callback: () => void): void;

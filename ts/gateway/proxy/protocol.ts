@@ -210,7 +210,7 @@ export function isResultOf(call: Method, value: unknown, batchesSize: number): b
   return call.method !== 'share' || call.call.operation !== 'acquire' || fetchedSize(value) === batchesSize;
 }
 
-/** Whether the header describes batches exactly if some follow it. */
+/** Whether the header agrees with the message: it must describe batches if any follow it, and must not if none do. */
 function announcesBatches({ batches }: ReadHeader, batchesSize: number): boolean {
   return (batches === undefined) === (batchesSize === 0);
 }

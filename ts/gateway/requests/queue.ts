@@ -97,7 +97,7 @@ export class RequestQueue {
   #isPaused = false;
   #cancelTimer: (() => void) | undefined;
   #onEmpty: (() => void) | undefined;
-  /** Set if the source gets its back-pressure from `readInTurn`. */
+  /** Whether the connection gets its back-pressure from `readInTurn`. */
   #isPaced = false;
   /** The functions that end the running serial operations. An exception calls them, so that the sender's next operation can start. */
   #serialEnds: Set<() => void> | undefined;

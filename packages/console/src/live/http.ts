@@ -67,7 +67,7 @@ export function pollMetrics(): Promise<string> {
   });
 }
 
-/** Calls an operation that a view repeats. */
+/** Calls an admin operation for a view that polls it. */
 export function poll<Name extends keyof AdminApi>(
   name: Name,
   ...request: Parameters<AdminApi[Name]>

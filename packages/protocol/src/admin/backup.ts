@@ -1,4 +1,4 @@
-// The backup service, as a gateway calls it.
+// The types of the backup API, and the methods that a gateway can call on the backup service.
 
 import type { BackupRun, BackupSchedule, BackupStatus, RestoreState } from './generated/api.js';
 

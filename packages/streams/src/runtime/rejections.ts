@@ -17,7 +17,7 @@ const lifetimeMs = 60_000;
 const timestampMarginsMs = { first: 1000, last: 64_000 };
 const sizeMargins = { first: 256, last: 16_384 };
 
-/** How much stricter than its configs a topic is treated. */
+/** The limits that this instance adds to a topic's configured ones, after the broker has rejected a write. */
 interface Tightening {
   readonly timestampMarginMs: number;
   readonly sizeMargin: number;

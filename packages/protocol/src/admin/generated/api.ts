@@ -3,7 +3,7 @@
 export interface NodeStatus {
   readonly nodeId: number;
   readonly state: 'active' | 'stopping' | 'fenced';
-  /** Absent unless the node is being drained or removed. */
+  /** Whether the node is being drained or removed. Absent if neither. */
   readonly departure?: 'draining' | 'removing' | undefined;
   readonly rack?: string | undefined;
   readonly version: string;
@@ -28,7 +28,7 @@ export interface QuorumMemberStatus {
   readonly silentMs?: number | undefined;
 }
 
-/** Absent if there is no controller, or if it did not respond within a second. */
+/** The state of the metadata quorum. Absent if there is no controller, or if it did not respond within a second. */
 export interface QuorumStatus {
   /** Raft's term. It increases with each controller election. */
   readonly epoch: number;
@@ -53,11 +53,11 @@ export interface ClockStatus {
 /** The cluster as one node knows it. Without a controller, this is the last state that the node learned. */
 export interface ClusterStatus {
   readonly clusterId: string;
-  /** 0 during an election, and while the node cannot reach a majority of the voters. */
+  /** The controller's node ID. It is 0 during an election, and while the node cannot reach a majority of the voters. */
   readonly controllerId: number;
   /** All registered nodes, including those that are down. */
   readonly nodes: ReadonlyArray<NodeStatus>;
-  /** Absent if there is no controller, or if it did not respond within a second. */
+  /** The state of the metadata quorum. Absent if there is no controller, or if it did not respond within a second. */
   readonly quorum?: QuorumStatus | undefined;
   readonly counts: {
     readonly topics: number;
@@ -73,7 +73,7 @@ export interface ClusterStatus {
   readonly unhealthy: ReadonlyArray<{
     readonly topic: string;
     readonly partition: number;
-    /** 0 if the partition has no leader. */
+    /** The leader's node ID, or 0 if the partition has no leader. */
     readonly leaderId: number;
     readonly leaderEpoch: number;
     /** Node ids, with the preferred leader first. */
@@ -143,7 +143,7 @@ export interface NodeReport {
 export interface ConnectionUsage {
   readonly address: string;
   readonly protocol: 'kafka' | 'websocket';
-  /** Such as User:alice. Absent until the client has logged in. */
+  /** A principal, such as User:alice. Absent until the client has logged in. */
   readonly principal?: string | undefined;
   /** The subject of the client's token, if it has one. */
   readonly subject?: string | undefined;
@@ -213,13 +213,13 @@ export interface ScrubStatus {
   readonly repairingCount: number;
   /** Replicas with damage that has not been repaired yet. */
   readonly damagedCount: number;
-  /** At most 20 of them. */
+  /** At most 20 of the damaged replicas. */
   readonly damaged: ReadonlyArray<DamagedReplica>;
   /** Replicas that were repaired or replaced since the node started. */
   readonly repairedCount: number;
   /** Files of dropped records. A node of the previous release does not report them. */
   readonly droppedCount?: number | undefined;
-  /** At most 20 of them. */
+  /** At most 20 of the files with dropped records. */
   readonly dropped?: ReadonlyArray<DroppedFile> | undefined;
 }
 
@@ -249,7 +249,7 @@ export interface ReassignmentList {
   readonly count: number;
   readonly totalBytes: number;
   readonly copiedBytes: number;
-  /** The first 1,000. The totals also cover the others. */
+  /** The first 1,000 reassignments. The totals also cover the others. */
   readonly reassignments: ReadonlyArray<ReassignmentProgress>;
 }
 
@@ -282,7 +282,7 @@ export interface RebalancePreview {
   readonly movesCount: number;
   readonly copiesCount: number;
   readonly copySize: number;
-  /** At most 1,000, of the topics that the client may describe. The totals cover the whole plan. */
+  /** At most 1,000 of the planned moves, for the topics that the client may describe. The totals cover the whole plan. */
   readonly moves: ReadonlyArray<PlannedMove>;
   readonly nodes: ReadonlyArray<PlannedNode>;
   /** The nodes that the plan leaves as they are. */
@@ -292,7 +292,7 @@ export interface RebalancePreview {
   }>;
 }
 
-/** Absent while the controller is planning. A new controller plans again, and counts from zero. */
+/** The progress of the rebalance. Absent while the controller is planning. A new controller plans again, and counts from zero. */
 export interface RebalanceProgress {
   readonly movesCount: number;
   readonly runningCount: number;
@@ -311,7 +311,7 @@ export interface RebalanceStatus {
   readonly throttle?: number | undefined;
   /** The most moves that copy from or to one node at a time. */
   readonly movesPerNodeMax?: number | undefined;
-  /** Absent while the controller is planning. A new controller plans again, and counts from zero. */
+  /** The progress of the rebalance. Absent while the controller is planning. A new controller plans again, and counts from zero. */
   readonly progress?: RebalanceProgress | undefined;
 }
 
@@ -336,7 +336,7 @@ export interface TopicSummary {
 /** Offsets, sizes and followers are absent if the partition has no leader, or if its leader did not respond. */
 export interface PartitionReport {
   readonly partition: number;
-  /** 0 if the partition has no leader. */
+  /** The leader's node ID, or 0 if the partition has no leader. */
   readonly leaderId: number;
   readonly leaderEpoch: number;
   /** Node ids, with the preferred leader first. */
@@ -428,13 +428,13 @@ export interface GroupStatus {
   readonly members: ReadonlyArray<GroupMemberStatus>;
   /** Every partition that is assigned or has an offset, ordered by topic and partition. */
   readonly partitions: ReadonlyArray<GroupPartitionStatus>;
-  /** Only a share group can have one. */
+  /** The dead-letter topic. Only a share group can have one. */
   readonly deadLetterTopic?: string | undefined;
 }
 
 export interface PartitionSelection {
   readonly topic: string;
-  /** By default, all of them. */
+  /** The partition numbers. By default, all partitions of the topic. */
   readonly partitions?: ReadonlyArray<number> | undefined;
 }
 
@@ -443,13 +443,13 @@ export interface GroupReset {
   readonly to: 'earliest' | 'latest' | {
     readonly offset: number;
   } | {
-    /** In milliseconds since 1970. */
+    /** A time in milliseconds since 1970. */
     readonly timestamp: number;
   } | {
     /** A negative shift moves back. */
     readonly shift: number;
   };
-  /** By default, every partition in which the group has an offset. */
+  /** The topics and partitions to change. By default, every partition in which the group has an offset. */
   readonly topics?: ReadonlyArray<PartitionSelection> | undefined;
   /** Reports the changes without making them. */
   readonly dryRun?: boolean | undefined;
@@ -458,7 +458,7 @@ export interface GroupReset {
 export interface OffsetChange {
   readonly topic: string;
   readonly partition: number;
-  /** Absent if the group had no offset there. */
+  /** The offset before the change. Absent if the group had none. */
   readonly before?: number | undefined;
   readonly after: number;
 }
@@ -481,7 +481,7 @@ export interface TransactionPartition {
 }
 
 export interface TransactionStatus {
-  /** Absent if no coordinator knows the producer. */
+  /** The producer's transactional ID. Absent if no coordinator knows the producer. */
   readonly transactionalId?: string | undefined;
   readonly producerId: number;
   readonly producerEpoch: number;
@@ -535,7 +535,7 @@ export interface MirrorSource {
 
 export interface MirrorDefinition {
   readonly name: string;
-  /** By default, link. */
+  /** How the topics are copied. By default, link. */
   readonly mode?: 'link' | 'aggregate' | undefined;
   /** How to reach the source cluster. Every value is literal: none names a file or a variable of a node. */
   readonly source: MirrorSource;
@@ -576,9 +576,9 @@ export interface MirrorStatus {
   readonly stoppedCount: number;
   /** The sum over all partitions. Absent unless each one's lag is known. */
   readonly lag?: number | undefined;
-  /** At most 1,000. Stopped partitions and those with the most lag have priority. */
+  /** At most 1,000 of the mirrored partitions. Stopped partitions and those with the most lag have priority. */
   readonly partitions: ReadonlyArray<MirroredPartition>;
-  /** At most 100. */
+  /** At most 100 of the current problems. */
   readonly problems: ReadonlyArray<MirrorProblem>;
 }
 
@@ -607,7 +607,7 @@ export interface BackupRun {
   readonly url: string;
   readonly startedMs: number;
   readonly durationMs: number;
-  /** A run has either this or an error. */
+  /** The ID of the backup that the run made. Absent if it failed. */
   readonly backupId?: string | undefined;
   readonly size?: number | undefined;
   readonly uploadedSize?: number | undefined;
@@ -646,7 +646,7 @@ export interface ExportedMetadata {
     readonly resourceType: 'topic' | 'group' | 'cluster' | 'transactional-id' | 'delegation-token' | 'user';
     readonly patternType: 'literal' | 'prefixed';
     readonly resourceName: string;
-    /** Such as User:alice. */
+    /** A principal, such as User:alice. */
     readonly principal: string;
     readonly host: string;
     readonly operation: 'all' | 'read' | 'write' | 'create' | 'delete' | 'alter' | 'describe' | 'cluster-action' | 'describe-configs' | 'alter-configs' | 'idempotent-write' | 'create-tokens' | 'describe-tokens' | 'two-phase-commit';
@@ -738,9 +738,9 @@ export interface AdminApi {
   }>;
   /** Elect partition leaders. */
   electLeaders(request?: {
-    /** By default, preferred. An unclean election gives an offline partition any live replica as leader, and can lose acknowledged records. */
+    /** The type of election, by default preferred. An unclean election gives an offline partition any live replica as leader, and can lose acknowledged records. */
     readonly type?: 'preferred' | 'unclean' | undefined;
-    /** By default, all that need this type of election. */
+    /** The partitions that get an election. By default, all that need this type of election. */
     readonly partitions?: ReadonlyArray<{
       readonly topic: string;
       readonly partition: number;
@@ -780,7 +780,7 @@ export interface AdminApi {
   }>;
   /** List the reassignments in progress, of the topics that the client may describe. */
   listReassignments(request?: {
-    /** Only the partitions of this topic. */
+    /** Limits the operation to the partitions of this topic. */
     readonly topic?: string | undefined;
   }): Promise<ReassignmentList>;
   /** Start reassignments, or give those in progress another target. */
@@ -796,19 +796,19 @@ export interface AdminApi {
   }): Promise<PartitionResults>;
   /** Cancel reassignments, which restores the original replicas. */
   cancelReassignments(request?: {
-    /** By default, all that are being reassigned. */
+    /** The partitions whose reassignment is cancelled. By default, all that are being reassigned. */
     readonly partitions?: ReadonlyArray<{
       readonly topic: string;
       readonly partition: number;
     }> | undefined;
-    /** Only the partitions of this topic. */
+    /** Limits the operation to the partitions of this topic. */
     readonly topic?: string | undefined;
   }): Promise<PartitionResults>;
   /** Change the throttle of the reassignments in progress. */
   throttleReassignments(request?: {
     /** Bytes per second that a node sends, or receives, for new replicas. 0 or absent means unlimited. */
     readonly throttle?: number | undefined;
-    /** Only the partitions of this topic. */
+    /** Limits the operation to the partitions of this topic. */
     readonly topic?: string | undefined;
   }): Promise<PartitionResults>;
   /** Start the reassignments that change a topic's replication factor. */
@@ -944,7 +944,7 @@ export interface AdminApi {
   }>;
   /** List the cluster's open transactions, oldest first. */
   listTransactions(request?: {
-    /** Also lists the transactional ids that have none. */
+    /** Also lists the transactional IDs that have no open transaction. */
     readonly idle?: boolean | undefined;
   }): Promise<{
     readonly transactions: ReadonlyArray<TransactionStatus>;
@@ -995,7 +995,7 @@ export interface AdminApi {
     /** Name of the mirror. */
     readonly mirror: string;
   } & {
-    /** Does not wait for the source. */
+    /** Promotes the mirror without waiting for the source cluster. */
     readonly force?: boolean | undefined;
   }): Promise<MirrorSummary>;
   /** Show the backup schedule, the running backup and the latest runs. */
@@ -1011,7 +1011,7 @@ export interface AdminApi {
     readonly url: string;
     readonly startedMs: number;
     readonly durationMs: number;
-    /** A run has either this or an error. */
+    /** The ID of the backup that the run made. Absent if it failed. */
     readonly backupId?: string | undefined;
     readonly size?: number | undefined;
     readonly uploadedSize?: number | undefined;
@@ -1161,7 +1161,7 @@ export interface AdminApi {
       readonly resourceType: 'topic' | 'group' | 'cluster' | 'transactional-id' | 'delegation-token' | 'user';
       readonly patternType: 'literal' | 'prefixed';
       readonly resourceName: string;
-      /** Such as User:alice. */
+      /** A principal, such as User:alice. */
       readonly principal: string;
       readonly host: string;
       readonly operation: 'all' | 'read' | 'write' | 'create' | 'delete' | 'alter' | 'describe' | 'cluster-action' | 'describe-configs' | 'alter-configs' | 'idempotent-write' | 'create-tokens' | 'describe-tokens' | 'two-phase-commit';
@@ -1172,16 +1172,16 @@ export interface AdminApi {
   createAcls(request: {
     readonly acls: ReadonlyArray<{
       readonly resourceType: 'topic' | 'group' | 'cluster' | 'transactional-id' | 'delegation-token' | 'user';
-      /** By default, literal. */
+      /** Whether the resource name is a whole name or a prefix. By default, literal. */
       readonly patternType?: 'literal' | 'prefixed' | undefined;
       /** An ACL on the cluster needs no name. */
       readonly resourceName?: string | undefined;
-      /** Such as User:alice. */
+      /** A principal, such as User:alice. */
       readonly principal: string;
       /** An IP address. By default, * for all. */
       readonly host?: string | undefined;
       readonly operation: 'all' | 'read' | 'write' | 'create' | 'delete' | 'alter' | 'describe' | 'cluster-action' | 'describe-configs' | 'alter-configs' | 'idempotent-write' | 'create-tokens' | 'describe-tokens' | 'two-phase-commit';
-      /** By default, allow. */
+      /** Whether the ACL allows or denies the operation. By default, allow. */
       readonly permission?: 'deny' | 'allow' | undefined;
     }>;
   }): Promise<{
@@ -1189,7 +1189,7 @@ export interface AdminApi {
       readonly resourceType: 'topic' | 'group' | 'cluster' | 'transactional-id' | 'delegation-token' | 'user';
       readonly patternType: 'literal' | 'prefixed';
       readonly resourceName: string;
-      /** Such as User:alice. */
+      /** A principal, such as User:alice. */
       readonly principal: string;
       readonly host: string;
       readonly operation: 'all' | 'read' | 'write' | 'create' | 'delete' | 'alter' | 'describe' | 'cluster-action' | 'describe-configs' | 'alter-configs' | 'idempotent-write' | 'create-tokens' | 'describe-tokens' | 'two-phase-commit';
@@ -1217,7 +1217,7 @@ export interface AdminApi {
       readonly resourceType: 'topic' | 'group' | 'cluster' | 'transactional-id' | 'delegation-token' | 'user';
       readonly patternType: 'literal' | 'prefixed';
       readonly resourceName: string;
-      /** Such as User:alice. */
+      /** A principal, such as User:alice. */
       readonly principal: string;
       readonly host: string;
       readonly operation: 'all' | 'read' | 'write' | 'create' | 'delete' | 'alter' | 'describe' | 'cluster-action' | 'describe-configs' | 'alter-configs' | 'idempotent-write' | 'create-tokens' | 'describe-tokens' | 'two-phase-commit';
@@ -1226,7 +1226,7 @@ export interface AdminApi {
   }>;
   /** Say whether a principal, which need not exist, may perform an operation on a resource, and why. */
   explainAccess(request: {
-    /** Such as User:alice. */
+    /** A principal, such as User:alice. */
     readonly principal: string;
     readonly operation: 'read' | 'write' | 'create' | 'delete' | 'alter' | 'describe' | 'cluster-action' | 'describe-configs' | 'alter-configs' | 'idempotent-write' | 'create-tokens' | 'describe-tokens' | 'two-phase-commit';
     readonly resourceType: 'topic' | 'group' | 'cluster' | 'transactional-id' | 'delegation-token' | 'user';
@@ -1241,7 +1241,7 @@ export interface AdminApi {
       readonly resourceType: 'topic' | 'group' | 'cluster' | 'transactional-id' | 'delegation-token' | 'user';
       readonly patternType: 'literal' | 'prefixed';
       readonly resourceName: string;
-      /** Such as User:alice. */
+      /** A principal, such as User:alice. */
       readonly principal: string;
       readonly host: string;
       readonly operation: 'all' | 'read' | 'write' | 'create' | 'delete' | 'alter' | 'describe' | 'cluster-action' | 'describe-configs' | 'alter-configs' | 'idempotent-write' | 'create-tokens' | 'describe-tokens' | 'two-phase-commit';

@@ -22,7 +22,7 @@ const runFields = {
   url: shortText(),
   startedMs: is.count(),
   durationMs: is.count(),
-  backupId: is.optional(shortText('A run has either this or an error')),
+  backupId: is.optional(shortText('The ID of the backup that the run made. Absent if it failed')),
   size: is.optional(is.count()),
   uploadedSize: is.optional(is.count()),
   error: is.optional(shortText()),

@@ -6,7 +6,7 @@ import * as is from './schema.js';
 
 export const partitionStatus = {
   partition: is.integer(),
-  leaderId: is.integer('0 if the partition has no leader'),
+  leaderId: is.integer("The leader's node ID, or 0 if the partition has no leader"),
   leaderEpoch: is.integer(),
   replicas: is.nodeIds('Node ids, with the preferred leader first'),
   inSyncReplicas: is.nodeIds(),
@@ -17,7 +17,7 @@ export const partitionStatus = {
 const nodeStatus = is.named('NodeStatus', {
   nodeId: is.integer(),
   state: is.oneOf(nodeStates),
-  departure: is.optional(is.oneOf(departures, 'Absent unless the node is being drained or removed')),
+  departure: is.optional(is.oneOf(departures, 'Whether the node is being drained or removed. Absent if neither')),
   rack: is.optional(is.string()),
   version: is.string(),
   shards: is.integer(),
@@ -42,7 +42,7 @@ const quorum = is.named(
     commitIndex: is.integer(),
     members: is.array(quorumMember),
   },
-  'Absent if there is no controller, or if it did not respond within a second',
+  'The state of the metadata quorum. Absent if there is no controller, or if it did not respond within a second',
 );
 
 const clocks = is.named(
@@ -63,7 +63,9 @@ const clusterStatus = is.named(
   'ClusterStatus',
   {
     clusterId: is.string(),
-    controllerId: is.integer('0 during an election, and while the node cannot reach a majority of the voters'),
+    controllerId: is.integer(
+      "The controller's node ID. It is 0 during an election, and while the node cannot reach a majority of the voters",
+    ),
     nodes: is.array(nodeStatus, 'All registered nodes, including those that are down'),
     quorum: is.optional(quorum),
     counts: is.object({
@@ -103,7 +105,7 @@ const nodeUsage = is.named('NodeUsage', {
 const connectionUsage = is.named('ConnectionUsage', {
   address: is.string(),
   protocol: is.oneOf(['kafka', 'websocket']),
-  principal: is.optional(is.string('Such as User:alice. Absent until the client has logged in')),
+  principal: is.optional(is.string('A principal, such as User:alice. Absent until the client has logged in')),
   subject: is.optional(is.string("The subject of the client's token, if it has one")),
   client: is.optional(is.string('The name that the client reported, if any')),
   received: is.integer('Bytes received from the client in one second'),
@@ -137,10 +139,10 @@ const scrubStatus = is.named('ScrubStatus', {
   completedAt: is.optional(is.integer('When the last scrub completed, in milliseconds since 1970')),
   repairingCount: is.integer('Replicas that are being examined or repaired, without those whose repair is stuck'),
   damagedCount: is.integer('Replicas with damage that has not been repaired yet'),
-  damaged: is.array(damagedReplica, 'At most 20 of them'),
+  damaged: is.array(damagedReplica, 'At most 20 of the damaged replicas'),
   repairedCount: is.integer('Replicas that were repaired or replaced since the node started'),
   droppedCount: is.optional(is.integer('Files of dropped records. A node of the previous release does not report them')),
-  dropped: is.optional(is.array(droppedFile, 'At most 20 of them')),
+  dropped: is.optional(is.array(droppedFile, 'At most 20 of the files with dropped records')),
 });
 
 const scrubs = is.object(
@@ -215,10 +217,15 @@ export const clusterOperations: is.AdminOperations = {
       type: is.optional(
         is.oneOf(
           ['preferred', 'unclean'],
-          'By default, preferred. An unclean election gives an offline partition any live replica as leader, and can lose acknowledged records',
+          'The type of election, by default preferred. An unclean election gives an offline partition any live replica as leader, and can lose acknowledged records',
         ),
       ),
-      partitions: is.optional(is.array(is.object(is.topicPartition), 'By default, all that need this type of election')),
+      partitions: is.optional(
+        is.array(
+          is.object(is.topicPartition),
+          'The partitions that get an election. By default, all that need this type of election',
+        ),
+      ),
     }),
     response: is.partitionResults,
   },

@@ -32,7 +32,7 @@ const nonEmpty = { minItems: 1 };
 
 const selection = is.named('PartitionSelection', {
   topic: is.string(),
-  partitions: is.optional(is.array(is.count(), 'By default, all of them', nonEmpty)),
+  partitions: is.optional(is.array(is.count(), 'The partition numbers. By default, all partitions of the topic', nonEmpty)),
 });
 
 const reset = is.named('GroupReset', {
@@ -40,18 +40,24 @@ const reset = is.named('GroupReset', {
     [
       is.oneOf(['earliest', 'latest']),
       is.object({ offset: is.count() }),
-      is.object({ timestamp: is.count('In milliseconds since 1970') }),
+      is.object({ timestamp: is.count('A time in milliseconds since 1970') }),
       is.object({ shift: is.count('A negative shift moves back', Number.MIN_SAFE_INTEGER) }),
     ],
     "An offset outside a partition's log becomes the nearer end of the log",
   ),
-  topics: is.optional(is.array(selection, 'By default, every partition in which the group has an offset', nonEmpty)),
+  topics: is.optional(
+    is.array(
+      selection,
+      'The topics and partitions to change. By default, every partition in which the group has an offset',
+      nonEmpty,
+    ),
+  ),
   dryRun: is.optional(is.boolean('Reports the changes without making them')),
 });
 
 const offsetChange = is.named('OffsetChange', {
   ...is.topicPartition,
-  before: is.optional(is.integer('Absent if the group had no offset there')),
+  before: is.optional(is.integer('The offset before the change. Absent if the group had none')),
   after: is.integer(),
 });
 
@@ -83,7 +89,7 @@ export const groupOperations: is.AdminOperations = {
       assignor: is.string('Empty if the group has not chosen one'),
       members: is.array(member),
       partitions: is.array(groupPartition, 'Every partition that is assigned or has an offset, ordered by topic and partition'),
-      deadLetterTopic: is.optional(is.string('Only a share group can have one')),
+      deadLetterTopic: is.optional(is.string('The dead-letter topic. Only a share group can have one')),
     }),
     errors: { 404: notFound },
   },
@@ -131,7 +137,7 @@ const transactionPartition = is.named('TransactionPartition', {
 });
 
 const transaction = is.named('TransactionStatus', {
-  transactionalId: is.optional(is.string('Absent if no coordinator knows the producer')),
+  transactionalId: is.optional(is.string("The producer's transactional ID. Absent if no coordinator knows the producer")),
   ...is.integers('producerId', 'producerEpoch'),
   state: is.oneOf(
     [...transactionStates, 'Hanging', 'Unknown'],
@@ -149,7 +155,7 @@ export const transactionOperations: is.AdminOperations = {
     route: 'GET /api/v1/transactions',
     summary: "List the cluster's open transactions, oldest first",
     access: 'per-resource',
-    parameters: { idle: is.optional(is.boolean('Also lists the transactional ids that have none')) },
+    parameters: { idle: is.optional(is.boolean('Also lists the transactional IDs that have no open transaction')) },
     response: is.object({ transactions: is.array(transaction) }),
   },
   describeTransaction: {

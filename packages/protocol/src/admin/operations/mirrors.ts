@@ -63,7 +63,7 @@ export const mirrorOperations: is.AdminOperations = {
     access: () => [actions.alterCluster],
     body: is.named('MirrorDefinition', {
       name: is.string(),
-      mode: is.optional(is.oneOf(mirrorModes, 'By default, link')),
+      mode: is.optional(is.oneOf(mirrorModes, 'How the topics are copied. By default, link')),
       source,
       topics: is.string('A regular expression that matches whole topic names'),
       groups: is.optional(is.string('In link mode, the consumer groups whose offsets are copied. All by default')),
@@ -80,8 +80,11 @@ export const mirrorOperations: is.AdminOperations = {
     response: is.named('MirrorStatus', {
       ...summary.properties,
       lag: is.optional(is.integer("The sum over all partitions. Absent unless each one's lag is known")),
-      partitions: is.array(partition, 'At most 1,000. Stopped partitions and those with the most lag have priority'),
-      problems: is.array(problem, 'At most 100'),
+      partitions: is.array(
+        partition,
+        'At most 1,000 of the mirrored partitions. Stopped partitions and those with the most lag have priority',
+      ),
+      problems: is.array(problem, 'At most 100 of the current problems'),
     }),
     timeoutMs,
   },
@@ -97,6 +100,6 @@ export const mirrorOperations: is.AdminOperations = {
     ...change,
     route: 'POST /api/v1/mirrors/{mirror}/promote',
     summary: "Start making a link's topics writable",
-    body: is.object({ force: is.optional(is.boolean('Does not wait for the source')) }),
+    body: is.object({ force: is.optional(is.boolean('Promotes the mirror without waiting for the source cluster')) }),
   },
 };

@@ -6,7 +6,7 @@ import * as is from './schema.js';
 const throttle = is.optional(
   is.count('Bytes per second that a node sends, or receives, for new replicas. 0 or absent means unlimited'),
 );
-const onlyTopic = is.optional(is.string('Only the partitions of this topic'));
+const onlyTopic = is.optional(is.string('Limits the operation to the partitions of this topic'));
 
 const reassignmentProgress = is.named('ReassignmentProgress', {
   ...is.topicPartition,
@@ -39,7 +39,10 @@ const nodeShare = is.named('NodeShare', {
 
 const rebalancePreview = is.named('RebalancePreview', {
   ...is.integers('movesCount', 'copiesCount', 'copySize'),
-  moves: is.array(plannedMove, 'At most 1,000, of the topics that the client may describe. The totals cover the whole plan'),
+  moves: is.array(
+    plannedMove,
+    'At most 1,000 of the planned moves, for the topics that the client may describe. The totals cover the whole plan',
+  ),
   nodes: is.array(
     is.named('PlannedNode', { nodeId: is.integer(), rack: is.optional(is.string()), before: nodeShare, after: nodeShare }),
   ),
@@ -59,7 +62,7 @@ const rebalanceProgress = is.named(
     skippedCount: is.integer('Moves that were cancelled, or that a change of the cluster has made impossible'),
     doneSize: is.integer('The part of copySize that belongs to moves that have ended'),
   },
-  'Absent while the controller is planning. A new controller plans again, and counts from zero',
+  'The progress of the rebalance. Absent while the controller is planning. A new controller plans again, and counts from zero',
 );
 
 const isRunning = is.boolean();
@@ -73,7 +76,7 @@ export const replicaOperations: is.AdminOperations = {
     parameters: { topic: onlyTopic },
     response: is.named('ReassignmentList', {
       ...is.integers('count', 'totalBytes', 'copiedBytes'),
-      reassignments: is.array(reassignmentProgress, 'The first 1,000. The totals also cover the others'),
+      reassignments: is.array(reassignmentProgress, 'The first 1,000 reassignments. The totals also cover the others'),
     }),
   },
   startReassignments: {
@@ -94,7 +97,12 @@ export const replicaOperations: is.AdminOperations = {
     summary: 'Cancel reassignments, which restores the original replicas',
     access: () => [actions.alterCluster],
     body: is.object({
-      partitions: is.optional(is.array(is.object(is.topicPartition), 'By default, all that are being reassigned')),
+      partitions: is.optional(
+        is.array(
+          is.object(is.topicPartition),
+          'The partitions whose reassignment is cancelled. By default, all that are being reassigned',
+        ),
+      ),
       topic: onlyTopic,
     }),
     response: is.partitionResults,
@@ -155,7 +163,7 @@ export const replicaOperations: is.AdminOperations = {
     route: 'GET /api/v1/cluster/shard-moves/plan',
     summary: "Plan the moves that even out the replicas over each node's shards",
     access: () => [actions.describeCluster],
-    response: is.object({ moves: placements }, 'At most 1,000, of the topics that the client may describe'),
+    response: is.object({ moves: placements }, 'At most 1,000 of the planned moves, for the topics that the client may describe'),
   },
   moveToShards: {
     route: 'POST /api/v1/cluster/shard-moves',

@@ -10,7 +10,7 @@ import * as is from './schema.js';
 
 const resource = { resourceType: is.oneOf(resourceTypes), patternType: is.oneOf(patternTypes), resourceName: is.string() };
 const operation = is.oneOf(aclOperations);
-const principal = is.string('Such as User:alice');
+const principal = is.string('A principal, such as User:alice');
 const keys = is.optionalFields(['keys', 'keyPrefixes'], is.array(is.string()));
 const scopeEntry = is.object({ ...resource, operation, ...keys });
 const limitedTopics = is.array(
@@ -23,12 +23,16 @@ const acls = is.object({ acls: is.array(acl) });
 
 const newAcl = is.object({
   resourceType: is.checkedByHandler(resource.resourceType),
-  patternType: is.optional(is.checkedByHandler(is.oneOf(patternTypes, 'By default, literal'))),
+  patternType: is.optional(
+    is.checkedByHandler(is.oneOf(patternTypes, 'Whether the resource name is a whole name or a prefix. By default, literal')),
+  ),
   resourceName: is.optional(is.checkedByHandler(is.string('An ACL on the cluster needs no name'))),
   principal: is.checkedByHandler(principal),
   host: is.optional(is.checkedByHandler(is.string('An IP address. By default, * for all'))),
   operation: is.checkedByHandler(operation),
-  permission: is.optional(is.checkedByHandler(is.oneOf(permissions, 'By default, allow'))),
+  permission: is.optional(
+    is.checkedByHandler(is.oneOf(permissions, 'Whether the ACL allows or denies the operation. By default, allow')),
+  ),
 });
 
 /** Ignoring a misspelled parameter would widen the filter of a deletion. */
