@@ -30,7 +30,7 @@ async function buildAddon(): Promise<string> {
 }
 
 /** Some tests read documents and examples or build the client package, so those files are copied too. */
-const documents = ['docs', 'examples', 'proto', 'bench/golden', 'README.md', 'LICENSE'];
+const documents = ['docs', 'examples', 'proto', 'README.md', 'LICENSE'];
 const copied = ['dist', 'test', 'ts', 'tools', 'config', 'package.json', 'tsconfig.json', 'vitest.config.ts', ...documents];
 
 /** These tests run shell scripts whose programs (curl) hang with the sanitizer runtime preloaded. */
@@ -41,7 +41,7 @@ function createTestTree(addon: string): void {
   mkdirSync(join(tree, 'native', 'target'), { recursive: true });
   for (const name of copied) cpSync(join(root, name), join(tree, name), { recursive: true });
   for (const name of shellTests) rmSync(join(tree, name), { recursive: true });
-  for (const name of ['node_modules', 'packages']) symlinkSync(join(root, name), join(tree, name));
+  for (const name of ['node_modules', 'packages', 'bench']) symlinkSync(join(root, name), join(tree, name));
   copyFileSync(addon, join(tree, 'dist', 'millrace.node'));
 }
 
