@@ -1,16 +1,16 @@
+// A node on free loopback ports whose process and directory cannot outlive this process. `startBroker` and `millrace tune` use it.
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
 
-/** Resolves to the child's first line of output, or to undefined if it exits without printing one. */
+/** @internal Resolves to the child's first line of output, or to undefined if it exits without printing one. */
 export function firstLine(child: ChildProcess & { readonly stdout: Readable }): Promise<string | undefined> {
   const lines = createInterface({ input: child.stdout });
   return Promise.race([once(lines, 'line').then(([line]) => String(line)), once(child, 'close').then(() => undefined)]);
 }
-
-// A node on free loopback ports whose process and directory cannot outlive this process. `startBroker` and `millrace tune` use it.
 
 /** Broker settings, under the names of their command-line options or under Kafka's names. */
 export type BrokerSettings = Readonly<Record<string, string | number | boolean>>;
