@@ -292,13 +292,14 @@ impl FastPath {
         self.kafka.clients.numbers().into_iter().for_each(|connection| self.kafka.clients.revoke_fetches(connection));
     }
 
-    /// Sets whether the requests of both protocols need allowances.
+    /// Sets whether byte quotas apply on the fast path. If so, a Kafka or WebSocket request needs an allowance of bytes.
     pub fn require_allowances(&mut self, is_required: bool) {
         self.kafka.permissions.allowances.require(is_required);
         self.messages.permissions.allowances.require(is_required);
     }
 
-    /// Sets a connection's allowance, and returns what was left of the previous one.
+    /// Sets how many bytes of its quota a connection may produce or fetch on the fast path. Returns the unused bytes of its
+    /// previous allowance.
     pub fn replace_allowance(&mut self, protocol: Protocol, connection: ConnectionNumber, access: Access, size: u64) -> u64 {
         self.permissions(protocol).allowances.replace(connection, access, size)
     }

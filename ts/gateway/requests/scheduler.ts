@@ -55,7 +55,10 @@ export interface SchedulerPorts {
 export const smallElementsMax = 1000;
 const elementsPerPartition = 8;
 export const turnMs = 1;
-/** A long request gives up the thread after this time. A produce needs several turns, and may wait for one such slice in each. */
+/**
+ * How long a large request runs before other requests get the thread. It is short, because a produce request takes several turns of
+ * the event loop and can wait this long in each.
+ */
 const sliceMs = 0.25;
 /** Below the 30 s after which most clients give up on a request. */
 const throttleMsMax = 20_000;

@@ -35,7 +35,7 @@ export interface SourceContext<Config> extends TaskContext<Config> {
 export interface ExternalState<Config> {
   /** Returns the warning that a user sees when deleting the connector: what remains, what it costs, and how to remove it. */
   warning(config: Config): string;
-  /** Removes it, for `millrace connector delete --purge`, and returns a report for the user. It is called again if it fails. */
+  /** Removes what the connector left in the external system, for `connector delete --purge`. Returns a report. Must be safe to repeat. */
   purge(context: ConnectorContext<Config>): Promise<string>;
 }
 

@@ -10,7 +10,10 @@ export const requestLifetimeMs = 30_000;
 
 export const topicsOf = connectTopicsOf;
 
-/** Whether a topic is one of the workers' own. No connector may use those: they hold literal secrets, and commands for the workers. */
+/**
+ * Whether the topic is an internal topic of the Connect workers, such as their config topic. Connectors may neither read nor write
+ * these topics, because they can contain passwords in plain text, and because their records control the workers.
+ */
 export function isWorkerTopic(group: string, topic: string): boolean {
   return Object.values(topicsOf(group)).includes(topic);
 }

@@ -13,7 +13,7 @@ export interface Assignment extends TopicPartition {
   isOwned: boolean;
   /** The offset before which all records are durable in the external system. */
   writtenOffset?: number;
-  /** How far the buffered records reach. It is undefined while the sink buffers no records of this partition. */
+  /** The offsets up to which the sink has buffered records. It is undefined while the sink buffers no records of this partition. */
   buffered?: BufferedOffsets | undefined;
   committedOffset?: number;
 }

@@ -45,7 +45,10 @@ function shapeOf(value: unknown): string {
   return `{${names.map((name) => `${name.length}:${name}${shapeOf(value[name])}`)}}`;
 }
 
-/** Returns a schema for a key, a row or a change event. The columns that the header lists get their exact schemas. */
+/**
+ * Infers a Connect schema for JSON that arrived without one: a record key, a table row or a change event. `encodings` comes from the
+ * `__millrace.encodings` header, and has the real schemas of the columns whose scale or time unit JSON does not show.
+ */
 function inferSchema(value: unknown, encodings: Encodings): Schema {
   if (!isStruct(value)) return { type: typesByJsonType[typeof value] ?? 'string', optional: true };
   const schemaOf = (name: string) =>

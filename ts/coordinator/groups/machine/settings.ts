@@ -19,7 +19,7 @@ export interface GroupSettings {
   readonly modernMembersMax: Readonly<Record<ModernGroupType, number>>;
   /** Bounds the time of an assignment in a consumer group or a share group. See `assignmentCostOf`. */
   readonly assignmentCostMax: number;
-  /** An assignment gives up the thread once it has visited this many members, topics and partitions. */
+  /** The most members, topics and partitions that an assignor processes in one step, before other work gets the thread. */
   readonly assignmentItemsMax: number;
   /** Sets the pause after an assignment. A step takes about a microsecond, so one group uses about a fifth of its thread. */
   readonly assignmentStepsPerMs: number;

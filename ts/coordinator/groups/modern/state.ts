@@ -255,14 +255,20 @@ export function textSize(texts: readonly string[]): number {
   return texts.reduce((size, text) => size + text.length + 2, 0);
 }
 
-/** An assignment that is being computed. It uses the members as they were at its start. */
+/**
+ * The unfinished computation of a group's target assignment. For a large group the assignor runs in several steps, so that it does
+ * not block the thread. It works on a copy of the members, which was taken when the computation began.
+ */
 export interface RunningAssignment {
-  /** The group epoch, the cluster's version and the memory limit at the start. A change of any of them needs another assignment. */
+  /**
+   * The group epoch, the version of the cluster's topics and the limit on assigned partitions when the computation began. If they
+   * change meanwhile, another assignment is computed afterwards.
+   */
   readonly epoch: number;
   readonly clusterVersion: number;
   readonly partitionsMax: number;
   readonly steps: Stepwise<ComputedTarget | undefined>;
-  /** The items that it has visited so far, from which its memory is estimated. */
+  /** The members, topics and partitions that the assignor has processed so far. Its memory use is estimated from this count. */
   itemsCount: number;
 }
 

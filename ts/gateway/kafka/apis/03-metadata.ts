@@ -127,7 +127,7 @@ function noTopicNamed(name: string): Failure {
   return { error: isValidName ? 'unknown-topic' : 'invalid-topic' };
 }
 
-/** The first version in which a topic's name may be null. */
+/** The first version of Metadata in which a topic's name may be null. */
 const namelessFrom = 12;
 
 function topicMetadata({ name, topicId, found }: TopicLookup, brokers: Brokers, nodeId: number, version: number) {

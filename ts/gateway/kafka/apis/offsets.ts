@@ -17,9 +17,11 @@ import { distinct, distinctPartitions } from './distinct.js';
 import { groupCode, orUndefined, partitionCommitOf, topicForResponse, topicFromRequest } from './group-codes.js';
 import { apiHandler, type RequestContext } from './handler.js';
 
-/** The last version with a retention time. From version 9, clients understand the error for a group that does not exist. */
+/** The last version of OffsetCommit whose request has the field `retentionTimeMs`. */
 const retentionUpTo = 4;
+/** The first version of OffsetCommit whose clients understand the error GROUP_ID_NOT_FOUND. */
 const knowsMissingGroupsFrom = 9;
+/** The first version of OffsetCommit that identifies topics by ID instead of by name. */
 const commitTopicIdsFrom = 10;
 
 export const offsetCommitHandler = apiHandler(offsetCommit, function* (context, request, respond, version) {

@@ -16,7 +16,7 @@ type Rule = (cursor: Cursor, candidate: Candidate) => boolean | Promise<boolean>
 
 const isSameLog = (cursor: Cursor, candidate: Candidate) => candidate.logName === cursor.offset.name;
 
-/** Matches the cursor's own file, which may have been renamed. */
+/** Matches the file that the cursor was reading, even if that file has been renamed. */
 const isSameFile: Rule = (cursor, candidate) => candidate.inode === cursor.offset.inode && cursor.matches(candidate.file);
 
 /** Matches a copy of the cursor's file. Under the log's own name more bytes must match, because a new log may repeat a few lines. */

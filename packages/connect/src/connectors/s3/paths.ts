@@ -49,7 +49,7 @@ export function hiddenColumnCheck(config: PathSettings): (columns: readonly stri
   };
 }
 
-/** Returns the key of a file. Throws if a store could refuse it, because a committed file that cannot be published blocks its partition. */
+/** Returns a file's S3 object key. Throws if S3 might reject the key, because a file that cannot be uploaded would block its partition. */
 export function objectKey(directory: string, { topic, partition, offset }: PartitionOffset, extension: string): string {
   const key = `${directory}/${topic}+${partition}+${String(offset).padStart(10, '0')}${extension}`;
   if (key.length > nameLengthMax && (key.length > keyLengthMax || key.split('/').some((name) => name.length > nameLengthMax)))

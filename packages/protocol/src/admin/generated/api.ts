@@ -1086,7 +1086,7 @@ export interface AdminApi {
     /** Lets a token with a scope log in on Kafka listeners too. */
     readonly allowKafka?: boolean | undefined;
   }): Promise<{
-    /** A JWT. */
+    /** The new token, as a JWT. */
     readonly token: string;
     readonly expiresAtMs: number;
   }>;
@@ -1178,7 +1178,7 @@ export interface AdminApi {
       readonly resourceName?: string | undefined;
       /** A principal, such as User:alice. */
       readonly principal: string;
-      /** An IP address. By default, * for all. */
+      /** The client IP address that the ACL applies to. The default, *, matches every address. */
       readonly host?: string | undefined;
       readonly operation: 'all' | 'read' | 'write' | 'create' | 'delete' | 'alter' | 'describe' | 'cluster-action' | 'describe-configs' | 'alter-configs' | 'idempotent-write' | 'create-tokens' | 'describe-tokens' | 'two-phase-commit';
       /** Whether the ACL allows or denies the operation. By default, allow. */
@@ -1232,7 +1232,7 @@ export interface AdminApi {
     readonly resourceType: 'topic' | 'group' | 'cluster' | 'transactional-id' | 'delegation-token' | 'user';
     /** If absent, the question is about at least one resource of the type. */
     readonly resourceName?: string | undefined;
-    /** The principal's IP address. By default, that of this request. */
+    /** The client IP address to evaluate the ACLs for. By default, the address that this request came from. */
     readonly host?: string | undefined;
   }): Promise<{
     readonly isAllowed: boolean;

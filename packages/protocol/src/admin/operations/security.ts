@@ -28,7 +28,9 @@ const newAcl = is.object({
   ),
   resourceName: is.optional(is.checkedByHandler(is.string('An ACL on the cluster needs no name'))),
   principal: is.checkedByHandler(principal),
-  host: is.optional(is.checkedByHandler(is.string('An IP address. By default, * for all'))),
+  host: is.optional(
+    is.checkedByHandler(is.string('The client IP address that the ACL applies to. The default, *, matches every address')),
+  ),
   operation: is.checkedByHandler(operation),
   permission: is.optional(
     is.checkedByHandler(is.oneOf(permissions, 'Whether the ACL allows or denies the operation. By default, allow')),
@@ -89,7 +91,7 @@ export const securityOperations: is.AdminOperations = {
       ),
       allowKafka: is.optional(is.boolean('Lets a token with a scope log in on Kafka listeners too')),
     }),
-    response: is.object({ token: is.string('A JWT'), expiresAtMs: is.integer() }),
+    response: is.object({ token: is.string('The new token, as a JWT'), expiresAtMs: is.integer() }),
     status: 201,
     isRepeatable: true,
   },
@@ -183,7 +185,9 @@ export const securityOperations: is.AdminOperations = {
       operation: is.checkedByHandler(is.oneOf(aclOperations.filter((name) => name !== 'all'))),
       resourceType: is.checkedByHandler(resource.resourceType),
       resourceName: is.optional(is.string('If absent, the question is about at least one resource of the type')),
-      host: is.optional(is.string("The principal's IP address. By default, that of this request")),
+      host: is.optional(
+        is.string('The client IP address to evaluate the ACLs for. By default, the address that this request came from'),
+      ),
     },
     isQueryStrict: true,
     response: is.object({ isAllowed: is.boolean(), reason: is.string(), acl: is.optional(acl), message: is.string() }),

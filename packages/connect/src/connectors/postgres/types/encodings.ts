@@ -33,7 +33,7 @@ const encodings = new Map<string, Encoding>([
   ['float', { type: 'float' }],
 ]);
 
-/** Returns the header's text for this schema, or undefined if its JSON values need no scale or unit to be interpreted. */
+/** Returns the value of the `__millrace.encodings` header for a schema, or undefined if no column has a scale or time unit. */
 function formatEncoding(schema: Schema): string | undefined {
   if (schema.items !== undefined) return formatEncoding(schema.items)?.concat('[]');
   const [label, encoding] = [...encodings].find(([, { type, name }]) => type === schema.type && name === schema.name) ?? [];
@@ -83,7 +83,7 @@ export function sourceHeaderOf(record: SourceRecord): Header | undefined {
 /** Caches the last parsed encodings header, because consecutive records nearly always have the same one. */
 let lastParsed: { readonly text: string; readonly schemas: ReadonlyMap<string, Schema> } | undefined;
 
-/** Returns the schemas of the columns that a header lists. Throws if it is invalid. */
+/** Parses the `__millrace.encodings` header into the schemas of the columns that it lists. Throws if the header is invalid. */
 export function parseEncodings(header: string | Uint8Array): ReadonlyMap<string, Schema> {
   const text = textOf(header);
   if (lastParsed?.text === text) return lastParsed.schemas;

@@ -23,7 +23,7 @@ export const logical = {
   connectTimestamp: 'org.apache.kafka.connect.data.Timestamp',
 } as const;
 
-/** An update of a key becomes a delete and a create. Each has a header with the other's key, in JSON. */
+/** An update of a row's primary key becomes a delete event and a create event. These headers give each the other event's key, as JSON. */
 export const keyHeaders = { newKey: '__debezium.newkey', oldKey: '__debezium.oldkey' } as const;
 
 /**
