@@ -201,7 +201,7 @@ export class Gateway implements Deadline {
     const calls = { sizeMax: settings.waitingSizeMax, countMax: settings.waitingCallsMax };
     this.#shards = ports.shards.map((shard) => new ShardCalls(shard, calls));
     const routing = new Routing(ports.cluster, this.#shards);
-    const { gateway, shardOf, cluster, clock, copy, log } = ports;
+    const { gateway, shardOf, cluster, commands, clock, copy, log } = ports;
     const proxy = { clock, copy, log, deadlines: this.#deadlines, count: this.#metrics.proxy, timeouts: settings.timeouts };
     this.#proxyClient = new ProxyClient(settings, {
       ...proxy,
@@ -211,7 +211,13 @@ export class Gateway implements Deadline {
       peerTls: ports.peerTls,
       onConnected: () => this.#leaders.wake(),
     });
-    this.#leaders = new Leaders({ ...proxy, routing, remotes: this.#proxyClient, waitingSizeMax: settings.waitingSizeMax });
+    this.#leaders = new Leaders({
+      ...proxy,
+      routing,
+      commands,
+      remotes: this.#proxyClient,
+      waitingSizeMax: settings.waitingSizeMax,
+    });
     this.#followerReads = new FollowerReads(routing, settings.hasFollowerReads, this.#metrics.followerReads);
     this.#sendBudget = new SendBudget(sendBudgetSettings(settings), ports.clock, this.#deadlines);
     this.#fetchMemory = new MemoryBudget(settings.fetchMemoryMax);

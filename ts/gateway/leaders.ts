@@ -1,6 +1,7 @@
 import type { Clock } from '@millrace/common/clock';
 import { failed, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
+import type { ClusterCommands } from '../cluster/node/admin-commands.js';
 import { noNode } from '../model/cluster.js';
 import { isIsolated } from '../model/cluster-health.js';
 import type { PartitionRoute, TopicRoute } from '../model/ports.js';
@@ -23,6 +24,7 @@ export interface RemoteRouting {
 export interface LeadersOptions {
   readonly routing: Routing;
   readonly remotes: RemoteRouting;
+  readonly commands: Pick<ClusterCommands, 'syncMetadata'>;
   readonly deadlines: Deadlines;
   readonly clock: Clock;
   /** Memory budget for waiting writes, and the same again for other waiting requests. */
@@ -40,7 +42,7 @@ export interface LeaderRequest {
 
 type Done<T> = (result: Result<T, Failure>) => void;
 
-/** A node that knows a controller for this long has caught up with it, or else would have been fenced. */
+/** How far a controller's metadata can be behind. One that has been replaced steps down within two election timeouts. */
 export const viewLagMsMax = 4000;
 
 /**
@@ -55,14 +57,19 @@ export class Leaders {
   readonly reads: LeaderWaits;
   readonly clock: Clock;
   readonly #remotes: RemoteRouting;
+  readonly #commands: LeadersOptions['commands'];
   #drainingSinceMs = Number.POSITIVE_INFINITY;
+  /** The view is known to include every change that was committed before this monotonic time. */
+  #syncedMs = Number.NEGATIVE_INFINITY;
+  #isSyncing = false;
 
-  constructor({ routing, remotes, deadlines, clock, waitingSizeMax }: LeadersOptions) {
+  constructor({ routing, remotes, commands, deadlines, clock, waitingSizeMax }: LeadersOptions) {
     this.routing = routing;
     this.writes = new LeaderWaits(deadlines, waitingSizeMax);
     this.reads = new LeaderWaits(deadlines, waitingSizeMax);
     this.clock = clock;
     this.#remotes = remotes;
+    this.#commands = commands;
   }
 
   /** The fields of `Welcome` and `Pong` that tell a client to prefer another node. */
@@ -96,9 +103,25 @@ export class Leaders {
     return route.shard === remoteShard || now.handle === route.handle;
   }
 
-  /** Whether this node's view must by now include everything that a client knew at `sinceMs`. */
+  /**
+   * Whether this node's view is known to include everything that a client knew at `sinceMs`. Waiting alone proves nothing, because
+   * the node may have been cut off or frozen meanwhile. After `viewLagMsMax`, a call therefore asks the controller, and the
+   * response wakes the waiting reads.
+   */
   hasCaughtUp(sinceMs: number): boolean {
-    return this.routing.view.controllerId !== noNode && this.clock.monotonicMs() - sinceMs >= viewLagMsMax;
+    if (sinceMs <= this.#syncedMs) return true;
+    const coveredMs = this.clock.monotonicMs() - viewLagMsMax;
+    if (sinceMs <= coveredMs && !this.#isSyncing) void this.#sync(coveredMs);
+    return false;
+  }
+
+  async #sync(coveredMs: number): Promise<void> {
+    this.#isSyncing = true;
+    const synced = await this.#commands.syncMetadata();
+    this.#isSyncing = false;
+    if (!synced.ok) return;
+    this.#syncedMs = coveredMs;
+    this.reads.wake();
   }
 
   /**

@@ -2,6 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { nodeIdsOf } from '../../../ts/cluster/quorum/voters.js';
+import { noNode } from '../../../ts/model/cluster.js';
 import { type ControlPlaneCluster, withCluster } from '../../support/control-plane/cluster.js';
 
 const threeVoters = { votersCount: 3, learnersCount: 0 };
@@ -166,5 +167,28 @@ test('after all nodes have died, the new controller fences its own earlier run a
     const { partitions } = controllerOf(cluster).controlPlane.image.byName.get('t') ?? {};
     expect(partitions).toMatchObject(Array(2).fill({ isr: [], elr: [3] }));
     await cluster.heal();
+  });
+});
+
+test.each([
+  ['the controller', 1],
+  ['a voter', 2],
+  ['a node without a vote', 3],
+])('%s that was cut off names no controller to its gateways until they have the new leaders', async (_, index) => {
+  await withCluster(index, { votersCount: 3, learnersCount: 1 }, async (cluster) => {
+    await cluster.heal();
+    cluster.createTopic(controllerOf(cluster), 't');
+    await cluster.heal();
+    const others = cluster.runs.filter((run) => run !== cluster.controller);
+    const run = [controllerOf(cluster), others[0], others[2]][index - 1] ?? expect.unreachable();
+    for (const nodeId of cluster.nodes) if (nodeId !== run.nodeId) cluster.network.cut(run.nodeId, nodeId);
+    await cluster.advance(10_000);
+    cluster.createTopic(controllerOf(cluster), 'later');
+    await cluster.advance(1000);
+    expect(run.view.controllerId).toBe(noNode);
+    cluster.network.unblockAll();
+    cluster.advanceUntil(() => run.view.controllerId !== noNode);
+    const epochsIn = ({ view }: typeof run) => view.topic('t')?.partitions.map(({ leaderEpoch }) => leaderEpoch);
+    expect([epochsIn(run), run.view.topic('later')?.name]).toEqual([epochsIn(controllerOf(cluster)), 'later']);
   });
 });

@@ -1,4 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
+import { failed } from '@millrace/common/result';
 import { topicIdBytes } from '@millrace/protocol/ids';
 import { BatchHeader } from '@millrace/protocol/records/header';
 import { afterEach, describe, expect, test, vi } from 'vitest';
@@ -200,6 +201,22 @@ test.each([2, undefined])('a position from a later leader, with epoch %s, waits 
   nodes.node(1).catchUp();
   expect(await subscribed).toMatchObject({ subscribe: { partitions: [{ offset: 3 }] } });
   expect(await fetched).toMatchObject({ fetch: { nextOffset: 4 } });
+  await client.until(() => client.values.length > 0);
+  expect([client.values, client.events()]).toEqual([['d'], []]);
+});
+
+test('a position from a later leader is not reported as truncated, however long the view stays behind', async () => {
+  const client = await start([1]);
+  await write(client, 'a');
+  nodes.elect(0, 2, { behind: [1] });
+  await writeAll(await nodes.connect(2), ['b', 'c', 'd']);
+  const syncMetadata = vi.spyOn(nodes.node(1).cluster, 'syncMetadata').mockResolvedValue(failed({ error: 'timed-out' }));
+  const subscribed = subscribe(client, { position: position(3, 2) });
+  await untilAskedAgain(1);
+  nodes.node(1).test.clock.skip(viewLagMsMax);
+  await poll(() => syncMetadata.mock.calls.length > 1 || client.events().length > 0).toBe(true);
+  nodes.node(1).catchUp();
+  await subscribed;
   await client.until(() => client.values.length > 0);
   expect([client.values, client.events()]).toEqual([['d'], []]);
 });

@@ -1,5 +1,5 @@
 import type { Clock } from '@millrace/common/clock';
-import { failed } from '@millrace/common/result';
+import { failed, ok } from '@millrace/common/result';
 import type { Deadlines } from '../../../ts/gateway/deadlines.js';
 import { FollowerReads } from '../../../ts/gateway/follower-reads.js';
 import { Leaders } from '../../../ts/gateway/leaders.js';
@@ -8,7 +8,8 @@ import type { Routing } from '../../../ts/gateway/routing.js';
 /** Creates `Leaders` for a gateway that can reach no other node. */
 export function localLeaders(routing: Routing, deadlines: Deadlines, clock: Clock): Leaders {
   const remotes = { find: () => failed({ error: 'leader-not-available' } as const), hasUnreachableLeader: false };
-  return new Leaders({ routing, remotes, deadlines, clock, waitingSizeMax: 1 << 20 });
+  const commands = { syncMetadata: async () => ok(undefined) };
+  return new Leaders({ routing, remotes, commands, deadlines, clock, waitingSizeMax: 1 << 20 });
 }
 
 /** Creates `FollowerReads` without metrics. */

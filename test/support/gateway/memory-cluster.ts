@@ -271,6 +271,7 @@ export class MemoryCluster implements Partial<ClusterCommands>, ClusterWatch {
   drainDrive = async () => ok(undefined);
   abandonDrive = async () => ok(0);
   moveToDrives = async () => ok(undefined);
+  syncMetadata: ClusterCommands['syncMetadata'] = async () => ok(undefined);
   alterNodeConfigs = async () => failed<Failure>({ error: 'invalid-config' });
   describeLocalSettings = async () => failed<Failure>({ error: 'timed-out' });
 

@@ -172,6 +172,15 @@ function customCommands(sender: CommandSender, ports: AdminCommandsPorts) {
     planDriveMoves: (nodeId: number | undefined) => balancing.planDriveMoves(nodeId),
     describeQuorum: (): Outcome<QuorumDescription> =>
       new Promise((resolve) => client.call('describeQuorum', {}, ({ result }) => resolve(result))),
+    /** Resolves once this node's gateways route by every change that the controller had applied when it was asked. */
+    syncMetadata: (): Outcome<undefined> =>
+      new Promise((resolve) =>
+        client.call('describeQuorum', {}, ({ result, index }) =>
+          result.ok
+            ? ports.publications.wait(index, undefined, (failure) => resolve(failure ? failed(failure) : ok(undefined)))
+            : resolve(result),
+        ),
+      ),
     /** Resolves with the future voters once the choice is recorded. */
     chooseVoters: (request: BodyOf<'chooseVoters'>) => sender.run('chooseVoters', request),
     checkStop: (request: StopRequest) => stopChecker.check(request),
