@@ -6,7 +6,7 @@ import { MutantSandbox } from './mutants/sandbox.js';
 import { type Mutant, readTable } from './mutants/table.js';
 import { parseCampaignArguments } from './stages/campaign-arguments.js';
 
-// Mutation testing: `npm run mutants -- [--seed S] [--seconds N] [--target NAME]`. Applies one mutation at a time to a copy
+// Mutation testing: `npm run mutants -- [--seed S] [--seconds N] [--target NAME]`. Activates one mutant at a time in a copy
 // of native/ and expects the named test to fail. A mutant of a TypeScript file is left to the cluster simulator.
 // `--check` only verifies that the mutant table matches the sources.
 
@@ -32,7 +32,7 @@ async function main(args: readonly string[]): Promise<number> {
 async function tryAll(mutants: readonly Mutant[], seconds: number): Promise<number> {
   const startedMs = performance.now();
   const sum = { killed: 0, survived: 0 };
-  const sandbox = MutantSandbox.open();
+  const sandbox = MutantSandbox.open(mutants);
   try {
     for (const mutant of mutants) {
       const verdict = await sandbox.judge(mutant);

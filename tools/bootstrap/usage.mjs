@@ -35,7 +35,7 @@ Other options go to millrace start. Each node has one shard unless --shards is g
     example: 'npm test -- --only typescript --filter "resume"',
   },
   'test:all': {
-    text: `Runs npm test, the long tests, every third-party client and a slice of each campaign.\n\n${stages}`,
+    text: `Runs npm test, the long tests, every third-party client, the mutants and a slice of each campaign.\n\n${stages}`,
     example: 'npm run test:all -- --only rust-long --only loom',
   },
   conformance: { text: `Runs third-party clients against a real node.\n\n${stages}`, example: 'npm run conformance' },

@@ -1,6 +1,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from '#paths';
+import { canSwitch } from './switches.js';
 import { isTypeScript, type Mutant } from './table.js';
 
 const sources = join(root, 'native', 'src');
@@ -17,10 +18,13 @@ function problemsOfMutant(mutant: Mutant): readonly string[] {
   const file = isTypeScript(mutant) ? mutant.file : `native/src/${mutant.file}`;
   const path = join(root, file);
   if (!existsSync(path)) return [`"${name}": ${file} does not exist`];
-  const count = readFileSync(path, 'utf8').split(find).length - 1;
+  const source = readFileSync(path, 'utf8');
+  const count = source.split(find).length - 1;
   const exists = (test: string) => (isTypeScript(mutant) ? test === 'simulator' : hasTest(test));
   const problems = killedBy.filter((test) => !exists(test)).map((test) => `"${name}": test ${test} does not exist`);
   if (count !== 1) problems.push(`"${name}": its text occurs ${count} times in ${file}, but must occur once`);
+  else if (!isTypeScript(mutant) && !canSwitch(source, mutant))
+    problems.push(`"${name}": its text must be inside a function that is not const and does not return impl Trait`);
   if (find === replace) problems.push(`"${name}" changes nothing`);
   if (killedBy.length === 0) problems.push(`"${name}": killedBy names no test`);
   return problems;

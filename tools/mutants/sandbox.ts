@@ -1,8 +1,20 @@
-import { closeSync, cpSync, mkdirSync, openSync, readdirSync, readFileSync, rmSync, writeFileSync, writeSync } from 'node:fs';
+import {
+  appendFileSync,
+  closeSync,
+  cpSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+  writeSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { root } from '#paths';
 import { spawnStage } from '../stages/spawn-stage.js';
 import type { ProcessResult } from '../stages/tally.js';
+import { activeMutantSource, mutantVariable, withSwitches } from './switches.js';
 import { isTypeScript, type Mutant } from './table.js';
 
 export interface Verdict {
@@ -23,23 +35,31 @@ const folder = join(targetFolder, 'mutants');
 const crate = join(folder, 'native');
 
 /**
- * A copy of the native crate in which one mutant is applied at a time. Only one process may use it at once. Each test is
- * first run once without any mutant, to check that it passes.
+ * A copy of the native crate that contains the mutants, of which one is active at a time. Only one process may use it at once. Each
+ * test is first run once without any mutant, to check that it passes.
  */
 export class MutantSandbox {
   readonly #passing = new Set<string>();
   readonly #lock: string;
+  #isCompiled = false;
 
   private constructor(lock: string) {
     this.#lock = lock;
   }
 
-  static open(): MutantSandbox {
+  static open(mutants: readonly Mutant[]): MutantSandbox {
     mkdirSync(folder, { recursive: true });
     const lock = join(folder, 'lock');
     takeLock(lock);
     copy('native');
     copy('test/fixtures');
+    const inRust = mutants.filter((mutant) => !isTypeScript(mutant));
+    for (const file of new Set(inRust.map(({ file }) => file))) {
+      const path = join(crate, 'src', file);
+      const own = inRust.filter((mutant) => mutant.file === file);
+      writeFileSync(path, withSwitches(readFileSync(path, 'utf8'), own));
+    }
+    appendFileSync(join(crate, 'src', 'lib.rs'), activeMutantSource);
     return new MutantSandbox(lock);
   }
 
@@ -49,28 +69,16 @@ export class MutantSandbox {
 
   async judge(mutant: Mutant): Promise<Verdict> {
     if (isTypeScript(mutant)) return judgeBySimulator(mutant);
-    const { name, file, find, replace, killedBy } = mutant;
-    const path = join(crate, 'src', file);
-    const original = readFileSync(path, 'utf8');
-    await this.#checkBaseline(killedBy);
-    writeFileSync(
-      path,
-      original.replace(find, () => replace),
-    );
-    try {
-      // A mutant that does not compile is an error and does not count as killed.
-      await compile(name);
-      return verdictOf(await run(killedBy), killedBy.length);
-    } finally {
-      writeFileSync(path, original);
-    }
+    if (!this.#isCompiled) await compile();
+    this.#isCompiled = true;
+    await this.#checkBaseline(mutant.killedBy);
+    return verdictOf(await run(mutant.killedBy, mutant.name), mutant.killedBy.length);
   }
 
   async #checkBaseline(tests: readonly string[]): Promise<void> {
     const unknown = tests.filter((test) => !this.#passing.has(test));
     if (unknown.length === 0) return;
-    await compile('the unmodified crate');
-    const ended = await run(unknown);
+    const ended = await run(unknown, '');
     if (ended.exitCode !== 0 || countOf(ended) !== unknown.length) {
       throw new Error(`these tests do not all pass without a mutant: ${unknown.join(', ')}\n${ended.output}`);
     }
@@ -115,7 +123,7 @@ function isAlive(pid: number): boolean {
   }
 }
 
-// Copy every file afresh, because cargo goes by modification times and its last build may have been a mutant.
+// Copy every file afresh, because cargo goes by modification times and its last build may have had other mutants.
 function copy(name: string): void {
   const from = join(root, name);
   const to = join(folder, name);
@@ -135,14 +143,15 @@ function cargo(...args: readonly string[]): readonly [string, ...string[]] {
 
 const env = { CARGO_TARGET_DIR: targetFolder, RUST_BACKTRACE: '0' };
 
-async function compile(name: string): Promise<void> {
-  const watch = { name: `compiling ${name}`, secondsMax: compileSecondsMax, env, isLive: false };
+async function compile(): Promise<void> {
+  const watch = { name: 'compiling the mutants', secondsMax: compileSecondsMax, env, isLive: false };
   const ended = await spawnStage(cargo('--no-run'), watch);
-  if (ended.exitCode !== 0) throw new Error(`${name} does not compile\n${ended.output}`);
+  if (ended.exitCode !== 0)
+    throw new Error(`${ended.output}\nsome mutants do not compile; the errors refer to the files in ${crate}`);
 }
 
-function run(tests: readonly string[]): Promise<ProcessResult> {
-  const watch = { name: 'tests', secondsMax: runSecondsMax, env, isLive: false };
+function run(tests: readonly string[], mutant: string): Promise<ProcessResult> {
+  const watch = { name: 'tests', secondsMax: runSecondsMax, env: { ...env, [mutantVariable]: mutant }, isLive: false };
   return spawnStage(cargo('--', '--exact', ...tests), watch);
 }
 

@@ -263,13 +263,8 @@ export const allStages: readonly Stage[] = [
   },
   { name: 'load', command: [...vitest('packages'), loadTest], ...vitestResults, needs: 'jvm', secondsMax: 1200 },
   ...campaigns.map(sliceOf),
-  // Runs as many mutants as can start within the time limit. `npm run mutants` runs all of them.
-  {
-    name: 'mutants',
-    command: [process.execPath, 'dist/tools/mutants.js', '--seed', '1', '--seconds', '45'],
-    count: byMutants,
-    secondsMax: 900,
-  },
+  // Nearly all of the time goes to the three mutants for which the simulator has to find a seed.
+  { name: 'mutants', command: [process.execPath, 'dist/tools/mutants.js', '--seed', '1'], count: byMutants, secondsMax: 7200 },
 ];
 
 function sliceOf({ name, sliceSeconds, count }: Campaign): Stage {

@@ -58,15 +58,17 @@ async fn write_to(files: &Files, file: FileId, target: &Target, copies: &[u8]) -
 }
 
 impl Target {
-    /// The copies up to the first that is invalid, or that this log never held. A leader epoch and an offset identify a batch
-    /// (rule 15), so this rejects the diverged tail of another replica.
+    /// The copies up to the first that is invalid, or that this log never held.
     fn candidates<'a>(&'a self, copies: &'a [u8]) -> impl Iterator<Item = (BatchHeader, &'a [u8])> {
         let batches =
             split_batches(copies).map_while(|batch| batch.ok().and_then(|bytes| Some((BatchHeader::parse(bytes).ok()?, bytes))));
-        batches.take_while(|(header, bytes)| {
-            let is_own_epoch = self.epochs.epoch_of(header.last_offset()) == Some(header.leader_epoch);
-            is_own_epoch && is_batch_valid(bytes, header) && header.next() <= self.segment.next
-        })
+        batches.take_while(|(header, bytes)| self.has_held(header) && is_batch_valid(bytes, header))
+    }
+
+    /// A leader epoch and an offset identify a batch (rule 15), so this rejects the diverged tail of another replica.
+    fn has_held(&self, header: &BatchHeader) -> bool {
+        let is_own_epoch = self.epochs.epoch_of(header.last_offset()) == Some(header.leader_epoch);
+        is_own_epoch && header.next() <= self.segment.next
     }
 
     fn fits(&self, size: usize) -> bool {
