@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { currentAddonTypes } from './bootstrap/addon-types.mjs';
 import { build, isBuilt } from './bootstrap/build.mjs';
-import { install, isInstalled } from './bootstrap/install.mjs';
 import { takeLock } from './bootstrap/lock.mjs';
 import { addonTypes, dist, nodeModules } from './bootstrap/paths.mjs';
 import { UserError } from './bootstrap/problem.mjs';
@@ -37,10 +36,6 @@ const scripts = {
   generate: ['tools/generate.js'],
 };
 
-function isReady() {
-  return isInstalled() && isBuilt();
-}
-
 /** @param {boolean} regeneratesAddonTypes */
 async function prepare(regeneratesAddonTypes) {
   await requireTools();
@@ -49,7 +44,6 @@ async function prepare(regeneratesAddonTypes) {
     process.stderr.write('waiting for another build in this folder to finish\n');
   });
   try {
-    if (!isInstalled()) await install(lock);
     if (regeneratesAddonTypes) writeFileSync(addonTypes, await currentAddonTypes(lock));
     await build(lock);
   } finally {
@@ -68,7 +62,7 @@ async function main([script = '', ...args]) {
   }
   requireHost({ platform: process.platform, nodeVersion: process.versions.node });
   const isGenerating = script === 'generate';
-  if (isGenerating || !isReady()) await prepare(isGenerating);
+  if (isGenerating || !isBuilt()) await prepare(isGenerating);
   const [module, ...first] = target;
   if (module === undefined) return;
   const path = join(dist, module);

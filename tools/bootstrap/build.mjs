@@ -3,6 +3,7 @@ import { join, relative } from 'node:path';
 import { buildAddon, isAddonFresh } from './addon.mjs';
 import { buildBundle, isBundleFresh } from './bundle.mjs';
 import { buildConsole, isConsoleFresh } from './console.mjs';
+import { install, isInstalled } from './install.mjs';
 import { areModulesFresh, buildModules } from './modules.mjs';
 import { cliMain, nodeModules } from './paths.mjs';
 
@@ -15,13 +16,14 @@ import { cliMain, nodeModules } from './paths.mjs';
 const commandLink = join(nodeModules, '.bin', 'millrace');
 
 /**
- * The chains are built in parallel, and the products of one chain in order. Cargo ends with one large crate that cannot keep
- * every core busy.
+ * The chains are built in parallel, and the products of one chain in order. npm and cargo both begin by
+ * downloading, and cargo ends with one large crate that cannot keep every core busy.
  * @type {readonly (readonly Product[])[]}
  */
 const chains = [
   [{ isFresh: isAddonFresh, make: buildAddon }],
   [
+    { isFresh: isInstalled, make: install },
     { isFresh: areModulesFresh, make: buildModules },
     { isFresh: isBundleFresh, make: buildBundle },
     { isFresh: isConsoleFresh, make: buildConsole },
@@ -33,7 +35,7 @@ export function isBuilt() {
   return chains.flat().every((product) => product.isFresh());
 }
 
-/** Builds whatever is out of date. @param {import('./lock.mjs').Lock} lock */
+/** Installs and builds whatever is out of date. @param {import('./lock.mjs').Lock} lock */
 export async function build(lock) {
   const results = await Promise.allSettled(
     chains.map(async (chain) => {
