@@ -95,7 +95,7 @@ test('kafka-dump-log reads records, committed offsets and transactions from the 
   };
   expect(await dumped('checkers', '--offsets-decoder')).toContain('"group":"checkers","topic":"checked"');
   expect(await dumped('dumped-id', '--transaction-log-decoder')).toMatch(
-    /"transactionalId":"dumped-id".*"producerEpoch":1,.*"transactionStatus":2,.*"topic":"checked".*"clientTransactionVersion":2/,
+    /"transactionalId":"dumped-id".*"producerEpoch":1,.*"transactionStatus":"PrepareCommit",.*"topic":"checked".*"clientTransactionVersion":2/,
   );
   expect(await tools.expectSuccess('kafka-dump-log', ['--print-data-log', '--files', files.join(',')])).toMatch(
     /key: two payload: second/,

@@ -28,7 +28,6 @@ import { createClusterCommands } from './node/admin-commands.js';
 import { CatchUp } from './node/catch-up.js';
 import { ClusterLog, type ClusterLogLine } from './node/cluster-log.js';
 import { ClusterTime, type ClusterTimeOptions } from './node/cluster-time.js';
-import { ControllerContact } from './node/controller-contact.js';
 import { DamagedReplicas } from './node/damaged-replicas.js';
 import {
   historyCall,
@@ -164,7 +163,6 @@ export class ControlPlane {
   readonly #elections: LongestLogElections;
   readonly #growth: TopicGrowth;
   readonly #client: ControllerClient;
-  readonly #contact: ControllerContact;
   readonly #balancing: Balancing;
   readonly #registration: Registration;
   readonly #publisher: MetadataPublisher;
@@ -319,7 +317,6 @@ export class ControlPlane {
       publisher,
       publications,
     });
-    this.#contact = new ControllerContact(raft, client, () => this.#review());
     this.#campaigner = new Campaigner(raft, clock, timeouts);
     this.voterDisks = new VoterDisks(raft, links);
     this.#log = new ClusterLog(events, ticksIn(2 * timeouts.electionMs));
@@ -344,9 +341,9 @@ export class ControlPlane {
     return new Promise((resolve) => this.#links.toNode(nodeId)?.request(historyCall, query, resolve) || resolve(undefined));
   }
 
-  /** The controller's node ID, or `noNode` while this node knows no controller or has not caught up with it. */
+  /** `noNode` while this node knows no controller. */
   get controllerId(): number {
-    return this.#contact.hasCaughtUp ? nodeOf(this.#client.controller) : noNode;
+    return nodeOf(this.#client.controller);
   }
 
   get image(): Image {
@@ -592,10 +589,7 @@ export class ControlPlane {
     this.#elections.review();
     this.#client.review();
     this.#balancing.review();
-    if (this.#bootstrap.isMember) {
-      this.#contact.review();
-      this.#registration.review();
-    }
+    if (this.#bootstrap.isMember) this.#registration.review();
     this.#publications.review();
     const { controllerId } = this;
     const voters = nodeIdsOf(raft.members.filter(({ isVoter }) => isVoter));

@@ -42,8 +42,20 @@ export interface LeaderRequest {
 
 type Done<T> = (result: Result<T, Failure>) => void;
 
-/** How far a controller's metadata can be behind. One that has been replaced steps down within two election timeouts. */
-export const viewLagMsMax = 4000;
+/**
+ * Says whether the view may be behind what a client knows. A deposed leader responds until it learns of its successor, so it must
+ * ask this before it tells a consumer that its position is not in the log. A failure is a leader failure, and starts a sync.
+ */
+export type ViewCheck = () => Failure | undefined;
+
+export const isViewCurrent: ViewCheck = () => undefined;
+
+const viewMayBeBehind: Failure = {
+  error: 'offset-not-available',
+  message: 'the position is not in the log that this node knows, and the node may lack the latest metadata',
+};
+/** A sync takes two round trips. */
+const syncWaitMs = 1000;
 
 /**
  * Finds the leader of any partition, on this node or another, and lets requests wait while there is none. WebSocket and REST
@@ -59,8 +71,9 @@ export class Leaders {
   readonly #remotes: RemoteRouting;
   readonly #commands: LeadersOptions['commands'];
   #drainingSinceMs = Number.POSITIVE_INFINITY;
-  /** The view is known to include every change that was committed before this monotonic time. */
-  #syncedMs = Number.NEGATIVE_INFINITY;
+  /** The number of the last metadata sync that has started, and of the last that has succeeded. */
+  #startedSync = 0;
+  #completedSync = 0;
   #isSyncing = false;
 
   constructor({ routing, remotes, commands, deadlines, clock, waitingSizeMax }: LeadersOptions) {
@@ -103,26 +116,40 @@ export class Leaders {
     return route.shard === remoteShard || now.handle === route.handle;
   }
 
-  /**
-   * Whether this node's view is known to include everything that a client knew at `sinceMs`. Waiting alone proves nothing, because
-   * the node may have been cut off or frozen meanwhile. After `viewLagMsMax`, a call therefore asks the controller, and the
-   * response wakes the waiting reads.
-   */
-  hasCaughtUp(sinceMs: number): boolean {
-    if (sinceMs <= this.#syncedMs) return true;
-    const coveredMs = this.clock.monotonicMs() - viewLagMsMax;
-    if (sinceMs <= coveredMs && !this.#isSyncing) void this.#sync(coveredMs);
-    return false;
+  /** Marks the arrival of a client's position, for `viewCheck`. */
+  get syncMark(): number {
+    return this.#startedSync;
   }
 
-  async #sync(coveredMs: number): Promise<void> {
-    this.#isSyncing = true;
-    const synced = await this.#commands.syncMetadata();
-    this.#isSyncing = false;
-    if (!synced.ok) return;
-    this.#syncedMs = coveredMs;
-    this.reads.wake();
+  /** Returns the check for routes from the present view. It passes if a sync has begun after `syncMark` and has succeeded. */
+  viewCheck(syncMark: number): ViewCheck {
+    return this.#completedSync > syncMark || this.routing.view.nodes.length === 1 ? isViewCurrent : this.#startSync;
   }
+
+  /** Waits briefly until the view includes every change that was committed before this call. */
+  syncView(done: (isCurrent: boolean) => void): void {
+    const { syncMark } = this;
+    const resume = () => {
+      if (this.viewCheck(syncMark)() !== undefined) return false;
+      done(true);
+      return true;
+    };
+    const limit = { waitMs: syncWaitMs, size: 0, onExpired: () => done(false) };
+    if (isIsolated(this.routing.view) || (!resume() && this.reads.add('', { resume, limit }) === undefined)) done(false);
+  }
+
+  readonly #startSync: ViewCheck = () => {
+    if (this.#isSyncing) return viewMayBeBehind;
+    this.#isSyncing = true;
+    const number = ++this.#startedSync;
+    void this.#commands.syncMetadata().then((synced) => {
+      this.#isSyncing = false;
+      if (!synced.ok) return;
+      this.#completedSync = number;
+      this.reads.wake();
+    });
+    return viewMayBeBehind;
+  };
 
   /**
    * Runs `attempt` against the partition's leader, and again whenever it fails with a leader failure. `done` is called

@@ -507,7 +507,7 @@ export interface ClusterView {
   readonly nodeId: number;
   /** All registered nodes, including fenced ones, in order of their IDs. */
   readonly nodes: readonly ClusterNode[];
-  /** The controller's node ID. It is `noNode` during an election, and from losing the quorum until this node has caught up with it. */
+  /** `noNode` during an election, and while this node cannot reach the quorum. */
   readonly controllerId: number;
   /** Nodes whose process this node knows to have ended, although the controller has not fenced them yet. */
   readonly deadNodes: readonly number[];

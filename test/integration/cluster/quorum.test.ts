@@ -2,7 +2,6 @@
 
 import { expect, test } from 'vitest';
 import { nodeIdsOf } from '../../../ts/cluster/quorum/voters.js';
-import { noNode } from '../../../ts/model/cluster.js';
 import { type ControlPlaneCluster, withCluster } from '../../support/control-plane/cluster.js';
 
 const threeVoters = { votersCount: 3, learnersCount: 0 };
@@ -171,24 +170,28 @@ test('after all nodes have died, the new controller fences its own earlier run a
 });
 
 test.each([
-  ['the controller', 1],
-  ['a voter', 2],
-  ['a node without a vote', 3],
-])('%s that was cut off names no controller to its gateways until they have the new leaders', async (_, index) => {
-  await withCluster(index, { votersCount: 3, learnersCount: 1 }, async (cluster) => {
+  ['the controller', 'cut off', 0],
+  ['the controller', 'frozen', 0],
+  ['a voter', 'cut off', 1],
+  ['a node without a vote', 'frozen', 3],
+])('on %s that was %s, a sync succeeds only when the view has what was committed meanwhile', async (_, fault, index) => {
+  await withCluster(1, { votersCount: 3, learnersCount: 1 }, async (cluster) => {
     await cluster.heal();
-    cluster.createTopic(controllerOf(cluster), 't');
-    await cluster.heal();
-    const others = cluster.runs.filter((run) => run !== cluster.controller);
-    const run = [controllerOf(cluster), others[0], others[2]][index - 1] ?? expect.unreachable();
-    for (const nodeId of cluster.nodes) if (nodeId !== run.nodeId) cluster.network.cut(run.nodeId, nodeId);
+    const controller = controllerOf(cluster);
+    const run = [controller, ...cluster.runs.filter((other) => other !== controller)][index] ?? expect.unreachable();
+    if (fault === 'frozen') run.process.pause();
+    for (const nodeId of cluster.nodes) if (nodeId !== run.nodeId) cluster.network.block(nodeId, run.nodeId);
     await cluster.advance(10_000);
     cluster.createTopic(controllerOf(cluster), 'later');
-    await cluster.advance(1000);
-    expect(run.view.controllerId).toBe(noNode);
-    cluster.network.unblockAll();
-    cluster.advanceUntil(() => run.view.controllerId !== noNode);
-    const epochsIn = ({ view }: typeof run) => view.topic('t')?.partitions.map(({ leaderEpoch }) => leaderEpoch);
-    expect([epochsIn(run), run.view.topic('later')?.name]).toEqual([epochsIn(controllerOf(cluster)), 'later']);
+    await cluster.advance(2000);
+    run.process.resume();
+    const outcomes = new Set<string>();
+    for (let step = 0; step < 200; step++) {
+      if (step === 20) cluster.network.unblockAll();
+      const record = ({ ok }: { ok: boolean }) => ok && outcomes.add(run.view.topic('later') ? 'current' : 'behind');
+      cluster.command(run, 'sync', (commands) => commands.syncMetadata(), record);
+      await cluster.advance(50);
+    }
+    expect([...outcomes]).toEqual(['current']);
   });
 });

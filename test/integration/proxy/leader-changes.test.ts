@@ -1,10 +1,8 @@
 import { setImmediate } from 'node:timers/promises';
-import { failed } from '@millrace/common/result';
 import { topicIdBytes } from '@millrace/protocol/ids';
 import { BatchHeader } from '@millrace/protocol/records/header';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { leaderWaitMs } from '../../../ts/gateway/leader-waits.js';
-import { viewLagMsMax } from '../../../ts/gateway/leaders.js';
 import { formerLeaderWaitMs } from '../../../ts/gateway/proxy/remote-shard.js';
 import { noNode } from '../../../ts/model/cluster.js';
 import type { Client } from '../../support/gateway/client.js';
@@ -92,7 +90,8 @@ describe('two leader changes in a row are not taken for a truncation', () => {
     const client = await start([1]);
     await subscribe(client, { beginning: {} });
     await write(client, 'a');
-    advance(viewLagMsMax);
+    // The sync that this error takes must not vouch for the view from here on.
+    expect(errorIn(await client.request({ fetch: { topic: 't', partition: 0, offset: 9 } }))).toBe('offset-out-of-range');
     const { shard, cluster } = nodes.node(1);
     nodes.elect(0, 2, { behind: [1] });
     // Node 1 leads again. Its shard knows that before its gateway does, and node 2 does not know yet.
@@ -205,31 +204,35 @@ test.each([2, undefined])('a position from a later leader, with epoch %s, waits 
   expect([client.values, client.events()]).toEqual([['d'], []]);
 });
 
-test('a position from a later leader is not reported as truncated, however long the view stays behind', async () => {
+test('an offset that only a later leader has waits for the view to catch up', async () => {
   const client = await start([1]);
   await write(client, 'a');
   nodes.elect(0, 2, { behind: [1] });
   await writeAll(await nodes.connect(2), ['b', 'c', 'd']);
-  const syncMetadata = vi.spyOn(nodes.node(1).cluster, 'syncMetadata').mockResolvedValue(failed({ error: 'timed-out' }));
-  const subscribed = subscribe(client, { position: position(3, 2) });
+  const subscribed = subscribe(client, { offset: 3 });
   await untilAskedAgain(1);
-  nodes.node(1).test.clock.skip(viewLagMsMax);
-  await poll(() => syncMetadata.mock.calls.length > 1 || client.events().length > 0).toBe(true);
+  const fetched = client.request({ fetch: { topic: 't', partition: 0, offset: 3 } });
+  await roundTrip(client);
   nodes.node(1).catchUp();
-  await subscribed;
-  await client.until(() => client.values.length > 0);
-  expect([client.values, client.events()]).toEqual([['d'], []]);
+  expect(await subscribed).toMatchObject({ subscribe: { partitions: [{ offset: 3 }] } });
+  expect(await fetched).toMatchObject({ fetch: { nextOffset: 4 } });
 });
 
-test('a position that no leader can explain is reported as truncated once the view must be current', async () => {
+test.each([
+  ['truncated', () => position(7, 99)],
+  ['recreated', () => ({ ...position(1, 1), topicId: new Uint8Array(16).fill(7) })],
+])('a position that the view cannot explain is reported as %s only after a sync has succeeded', async (kind, at) => {
   const client = await start([1]);
   await write(client, 'a');
-  const subscribed = subscribe(client, { position: position(7, 99) });
-  await untilAskedAgain(1);
-  nodes.node(1).test.clock.skip(4000);
+  nodes.fence(1);
+  const sync = vi.spyOn(nodes.node(1).cluster, 'syncMetadata');
+  const subscribed = subscribe(client, { position: at() });
+  await poll(() => sync.mock.calls.length).toBeGreaterThan(2);
+  expect(client.events()).toEqual([]);
+  nodes.node(1).catchUp();
   await subscribed;
   await client.until(() => client.events().length > 0);
-  expect(client.events()).toEqual(['truncated']);
+  expect(client.events()).toEqual([kind]);
 });
 
 test.each([

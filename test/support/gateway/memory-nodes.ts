@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
+import { failed, ok } from '@millrace/common/result';
 import type { GatewaySettings } from '../../../ts/gateway/settings.js';
 import { type ClusterNode, noNode } from '../../../ts/model/cluster.js';
 import type { ClusterView } from '../../../ts/model/ports.js';
@@ -39,6 +40,7 @@ class MemoryNode {
   constructor(nodeId: number, settings: Partial<GatewaySettings>, transport: Transport) {
     this.nodeId = nodeId;
     this.cluster.nodeId = nodeId;
+    this.cluster.syncMetadata = async () => (this.backlog.length === 0 ? ok(undefined) : failed({ error: 'timed-out' }));
     this.test = new TestGateway(settings, undefined, transport, this);
   }
 

@@ -20,7 +20,14 @@ interface Call {
 const controllerFailure = object({ error: keyIn(errors), message: optional(text) }) as Schema<Failure>;
 
 /** The value of a success depends on the request, and is not checked. */
-export const controllerResponse = typed<ControllerResponse>({ result: result(anything, controllerFailure), index: count });
+export const controllerResponse = typed<ControllerResponse>({
+  result: result(anything, controllerFailure),
+  index: count,
+  quorumEpoch: optional(count),
+});
+
+/** Every node responds to this request with its applied index and quorum epoch, even if it is not the controller. */
+export const probeCall = { name: 'describeQuorum', request: anything, response: controllerResponse };
 
 /**
  * Sends this node's requests to the controller, whether that is this node or another. Requests wait during an election. One

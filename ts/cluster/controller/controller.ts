@@ -33,6 +33,8 @@ import type { ControllerSettings } from './settings.js';
 export interface ControllerResponse<A = unknown> {
   readonly result: Result<A, Failure>;
   readonly index: number;
+  /** The latest quorum epoch that the responding node knows. An earlier release does not send it. */
+  readonly quorumEpoch?: number | undefined;
 }
 
 export interface ControllerPorts extends Pick<QueuePorts, 'onException'> {
@@ -194,7 +196,7 @@ export class Controller {
   }
 
   #respond<A>(respond: Respond<A>, result: Result<A, Failure>): void {
-    respond({ result, index: this.#raft.appliedIndex });
+    respond({ result, index: this.#raft.appliedIndex, quorumEpoch: this.#raft.state.quorumEpoch });
   }
 
   // Deferred, so that all requests that have already arrived share one entry and one sync.

@@ -35,6 +35,7 @@ import { reduce } from '../metadata/reducer.js';
 import type { MetadataPublisher } from '../publisher/publisher.js';
 import type { ControlLinks } from '../quorum/links.js';
 import type { MetadataReplica } from '../raft/metadata-replica.js';
+import { syncMetadata } from './metadata-sync.js';
 import { awaitOtherNodes, requestSettings } from './node-requests.js';
 import type { Publications } from './publications.js';
 import { StopChecker, type StopRequest } from './stop-check.js';
@@ -172,15 +173,8 @@ function customCommands(sender: CommandSender, ports: AdminCommandsPorts) {
     planDriveMoves: (nodeId: number | undefined) => balancing.planDriveMoves(nodeId),
     describeQuorum: (): Outcome<QuorumDescription> =>
       new Promise((resolve) => client.call('describeQuorum', {}, ({ result }) => resolve(result))),
-    /** Resolves once this node's gateways route by every change that the controller had applied when it was asked. */
-    syncMetadata: (): Outcome<undefined> =>
-      new Promise((resolve) =>
-        client.call('describeQuorum', {}, ({ result, index }) =>
-          result.ok
-            ? ports.publications.wait(index, undefined, (failure) => resolve(failure ? failed(failure) : ok(undefined)))
-            : resolve(result),
-        ),
-      ),
+    /** The response reaches a gateway after the view changes, because both travel through one channel. */
+    syncMetadata: (): Outcome<undefined> => syncMetadata(ports),
     /** Resolves with the future voters once the choice is recorded. */
     chooseVoters: (request: BodyOf<'chooseVoters'>) => sender.run('chooseVoters', request),
     checkStop: (request: StopRequest) => stopChecker.check(request),

@@ -11,7 +11,6 @@ const waitTicksMax = 100;
 
 interface Waiter {
   readonly index: number;
-  readonly topicId: TopicId | undefined;
   readonly done: (failure: Failure | undefined) => void;
   ticks: number;
 }
@@ -37,16 +36,21 @@ export class Publications {
 
   /** Calls back once the entry at `index` is published. `topicId` selects the topic whose failure on a shard is reported. */
   wait(index: number, topicId: TopicId | undefined, done: Waiter['done']): void {
-    this.#waiters.push({ index, topicId, done, ticks: 0 });
+    this.waitUntilApplied(index, (failure) => {
+      const entry = this.#recent.findLast((recent) => recent.index <= index);
+      if (failure !== undefined || entry === undefined) done(failure);
+      else this.#publisher.wait(entry.number, topicId, done);
+    });
+  }
+
+  /** Calls back once the entry at `index` is applied. Its leaders have then been sent to the gateways, whatever the shards do. */
+  waitUntilApplied(index: number, done: Waiter['done']): void {
+    this.#waiters.push({ index, done, ticks: 0 });
     this.review();
   }
 
   review(): void {
-    for (const { index, topicId, done } of this.#take(({ index }) => index <= this.#raft.appliedIndex)) {
-      const entry = this.#recent.findLast((recent) => recent.index <= index);
-      if (entry === undefined) done(undefined);
-      else this.#publisher.wait(entry.number, topicId, done);
-    }
+    for (const { done } of this.#take(({ index }) => index <= this.#raft.appliedIndex)) done(undefined);
   }
 
   tick(): void {

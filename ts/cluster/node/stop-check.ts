@@ -16,8 +16,7 @@ import type { QuorumDescription } from '../../model/cluster.js';
 import { unhealthyMax } from '../../model/cluster-health.js';
 import { driveOfReplica, isOffline } from '../../model/drives.js';
 import { PacedQueue } from '../../model/paced-queue.js';
-import { anything } from '../../rpc/schema.js';
-import { type ControllerClient, controllerResponse } from '../controller/client.js';
+import { type ControllerClient, probeCall } from '../controller/client.js';
 import type { ControllerResponse } from '../controller/controller.js';
 import type { Image } from '../metadata/image.js';
 import type { ControlLinks } from '../quorum/links.js';
@@ -53,8 +52,6 @@ export interface StopCheckerPorts {
   readonly clock: Clock;
 }
 
-/** Every node responds to this request with its applied index, even if it is not the controller. */
-const probeCall = { name: 'describeQuorum', request: anything, response: controllerResponse };
 const probeWaitMs = 2000;
 const runningChecksMax = 64;
 

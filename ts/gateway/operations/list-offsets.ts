@@ -71,13 +71,13 @@ export function listOffsets(
   }
   const { at: start, isolation } = request;
   const listAll = (onListed: typeof done) => {
-    const startedMs = leaders.clock.monotonicMs();
+    const { syncMark } = leaders;
     mapBounded<number, ListedOffsets['offsets'][number]>(
       [...(named.size === 0 ? topic.partitions.keys() : named)],
       (partition, onResult) =>
         leaders.withLeader<ListedOffset>(
           { topic: topic.name, partition },
-          (routed, onOne) => listOne({ routed, start, isolation, hasCaughtUp: leaders.hasCaughtUp(startedMs) }, onOne),
+          (routed, onOne) => listOne({ routed, start, isolation, checkView: leaders.viewCheck(syncMark) }, onOne),
           (result) => onResult({ partition, result }),
         ),
       (offsets) => onListed(ok({ topicId: topic.topicId, offsets })),

@@ -12,14 +12,7 @@ import type { RoutedPartition } from '../routing.js';
 import { withoutAborted } from './aborted-batches.js';
 import type { FetchRequest } from './fetch-types.js';
 import type { Operations } from './operations.js';
-import {
-  checkViewIsCurrent,
-  type Divergence,
-  findCommonOffset,
-  type Position,
-  readableEndOf,
-  type StartLookup,
-} from './start.js';
+import { checkPosition, type Divergence, findCommonOffset, type Position, readableEndOf, type StartLookup } from './start.js';
 
 export interface PartitionFetchRequest extends Position, Pick<FetchRequest, 'sizeMax' | 'sizeMin' | 'waitMs' | 'isolation'> {
   readonly topic: string;
@@ -42,24 +35,23 @@ export function fetchPartition(operations: FetchOperations, request: PartitionFe
   const { topic, partition, sizeMin } = request;
   // A fetch that will not wait must read the current offsets, so it must not look like one that may wait.
   const waitMs = sizeMin === 0 ? 0 : request.waitMs;
+  const { syncMark } = leaders;
   const startedMs = leaders.clock.monotonicMs();
   const attempt = (routed: RoutedPartition, onResult: Done) => {
     const leftMs = waitMs - Math.floor(leaders.clock.monotonicMs() - startedMs);
-    fetchFrom(operations, { routed, hasCaughtUp: leaders.hasCaughtUp(startedMs) }, { ...request, waitMs: leftMs }, onResult);
+    fetchFrom(operations, { routed, checkView: leaders.viewCheck(syncMark) }, { ...request, waitMs: leftMs }, onResult);
   };
   leaders.withLeader({ topic, partition, waitMs: waitMs + leaderWaitMs }, attempt, done);
 }
 
 function fetchFrom(
   { leaders, fetch }: FetchOperations,
-  { routed, hasCaughtUp }: Omit<StartLookup, 'start'>,
+  lookup: Omit<StartLookup, 'start'>,
   request: PartitionFetchRequest,
   done: Done,
 ): void {
   const { topicId, offset, leaderEpoch, sizeMax, sizeMin, waitMs, isolation } = request;
-  // Only a position, which has a topic id, comes from an earlier response. A bare offset beyond the end fails at once.
-  const checkView = (end: number) =>
-    hasCaughtUp || (topicId === undefined && leaderEpoch === undefined) ? undefined : checkViewIsCurrent(routed, request, end);
+  const { routed } = lookup;
 
   const reportDivergence = (kind: Divergence['kind'], common = 0) =>
     routed.calls.call<PartitionDescription>(
@@ -69,7 +61,9 @@ function fetchFrom(
         const { logStart } = result.value;
         // An offset above the log end is an error: there is no position to resume at.
         if (kind === 'offset-out-of-range' && offset >= logStart)
-          return done(failed(checkView(readableEndOf(routed, result.value)) ?? { error: 'offset-out-of-range' }));
+          return done(
+            failed(checkPosition(lookup, request, readableEndOf(routed, result.value)) ?? { error: 'offset-out-of-range' }),
+          );
         const divergence = { kind, requested: offset, offset: Math.max(common, logStart) as Offset };
         done(ok({ ...offsetsOf(result.value), routed, batches: undefined, divergence }));
       },
@@ -88,9 +82,9 @@ function fetchFrom(
     });
   };
 
-  const behind = checkView(Number.POSITIVE_INFINITY);
-  if (topicId !== undefined && topicId !== routed.topic.topicId) reportDivergence('recreated');
-  else if (behind !== undefined) done(failed(behind));
+  const behind = checkPosition(lookup, request, Number.POSITIVE_INFINITY);
+  if (behind !== undefined) done(failed(behind));
+  else if (topicId !== undefined && topicId !== routed.topic.topicId) reportDivergence('recreated');
   else if (leaderEpoch === undefined) read();
   else {
     findCommonOffset(routed, offset, leaderEpoch, (common) => {

@@ -5,7 +5,7 @@ import type { Isolation, Offset } from '@millrace/protocol/offset';
 import type { PartitionDescription, PartitionOffsets } from '../../model/ports.js';
 import { remoteReadPending } from '../../model/tiering.js';
 import { offsetsOf, visibleEndOf } from '../isolation.js';
-import type { Leaders } from '../leaders.js';
+import type { Leaders, ViewCheck } from '../leaders.js';
 import type { RoutedPartition } from '../routing.js';
 
 /** A consumer's position. `offset` is the next offset to read. */
@@ -44,11 +44,6 @@ function diverged(kind: Divergence['kind'], requested: Offset, offset: Offset): 
   return ok({ offset, divergence: { kind, requested, offset } });
 }
 
-const viewIsBehind: Failure = {
-  error: 'offset-not-available',
-  message: 'the position is from a leader that this node does not know yet',
-};
-
 /** What is known of a partition's log. On a new leader, committed records may lie between the high watermark and the end. */
 type KnownLog = PartitionOffsets & Pick<PartitionDescription, 'logEnd' | 'isHighWatermarkKnown' | 'tiering'>;
 
@@ -57,8 +52,7 @@ export interface StartLookup {
   readonly start: Start;
   /** For a committed reader, the end is the last stable offset, and a search by time stops there. */
   readonly isolation?: Isolation | undefined;
-  /** Whether this node's view includes every change of leader that the client can have seen. See `checkViewIsCurrent`. */
-  readonly hasCaughtUp: boolean;
+  readonly checkView: ViewCheck;
 }
 
 /**
@@ -128,7 +122,7 @@ export function findStartWithin(lookup: StartLookup, log: KnownLog, done: Done):
       return;
     }
     case 'offset': {
-      done(withinLog(routed, log, start.offset));
+      done(withinLog(lookup, log, start.offset));
       return;
     }
     case 'timestamp': {
@@ -145,25 +139,28 @@ export function findStartWithin(lookup: StartLookup, log: KnownLog, done: Done):
   }
 }
 
-function withinLog(routed: RoutedPartition, log: KnownLog, requested: Offset): Result<ResolvedStart, Failure> {
+function withinLog(lookup: StartLookup, log: KnownLog, requested: Offset): Result<ResolvedStart, Failure> {
   if (requested < log.logStart) return diverged('offset-out-of-range', requested, log.logStart);
-  if (requested <= readableEndOf(routed, log)) return startAt(requested);
-  return failed({
-    error: 'offset-out-of-range',
-    message: `offset ${requested} is beyond the high watermark, ${log.highWatermark}`,
-  });
+  if (requested <= readableEndOf(lookup.routed, log)) return startAt(requested);
+  return failed(
+    checkLeader(lookup) ?? {
+      error: 'offset-out-of-range',
+      message: `offset ${requested} is beyond the high watermark, ${log.highWatermark}`,
+    },
+  );
 }
 
-function resume({ routed, hasCaughtUp }: StartLookup, log: KnownLog, position: Position, done: Done): void {
+function resume(lookup: StartLookup, log: KnownLog, position: Position, done: Done): void {
+  const { routed } = lookup;
   const { offset, topicId, leaderEpoch } = position;
-  if (topicId !== undefined && topicId !== routed.topic.topicId) {
-    done(diverged('recreated', offset, log.logStart));
-    return;
-  }
   const end = readableEndOf(routed, log);
-  const behind = hasCaughtUp ? undefined : checkViewIsCurrent(routed, position, end);
+  const behind = checkPosition(lookup, position, end);
   if (behind !== undefined) {
     done(failed(behind));
+    return;
+  }
+  if (topicId !== undefined && topicId !== routed.topic.topicId) {
+    done(diverged('recreated', offset, log.logStart));
     return;
   }
   const finish = (known: Offset) => {
@@ -180,14 +177,19 @@ function resume({ routed, hasCaughtUp }: StartLookup, log: KnownLog, position: P
 }
 
 /**
- * Fails if the position may come from a later leader than the one in this node's view: its leader epoch is higher, or it has
- * none and lies beyond `end`. A deposed leader still responds until it learns of its successor, and judging the position by
- * its log would report a truncation that never happened.
+ * Fails if the position may come from a topic or a leader that this node's view does not show yet: it has another topic ID, its
+ * leader epoch is higher, or it has none and lies beyond `end`. Judging it by this log could report a truncation that never happened.
  */
-export function checkViewIsCurrent({ route }: RoutedPartition, position: Position, end: number): Failure | undefined {
-  if (route.replicas.length === 1) return undefined;
-  const { leaderEpoch, offset } = position;
-  return (leaderEpoch === undefined ? offset > end : leaderEpoch > route.leaderEpoch) ? viewIsBehind : undefined;
+export function checkPosition(lookup: Omit<StartLookup, 'start'>, position: Position, end: number): Failure | undefined {
+  const { topic, route } = lookup.routed;
+  const { topicId = topic.topicId, leaderEpoch, offset } = position;
+  if (topicId !== topic.topicId) return lookup.checkView();
+  return (leaderEpoch === undefined ? offset > end : leaderEpoch > route.leaderEpoch) ? checkLeader(lookup) : undefined;
+}
+
+/** The only replica of a partition has no successor. */
+function checkLeader({ routed, checkView }: Omit<StartLookup, 'start'>): Failure | undefined {
+  return routed.route.replicas.length === 1 ? undefined : checkView();
 }
 
 /**

@@ -6,6 +6,7 @@ import type { GroupConfig } from '../../model/config/group-config.js';
 import type { GroupRejection } from '../../model/groups/group-requests.js';
 import type { SharePartitionKey, ShareState } from '../../model/groups/share-requests.js';
 import type { PartitionDescription } from '../../model/ports.js';
+import { isViewCurrent } from '../leaders.js';
 import type { GroupRouting } from '../operations/group-routing.js';
 import { findCommonOffset, findStartWithin, type Start } from '../operations/start.js';
 import type { RoutedPartition } from '../routing.js';
@@ -109,7 +110,12 @@ export class DurableState {
 }
 
 function findInitialState(routed: RoutedPartition, config: GroupConfig, wallMs: number, done: Done<ShareState>): void {
-  const lookup = { routed, start: configuredStart(config, wallMs), isolation: config.shareIsolationLevel, hasCaughtUp: true };
+  const lookup = {
+    routed,
+    start: configuredStart(config, wallMs),
+    isolation: config.shareIsolationLevel,
+    checkView: isViewCurrent,
+  };
   routed.calls.call<PartitionDescription>(
     (port, onDescribed) => port.describe(routed.route.handle, onDescribed),
     (log) => {

@@ -111,8 +111,8 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   #leaderWait: CancelHandle | undefined;
   /** Where the reader starts once it has a feed. Cleared when that has been resolved to an offset. */
   #start: Start | undefined;
-  /** When `start` was set. It may come from a leader epoch that this node's view did not show at that time. */
-  #startSetMs: number;
+  /** The sync mark from when `start` was set. That start may come from a leader epoch that this node's view did not show then. */
+  #syncMark: number;
   #isResolvingStart = false;
   /**
    * A leader epoch in whose log everything below `next` was committed. It need not be that of the last batch read: a later
@@ -140,7 +140,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     this.#feedIsolation = subscription.selection === undefined ? 'read_uncommitted' : subscription.isolation;
     this.#start = start;
     this.#ports = ports;
-    this.#startSetMs = ports.leaders.clock.monotonicMs();
+    this.#syncMark = ports.leaders.syncMark;
   }
 
   get #feed(): ReaderFeed {
@@ -241,8 +241,8 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     if (start === undefined || this.#isResolvingStart || ends === undefined) return;
     this.#isResolvingStart = true;
     const number = this.#readNumber;
-    const hasCaughtUp = this.#ports.leaders.hasCaughtUp(this.#startSetMs);
-    const lookup = { routed, start, isolation: this.subscription.isolation, hasCaughtUp };
+    const checkView = this.#ports.leaders.viewCheck(this.#syncMark);
+    const lookup = { routed, start, isolation: this.subscription.isolation, checkView };
     const done = (result: Result<ResolvedStart, Failure>, log?: PartitionDescription) => {
       if (number !== this.#readNumber) return;
       this.#isResolvingStart = false;
@@ -633,7 +633,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     this.#next = this.next;
     if (this.#state === 'live') this.#raiseEpoch();
     if (this.#start === undefined && this.#attachedFeed !== undefined) this.#adoptNextEpoch(this.#attachedFeed.routed);
-    if (this.#start === undefined) this.#startSetMs = this.#ports.leaders.clock.monotonicMs();
+    if (this.#start === undefined) this.#syncMark = this.#ports.leaders.syncMark;
     this.#start ??= { at: 'position', position: { topicId, offset: this.#next, leaderEpoch: this.#leaderEpoch } };
     this.#leaveFeed('waiting-for-leader');
   }

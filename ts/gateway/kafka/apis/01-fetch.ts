@@ -10,13 +10,14 @@ import { effectiveConfig } from '@millrace/protocol/topic-config';
 import type { ClusterView } from '../../../model/ports.js';
 import type { Access } from '../../authorization/access.js';
 import { type FollowerReads, isAtFollower } from '../../follower-reads.js';
+import type { Leaders } from '../../leaders.js';
 import type { FetchEntry, FetchResult } from '../../operations/fetch-types.js';
 import { runInSteps } from '../../requests/queue.js';
 import type { RoutedPartition, Routing } from '../../routing.js';
 import type { PartitionRequest, PartitionResponse, TopicRequest, TopicResponse } from '../fetch-session.js';
 import { firstOccurrenceTracker } from './distinct.js';
 import { apiHandler, codeOf, consumerCodeOf, isolationOf, type RequestContext } from './handler.js';
-import { findLed, LeaderHints, readFailureOf, routeIn } from './leadership.js';
+import { findLed, LeaderHints, notLeader, routeIn } from './leadership.js';
 import { resolveTopicName } from './partitions.js';
 import { ReadReplicas } from './read-replica.js';
 
@@ -37,7 +38,7 @@ export const fetchHandler = apiHandler(fetchApi, (context, request, respond, ver
   };
   function* start(): Stepwise {
     const { access, grants, throttle } = context;
-    const { clock, fetch } = context.operations;
+    const { clock, fetch, leaders } = context.operations;
     const quotaSizeMax = throttle?.fetchSizeMax ?? Number.POSITIVE_INFINITY;
     const isIncremental = request.sessionEpoch > 0;
     const fetchContext = context.fetchSession.resolve({ ...request, topics: yield* withoutRepeats(request.topics) }, version);
@@ -80,7 +81,9 @@ export const fetchHandler = apiHandler(fetchApi, (context, request, respond, ver
       if (plan.replicas.hasSentBack && sizeOf(results) === 0) clock.after(redirectDelayMs, send);
       else send();
     }
-    const stop = fetch.start(fetchRequest, (result) => runInSteps(finish(result)));
+    const stop = fetch.start(fetchRequest, (result) =>
+      confirmOutOfRange(leaders, plan.entries, result.results, (results) => runInSteps(finish({ ...result, results }))),
+    );
     cancel = stop;
     if (isCancelled) stop();
   }
@@ -89,6 +92,23 @@ export const fetchHandler = apiHandler(fetchApi, (context, request, respond, ver
     return () => cancel();
   });
 });
+
+/**
+ * A leader may have been deposed without knowing it, and its successor may have the offset. A consumer resets its position when it
+ * gets OFFSET_OUT_OF_RANGE, so that error waits for a sync of the view. If the sync fails, the consumer is told to look for the leader.
+ */
+function confirmOutOfRange(
+  leaders: Leaders,
+  entries: readonly FetchEntry[],
+  results: FetchResult['results'],
+  done: (results: FetchResult['results']) => void,
+): void {
+  const isInDoubt = (result: FetchResult['results'][number], index: number) =>
+    result?.ok === false && result.error.error === 'offset-out-of-range' && entries[index]?.routed.route.replicas.length !== 1;
+  const redirected = () => results.map((result, index) => (isInDoubt(result, index) ? failed(notLeader) : result));
+  if (results.some(isInDoubt)) leaders.syncView((isCurrent) => done(isCurrent ? results : redirected()));
+  else done(results);
+}
 
 /** As in Kafka, a partition is read and answered once, however often the request names it. */
 function withoutRepeats(topics: readonly TopicRequest[]): Stepwise<readonly TopicRequest[]> {
@@ -219,7 +239,7 @@ function partitionResponse(
       return sendBack(outcome, partitionIndex, outcome.replicas.leaderOf(routed.topic.name, partitionIndex));
     if (result.ok) followerReads.count.fetched(result.value.batches?.size ?? 0);
   }
-  if (!result.ok) return empty(partitionIndex, consumerCodeOf(readFailureOf(routing.view, routed?.route, result.error)));
+  if (!result.ok) return empty(partitionIndex, consumerCodeOf(result.error));
   const { logStart, highWatermark, lastStable, batches, aborted = [], divergence } = result.value;
   const preferredReadReplica = divergence === undefined ? source.preferredReplica : undefined;
   if (preferredReadReplica !== undefined) {

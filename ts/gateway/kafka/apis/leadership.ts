@@ -1,7 +1,6 @@
 import { failed, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
-import { isIsolated } from '../../../model/cluster-health.js';
 import type { ClusterView, PartitionRoute } from '../../../model/ports.js';
 import type { RoutedPartition, Routing } from '../../routing.js';
 import { type Broker, Brokers, type Listener } from '../brokers.js';
@@ -15,15 +14,6 @@ export const notLeader: Failure = { error: 'not-leader' };
 export function isLedElsewhere({ nodeId }: ClusterView, route: PartitionRoute | undefined): boolean {
   if (route === undefined) return false;
   return route.leader !== nodeId || (route.handle < 0 && route.offlineReason === undefined);
-}
-
-/**
- * A leader that is cut off from the controller may have been deposed, and the offset may exist on its successor. It must not
- * report the offset as out of range, because the consumer would reset its position.
- */
-export function readFailureOf(view: ClusterView, route: PartitionRoute | undefined, failure: Failure): Failure {
-  const mayHaveSuccessor = route !== undefined && route.replicas.length > 1 && isIsolated(view);
-  return failure.error === 'offset-out-of-range' && mayHaveSuccessor ? notLeader : failure;
 }
 
 export function routeIn(view: ClusterView, topic: string, partition: number): PartitionRoute | undefined {
