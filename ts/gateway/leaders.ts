@@ -44,7 +44,7 @@ type Done<T> = (result: Result<T, Failure>) => void;
 
 /**
  * Says whether the view may be behind what a client knows. A deposed leader responds until it learns of its successor, so it must
- * ask this before it tells a consumer that its position is not in the log. A failure is a leader failure, and starts a sync.
+ * ask this before it tells a consumer that its position is not in the log. If so, it returns a retriable error and starts a sync.
  */
 export type ViewCheck = () => Failure | undefined;
 
@@ -116,7 +116,7 @@ export class Leaders {
     return route.shard === remoteShard || now.handle === route.handle;
   }
 
-  /** Marks the arrival of a client's position, for `viewCheck`. */
+  /** The number of syncs started so far. A caller notes it when a client's position arrives, and passes it to `viewCheck`. */
   get syncMark(): number {
     return this.#startedSync;
   }

@@ -17,7 +17,7 @@ import type { RoutedPartition, Routing } from '../../routing.js';
 import type { PartitionRequest, PartitionResponse, TopicRequest, TopicResponse } from '../fetch-session.js';
 import { firstOccurrenceTracker } from './distinct.js';
 import { apiHandler, codeOf, consumerCodeOf, isolationOf, type RequestContext } from './handler.js';
-import { findLed, LeaderHints, notLeader, routeIn } from './leadership.js';
+import { confirmLeadership, findLed, LeaderHints, mayHaveSuccessor, notLeader, routeIn } from './leadership.js';
 import { resolveTopicName } from './partitions.js';
 import { ReadReplicas } from './read-replica.js';
 
@@ -93,21 +93,28 @@ export const fetchHandler = apiHandler(fetchApi, (context, request, respond, ver
   });
 });
 
-/**
- * A leader may have been deposed without knowing it, and its successor may have the offset. A consumer resets its position when it
- * gets OFFSET_OUT_OF_RANGE, so that error waits for a sync of the view. If the sync fails, the consumer is told to look for the leader.
- */
+/** Replaces OFFSET_OUT_OF_RANGE with NOT_LEADER_OR_FOLLOWER wherever a successor of this leader may have the offset. */
 function confirmOutOfRange(
   leaders: Leaders,
   entries: readonly FetchEntry[],
   results: FetchResult['results'],
   done: (results: FetchResult['results']) => void,
 ): void {
-  const isInDoubt = (result: FetchResult['results'][number], index: number) =>
-    result?.ok === false && result.error.error === 'offset-out-of-range' && entries[index]?.routed.route.replicas.length !== 1;
-  const redirected = () => results.map((result, index) => (isInDoubt(result, index) ? failed(notLeader) : result));
-  if (results.some(isInDoubt)) leaders.syncView((isCurrent) => done(isCurrent ? results : redirected()));
-  else done(results);
+  const doubtful = entries.map(({ routed }, index) => {
+    const result = results[index];
+    return result?.ok === false && result.error.error === 'offset-out-of-range' && mayHaveSuccessor(routed) ? routed : undefined;
+  });
+  if (doubtful.every((routed) => routed === undefined)) {
+    done(results);
+    return;
+  }
+  confirmLeadership(leaders, (isConfirmed) =>
+    done(
+      results.map((result, index) =>
+        doubtful[index] === undefined || isConfirmed(doubtful[index]) ? result : failed(notLeader),
+      ),
+    ),
+  );
 }
 
 /** As in Kafka, a partition is read and answered once, however often the request names it. */

@@ -6,7 +6,7 @@ import { actions } from '@millrace/protocol/security/actions';
 import { type EpochEnd, endOfEpoch } from '../../operations/end-of-epoch.js';
 import { eachAllowedPartition } from './each-partition.js';
 import { apiHandler, consumerCodeOf } from './handler.js';
-import { findLed } from './leadership.js';
+import { confirmLeadership, findLed, mayHaveSuccessor, notLeader } from './leadership.js';
 
 export const offsetForLeaderEpochHandler = apiHandler(offsetForLeaderEpoch, ({ operations, access }, { topics }, respond) => {
   return eachAllowedPartition(
@@ -20,7 +20,14 @@ export const offsetForLeaderEpochHandler = apiHandler(offsetForLeaderEpoch, ({ o
       if (!found.ok) return report({ partition, errorCode: found.error });
       // The client knows no epoch. Looking one up would return the log start, which it would mistake for the truncation point.
       if (leaderEpoch < 0) return report(responseOf(partition, ok(undefined)));
-      endOfEpoch(found.value, leaderEpoch, (result) => report(responseOf(partition, result)));
+      const routed = found.value;
+      endOfEpoch(routed, leaderEpoch, (result) => {
+        const isUnknownEpoch = result.ok && result.value === undefined;
+        if (!isUnknownEpoch || !mayHaveSuccessor(routed)) return report(responseOf(partition, result));
+        confirmLeadership(operations.leaders, (isConfirmed) =>
+          report(responseOf(partition, isConfirmed(routed) ? result : failed(notLeader))),
+        );
+      });
     },
     (responses) => respond({ topics: topics.map(({ topic }, index) => ({ topic, partitions: responses[index] ?? [] })) }),
   );

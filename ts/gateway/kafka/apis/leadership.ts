@@ -2,6 +2,9 @@ import { failed, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import type { ClusterView, PartitionRoute } from '../../../model/ports.js';
+import { isAtFollower } from '../../follower-reads.js';
+import type { Leaders } from '../../leaders.js';
+import { inRequest } from '../../requests/queue.js';
 import type { RoutedPartition, Routing } from '../../routing.js';
 import { type Broker, Brokers, type Listener } from '../brokers.js';
 import { codeOf } from './handler.js';
@@ -14,6 +17,19 @@ export const notLeader: Failure = { error: 'not-leader' };
 export function isLedElsewhere({ nodeId }: ClusterView, route: PartitionRoute | undefined): boolean {
   if (route === undefined) return false;
   return route.leader !== nodeId || (route.handle < 0 && route.offlineReason === undefined);
+}
+
+/** Whether another node can have taken over the partition. The only replica has no successor, and a follower claims nothing. */
+export function mayHaveSuccessor(routed: RoutedPartition): boolean {
+  return routed.route.replicas.length > 1 && !isAtFollower(routed);
+}
+
+/**
+ * Syncs the view, and calls back with a function that says whether this node is known to have still led a partition. This must precede
+ * every response that makes a consumer reset its position, because a leader may have been deposed without knowing it.
+ */
+export function confirmLeadership(leaders: Leaders, done: (isConfirmed: (routed: RoutedPartition) => boolean) => void): void {
+  leaders.syncView(inRequest((isSynced) => done((routed) => isSynced && leaders.isCurrent(routed))));
 }
 
 export function routeIn(view: ClusterView, topic: string, partition: number): PartitionRoute | undefined {
