@@ -62,6 +62,18 @@ test('if one node cannot start, npm run cluster says why and stops the others', 
   expect(readdirSync(join(directory, 'cluster-data')).filter((name) => name.endsWith('.pid'))).toEqual([]);
 });
 
+test('the commands of the first five minutes do not hang when the node fails to start, and show the cause', async () => {
+  const directory = await newDirectory();
+  const folder = join(directory, 'bin');
+  installCommandWrapper(folder, await freePort());
+  writeFileSync(join(directory, 'data'), 'no directory');
+  const start = blocksOf('The first five minutes', 'docs/getting-started.md').filter((block) => block.includes('test -s'));
+  const [first = '', again = ''] = start.map((block) => block.slice(0, block.indexOf('\n', block.indexOf('test -s'))));
+  const second = again.slice(again.indexOf('millrace start'));
+  const { stdout } = await runInShell(directory, [`PATH="${folder}:$PATH"`, first, 'echo "=== "', second, 'echo ended']);
+  expect(stdout).toMatch(/lock the data directory.*\n=== \n(.*\n)*.*lock the data directory.*\nended\n$/);
+});
+
 /** The time limit of the examples that measure the machine, which take minutes when it is busy. */
 const slowMs = 400_000;
 

@@ -45,21 +45,9 @@ test('every command of the first five minutes works as described', { timeout: 15
   expect(log).toMatch(/\n(numbers|orders|copies|survivors)( +\d+){8}\n$/);
 });
 
-test('the commands of the first five minutes do not hang when the node fails to start, and show the cause', async () => {
-  const directory = await newDirectory();
-  const folder = join(directory, 'bin');
-  installCommandWrapper(folder, await freePort());
-  writeFileSync(join(directory, 'data'), 'no directory');
-  const start = blocksOf('The first five minutes', guide).filter((block) => block.includes('test -s'));
-  const [first = '', again = ''] = start.map((block) => block.slice(0, block.indexOf('\n', block.indexOf('test -s'))));
-  const second = again.slice(again.indexOf('millrace start'));
-  const { stdout } = await runInShell(directory, [`PATH="${folder}:$PATH"`, first, 'echo "=== "', second, 'echo ended']);
-  expect(stdout).toMatch(/lock the data directory.*\n=== \n(.*\n)*.*lock the data directory.*\nended\n$/);
-});
-
 test("the README's service answers its request, and the program exits", async () => {
   const directory = await newDirectory();
-  const node = await startNode(join(directory, 'data'), smallInternalTopics);
+  const node = await startNode(join(directory, 'data'), ['--shards', '1', ...smallInternalTopics]);
   const [program = ''] = blocksOf('Latency-sensitive services', 'README.md', 'js');
   writeFileSync(join(directory, 'quotes.mjs'), program.replaceAll('127.0.0.1:9080', node.gateway));
   expect(await runInShell(directory, ['node quotes.mjs'])).toEqual({ code: 0, stdout: '{ cents: 750 }\n', stderr: '' });

@@ -1,6 +1,7 @@
 import { type Client, connect } from '@millrace/client';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { commandsAt, jsonLinesOf, linesOf } from '../../support/cli/command.js';
+import { runInProcess } from '../../support/cli/in-process.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
 
@@ -8,11 +9,14 @@ removeDirectoriesAfterwards();
 afterAll(killAll);
 
 let cli: ReturnType<typeof commandsAt>;
+/** Runs commands as processes, for the tests whose data must pass through real pipes. */
+let piped: ReturnType<typeof commandsAt>;
 let client: Client;
 
 beforeAll(async () => {
   const node = await startNode(await newDirectory());
-  cli = commandsAt(node.gateway);
+  cli = commandsAt(node.gateway, [], runInProcess);
+  piped = commandsAt(node.gateway);
   client = await connect(node.gateway);
   return () => client.close();
 });
@@ -27,12 +31,12 @@ test('consume returns the produced lines in order, and produce reports the durab
   // Vary the line lengths so that some span two pipe chunks. Include an empty line and a last line without a newline.
   const lines = Array.from({ length: 20_000 }, (_, index) => `${index}:${'x'.repeat((index * 37) % 300)}`);
   const input = `${lines.join('\n')}\n\nlast`;
-  const result = await cli.run(['produce', 'lines'], input);
+  const result = await piped.run(['produce', 'lines'], input);
   expect({ status: result.status, stdout: result.stdout }).toEqual({ status: 0, stdout: '' });
   expect(result.stderr).toMatch(
     /^millrace: 20002 records written to topic 'lines' and acknowledged in [\d.]+ s, durability fsync: on stable media\n$/,
   );
-  expect(await cli.out(['consume', 'lines', '--from', 'beginning', '--max', '20002'])).toBe(`${input}\n`);
+  expect(await piped.out(['consume', 'lines', '--from', 'beginning', '--max', '20002'])).toBe(`${input}\n`);
 });
 
 test('the summary reflects a weaker durability or acks setting', async () => {
@@ -46,12 +50,13 @@ test('the summary reflects a weaker durability or acks setting', async () => {
 
 test('keyless records spread over all partitions and stay ordered within each', async () => {
   await cli.out(['topic', 'create', 'spread', '--partitions', '4']);
-  await cli.out(['produce', 'spread'], numbers(200_000));
+  await piped.out(['produce', 'spread'], numbers(200_000));
   const byPartition = new Map<unknown, number[]>();
   for (const { partition, offset, value } of await read('spread', 200_000)) {
     const values = byPartition.get(partition) ?? [];
     byPartition.set(partition, values);
-    expect(offset).toBe(values.length);
+    // Calling `expect` for each of these records would take seconds.
+    if (offset !== values.length) expect.fail(`partition ${partition} has offset ${offset} in place of ${values.length}`);
     values.push(Number(value));
   }
   expect([...byPartition.keys()].sort()).toEqual([0, 1, 2, 3]);
@@ -178,7 +183,7 @@ test('--json rejects invalid UTF-8, and --partition overrides the partition fiel
 
 test('preserves binary data', async () => {
   const bytes = Uint8Array.from({ length: 512 }, (_, index) => (index % 256 === 10 ? 11 : index % 256));
-  await cli.out(['produce', 'bytes'], bytes);
+  await piped.out(['produce', 'bytes'], bytes);
   const { value } = (await read('bytes', 1))[0] as { value: { base64: string } };
   expect(Buffer.compare(Buffer.from(value.base64, 'base64'), bytes)).toBe(0);
 });

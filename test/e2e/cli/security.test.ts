@@ -8,6 +8,7 @@ import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
 import { registry } from '../../../ts/cli/registry.js';
 import { runCommand, waitForOutput } from '../../support/cli/command.js';
 import { root } from '../../support/cli/command-wrapper.js';
+import { runInProcess } from '../../support/cli/in-process.js';
 import { reserveHost } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll } from '../../support/node-process.mjs';
@@ -36,7 +37,7 @@ beforeAll(async () => {
   variables = { BOOTSTRAP: `https://${host}:19480`, SSL_CA: join(node, 'ca.pem'), USER: 'admin', PASSWORD: adminOf(node).secret };
   // The node starts with the variables of admin.env too.
   useAdminVariables();
-  await startInitialized(node, '--kafka', `SASL_SSL://${host}:19492`, '--gateway', `https://${host}:19480`);
+  await startInitialized(node, '--shards', '1', '--kafka', `SASL_SSL://${host}:19492`, '--gateway', `https://${host}:19480`);
   await run('topic create orders');
 });
 beforeEach(useAdminVariables);
@@ -65,7 +66,7 @@ test('a user whose password came from stdin can do exactly what its ACLs allow',
   expect(await runCommand(['user', 'create', 'bob'], ' pass: word \n')).toMatchObject({ status: 0, stderr: '' });
   const bob = `--user bob --password-file ${fileWith('bob', ' pass: word ')}`;
   await run('acl create --principal bob --operation Write --topic ord --pattern prefixed');
-  expect(await runCommand(`produce orders ${bob}`.split(' '), 'one\n')).toMatchObject({ status: 0 });
+  expect(await runInProcess(`produce orders ${bob}`.split(' '), 'one\n')).toMatchObject({ status: 0 });
   for (const command of ['table orders', 'user list', 'cluster log-level'])
     await expect(run(`${command} ${bob}`)).rejects.toThrow(/not authorized.*millrace acl explain/);
   await expect(run('acl explain --principal bob --operation write --operation read --topic orders')).rejects.toThrow(
@@ -162,10 +163,10 @@ test('an expired token says to get a new one', async () => {
 test('a command that is allowed causes no denial', async () => {
   await run('acl create --principal dora --operation write --topic orders');
   const dora = `--user dora --password-file ${join(directory, 'dora')}`;
-  expect(await runCommand(`produce orders ${dora}`.split(' '), 'two\n')).toMatchObject({ status: 0 });
+  expect(await runInProcess(`produce orders ${dora}`.split(' '), 'two\n')).toMatchObject({ status: 0 });
   await expect(run(`user list ${dora}`)).rejects.toThrow('not authorized');
   const deniedRequests = async () => {
-    const { stdout } = await runCommand('consume __audit_log --partition 2 --from beginning --idle-exit 0.1'.split(' '));
+    const { stdout } = await runInProcess('consume __audit_log --partition 2 --from beginning --idle-exit 0.1'.split(' '));
     return [...String(stdout).matchAll(/"principal":"User:dora".*?"request":"(.*?)"/g)].map(([, request]) => request);
   };
   await expect.poll(deniedRequests, { timeout: 20_000 }).toEqual(['listUsers']);

@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { commandsAt, linesOf } from '../../support/cli/command.js';
+import { runInProcess } from '../../support/cli/in-process.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
 
@@ -10,7 +11,7 @@ let cli: ReturnType<typeof commandsAt>;
 
 beforeAll(async () => {
   const node = await startNode(await newDirectory());
-  cli = commandsAt(node.gateway);
+  cli = commandsAt(node.gateway, [], runInProcess);
 });
 
 async function describeTopic(name: string) {

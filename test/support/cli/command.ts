@@ -39,15 +39,15 @@ export function runCommand(args: readonly string[], input: string | Uint8Array =
   return result;
 }
 
-/** Helpers that run commands against one gateway, with the options in `login`. */
-export function commandsAt(gateway: string, login: readonly string[] = []) {
+/** Helpers that run commands against one gateway, with the options in `login`. `start` always starts a process. */
+export function commandsAt(gateway: string, login: readonly string[] = [], run = runCommand) {
   const at = ['--bootstrap', gateway, ...login];
   return {
-    run: (args: readonly string[], input: string | Uint8Array = '') => runCommand([...args, ...at], input),
+    run: (args: readonly string[], input: string | Uint8Array = '') => run([...args, ...at], input),
     start: (args: readonly string[]) => startCommand([...args, ...at]),
     /** Runs a command that must succeed, and returns its stdout. */
     async out(args: readonly string[], input: string | Uint8Array = ''): Promise<string> {
-      const { status, stdout, stderr } = await runCommand([...args, ...at], input);
+      const { status, stdout, stderr } = await run([...args, ...at], input);
       if (status !== 0) throw new Error(`${args.join(' ')} exited with ${status}: ${stderr}`);
       return stdout;
     },
