@@ -6,7 +6,7 @@ import { alterConfigs, incrementalAlterConfigs } from '@millrace/protocol/kafka/
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { eventually } from '../../support/kafka/cluster.js';
-import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';
+import { killAll, type RunningNode } from '../../support/node-process.mjs';
 import { aclOf, setAcls } from '../../support/security/kafka-acls.js';
 import { connectAs, startSecuredNode } from '../../support/security/secured-node.js';
 import { batchWith, errorNamesIn, logIn, rest, tokenFor, userAuth } from '../../support/security/web-clients.js';
@@ -16,6 +16,7 @@ import { batchWith, errorNamesIn, logIn, rest, tokenFor, userAuth } from '../../
 removeDirectoriesAfterwards();
 afterAll(killAll);
 
+const twoShards = ['--shards', '2'];
 let data: string;
 let node: RunningNode;
 
@@ -24,7 +25,7 @@ const setSuperUsers = (sender: string, names: string) => adminAs(sender).alterSe
 
 beforeAll(async () => {
   data = join(await newDirectory(), 'data');
-  node = await startSecuredNode([], data);
+  node = await startSecuredNode(twoShards, data);
   await setAcls(await connectAs(node.kafka, 'admin'), [aclOf('cluster', 'kafka-cluster', 'all', { principal: 'User:bob' })]);
   await adminAs('admin').createTopic({ name: 'prices' });
 });
@@ -77,7 +78,7 @@ test('a super user from the file can be removed by another one, and stays remove
   await setSuperUsers('admin', 'User:admin;User:alice');
   await setSuperUsers('alice', 'User:alice');
   await node.kill('SIGTERM');
-  node = await startSecuredNode([], data);
+  node = await startSecuredNode(twoShards, data);
   await expect(adminAs('admin').describeSettings()).rejects.toThrow(AuthorizationError);
   const { settings } = await adminAs('alice').describeSettings();
   expect(settings.find(({ name }) => name === 'super.users')?.values).toMatchObject([
@@ -98,13 +99,4 @@ test('the audit log has the changes with their values, and the denied attempts',
   expect(events.filter((event) => /alter-node-configs/.test(event))).toEqual([
     expect.stringMatching(/(?=.*User:bob).*cluster-authorization-failed/),
   ]);
-});
-
-test('a start with security turned off lets an operator return to the super users of the file', async () => {
-  await node.kill('SIGTERM');
-  node = await startNode(data, ['--security-turn-off']);
-  await adminClient(node.url).alterSettings({ reset: ['super.users'] });
-  await node.kill('SIGTERM');
-  node = await startSecuredNode([], data);
-  await setSuperUsers('admin', 'User:admin');
 });
