@@ -84,14 +84,16 @@ function conformanceStage(name: string, files: readonly string[], needs: Optiona
 /** The clients in `npm test`: one written from the documentation alone, librdkafka, kafkajs and the Java client. */
 const mainClients: readonly Stage[] = [
   conformanceStage('conformance', ['python'], 'python'),
-  conformanceStage('kafka-clients', ['kcat', 'kafkajs', 'both-protocols', 'broken-input', 'anomalies'], 'kcat'),
-  conformanceStage('kafka-java', ['kafka-codec', 'java'], 'jvm'),
+  conformanceStage('kafka-clients', ['kcat', 'kafkajs', 'broken-input', 'anomalies'], 'kcat'),
+  conformanceStage('kafka-java', ['java'], 'jvm'),
   // Here the third party is the server, and the connectors are its clients.
   conformanceStage('postgres', ['postgres-source', 'postgres-sink'], 'postgres'),
-  conformanceStage('postgres-18', ['postgres-generated-columns'], 'micromamba'),
 ];
 
 const otherClients: readonly Stage[] = [
+  conformanceStage('both-protocols', ['both-protocols'], 'kcat'),
+  conformanceStage('java-fetching', ['java-fetching'], 'jvm'),
+  conformanceStage('kafka-codec', ['kafka-codec'], 'jvm'),
   conformanceStage('kafka-platformatic', ['platformatic'], 'kcat'),
   conformanceStage('compaction', ['compaction', 'imports'], 'kcat'),
   conformanceStage('live-data', ['live-data'], 'kcat'),
@@ -131,6 +133,7 @@ const otherClients: readonly Stage[] = [
   conformanceStage('mirror', ['mirror'], 'jvm'),
   conformanceStage('migration', ['migration'], 'jvm'),
   conformanceStage('kafka-frameworks', ['kafka-streams', 'kafka-connect', 'mirror-maker'], 'jvm'),
+  conformanceStage('postgres-18', ['postgres-generated-columns'], 'micromamba'),
   conformanceStage('postgres-long', ['postgres-server', 'postgres-pipeline', 'postgres-outbox'], 'postgres'),
   { ...conformanceStage('postgres-kills', ['postgres-kills'], 'postgres'), secondsMax: 1200 },
   { ...conformanceStage('postgres-migrations', ['postgres-migrations'], 'postgres'), secondsMax: 1200 },
