@@ -301,15 +301,15 @@ test('a seek right after assign takes effect', async () => {
 
 test('ready rejects with the name of a missing topic, and succeeds on a later call once the topic exists', async () => {
   const { server, produce } = await setUp();
-  // Every attempt seems to take 16 s, which ends the wait for the topic.
   let aheadMs = 0;
-  server.intercept = ({ body }) => {
-    if (body === 'subscribe') aheadMs += 16_000;
-    return undefined;
-  };
   const { client } = await connectToModel(server, {}, { ...systemClock, monotonicMs: () => systemClock.monotonicMs() + aheadMs });
+  // Every request seems to take 4 s, so that a few attempts end the wait of 15 s for the topic.
+  server.onMessage = () => {
+    aheadMs += 4_000;
+  };
   const consumer = client.consumer({ ...asText, topics: ['t', 'late'] });
   await expect(consumer.ready()).rejects.toMatchObject({ code: 'unknown-topic', message: expect.stringContaining("'late'") });
+  server.onMessage = () => undefined;
   server.create('late', 1);
   await consumer.ready();
   await produce(['x'], 'late');

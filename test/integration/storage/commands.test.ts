@@ -5,26 +5,30 @@ import { crc32c } from '@millrace/protocol/records/crc32c';
 import { layout } from '@millrace/protocol/records/header';
 import { encodeMarker } from '@millrace/protocol/records/marker';
 import { expect, test } from 'vitest';
+import { runInProcess } from '../../support/cli/in-process.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { millrace, numbered, parseAcks, parseDump, startMillrace } from '../../support/log-command.js';
 import { openDirectory, opened } from '../../support/store.js';
 
 removeDirectoriesAfterwards();
 
+const appendCommand = (data: string, ...options: string[]) => ['log', 'append', '--data', data, '--topic', 'lines', ...options];
+
+/** Appends lines in this process. Tests of the pipes, the exit or empty input start a real one with `millrace`. */
 function append(data: string, input: string, ...options: string[]) {
-  return millrace(['log', 'append', '--data', data, '--topic', 'lines', ...options], input);
+  return runInProcess(appendCommand(data, ...options), input);
 }
 
-function dump(path: string, ...options: string[]) {
-  const result = millrace(['log', 'dump', path, '--json', ...options]);
+async function dump(path: string, ...options: string[]) {
+  const result = await runInProcess(['log', 'dump', path, '--json', ...options]);
   expect(result.status, result.stderr).toBe(0);
   return parseDump(result.stdout);
 }
 
 /** The record values in input order, read from all partitions round-robin. */
-function valuesOf(path: string, partitions: number, batch: number): unknown[] {
+async function valuesOf(path: string, partitions: number, batch: number): Promise<unknown[]> {
   const perPartition = new Map<number, unknown[][]>();
-  for (const { partition, records = [] } of dump(path, '--records')) {
+  for (const { partition, records = [] } of await dump(path, '--records')) {
     const batches = perPartition.get(partition) ?? [];
     perPartition.set(partition, batches);
     batches.push(records.map(({ value }) => value));
@@ -41,18 +45,21 @@ function valuesOf(path: string, partitions: number, batch: number): unknown[] {
 
 test.each(['uring', 'fallback'])('appended lines are acknowledged, dumped and verified unchanged with %s I/O', async (io) => {
   const data = await newDirectory();
-  const { status, stdout, stderr } = append(data, `${numbered(95)}\nlast`, '--partitions', '3', '--batch', '10', '--io', io);
+  const { status, stdout, stderr } = millrace(
+    appendCommand(data, '--partitions', '3', '--batch', '10', '--io', io),
+    `${numbered(95)}\nlast`,
+  );
   expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
   const acks = parseAcks(stdout);
   expect(acks.length).toBe(10);
   expect(acks.reduce((sum, { base, last }) => sum + last - base + 1, 0)).toBe(97);
-  const batches = dump(data);
+  const batches = await dump(data);
   const key = ({ partition, base, last, crc }: (typeof acks)[number]) => `${partition} ${base} ${last} ${crc}`;
   expect(batches.map(key).sort()).toEqual(acks.map(key).sort());
   expect(batches.every(({ topic, epoch }) => topic === 'lines' && epoch === 1)).toBe(true);
   const expected = [...Array.from({ length: 95 }, (_, index) => `line ${index}`), '', 'last'];
-  expect(valuesOf(data, 3, 10)).toEqual(expected);
-  expect(millrace(['log', 'verify', data, '--io', io])).toEqual({
+  expect(await valuesOf(data, 3, 10)).toEqual(expected);
+  expect(await runInProcess(['log', 'verify', data, '--io', io])).toEqual({
     status: 0,
     stdout: `${data}: clean, 10 batches\n`,
     stderr: '',
@@ -62,22 +69,24 @@ test.each(['uring', 'fallback'])('appended lines are acknowledged, dumped and ve
 test('the dump shows transaction markers', async () => {
   const data = await newDirectory();
   // This batch has the size of the marker that replaces it.
-  append(data, 'ten bytes.');
-  const segment = join(data, dump(data)[0]?.file ?? '');
+  await append(data, 'ten bytes.');
+  const segment = join(data, (await dump(data))[0]?.file ?? '');
   const marker = Buffer.from(encodeMarker({ producerId: 7, producerEpoch: 2, coordinatorEpoch: 5, isCommit: false }, 1, crc32c));
   marker.writeInt32BE(1, layout.leaderEpoch);
   writeFileSync(segment, marker);
-  expect(dump(segment)).toMatchObject([
+  expect(await dump(segment)).toMatchObject([
     { base: 0, marker: { type: 'abort', producerId: 7, producerEpoch: 2, coordinatorEpoch: 5 } },
   ]);
-  expect(millrace(['log', 'dump', segment]).stdout).toContain('78  abort marker: producer 7, epoch 2, coordinator epoch 5\n');
+  expect((await runInProcess(['log', 'dump', segment])).stdout).toContain(
+    '78  abort marker: producer 7, epoch 2, coordinator epoch 5\n',
+  );
 });
 
 test('empty input creates the topic and exits', async () => {
   const data = await newDirectory();
-  expect(append(data, '', '--partitions', '2')).toEqual({ status: 0, stdout: '', stderr: '' });
-  expect(millrace(['log', 'verify', data]).status).toBe(0);
-  expect(append(data, 'one\n').stdout).toMatch(/^ack lines 0 0 0 /);
+  expect(millrace(appendCommand(data, '--partitions', '2'))).toEqual({ status: 0, stdout: '', stderr: '' });
+  expect((await runInProcess(['log', 'verify', data])).status).toBe(0);
+  expect((await append(data, 'one\n')).stdout).toMatch(/^ack lines 0 0 0 /);
 });
 
 test('reopening raises the epoch and works with other shard counts, a moved journal and more partitions', async () => {
@@ -90,12 +99,12 @@ test('reopening raises the epoch and works with other shard counts, a moved jour
     ['--shards', '2', '--partitions', '5', '--journal', '1MiB'],
   ];
   for (const [index, options] of runs.entries()) {
-    const { status, stderr } = append(data, numbered(40, index * 40), '--batch', '10', ...options);
+    const { status, stderr } = await append(data, numbered(40, index * 40), '--batch', '10', ...options);
     expect({ status, stderr }, options.join(' ')).toEqual({ status: 0, stderr: '' });
     if (options.includes('--journal-dir')) expect(readdirSync(join(elsewhere, 'journals')).length).toBe(2);
-    expect(millrace(['log', 'verify', data]).status).toBe(0);
+    expect((await runInProcess(['log', 'verify', data])).status).toBe(0);
   }
-  const batches = dump(data);
+  const batches = await dump(data);
   const first = batches.filter(({ partition }) => partition === 0);
   expect(first.map(({ epoch }) => epoch)).toEqual([1, 1, 2, 2, 3, 3, 4]);
   expect(first.map(({ base }) => base)).toEqual([0, 10, 20, 30, 40, 50, 60]);
@@ -106,7 +115,7 @@ test('the dump contains every acknowledged batch after durability changes in bot
   const data = await newDirectory();
   let count = 0;
   for (const durability of ['buffered', 'fsync', 'buffered', 'buffered']) {
-    const { status, stdout, stderr } = append(
+    const { status, stdout, stderr } = await append(
       data,
       numbered(30),
       '--batch',
@@ -119,7 +128,7 @@ test('the dump contains every acknowledged batch after durability changes in bot
     expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
     count += parseAcks(stdout).length;
   }
-  expect(dump(data).length).toBe(count);
+  expect((await dump(data)).length).toBe(count);
 });
 
 test('a new partition uses all the settings of its topic', async () => {
@@ -128,7 +137,7 @@ test('a new partition uses all the settings of its topic', async () => {
   const topic = opened(directory.ensureTopic('small', 1, { segmentSizeMax: 4096 }));
   directory.close();
   const command = ['log', 'append', '--data', data, '--topic', 'small', '--batch', '20'];
-  const { status, stderr } = millrace(command, numbered(2000));
+  const { status, stderr } = await runInProcess(command, numbered(2000));
   expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
   const segments = readdirSync(join(data, 'topics', `${topic.id}-0`)).filter((name) => name.endsWith('.log'));
   expect(segments.length).toBeGreaterThan(2);
@@ -137,21 +146,24 @@ test('a new partition uses all the settings of its topic', async () => {
 test('a batch too large for the ring is stored in order with its neighbours', async () => {
   const data = await newDirectory();
   const long = 'x'.repeat(100_000);
-  const { status, stderr } = append(data, `before\n${long}\nafter\n${long}y\nend\n`, '--journal', '1MiB', '--batch', '1');
+  const { status, stderr } = await append(data, `before\n${long}\nafter\n${long}y\nend\n`, '--journal', '1MiB', '--batch', '1');
   expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
-  expect(valuesOf(data, 1, 1)).toEqual(['before', long, 'after', `${long}y`, 'end']);
+  expect(await valuesOf(data, 1, 1)).toEqual(['before', long, 'after', `${long}y`, 'end']);
 });
 
 test('a line too long for any batch fails with a clear error, and earlier lines are stored', async () => {
   const data = await newDirectory();
-  const { status, stdout, stderr } = append(data, `good\n${'x'.repeat(200_000)}\n`, '--journal', '1MiB', '--batch', '1');
+  const { status, stdout, stderr } = millrace(
+    appendCommand(data, '--journal', '1MiB', '--batch', '1'),
+    `good\n${'x'.repeat(200_000)}\n`,
+  );
   expect(status).toBe(1);
   expect(stderr).toContain('a line exceeds the batch limit');
   expect(parseAcks(stdout).length).toBe(1);
   // This includes lines that were still waiting to fill a batch.
   const other = await newDirectory();
-  expect(append(other, `good\nbetter\n${'x'.repeat(200_000)}\n`, '--journal', '1MiB').status).toBe(1);
-  expect(valuesOf(other, 1, 2)).toEqual(['good', 'better']);
+  expect((await append(other, `good\nbetter\n${'x'.repeat(200_000)}\n`, '--journal', '1MiB')).status).toBe(1);
+  expect(await valuesOf(other, 1, 2)).toEqual(['good', 'better']);
 });
 
 test('binary values are preserved and dumped as base64', async () => {
@@ -159,7 +171,7 @@ test('binary values are preserved and dumped as base64', async () => {
   const child = startMillrace(['log', 'append', '--data', data]);
   child.stdin.end(Buffer.from([0xff, 0x00, 0x0a]));
   await once(child, 'close');
-  expect(dump(data, '--records')[0]?.records?.[0]?.value).toEqual({ base64: '/wA=' });
+  expect((await dump(data, '--records'))[0]?.records?.[0]?.value).toEqual({ base64: '/wA=' });
 });
 
 test('other commands exit with 10 while a process owns the directory', async () => {
@@ -172,14 +184,14 @@ test('other commands exit with 10 while a process owns the directory', async () 
     ['verify', data],
     ['dump', data],
   ]) {
-    const { status, stderr } = millrace(['log', ...args], 'x\n');
+    const { status, stderr } = await runInProcess(['log', ...args], 'x\n');
     expect({ args, status }).toEqual({ args, status: 10 });
     expect(stderr).toContain('the data directory is in use by another process');
   }
   owner.stdin.end();
   const [code] = await once(owner, 'close');
   expect(code).toBe(0);
-  expect(dump(data).length).toBe(1);
+  expect((await dump(data)).length).toBe(1);
 });
 
 test('Ctrl-C appends the lines already read and exits with 130', async () => {
@@ -203,12 +215,12 @@ test('Ctrl-C appends the lines already read and exits with 130', async () => {
     [0, 1],
     [2, 2],
   ]);
-  expect(millrace(['log', 'verify', data]).status).toBe(0);
+  expect((await runInProcess(['log', 'verify', data])).status).toBe(0);
 });
 
 test('Ctrl-C stops a dump between batches and reports how many were printed', async () => {
   const data = await newDirectory();
-  append(data, numbered(6000), '--batch', '1');
+  await append(data, numbered(6000), '--batch', '1');
   const child = startMillrace(['log', 'dump', data, '--json']);
   let stderr = '';
   child.stderr.setEncoding('utf8').on('data', (text: string) => {
@@ -242,17 +254,17 @@ test('all lines are appended even if the reader of the acks exits early', async 
   child.stdout.destroy();
   const [code] = await once(child, 'close');
   expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
-  expect(dump(data).at(-1)).toMatchObject({ last: 299_999 });
+  expect((await dump(data)).at(-1)).toMatchObject({ last: 299_999 });
 });
 
 test('dumping one segment shows only its batches, and the table has one line per batch', async () => {
   const data = await newDirectory();
-  append(data, numbered(40), '--batch', '10', '--partitions', '2');
-  const [first] = dump(data);
+  await append(data, numbered(40), '--batch', '10', '--partitions', '2');
+  const [first] = await dump(data);
   const file = join(data, first?.file ?? '');
   expect(existsSync(file)).toBe(true);
-  expect(dump(file)).toEqual(dump(data).filter(({ partition }) => partition === 0));
-  const table = millrace(['log', 'dump', data]);
+  expect(await dump(file)).toEqual((await dump(data)).filter(({ partition }) => partition === 0));
+  const table = await runInProcess(['log', 'dump', data]);
   expect(table.stdout.split('\n').length).toBe(4 + 2);
 });
 
@@ -271,11 +283,11 @@ test('verify and dump modify nothing, even when a journal needs replay', async (
   child.kill('SIGKILL');
   await once(child, 'close');
   const before = contentsOf(data);
-  expect([0, 3]).toContain(millrace(['log', 'verify', data]).status);
-  const batches = dump(data);
+  expect([0, 3]).toContain((await runInProcess(['log', 'verify', data])).status);
+  const batches = await dump(data);
   expect(contentsOf(data)).toEqual(before);
-  append(data, '', '--batch', '1');
-  expect(dump(data)).toEqual(batches);
+  millrace(appendCommand(data, '--batch', '1'));
+  expect(await dump(data)).toEqual(batches);
 });
 
 async function copyOf(data: string): Promise<string> {
@@ -286,36 +298,36 @@ async function copyOf(data: string): Promise<string> {
 
 test('verify exits with 3 for a torn tail, and recovery truncates it', async () => {
   const data = await newDirectory();
-  append(data, numbered(100), '--batch', '10');
+  await append(data, numbered(100), '--batch', '10');
   const copy = await copyOf(data);
-  const file = join(copy, dump(copy)[0]?.file ?? '');
+  const file = join(copy, (await dump(copy))[0]?.file ?? '');
   const size = statSync(file).size;
   writeFileSync(file, 'garbage behind the end', { flag: 'a' });
   const verified = millrace(['log', 'verify', copy]);
   expect(verified.status).toBe(3);
   expect(verified.stdout).toContain(`torn-tail: lines 0: segment 0: 22 bytes from position ${size} would be truncated`);
-  const json = JSON.parse(millrace(['log', 'verify', copy, '--json']).stdout);
+  const json = JSON.parse((await runInProcess(['log', 'verify', copy, '--json'])).stdout);
   expect(json).toMatchObject({
     outcome: 'torn-tail',
     batches: 10,
     findings: [{ kind: 'torn-tail', topic: 'lines', partition: 0 }],
   });
-  expect(append(copy, '').status).toBe(0);
-  expect(millrace(['log', 'verify', copy]).status).toBe(0);
-  expect(dump(copy)).toEqual(dump(data));
+  expect(millrace(appendCommand(copy)).status).toBe(0);
+  expect((await runInProcess(['log', 'verify', copy])).status).toBe(0);
+  expect(await dump(copy)).toEqual(await dump(data));
 });
 
 test('verify exits with 4 for a flipped bit below the recovery point, names the batch and truncates nothing', async () => {
   const data = await newDirectory();
-  append(data, numbered(100), '--batch', '10');
+  await append(data, numbered(100), '--batch', '10');
   const copy = await copyOf(data);
-  const batch = dump(copy)[4];
+  const batch = (await dump(copy))[4];
   const file = join(copy, batch?.file ?? '');
   const bytes = readFileSync(file);
   const at = (batch?.position ?? 0) + 70;
   bytes.writeUInt8(bytes.readUInt8(at) ^ 1, at);
   writeFileSync(file, bytes);
-  const { status, stdout } = millrace(['log', 'verify', copy]);
+  const { status, stdout } = await runInProcess(['log', 'verify', copy]);
   expect(status).toBe(4);
   expect(stdout).toContain(
     `corrupt-batch: lines 0: segment 0: the batch with offset 40 at position ${batch?.position} is damaged`,
@@ -325,12 +337,12 @@ test('verify exits with 4 for a flipped bit below the recovery point, names the 
 
 test('a segment truncated below the recovery point makes verify exit with 4 and append with 11', async () => {
   const data = await newDirectory();
-  append(data, numbered(100), '--batch', '10');
-  const batches = dump(data);
+  await append(data, numbered(100), '--batch', '10');
+  const batches = await dump(data);
   const file = join(data, batches[0]?.file ?? '');
   truncateSync(file, batches[5]?.position ?? 0);
-  expect(millrace(['log', 'verify', data]).status).toBe(4);
-  const { status, stderr } = append(data, 'more\n');
+  expect((await runInProcess(['log', 'verify', data])).status).toBe(4);
+  const { status, stderr } = await append(data, 'more\n');
   expect(status).toBe(11);
   expect(stderr).toContain(data);
 });
@@ -342,8 +354,8 @@ test.each([
   [['append', '--partitions', '0'], '--partitions must be between 1 and 100000, not 0'],
   [['dump'], 'missing argument DIR/FILE'],
   [['verify'], 'missing argument DIR'],
-])('log %j fails with a usage error', (args, message) => {
-  const { status, stdout, stderr } = millrace(['log', ...args]);
+])('log %j fails with a usage error', async (args, message) => {
+  const { status, stdout, stderr } = await runInProcess(['log', ...args]);
   expect({ status, stdout }).toEqual({ status: 2, stdout: '' });
   expect(stderr).toContain(message);
 });
@@ -351,7 +363,7 @@ test.each([
 test('a missing directory fails with its path in the error', async () => {
   const missing = join(await newDirectory(), 'missing');
   for (const subcommand of ['verify', 'dump']) {
-    const { status, stderr } = millrace(['log', subcommand, missing]);
+    const { status, stderr } = await runInProcess(['log', subcommand, missing]);
     expect(status).toBe(1);
     expect(stderr).toContain(missing);
   }
@@ -363,11 +375,11 @@ test('a directory that no node has initialized is an error, not a clean log', as
   writeFileSync(join(killedEarly, 'lock'), '');
   for (const subcommand of ['verify', 'dump']) {
     for (const data of [empty, foreign]) {
-      const { status, stdout, stderr } = millrace(['log', subcommand, data]);
+      const { status, stdout, stderr } = await runInProcess(['log', subcommand, data]);
       expect({ status, stdout }).toEqual({ status: 1, stdout: '' });
       expect(stderr).toContain(`${data} is not a data directory`);
     }
-    expect(millrace(['log', subcommand, killedEarly]).status).toBe(0);
+    expect((await runInProcess(['log', subcommand, killedEarly])).status).toBe(0);
   }
 });
 

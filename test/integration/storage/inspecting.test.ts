@@ -2,6 +2,7 @@ import { setImmediate as nextTick } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { runCommandLine } from '../../../ts/cli/run.js';
 import { Inspection } from '../../../ts/native/inspection.js';
+import { runInProcess } from '../../support/cli/in-process.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { millrace, numbered } from '../../support/log-command.js';
 
@@ -10,7 +11,7 @@ removeDirectoriesAfterwards();
 async function newLog(): Promise<string> {
   const data = await newDirectory();
   const lines = numbered(20_000);
-  expect(millrace(['log', 'append', '--data', data, '--topic', 'lines', '--batch', '100'], lines).status).toBe(0);
+  expect((await runInProcess(['log', 'append', '--data', data, '--topic', 'lines', '--batch', '100'], lines)).status).toBe(0);
   return data;
 }
 

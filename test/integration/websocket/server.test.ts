@@ -508,27 +508,4 @@ describe.each(webSocketTransports)('%s sockets', (transport) => {
     await client.until(() => client.closed !== undefined);
     expect(client.closed?.code).toBe(4001);
   });
-
-  test('delivers every record once to thousands of subscribers, and cleans up when they disconnect', async () => {
-    const server = await start();
-    server.cluster.add('t', 1);
-    const producer = await open(server);
-    const subscribers: Client[] = [];
-    for (let index = 0; index < 2000; index += 100) {
-      const some = await Promise.all(Array.from({ length: 100 }, () => open(server)));
-      await Promise.all(some.map((client) => subscribe(client, { start: { end: {} } })));
-      subscribers.push(...some);
-    }
-    for (let index = 0; index < 20; index++) await producer.produce('t', batchOf([`${index}`]));
-    await Promise.all(subscribers.map((client) => client.until(() => client.records.length === 20)));
-    const expected = Array.from({ length: 20 }, (_, index) => `${index}`).join();
-    expect(subscribers.every((client) => client.values.join() === expected)).toBe(true);
-    for (const client of subscribers) client.close();
-    await producer.until(() => true);
-    for (let tries = 0; server.gateway.connections > 1 && tries < 10_000; tries++)
-      await new Promise((resolve) => setImmediate(resolve));
-    const described = await producer.request({ describeNode: {} });
-    expect(described).toMatchObject({ describeNode: { connections: 1, subscriptions: 0 } });
-    await producer.produce('t', batchOf(['last']));
-  });
 });

@@ -3,8 +3,9 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { DataDirectory, LogStore } from '../../../../ts/native/log.js';
+import { runInProcess } from '../../../support/cli/in-process.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../../support/directory.js';
-import { type DumpLine, millrace, numbered, parseAcks, parseDump } from '../../../support/log-command.js';
+import { type AckLine, type DumpLine, numbered, parseAcks, parseDump } from '../../../support/log-command.js';
 import { EventRecorder, opened, tickUntil } from '../../../support/store.js';
 import { unpack } from './packed-directory.mjs';
 
@@ -27,8 +28,8 @@ function expectedDump(format: string): readonly DumpLine[] {
   return parseDump(readFileSync(join(golden, format, 'dump.jsonl'), 'utf8'));
 }
 
-function dump(data: string): readonly DumpLine[] {
-  const { status, stdout, stderr } = millrace(['log', 'dump', data, '--json', '--records']);
+async function dump(data: string): Promise<readonly DumpLine[]> {
+  const { status, stdout, stderr } = await runInProcess(['log', 'dump', data, '--json', '--records']);
   expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
   return parseDump(stdout);
 }
@@ -39,10 +40,10 @@ test('a golden directory exists for format 1', () => {
 
 test.each(formats)('a directory of format %s verifies and dumps its original contents', async (format) => {
   const data = await unpacked(format);
-  const { status, stdout } = millrace(['log', 'verify', data, '--json']);
+  const { status, stdout } = await runInProcess(['log', 'verify', data, '--json']);
   expect(JSON.parse(stdout)).toMatchObject(JSON.parse(readFileSync(join(golden, format, 'verify.json'), 'utf8')));
   expect(status).toBe(0);
-  expect(dump(data)).toMatchObject(expectedDump(format));
+  expect(await dump(data)).toMatchObject(expectedDump(format));
 });
 
 test.each(
@@ -54,24 +55,25 @@ test.each(
   const data = await unpacked(format);
   const before = expectedDump(format);
   const lastEpoch = Math.max(...before.map(({ epoch }) => epoch));
-  const acks = ['synced', 'replicated'].flatMap((topic) => {
+  const acks: AckLine[] = [];
+  for (const topic of ['synced', 'replicated']) {
     const options = ['--data', data, '--topic', topic, '--shards', shards, '--io', io];
-    const { status, stdout, stderr } = millrace(
+    const { status, stdout, stderr } = await runInProcess(
       ['log', 'append', ...options, '--batch', '10', '--journal', '1MiB'],
       numbered(50),
     );
     expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
-    return parseAcks(stdout);
-  });
-  expect(millrace(['log', 'verify', data])).toMatchObject({ status: 0, stderr: '' });
-  const after = dump(data);
+    acks.push(...parseAcks(stdout));
+  }
+  expect(await runInProcess(['log', 'verify', data])).toMatchObject({ status: 0, stderr: '' });
+  const after = await dump(data);
   expect(after.filter(({ epoch }) => epoch <= lastEpoch)).toMatchObject(before);
   const added = after.filter(({ epoch }) => epoch > lastEpoch);
   expect(sorted(added)).toEqual(sorted(acks));
   for (const ack of acks) expect(ack.base).toBeGreaterThan(lastOf(before, ack));
 });
 
-function sorted(batches: readonly (DumpLine | ReturnType<typeof parseAcks>[number])[]): readonly string[] {
+function sorted(batches: readonly AckLine[]): readonly string[] {
   return batches.map(({ topic, partition, base, last, crc }) => `${topic} ${partition} ${base} ${last} ${crc}`).sort();
 }
 

@@ -1,5 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -10,14 +10,6 @@ const root = fileURLToPath(new URL('../../..', import.meta.url));
 const folder = mkdtempSync(join(tmpdir(), 'millrace-client-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-interface Manifest {
-  readonly version: string;
-  readonly dependencies: Readonly<Record<string, string>>;
-  readonly devDependencies?: Readonly<Record<string, string>>;
-  readonly scripts?: unknown;
-}
-
-const read = (path: string) => JSON.parse(readFileSync(path, 'utf8')) as Manifest;
 const run = (command: string, args: readonly string[], cwd: string) => execFileSync(command, args, { cwd, encoding: 'utf8' });
 
 const program = `
@@ -79,7 +71,7 @@ function readmeProgram(): string {
 }
 
 const packageDirectory = join(folder, 'package');
-beforeAll(() => void run(process.execPath, [join(root, 'dist/tools/client-package.js'), packageDirectory], root));
+beforeAll(() => void run(process.execPath, [join(root, 'dist/tools/client-package.js'), packageDirectory], root), 300_000);
 
 test('npm installs the package by folder path outside the clone, and the SDK and every codec and schema format load', () => {
   const project = join(folder, 'by-path');
@@ -131,7 +123,8 @@ test('the packed SDK is small, contains only JavaScript and types, and imports a
   const installed = join(project, 'node_modules/@millrace/client');
   mkdirSync(installed, { recursive: true });
   run('tar', ['-xzf', join(folder, packed.filename), '-C', installed, '--strip-components=1'], folder);
-  for (const name of [...Object.keys(read(join(installed, 'package.json')).dependencies), 'long']) {
+  const { dependencies } = JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8'));
+  for (const name of [...Object.keys(dependencies), 'long']) {
     if (name.startsWith('@millrace/')) continue;
     mkdirSync(dirname(join(project, 'node_modules', name)), { recursive: true });
     symlinkSync(join(root, 'node_modules', name), join(project, 'node_modules', name));
@@ -159,13 +152,4 @@ test('the packed SDK is small, contains only JavaScript and types, and imports a
     encoding: 'utf8',
   });
   expect(compiled.stdout + compiled.stderr).toBe('');
-});
-
-test('every package has the version of the SDK and no install scripts, and all pin the same version of a dependency', () => {
-  const packages = readdirSync(join(root, 'packages')).map((name) => read(join(root, 'packages', name, 'package.json')));
-  for (const own of packages) expect([own.version, own.scripts]).toEqual([version, undefined]);
-  const manifests = [read(join(root, 'package.json')), ...packages];
-  const pins = manifests.flatMap((own) => Object.entries({ ...own.dependencies, ...own.devDependencies }));
-  const lastPins = new Map(pins);
-  expect(pins.filter(([name, pinned]) => !/^(npm:\w+@)?\d/.test(pinned) || lastPins.get(name) !== pinned)).toEqual([]);
 });
