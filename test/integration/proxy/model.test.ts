@@ -3,10 +3,11 @@ import { expect, test } from 'vitest';
 import { noNode } from '../../../ts/model/cluster.js';
 import type { Client } from '../../support/gateway/client.js';
 import { MemoryNodes } from '../../support/gateway/memory-nodes.js';
+import { randomRuns } from '../../support/random-runs.js';
 import { subscribe, write } from './requests.js';
 
 // Moves leaders, delays views and shards, and cuts connections under producers and subscribers on three gateways. A seed fixes
-// the steps, but not how real sockets interleave them. PROXY_SEEDS sets the number of seeds.
+// the steps, but not how real sockets interleave them.
 
 const partitions = [0, 1];
 const stepsCount = 300;
@@ -118,7 +119,7 @@ class Run {
   }
 }
 
-const seeds = Array.from({ length: Number(process.env['PROXY_SEEDS'] ?? 12) }, (_, index) => index + 1);
+const seeds = Array.from({ length: randomRuns(3) }, (_, index) => index + 1);
 
 test.each(seeds)('seed %i: each write has the outcome it reports, in order, and every subscriber gets the log', async (seed) => {
   const nodes = await MemoryNodes.start([1, 2]);

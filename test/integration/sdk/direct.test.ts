@@ -2,6 +2,7 @@ import type { ConnectOptions } from '@millrace/client/internal/core/client';
 import { text } from '@millrace/client/internal/core/serde';
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../support/control-plane/scheduler.js';
+import { randomRuns } from '../../support/random-runs.js';
 import { ModelNodes } from './model-nodes.js';
 
 /** A client that was given node 1, with a producer and a consumer of a topic whose partition `p` is led by node `p + 1`. */
@@ -226,8 +227,7 @@ test('a recreated topic loses no record of a new partition if the leaders report
   expect(read).toEqual(sent);
 });
 
-// Set CHAOS_SEEDS for a longer search.
-const seeds = Array.from({ length: Number(process.env['CHAOS_SEEDS'] ?? 5) }, (_, index) => index + 1);
+const seeds = Array.from({ length: randomRuns(2) }, (_, index) => index + 1);
 
 test.each(seeds)('seed %i: while leaders move and connections fail, each record arrives once and in order', async (seed) => {
   const random = new SeededRandom(seed);

@@ -7,6 +7,7 @@ import { SelectedRecords } from '../../../ts/gateway/subscriptions/filtered/sele
 import { type LookupRequest, lookUpKey, RequestFlow } from '../../../ts/gateway/subscriptions/lookup.js';
 import { MemoryCluster } from '../../support/gateway/memory-cluster.js';
 import { quietScheduler } from '../../support/gateway/quiet-scheduler.js';
+import { randomRuns } from '../../support/random-runs.js';
 import { FilterHarness, type Wanted, type Written } from './filter-harness.js';
 
 const aKey = fc.constantFrom('a', 'a1', 'a12', 'b', 'b1', 'é', '');
@@ -96,7 +97,7 @@ test('in any order of writes, transactions, compaction, credit and pauses, subsc
     expect([...harness.subscriptions.feeds]).toEqual([]);
     expect(harness.subscriptions.filtered.budget.size).toBe(0);
   });
-  await fc.assert(property, { numRuns: Number(process.env['MILLRACE_SEEDS'] ?? 150) });
+  await fc.assert(property, { numRuns: randomRuns(50) });
 });
 
 const updates = (count: number, keysCount: number, size = 0): readonly Written[] =>

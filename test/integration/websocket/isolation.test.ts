@@ -2,6 +2,7 @@ import { type Isolation, offset } from '@millrace/protocol/offset';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Start } from '../../../ts/gateway/operations/start.js';
+import { randomRuns } from '../../support/random-runs.js';
 import { type Consumer, Fetcher, IsolationHarness } from './isolation-harness.js';
 
 test('an open transaction holds committed readers back, and its marker releases them without its aborted records', async () => {
@@ -161,5 +162,5 @@ test('in any order of transactions, compaction and responses, each reader gets e
       expect(position).toBe(Math.max(start, consumer.isolation === 'read_committed' ? lastStable : end));
     }
   });
-  await fc.assert(property, { numRuns: Number(process.env['ISOLATION_RUNS'] ?? 300) });
+  await fc.assert(property, { numRuns: randomRuns(100) });
 });

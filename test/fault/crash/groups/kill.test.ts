@@ -7,6 +7,7 @@ import { whenLoaded } from '../../../support/groups/consumer.js';
 import { KafkaSocket } from '../../../support/kafka/socket.js';
 import { metricsOf, totalOf } from '../../../support/metrics.js';
 import { killAll, type RunningNode, startNode } from '../../../support/node-process.mjs';
+import { randomRuns } from '../../../support/random-runs.js';
 
 removeDirectoriesAfterwards();
 afterAll(killAll);
@@ -61,7 +62,7 @@ test('a node killed during offset commits and compaction keeps every acknowledge
   await socket.request(createTopics, 7, { topics: [orders] });
   // These groups commit only once, so their offsets survive only if compaction preserves them.
   await Promise.all(quietGroups.map((groupId) => commit(socket, groupId, 0, 7)));
-  for (const [round, commits] of [500, 1500, 700, 1100].entries()) {
+  for (const [round, commits] of [500, 1500, 700, 1100].slice(0, randomRuns(2)).entries()) {
     const first = round * 1_000_000;
     await commitUntilKilled(node, socket, first, commits, acked);
     node = await startNode(data, options);

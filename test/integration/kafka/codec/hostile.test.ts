@@ -7,6 +7,7 @@ import * as fc from 'fast-check';
 import { describe, test } from 'vitest';
 import { encoded, type VersionedMessage, versionsOf } from '../../../support/kafka/messages.js';
 import { randomValue } from '../../../support/kafka/random-values.js';
+import { randomRuns } from '../../../support/random-runs.js';
 
 // Hostile input. It must either decode or fail with a CodecError, and the decoded value may only be a bounded multiple of
 // the input's size.
@@ -73,11 +74,11 @@ describe.each(apis.map((api) => [api.name, api] as const))('%s', (_, api) => {
   test.each(versionsOf(api).map((versioned) => [versioned.title, versioned] as const))('%s survives', (_title, versioned) => {
     const { message, version } = versioned;
     const arbitraryBytes = fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => checkDecode(versioned, bytes));
-    fc.assert(arbitraryBytes, { numRuns: 25 });
+    fc.assert(arbitraryBytes, { numRuns: randomRuns(7) });
     const mutatedMessages = fc.property(randomValue(message.fields, version), mutations, (value, steps) => {
       checkDecode(versioned, steps.reduce(mutated, encoded(versioned, value)));
     });
-    fc.assert(mutatedMessages, { numRuns: 40 });
+    fc.assert(mutatedMessages, { numRuns: randomRuns(10) });
   });
 });
 

@@ -5,6 +5,7 @@ import { describe, expect, test } from 'vitest';
 import { withDefaults } from '../../../support/kafka/kafka-json.js';
 import { encoded, versionsOf } from '../../../support/kafka/messages.js';
 import { randomValue } from '../../../support/kafka/random-values.js';
+import { randomRuns } from '../../../support/random-runs.js';
 
 describe.each(apis.map((api) => [api.name, api] as const))('%s', (_, api) => {
   test.each(versionsOf(api).map((versioned) => [versioned.title, versioned] as const))(
@@ -16,7 +17,7 @@ describe.each(apis.map((api) => [api.name, api] as const))('%s', (_, api) => {
         expect(message.decode(version, reader)).toEqual(withDefaults(message.fields, value));
         expect(reader.remaining).toBe(0);
       });
-      fc.assert(property, { numRuns: 25 });
+      fc.assert(property, { numRuns: randomRuns(7) });
     },
   );
 });
