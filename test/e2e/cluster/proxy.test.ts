@@ -4,7 +4,7 @@ import type { ProcessCluster } from '../../support/cluster-process.mjs';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { currentMetricsOf, totalOf } from '../../support/metrics.js';
 import { killAll } from '../../support/node-process.mjs';
-import { ProxiedLoad, partitions, poll, startCluster } from './proxied-load.js';
+import { partitions, poll, startCluster } from './proxied-load.js';
 import { SdkLoad } from './sdk-load.js';
 
 removeDirectoriesAfterwards();
@@ -69,21 +69,4 @@ test('with direct connections, the node that a client was given stops forwarding
   await poll(forwardedDuringProgress).toBe(0);
   await load.finish();
   await client.close();
-});
-
-test('clients of the other nodes see no gap, repeat or error when a leader is killed, returns and is stopped', async () => {
-  const load = await ProxiedLoad.start(cluster, 'load');
-  const leaders = async () => (await load.describe()).map(({ leaderId }) => leaderId);
-  await load.untilProgress();
-  expect(await leaders()).toContain(3);
-  await cluster.node(3).kill('SIGKILL');
-  await load.untilProgress();
-  await cluster.start(3);
-  await poll(async () => (await load.describe()).every(({ inSyncReplicas }) => inSyncReplicas.length === 3)).toBe(true);
-  await load.clients[0]?.admin.electLeaders();
-  await load.untilProgress();
-  expect(await leaders()).toContain(3);
-  expect(await cluster.node(3).kill('SIGTERM')).toBe(0);
-  await load.untilProgress();
-  await load.stopAndCheck();
 });

@@ -1,84 +1,39 @@
-import { type Client, connect, json, type QueueOptions, type QueueRecord, text } from '@millrace/client';
+import { json, text } from '@millrace/client';
 import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/configs';
 import { errorNameOf } from '@millrace/protocol/proto/enums';
 import type { AcknowledgedRange, ClientMessage } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { commandsAt } from '../../support/cli/command.js';
-import type { ProcessCluster } from '../../support/cluster-process.mjs';
-import { CompactedPartition, eagerCleaner, eagerCompaction, updates } from '../../support/compacted-topic.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { openClient, outcomeOf } from '../../support/groups/websocket-member.js';
-import { KafkaCluster } from '../../support/kafka/cluster.js';
-import { killAll } from '../../support/node-process.mjs';
-import { smallInternalTopics } from '../../support/transactions.js';
+import {
+  client,
+  cluster,
+  connectTo,
+  drain,
+  fill,
+  type Job,
+  kafka,
+  lagsOf,
+  next,
+  numbers,
+  patience,
+  queueOf,
+  shareCluster,
+} from './queue-cluster.js';
 
 // Each test has a topic and a group of the same name. queues.long.test.ts stops and kills nodes.
 
 removeDirectoriesAfterwards();
 
-let kafka: KafkaCluster;
-let cluster: ProcessCluster;
-let client: Client;
-const clients: Client[] = [];
-const patience = { timeout: 20_000, interval: 10 };
-
-type Job = QueueRecord<Uint8Array | null, string | null>;
-
-async function connectTo(...nodeIds: number[]): Promise<Client> {
-  const connected = await connect(nodeIds.map((nodeId) => cluster.addressesOf(nodeId).gateway));
-  clients.push(connected);
-  return connected;
-}
-
-beforeAll(async () => {
-  kafka = await KafkaCluster.start([...smallInternalTopics, ...eagerCleaner, '--group-share-min-record-lock-duration-ms', '100']);
-  cluster = kafka.processes;
-  client = await connectTo(1);
-}, 60_000);
-
-afterAll(async () => {
-  await Promise.all(clients.map((each) => each.destroy()));
-  killAll();
-});
-
-const numbers = (count: number) => Array.from({ length: count }, (_, index) => String(index));
-
-async function fill(topic: string, values: readonly string[], partitions = 1): Promise<void> {
-  await client.admin.ensureTopic(topic, { partitions });
-  const producer = client.producer();
-  for (const [index, value] of values.entries()) void producer.write({ topic, partition: index % partitions, value });
-  await producer.close();
-}
-
-function queueOf(member: Client, name: string, options: Partial<QueueOptions<Uint8Array | null, string | null>> = {}) {
-  return member.queue({ group: name, topics: [name], from: 'beginning', valueDeserializer: text.deserialize, ...options });
-}
-
-async function next(queue: AsyncIterable<Job>): Promise<Job> {
-  return (await queue[Symbol.asyncIterator]().next()).value ?? expect.unreachable();
-}
+shareCluster();
 
 async function configure(resourceName: string, name: string, value: string): Promise<void> {
   const resources = [{ resourceType: 32, resourceName, configs: [{ name, configOperation: 0, value }] }];
   const { responses } = await kafka.request(1, incrementalAlterConfigs, { resources, validateOnly: false });
   expect(responses).toMatchObject([{ errorCode: 0 }]);
   await kafka.untilMetadataApplied();
-}
-
-/** Processes records until the group has no lag, and returns their values. */
-async function drain(name: string, prefetch: number): Promise<readonly unknown[]> {
-  const seen: unknown[] = [];
-  const queue = queueOf(client, name, { prefetch, onError: (error) => seen.push(error) });
-  const running = queue.run({ eachMessage: ({ value }) => seen.push(value) });
-  await queue.ready();
-  await expect.poll(() => lagsOf(name), patience).toEqual([0]);
-  await Promise.all([queue.close(), running]);
-  return seen;
-}
-
-async function lagsOf(groupId: string) {
-  return (await client.admin.describeGroup(groupId)).partitions.map(({ lag }) => lag);
 }
 
 test('members on different nodes share the records, and each is processed once', async () => {
@@ -180,35 +135,6 @@ test('without onError, a handler that throws rejects run, and its record goes to
   await queue.close();
 });
 
-test('group configs are set through the CLI, REST and the SDK before the group exists, and an invalid change is rejected whole', async () => {
-  await fill('configured', ['before']);
-  const cli = commandsAt(cluster.addressesOf(1).gateway);
-  const [reset, limit, isolation] = ['share.auto.offset.reset', 'share.delivery.count.limit', 'share.isolation.level'];
-  const url = `http://${cluster.addressesOf(2).gateway}/api/v1/groups/configured/configs`;
-  const patch = async (body: object) =>
-    (await fetch(url, { method: 'PATCH', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) })).status;
-  await client.admin.alterGroupConfigs('configured', { [isolation]: 'read_committed' });
-  expect(await patch({ set: { [limit]: 3 }, reset: [isolation] })).toBe(200);
-  expect(await cli.out(['group', 'alter', 'configured', '--config', `${reset}=earliest`])).toBe(`altered configured: ${reset}\n`);
-  const invalid = [{ set: { [limit]: 4, [isolation]: 'x' } }, { reset: [limit, 'typo'] }, { set: [] }, { configs: {} }];
-  expect(await Promise.all([...invalid, { set: { [limit]: 5 }, validateOnly: true }].map(patch))).toEqual([
-    400, 400, 400, 400, 200,
-  ]);
-  await expect(client.admin.alterGroupConfigs('configured', { [limit]: '99' })).rejects.toMatchObject({ code: 'invalid-config' });
-  await kafka.untilMetadataApplied();
-  const configs = await client.admin.describeGroupConfigs('configured');
-  expect(configs).toContainEqual({ name: isolation, value: 'read_uncommitted', source: 'default' });
-  expect(await (await fetch(url)).json()).toEqual({
-    configs: configs.map((config) => ({ ...config, documentation: expect.any(String) })),
-  });
-  const table = `\nconfig +value\n${reset} +earliest\n${limit} +3\n$`;
-  expect(await cli.out(['group', 'describe', 'configured'])).toMatch(new RegExp(`^group configured does not exist.*\n${table}`));
-  const queue = client.queue({ group: 'configured', topics: ['configured'], valueDeserializer: text.deserialize });
-  expect(await next(queue)).toMatchObject({ value: 'before' });
-  expect(await cli.out(['group', 'describe', 'configured'])).toMatch(new RegExp(`^share group configured[^]*${table}`));
-  await queue.close();
-});
-
 test('by default a new group starts at the end, as of ready()', async () => {
   await fill('late', ['before']);
   const queue = client.queue({ group: 'late', topics: ['late'], valueDeserializer: text.deserialize });
@@ -245,16 +171,6 @@ test('a record whose lock expires goes to another member, and its first member c
   await fill('expired', ['c']);
   expect([await next(slow), errors.length]).toMatchObject([{ value: 'c' }, 2]);
   await Promise.all([slow.close(), other.close()]);
-});
-
-test('a queue gets the records that compaction has left, and the gaps between them leave no lag', async () => {
-  await client.admin.createTopic('compacted', { partitions: 1, configs: eagerCompaction });
-  const partition = new CompactedPartition('compacted');
-  await partition.write(client, updates(60, 25), { compression: 'gzip', maxBatchSize: 1024 });
-  await partition.untilCompacted(client);
-  const offsets = partition.latest.map(({ offset }) => offset);
-  expect(offsets.length).toBeLessThan(partition.end - (offsets[0] ?? 0));
-  expect(await drain('compacted', 3)).toEqual(partition.latest.map(({ value }) => value));
 });
 
 test('a read_committed group skips aborted transactions, and by default a group gets them without their markers', async () => {
@@ -351,34 +267,4 @@ test('a queue cannot use the id of a consumer group', async () => {
     code: 'inconsistent-group-protocol',
     message: expect.stringContaining("'taken' is the ID of a consumer group"),
   });
-});
-
-test('the group commands show a group, refuse to change it while it is active, and reset it only with --execute', async () => {
-  await fill('cli', numbers(4));
-  const cli = commandsAt(cluster.gateways.join(','));
-  const queue = queueOf(client, 'cli');
-  await (await next(queue)).acknowledge();
-  const [list, described, active, missing, wrong, noPartition] = await Promise.all([
-    cli.out(['group', 'list', '--type', 'share', '--tsv']),
-    cli.out(['group', 'describe', 'cli']),
-    cli.run(['group', 'reset', 'cli', '--to', 'latest', '--execute']),
-    cli.run(['group', 'delete', 'clii']),
-    cli.run(['group', 'reset', 'cli', '--to=-5']),
-    cli.run(['group', 'reset', 'cli', '--to', '0', '--topic', 'cli:9']),
-  ]);
-  expect(list).toContain('cli\tshare\tStable\t1\t3\n');
-  expect(described).toMatch(
-    /^share group cli: Stable, 1 member, lag 3, .*\n\nmember .*\n\w+ .* cli:0\n\ntopic .*\ncli +0 +1 +4 +3 +\w+ +0 +0\n$/,
-  );
-  expect([active, missing, wrong, noPartition]).toMatchObject([
-    { status: 1, stderr: expect.stringContaining('is active') },
-    { status: 1, stderr: expect.stringMatching(/'clii' does not exist.*cli/) },
-    { status: 2, stderr: expect.stringContaining('use --shift -5') },
-    { status: 1, stderr: expect.stringContaining("topic 'cli' has no partition 9") },
-  ]);
-  await queue.close();
-  expect(await cli.out(['group', 'reset', 'cli', '--shift', '-1'])).toMatch(/\ncli +0 +1 +0 +-1\ndry run/);
-  expect(await lagsOf('cli')).toEqual([3]);
-  expect(await cli.out(['group', 'reset', 'cli', '--topic', 'cli:0', '--to', '3', '--execute'])).toMatch(/\nreset 1 offset\n$/);
-  expect(await lagsOf('cli')).toEqual([1]);
 });

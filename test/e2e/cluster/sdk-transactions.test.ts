@@ -5,9 +5,8 @@ import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll } from '../../support/node-process.mjs';
 import { holdOpen, smallInternalTopics } from '../../support/transactions.js';
-import { coordinatorOf, Ledger } from './ledger.js';
 
-// Transactions and tables through the SDK, REST and the CLI, on three nodes. The last test kills one of them.
+// Transactions and tables through the SDK, REST and the CLI, on three nodes. sdk-transactions.long.test.ts kills nodes.
 
 removeDirectoriesAfterwards();
 
@@ -153,13 +152,4 @@ test('a REST transaction commits all of its records, or none if one is rejected'
   });
   expect([await valuesOf('d'), await valuesOf('e')]).toEqual([['yes'], ['yes']]);
   expect(await client.admin.listTransactions()).toEqual([]);
-});
-
-test('a commit succeeds exactly once, and a table stays exact, when the coordinator is killed as the commit is sent', async () => {
-  const ledger = await Ledger.create(client, 'ledger');
-  await ledger.transfer();
-  const coordinator = cluster.node(await coordinatorOf(client, 'ledger'));
-  await ledger.transfer(() => void coordinator.kill('SIGKILL'));
-  await ledger.transfer();
-  await ledger.verify();
 });

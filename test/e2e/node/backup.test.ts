@@ -1,80 +1,41 @@
 import { randomBytes } from 'node:crypto';
 import { gzipSync } from 'node:zlib';
-import { type Client, connect } from '@millrace/client';
 import { errorForName } from '@millrace/client/internal/core/errors';
 import { deferred } from '@millrace/common/async';
-import { isInternalTopic } from '@millrace/protocol/internal-topics';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
+import { beforeEach, describe, expect, test, vi } from 'vitest';
 import { Keyring } from '../../../ts/services/backup/bucket/encryption.js';
 import { keys } from '../../../ts/services/backup/bucket/layout.js';
 import { listBackups, type Manifest, readManifest, writeIndex } from '../../../ts/services/backup/bucket/manifest.js';
 import { pruneBackups } from '../../../ts/services/backup/bucket/prune.js';
 import { verifyBackup } from '../../../ts/services/backup/bucket/verify.js';
-import type { ClusterClient } from '../../../ts/services/backup/cluster-client.js';
 import { totalSize } from '../../../ts/services/backup/job.js';
 import type { RestoreOptions } from '../../../ts/services/backup/restore/plan.js';
 import { restoreBackup } from '../../../ts/services/backup/restore/restore.js';
-import {
-  backUpLocally,
-  clusterOf,
-  expectNoOrphans,
-  fewCoordinators,
-  jobOn,
-  localShares,
-  readRecords,
-} from '../../support/backup/engine.js';
+import { backUpLocally, expectNoOrphans, jobOn, localShares, readRecords } from '../../support/backup/engine.js';
 import { createLedger, readLedger, type Teller } from '../../support/backup/ledger.js';
-import { MemoryStore } from '../../support/backup/memory-store.js';
-import { CompactedPartition, eagerCleaner, eagerCompaction, patience, updates } from '../../support/compacted-topic.js';
-import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { CompactedPartition, eagerCompaction, patience, updates } from '../../support/compacted-topic.js';
+import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { batchAt } from '../../support/imports.js';
-import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';
 import { keysOf } from '../../support/s3/server.js';
+import {
+  backUp,
+  chunksIn,
+  client,
+  cluster,
+  deleteAndRestore,
+  deleteTopics,
+  prune,
+  restore,
+  shareNode,
+  store,
+  valuesOf,
+  write,
+} from './backup-node.js';
 
 // The backup engine against a real node, with races placed exactly. test/conformance/backup*.test.ts add the CLI and an S3 server.
 
 removeDirectoriesAfterwards();
-let node: RunningNode;
-let client: Client;
-let cluster: ClusterClient;
-let store: MemoryStore;
-
-beforeAll(async () => {
-  node = await startNode(await newDirectory(), [...fewCoordinators, ...eagerCleaner]);
-  client = await connect(node.gateway);
-});
-beforeEach(() => {
-  store = new MemoryStore();
-  cluster = clusterOf(client, node.url);
-});
-afterEach(deleteTopics);
-afterAll(async () => {
-  await client.destroy();
-  killAll();
-});
-
-const backUp = (isFull = false) => backUpLocally(jobOn(store), cluster, { isFull });
-const restore = (options?: RestoreOptions) => restoreBackup(jobOn(store), clusterOf(client, node.url), options);
-const prune = (keep?: number) => pruneBackups(jobOn(store), { keep });
-const valuesOf = async (topic: string) => (await readRecords(client, topic)).map(({ offset, value }) => `${offset}:${value}`);
-const chunksIn = ({ topics }: Manifest, topic: string) => topics.find(({ name }) => name === topic)?.partitions[0]?.chunks ?? [];
-
-async function deleteTopics(): Promise<void> {
-  for (const { name } of await client.admin.listTopics()) if (!isInternalTopic(name)) await client.admin.deleteTopic(name);
-}
-
-async function deleteAndRestore(options?: RestoreOptions): Promise<void> {
-  await deleteTopics();
-  await restore(options);
-}
-
-/** Writes one batch per value. */
-async function write(topic: string, ...values: readonly string[]): Promise<void> {
-  await client.admin.ensureTopic(topic, { partitions: 1 });
-  const producer = client.producer();
-  for (const value of values) await producer.send({ topic, value });
-  await producer.close();
-}
+shareNode();
 
 describe('transactions', () => {
   let teller: Teller;
@@ -167,29 +128,6 @@ describe('an incremental backup', () => {
     expect(await valuesOf('orders')).toEqual(['0:a']);
   });
 
-  test('lists old chunks in pages, which retention shortens and pruning follows', async () => {
-    // The large records keep the small chunks from being merged.
-    for (let round = 0; round < 34; round++) {
-      await write('orders', ...(round % 12 === 11 ? ['x'.repeat(600_000), 'x'.repeat(600_000)] : ['a']));
-      await backUp();
-    }
-    await client.admin.deleteRecords('orders', 0, 2);
-    const manifest = await backUp();
-    const [log] = manifest.topics.find(({ name }) => name === 'orders')?.partitions ?? [];
-    expect([log?.pages, log?.chunks.length]).toMatchObject([[{ baseOffset: 2, entriesCount: 15 }], 17]);
-    await prune(1);
-    await expectNoOrphans(store);
-    const values = await valuesOf('orders');
-    await restore({ topics: ['orders'], newName: 'copy' });
-    expect(await valuesOf('copy')).toEqual(values);
-
-    await store.delete(log?.pages?.[0]?.key ?? '');
-    expect((await verifyBackup(jobOn(store), manifest)).problems).toMatchObject([{ topic: 'orders' }]);
-    await backUp();
-    await deleteAndRestore();
-    expect(await valuesOf('orders')).toEqual(values);
-  });
-
   test('shares its bucket with a backup in format 1, which is restored, verified and pruned', async () => {
     await write('orders', 'a');
     const { keyId: _, tier: _tier, ...manifest } = await backUp();
@@ -222,17 +160,6 @@ describe('an incremental backup', () => {
     await backUpLocally(job, cluster, { sharesOn: () => ({ ...shares, start }) });
     await deleteAndRestore();
     expect(await valuesOf('orders')).toEqual(['0:a', '1:b']);
-  });
-
-  test('merges a long run of small chunks', async () => {
-    const counts: number[] = [];
-    for (let round = 0; round < 17; round++) {
-      await write('orders', 'a');
-      counts.push(chunksIn(await backUp(), 'orders').length);
-    }
-    expect(counts.slice(-2)).toEqual([16, 1]);
-    await deleteAndRestore();
-    expect(await valuesOf('orders')).toHaveLength(17);
   });
 });
 
@@ -333,39 +260,6 @@ describe('a restore', () => {
     await restore({ topics: ['orders'], untilMs });
     await write('orders', 'next');
     expect(await valuesOf('orders')).toEqual([`0:${value}`, `2:${value}`, '3:next']);
-  });
-
-  test.each([
-    ['recreated', () => deleteTopics().then(() => write('orders'))],
-    ['emptied', () => client.admin.deleteRecords('orders', 0, 1)],
-  ])('to a time before a topic was %s names the backup that still has its records', async (_, destroy) => {
-    await write('orders', 'a');
-    const { id, timeMs } = await backUp();
-    await destroy();
-    await backUp();
-    const request = { topics: ['orders'], newName: 'copy', untilMs: timeMs + 1 };
-    await expect(restore(request)).rejects.toThrow(`${id} has its old records`);
-    await restore({ ...request, backupId: id });
-    expect(await valuesOf('copy')).toEqual(['0:a']);
-  });
-
-  test('of a recreated topic names the last backup of the deleted one, and survives damage to that backup', async () => {
-    const noticesOf = async (newName: string) => {
-      const job = jobOn(store);
-      await restoreBackup(job, cluster, { topics: ['orders'], newName });
-      return job.notices;
-    };
-    await write('orders', 'old');
-    await backUp();
-    const { id } = await backUp();
-    expect(await noticesOf('first')).toEqual([]);
-    await deleteTopics();
-    await backUp();
-    await write('orders', 'new');
-    await backUp();
-    expect(await noticesOf('second')).toEqual([expect.stringContaining(`restore backup ${id}`)]);
-    await store.put(keys.manifest(id), []);
-    expect(await noticesOf('third')).toEqual([expect.stringContaining('deleted and recreated')]);
   });
 
   test("keeps the old cluster's retention where this cluster's default differs", async () => {

@@ -9,7 +9,7 @@ import { newDirectory, removeDirectoriesAfterwards } from '../../support/directo
 import { metricsOf, totalOf } from '../../support/metrics.js';
 import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';
 
-// The log cleaner on one node with three shards. The tests share the node, and the last two restart it.
+// The log cleaner on one node with two shards. The tests share the node, and the last two restart it.
 
 removeDirectoriesAfterwards();
 
@@ -21,7 +21,7 @@ const release = (topic: string) => client.admin.alterTopicConfigs(topic, { 'min.
 const metric = async (name: string) => totalOf(`millrace_cleaner_${name}`, await metricsOf(node.url));
 
 async function start(options: readonly string[]): Promise<void> {
-  node = await startNode(data, [...eagerCleaner, ...options]);
+  node = await startNode(data, ['--shards', '2', ...eagerCleaner, ...options]);
   client = await connect(node.gateway);
 }
 

@@ -3,59 +3,34 @@ import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer, get } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { type Client, connect } from '@millrace/client';
 import { adminClient } from '@millrace/client/admin';
-import { schemaRegistry } from '@millrace/client/registry';
 import { ConnectorAdmin, ConnectorRequestError } from '@millrace/connect/admin';
-import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { commandsAt } from '../../support/cli/command.js';
-import { committedRecords, killWorkers, type RunningWorker, startWorker, testPlugin } from '../../support/connect.js';
-import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
-import { killAll, startNode } from '../../support/node-process.mjs';
-import { smallInternalTopics } from '../../support/transactions.js';
-
-const secret = 'correct-horse-battery';
-
-let gateway: string;
-let client: Client;
-let worker: RunningWorker;
-let directory: string;
+import { committedRecords, type RunningWorker, testPlugin } from '../../support/connect.js';
+import { removeDirectoriesAfterwards } from '../../support/directory.js';
+import {
+  checkConverter,
+  client,
+  directory,
+  eventually,
+  gateway,
+  produce,
+  secret,
+  shareWorker,
+  taskOf,
+  valuesOf,
+  worker,
+  writesOf,
+} from './connect-worker.js';
 
 removeDirectoriesAfterwards();
-beforeAll(async () => {
-  directory = await newDirectory();
-  ({ gateway } = await startNode(await newDirectory(), smallInternalTopics));
-  client = await connect(gateway);
-  const args = ['--plugin', testPlugin, '--allow-path', directory, '--allow-env', 'DB_*', '--allow-host', '127.0.0.1'];
-  worker = await startWorker(gateway, { args, env: { DB_PASSWORD: secret } });
-});
-afterEach(({ task }) => {
-  if (task.result?.state === 'fail') console.log(worker.log.slice(-8).join('\n'));
-});
-afterAll(async () => {
-  await client.destroy();
-  killWorkers();
-  killAll();
-});
+shareWorker();
 
-const eventually = <T>(read: () => T) => expect.poll(read, { timeout: 25_000 });
 const pathOf = (name: string) => join(directory, name);
 const linesOf = (name: string) => readFileSync(pathOf(name), 'utf8').split('\n').slice(0, -1);
-const valuesOf = async (topic: string) => (await committedRecords(client, topic)).map(({ value }) => value);
-const taskOf = async (name: string) => (await worker.tasks(name))[0];
 const statusCodeOf = async (...request: Parameters<RunningWorker['request']>) => (await worker.request(...request)).status;
 const bodyOf = async (path: string) => (await worker.request('GET', path)).body;
-const writesOf = (name: string) =>
-  worker.log
-    .filter((line) => line.includes(`${name} task 0: wrote`))
-    .map((line) => JSON.parse(JSON.parse(line).msg.split('wrote ')[1]));
-
-async function produce(topic: string, values: readonly string[]): Promise<void> {
-  await client.admin.ensureTopic(topic, { partitions: 1 });
-  const producer = client.producer();
-  await Promise.all(values.map((value) => producer.send({ topic, value })));
-}
-
 test('lines flow from a file to a sink that was created first, and pause, offsets and deletion work', async () => {
   await worker.put('copy', { 'connector.class': 'FileStreamSinkConnector', topics: 'lines', file: pathOf('copy.txt') });
   await eventually(() => taskOf('copy')).toMatchObject({
@@ -283,52 +258,7 @@ test('the worker commits only the offsets that a buffering sink reports, from pr
   await rival.close();
 });
 
-const rowFields = [
-  { field: 'id', type: 'int64' },
-  { field: 'rank', type: 'int16' },
-  { field: 'note', type: 'string', optional: true },
-  { field: 'price', type: 'bytes', name: 'org.apache.kafka.connect.data.Decimal', version: 1, parameters: { scale: '2' } },
-  { field: 'tags', type: 'array', items: { type: 'string' } },
-  { field: 'sizes', type: 'map', keys: { type: 'string' }, values: { type: 'double' } },
-];
-const eventFields = ['before', 'after'].map((field) => ({
-  field,
-  type: 'struct',
-  name: 'my-shop.items.Value',
-  optional: true,
-  fields: rowFields,
-}));
-const eventJson =
-  '{"before":null,"after":{"id":9007199254740993,"rank":0,"note":null,"price":"BNI=","tags":["a"],"sizes":{"x":1.5}}}';
-
-test.each(['avro', 'protobuf', 'json-schema', 'json'])(
-  'the %s converter carries values and their schemas from a source to a sink',
-  async (name) => {
-    const converter = { 'value.converter': name, 'value.converter.schemas.enable': true };
-    const schema = JSON.stringify({ type: 'struct', name: 'my-shop.items.Envelope', fields: eventFields });
-    await produce(name, ['\0\0\0zz has an unknown schema ID']);
-    await worker.put(`to-${name}`, {
-      ...converter,
-      'connector.class': 'list-source',
-      topic: name,
-      schema,
-      values: JSON.stringify([eventJson]),
-    });
-    await worker.put(`from-${name}`, { ...converter, 'connector.class': 'log-sink', topics: name, 'errors.tolerance': 'all' });
-    await eventually(() => writesOf(`from-${name}`)).toMatchObject([{ json: eventJson, valueSchema: { fields: eventFields } }]);
-    expect(await valuesOf(`from-${name}-dead-letters`)).toHaveLength(1);
-  },
-);
-
-test('a sink reads a record whose schema ID is in a header', async () => {
-  const serialize = await schemaRegistry(gateway).serializer({ topic: 'headed', schema: { type: 'AVRO', schema: '"string"' } });
-  const bytes = serialize('hello') as Uint8Array;
-  await client
-    .producer()
-    .send({ topic: 'headed', value: bytes.subarray(5), headers: [['__value_schema_id', bytes.subarray(0, 5)]] });
-  await worker.put('headed', { 'connector.class': 'log-sink', topics: 'headed', 'value.converter': 'avro' });
-  await eventually(() => writesOf('headed')).toMatchObject([{ json: '"hello"' }]);
-});
+test('the avro converter carries values and their schemas from a source to a sink', () => checkConverter('avro'));
 
 test('a registry that does not work fails the task, and no record is dead-lettered', async () => {
   await produce('framed', ['\0\0\0\0z']);
@@ -339,33 +269,6 @@ test('a registry that does not work fails the task, and no record is dead-letter
     trace: expect.stringContaining('cannot fetch schema 122'),
   });
   expect(await valuesOf('framed-dead-letters')).toEqual([]);
-});
-
-test("schema.registry.url is used as it is given, because Confluent's registry has no path", async () => {
-  const source = { 'connector.class': 'list-source', topic: 'elsewhere', values: '["1"]', schema: '{"type":"int32"}' };
-  const useRegistry = (url: string) =>
-    worker.put('elsewhere', { ...source, 'value.converter': 'avro', 'value.converter.schema.registry.url': url });
-  await useRegistry(`http://${gateway}`);
-  await eventually(() => taskOf('elsewhere')).toMatchObject({ trace: expect.stringContaining('is under /registry') });
-  await useRegistry(`http://${gateway}/registry`);
-  await eventually(() => valuesOf('elsewhere')).toHaveLength(1);
-});
-
-test('a source that keeps failing on a record stays FAILED despite its heartbeats, until the record is written', async () => {
-  const source = { 'connector.class': 'list-source', topic: 'unregistered', values: '["1"]', 'value.converter': 'avro' };
-  await worker.put('retrying', { ...source, 'errors.retry.delay.max.ms': 100 });
-  const logged = (text: string) => worker.log.filter((line) => line.includes(`retrying task 0: ${text}`)).length;
-  await eventually(() => logged('failed and will restart')).toBeGreaterThan(2);
-  expect(logged('running')).toBe(1);
-  await schemaRegistry(gateway).register('unregistered-value', { type: 'AVRO', schema: '"int"' });
-  await eventually(() => taskOf('retrying')).toMatchObject({ state: 'RUNNING', records: 1 });
-});
-
-test('a JSON sink that meets a schema ID names the converters that can read it', async () => {
-  await produce('binary', ['\x00\x00\x00\x00\x01\x02']);
-  await worker.put('mistaken', { 'connector.class': 'log-sink', topics: 'binary' });
-  await eventually(() => taskOf('mistaken')).toMatchObject({ trace: expect.stringContaining('set the converter to avro') });
-  await worker.request('DELETE', '/connectors/mistaken');
 });
 
 test("connectors can neither read nor write the workers' own topics", async () => {

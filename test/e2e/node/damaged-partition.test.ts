@@ -8,9 +8,11 @@ import { killAll, startFailingNode, startNode } from '../../support/node-process
 removeDirectoriesAfterwards();
 afterEach(killAll);
 
+const options = ['--shards', '2'];
+
 test('a corrupt segment prevents startup, or takes only its partition offline with --quarantine-corrupt', async () => {
   const data = join(await newDirectory(), 'data');
-  const first = await startNode(data);
+  const first = await startNode(data, options);
   const client = await connect(first.gateway);
   for (const topic of ['whole', 'broken']) {
     await client.admin.createTopic(topic, { partitions: 2 });
@@ -21,9 +23,9 @@ test('a corrupt segment prevents startup, or takes only its partition offline wi
   expect(await first.kill('SIGTERM')).toBe(0);
   truncateSync(join(data, 'topics', `${topicId}-0`, '00000000000000000000.log'), 50);
 
-  expect(await startFailingNode(data)).toMatchObject({ code: 11, log: expect.stringContaining(topicId) });
+  expect(await startFailingNode(data, options)).toMatchObject({ code: 11, log: expect.stringContaining(topicId) });
 
-  const restarted = await startNode(data, ['--quarantine-corrupt']);
+  const restarted = await startNode(data, [...options, '--quarantine-corrupt']);
   const get = async (path: string) => (await fetch(`${restarted.url}${path}`)).text();
   expect(await get('/readyz')).toBe('ready\n');
   expect(JSON.parse(await get('/api/v1/node'))).toMatchObject({ offline: { partitions: 1, coordinators: 0 } });
@@ -44,6 +46,6 @@ test('a corrupt segment prevents startup, or takes only its partition offline wi
   await other.admin.deleteTopic('broken');
   await other.close();
   expect(await restarted.kill('SIGTERM')).toBe(0);
-  const last = await startNode(data);
+  const last = await startNode(data, options);
   expect(await last.kill('SIGTERM')).toBe(0);
 });

@@ -1,24 +1,20 @@
 import { join } from 'node:path';
-import type { ClientMessage } from '@millrace/protocol/proto/generated/messages';
-import { type Draft, decodeServerMessage, encodeClientMessage } from '@millrace/protocol/proto/messages';
+import { decodeServerMessage } from '@millrace/protocol/proto/messages';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { layout } from '@millrace/protocol/records/header';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Client } from '../../support/gateway/client.js';
-import { frame, RawWebSocket } from '../../support/gateway/raw-websocket.js';
-import { currentMetricsOf, metricsOf, totalOf } from '../../support/metrics.js';
+import { RawWebSocket } from '../../support/gateway/raw-websocket.js';
+import { currentMetricsOf, totalOf } from '../../support/metrics.js';
 import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';
 import { batchOf } from '../../support/store.js';
+import { exchange, type Message, next, produceMessage } from './raw-messages.js';
 
 // Differential test of two nodes. One handles eligible WebSocket messages and live pushes on the native fast path, the other
 // in TypeScript. Their output must be byte-identical (decision 0024).
 
 removeDirectoriesAfterwards();
-
-type Message = Draft<ClientMessage>;
-
-const binary = 0x82;
 
 class Variant {
   readonly node: RunningNode;
@@ -32,7 +28,7 @@ class Variant {
   }
 
   static async open(isFastPath: boolean): Promise<Variant> {
-    const options = ['--fast-path', String(isFastPath)];
+    const options = ['--shards', '2', '--fast-path', String(isFastPath)];
     const node = await startNode(join(await newDirectory(), 'data'), options);
     const port = Number(new URL(node.url).port);
     const [writer, reader] = await Promise.all([RawWebSocket.open(port), RawWebSocket.open(port)]);
@@ -55,20 +51,10 @@ const topics: Readonly<Record<string, Readonly<Record<string, string>>>> = {
 
 let variants: readonly [fastPath: Variant, slowPath: Variant];
 beforeAll(async () => {
-  variants = [await Variant.open(true), await Variant.open(false)];
+  variants = await Promise.all([Variant.open(true), Variant.open(false)]);
 });
+
 afterAll(killAll);
-
-/** Waits for the next `count` frames and returns their bytes. */
-async function next(socket: RawWebSocket, count = 1): Promise<readonly Buffer[]> {
-  await socket.until(() => socket.frames.length >= count || socket.isEnded);
-  return socket.frames.splice(0, count).map(({ head, content }) => Buffer.concat([Buffer.of(head), content]));
-}
-
-async function exchange(socket: RawWebSocket, ...messages: readonly Message[]): Promise<readonly Buffer[]> {
-  socket.send(...messages.map((message) => frame(binary, encodeClientMessage(message))));
-  return next(socket, messages.length);
-}
 
 let fastPathTotal = 0;
 
@@ -95,19 +81,6 @@ async function expectSameResponses(
   );
   expect(first).toBe(second);
   return { response: first ?? '', fastPathCount: await takeFastPathCount() };
-}
-
-type Entries = readonly (readonly [topic: string, partition: number, batch: Uint8Array])[];
-
-function produceMessage(
-  entries: Entries,
-  fields: Draft<Extract<ClientMessage, { body: 'produce' }>['produce']> = {},
-  requestId = 7,
-): Message {
-  return {
-    requestId,
-    produce: { ...fields, entries: entries.map(([topic, partition, batch]) => ({ topic, partition, batch })) },
-  };
 }
 
 function sequenced(sequence: number): Uint8Array {
@@ -240,44 +213,4 @@ test('with many writers and readers, every reader gets every record once and in 
     }
   }
   for (const client of [...writers, ...readers]) client.close();
-});
-
-test('a producer that never reads its responses is disconnected', async () => {
-  // One shard, because this is about a connection whose requests never leave its thread's fast path.
-  const options = ['--message-size-max', '1MiB', '--socket-send-buffer-bytes', '64KiB', '--shards', '1'];
-  const { url } = await startNode(join(await newDirectory(), 'data'), options);
-  const writer = await RawWebSocket.open(Number(new URL(url).port));
-  await exchange(writer, { requestId: 1, hello: { version: 1, client: 'deaf' } });
-  const [partitions, count] = [200, 50];
-  await exchange(writer, { requestId: 1, createTopic: { name: 'wide', partitions } });
-  writer.pause();
-  const entries = Array.from({ length: partitions }, (_, partition) => ['wide', partition, batchOf(['a'])] as const);
-  const messages = Array.from({ length: count }, (_, index) => produceMessage(entries, {}, index + 1));
-  const frames = messages.map((message) => frame(binary, encodeClientMessage(message)));
-  // With one gateway, a single request is current.
-  const metric = async (name: string, label = '') => totalOf(name, await metricsOf(url), label);
-  const closed = () => metric('millrace_gateway_websocket_connections_closed_total', 'reason="limit"');
-  const completedCount = () => metric('millrace_gateway_produce_duration_seconds_count');
-  let sent = 0;
-  // Send few enough at a time that JavaScript never has to reject any, because that would make it notice the connection.
-  for (; sent < 8000 && (await closed()) === 0; sent += count) {
-    writer.send(...frames);
-    while ((await completedCount()) < sent + count && (await closed()) === 0);
-  }
-  expect(sent).toBeLessThan(8000);
-  writer.destroy();
-});
-
-test('a large batch without acks is not overtaken by a later batch', async () => {
-  const { url } = await startNode(join(await newDirectory(), 'data'), ['--memory', '64MiB', '--shards', '1']);
-  const writer = await RawWebSocket.open(Number(new URL(url).port));
-  await exchange(writer, { requestId: 1, hello: { version: 1, client: 'large' } });
-  await exchange(writer, { requestId: 1, createTopic: { name: 'large', configs: { 'max.message.bytes': `${8 << 20}` } } });
-  await exchange(writer, produceMessage([['large', 0, batchOf(['first'])]]));
-  // Larger than a quarter of the ring to the log.
-  const large = produceMessage([['large', 0, batchOf(['x'.repeat(5 << 20)])]], { acks: 2 });
-  const [, responses] = await exchange(writer, large, produceMessage([['large', 0, batchOf(['behind it'])]], {}, 8));
-  expect(decodeServerMessage((responses as Buffer).subarray(1))).toMatchObject({
-    value: { requestId: 8, produce: { results: [{ baseOffset: 2 }] } },
-  });
 });

@@ -50,16 +50,3 @@ test('clients that send many requests without reading use bounded memory, are di
   expect((await wellBehaved.request(metadata, 9, small)).topics).toHaveLength(1);
   await expect.poll(requestMemory, { timeout: 20_000 }).toBeLessThan(MiB);
 });
-
-test('requests held back by the memory limit complete once the client reads', async () => {
-  const node = await startNode(await newDirectory(), ['--memory', '192MiB']);
-  const client = await KafkaSocket.open(node.kafka);
-  client.socket.pause();
-  const names = Array.from({ length: 3000 }, (_, index) => ({ name: `no-such-topic-${index}-${'x'.repeat(200)}` }));
-  const responses = Array.from({ length: 20 }, () =>
-    client.request(metadata, 9, { topics: names, allowAutoTopicCreation: false }),
-  );
-  await new Promise((resolve) => setTimeout(resolve, 300));
-  client.socket.resume();
-  for (const { topics } of await Promise.all(responses)) expect(topics).toHaveLength(3000);
-});

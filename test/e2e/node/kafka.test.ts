@@ -1,6 +1,5 @@
 import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
-import { join } from 'node:path';
 import { encodeRequest } from '@millrace/protocol/kafka/frames';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';
@@ -9,18 +8,31 @@ import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
 import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { layout } from '@millrace/protocol/records/header';
-import { afterEach, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
 import { currentMetricsOf, metricsOf, totalOf, valuesBy } from '../../support/metrics.js';
-import { killAll, startFailingNode, startNode } from '../../support/node-process.mjs';
+import { killAll, type RunningNode, startFailingNode, startNode } from '../../support/node-process.mjs';
 
 // Tests the Kafka listener of a real node over raw sockets, with behaviour that well-behaved clients never show.
 
 removeDirectoriesAfterwards();
-afterEach(killAll);
+afterAll(killAll);
 
-const newData = async () => join(await newDirectory(), 'data');
+/** The node of the tests that need no settings of their own. Each of them uses its own topic. */
+let node: RunningNode;
+
+beforeAll(async () => {
+  const listeners = ['--kafka', '127.0.0.1:0,127.0.0.2:0', '--kafka-advertised', 'inside.example:0,outside.example:443'];
+  node = await startNode(await newDirectory(), listeners);
+});
+
+/** Starts a node that lives only as long as the current test. */
+async function startOwnNode(options: readonly string[]): Promise<RunningNode> {
+  const own = await startNode(await newDirectory(), options);
+  onTestFinished(async () => void (await own.kill('SIGKILL')));
+  return own;
+}
 
 /** A batch with one record of `size` bytes, whose contents depend on `number`. */
 function batchOf(number: number, size: number): Uint8Array {
@@ -62,7 +74,7 @@ function checkBatches(records: Uint8Array, from: number, size: number): number {
 }
 
 test('responses keep request order when the first request is a long poll', async () => {
-  const node = await startNode(await newData(), ['--fast-path', 'false']);
+  const node = await startOwnNode(['--shards', '2', '--fast-path', 'false']);
   const [client, other] = [await KafkaSocket.open(node.kafka), await KafkaSocket.open(node.kafka)];
   await append(other, 'late', batchOf(0, 100));
   const order: string[] = [];
@@ -79,7 +91,7 @@ test('responses keep request order when the first request is a long poll', async
 
 test('a fast-path long poll returns early when another request is queued after it', async () => {
   // The fast path serves only fetches whose partitions are on the connection's own thread.
-  const node = await startNode(await newData(), ['--shards', '1']);
+  const node = await startOwnNode(['--shards', '1']);
   const client = await KafkaSocket.open(node.kafka);
   await append(client, 'late', batchOf(0, 100));
   const order: string[] = [];
@@ -95,7 +107,7 @@ test('a fast-path long poll returns early when another request is queued after i
 
 test.each(['true', 'false'])('a slow reader gets intact evicted batches and blocks no others (fast path: %s)', async (mode) => {
   // One shard, because each thread has its own fetch memory and both readers must share it.
-  const node = await startNode(await newData(), ['--memory', '64MiB', '--shards', '1', '--fast-path', mode]);
+  const node = await startOwnNode(['--memory', '64MiB', '--shards', '1', '--fast-path', mode]);
   const [slow, quick] = [await KafkaSocket.open(node.kafka), await KafkaSocket.open(node.kafka)];
   const size = 200_000;
   let appended = 0;
@@ -121,7 +133,7 @@ test.each(['true', 'false'])('a slow reader gets intact evicted batches and bloc
 });
 
 test('on the slow path, stalled readers that hold all fetch memory are disconnected so that others can fetch', async () => {
-  const node = await startNode(await newData(), ['--memory', '64MiB', '--shards', '1', '--fast-path', 'false']);
+  const node = await startOwnNode(['--memory', '64MiB', '--shards', '1', '--fast-path', 'false']);
   const quick = await KafkaSocket.open(node.kafka);
   const size = 200_000;
   for (let number = 0; number < 5; number++) await append(quick, 'large', batchOf(number, size));
@@ -138,7 +150,6 @@ test('on the slow path, stalled readers that hold all fetch memory are disconnec
 });
 
 test('a topic name too long for the response closes only its own connection, even if the response is asynchronous', async () => {
-  const node = await startNode(await newData());
   const [hostile, other] = [await KafkaSocket.open(node.kafka), await KafkaSocket.open(node.kafka)];
   await append(other, 'there', batchOf(0, 10));
   const [name, partition] = ['x'.repeat(32_767), { partitionIndex: 0, timestamp: -1 }];
@@ -154,16 +165,16 @@ test('a topic name too long for the response closes only its own connection, eve
   );
   // The name is invalid UTF-8, so each byte becomes a three-byte replacement character in the response.
   const closed = once(hostile.socket, 'close');
+  const known = node.log.length;
   hostile.socket.write(bytes.map((byte) => (byte === 0x78 ? 0xff : byte)));
   await closed;
   // The log line is written asynchronously by the cluster thread.
-  await expect.poll(() => node.log.join('\n'), { timeout: 10_000 }).toContain('Kafka connection closed');
+  await expect.poll(() => node.log.slice(known).join('\n'), { timeout: 10_000 }).toContain('Kafka connection closed');
   const { topics: described } = await other.request(metadata, 5, { topics: [{ name: 'there' }] });
   expect(described[0]).toMatchObject({ errorCode: 0, name: 'there' });
 });
 
 test('acks=0 batches are stored in order, and a rejected one closes the connection', async () => {
-  const node = await startNode(await newData());
   const [silent, other] = [await KafkaSocket.open(node.kafka), await KafkaSocket.open(node.kafka)];
   await append(other, 'silent', batchOf(0, 10));
   const send = (records: Uint8Array) => {
@@ -190,7 +201,7 @@ test('acks=0 batches are stored in order, and a rejected one closes the connecti
 });
 
 test('on shutdown, a node responds to waiting fetches and exits', async () => {
-  const node = await startNode(await newData());
+  const node = await startOwnNode(['--shards', '2']);
   const client = await KafkaSocket.open(node.kafka);
   await append(client, 'quiet', batchOf(0, 10));
   const waiting = client.request(fetch, 12, fetching('quiet', 1, 1 << 20, 300_000));
@@ -206,15 +217,13 @@ test('a node whose Kafka port is in use exits and names the address', async () =
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');
   const { port } = server.address() as { port: number };
-  const { code, log } = await startFailingNode(await newData(), ['--kafka', `127.0.0.1:${port}`]);
+  const { code, log } = await startFailingNode(await newDirectory(), ['--kafka', `127.0.0.1:${port}`]);
   server.close();
   expect(code).toBe(1);
   expect(log).toContain(`127.0.0.1:${port} is already in use`);
 });
 
 test('each listener advertises its own address, and all serve the same records', async () => {
-  const listeners = ['--kafka', '127.0.0.1:0,127.0.0.2:0', '--kafka-advertised', 'inside.example:0,outside.example:443'];
-  const node = await startNode(await newData(), listeners);
   expect(node.listeners).toHaveLength(2);
   const [inside, outside] = await Promise.all(node.listeners.map((address) => KafkaSocket.open(address)));
   if (inside === undefined || outside === undefined) throw new Error('expected two listeners');
@@ -228,8 +237,8 @@ test('each listener advertises its own address, and all serve the same records',
 });
 
 test('an idle client is disconnected and an active one is not; an oversize request closes only its own connection', async () => {
-  const limits = ['--connections-max-idle-ms', '1000', '--socket-request-max-bytes', '64KiB'];
-  const node = await startNode(await newData(), limits);
+  const limits = ['--shards', '2', '--connections-max-idle-ms', '1000', '--socket-request-max-bytes', '64KiB'];
+  const node = await startOwnNode(limits);
   const [silent, active] = [await KafkaSocket.open(node.kafka), await KafkaSocket.open(node.kafka)];
   const closed = once(silent.socket, 'close');
   for (let count = 0; count < 50 && !silent.isClosed; count++) {
@@ -254,7 +263,7 @@ test('an idle client is disconnected and an active one is not; an oversize reque
 
 test('the total and per-address connection limits are enforced, and a disconnect frees a slot', async () => {
   const limits = ['--shards', '2', '--connections-max', '3', '--connections-per-address-max', '2'];
-  const node = await startNode(await newData(), limits);
+  const node = await startOwnNode(limits);
   const port = Number(node.kafka.split(':')[1]);
   const from = async (localAddress: string) => {
     const socket = connect({ host: '127.0.0.1', port, localAddress }).on('error', () => undefined);

@@ -14,17 +14,6 @@ import { killAll, startFailingNode, startNode } from '../../support/node-process
 removeDirectoriesAfterwards();
 afterEach(killAll);
 
-const newData = async () => join(await newDirectory(), 'data');
-
-async function failureOf(start: Promise<unknown>): Promise<string> {
-  try {
-    await start;
-    return 'started';
-  } catch (error) {
-    return error instanceof Error ? error.message : String(error);
-  }
-}
-
 /** Reads the values of a single-partition topic in order, from the beginning. */
 async function valuesOf(address: string, topic: string, count: number): Promise<readonly string[]> {
   const client = await connect(address);
@@ -37,19 +26,24 @@ async function valuesOf(address: string, topic: string, count: number): Promise<
   return values;
 }
 
-test('reports readiness on stdout and in node.json, and shuts down cleanly on SIGTERM', async () => {
-  const data = await newData();
+test('reports readiness on stdout and in node.json, keeps a second node out of its data directory, and shuts down cleanly on SIGTERM', async () => {
+  const data = await newDirectory();
   const node = await startNode(data);
   const readyLine = { ready: true, pid: node.pid, kafka: [expect.stringMatching(/^127\.0\.0\.1:\d+$/)], gateway: node.url };
   expect(JSON.parse(readFileSync(join(data, 'node.json'), 'utf8'))).toEqual(readyLine);
   const ready = await fetch(`${node.url}/readyz`);
   expect(ready.status).toBe(200);
+  // The second node's ports are in use too, but the directory is what it reports.
+  expect(await startFailingNode(data, ['--gateway', node.gateway, '--kafka', node.kafka])).toEqual({
+    code: 10,
+    log: expect.stringContaining(`the data directory ${data} is in use by process ${node.pid}`),
+  });
   expect(await node.kill('SIGTERM')).toBe(0);
   expect(existsSync(join(data, 'node.json'))).toBe(false);
 });
 
 test('the log level can be changed at run time on all threads', async () => {
-  const node = await startNode(await newData(), ['--shards', '2']);
+  const node = await startNode(await newDirectory(), ['--shards', '2']);
   const { run, out } = commandsAt(node.gateway);
   const logged = (text: string) => node.log.map((line) => JSON.parse(line)).filter(({ msg }) => msg === text);
   /** Opens several connections, so that both threads get some. */
@@ -76,17 +70,12 @@ test('the log level can be changed at run time on all threads', async () => {
   expect(node.log.slice(before)).toEqual([]);
 });
 
-test('shuts down cleanly on SIGINT, with exit code 130', async () => {
-  const node = await startNode(await newData());
-  expect(await node.kill('SIGINT')).toBe(130);
-  expect(node.log.at(-1)).toContain('stopped');
-});
-
-test('topics and records survive a clean stop and a kill, and each start raises the leader epoch', async () => {
-  const data = await newData();
+test('topics and records survive a clean stop and a kill, each start raises the leader epoch, and SIGINT exits with 130', async () => {
+  const data = await newDirectory();
   const epochs: number[] = [];
-  for (const [runIndex, signal] of (['SIGTERM', 'SIGKILL', 'SIGTERM'] as const).entries()) {
-    const node = await startNode(data);
+  const exitCodes: (number | null)[] = [];
+  for (const [runIndex, signal] of (['SIGTERM', 'SIGKILL', 'SIGINT'] as const).entries()) {
+    const node = await startNode(data, ['--shards', '2']);
     const client = await connect(node.gateway);
     if (runIndex === 0) await client.admin.createTopic('kept', { partitions: 1, configs: { 'retention.ms': '3600000' } });
     await client.producer().send({ topic: 'kept', value: `life ${runIndex}` });
@@ -96,81 +85,17 @@ test('topics and records survive a clean stop and a kill, and each start raises 
       Array.from({ length: runIndex + 1 }, (_, index) => `life ${index}`),
     );
     await client.close();
-    await node.kill(signal);
+    exitCodes.push(await node.kill(signal));
+    if (signal === 'SIGINT') expect(node.log.at(-1)).toContain('stopped');
   }
+  expect(exitCodes).toEqual([0, null, 130]);
   expect(epochs[1]).toBeGreaterThan(epochs[0] ?? 0);
   expect(epochs[2]).toBeGreaterThan(epochs[1] ?? 0);
 });
 
-test('a port in use is reported, and a data directory in use has its own exit code', async () => {
-  const data = await newData();
-  const node = await startNode(data);
-  expect(await failureOf(startNode(await newData(), ['--gateway', node.gateway]))).toContain('is already in use');
-  expect(await failureOf(startNode(data))).toContain('"exitCode":10');
-});
-
-test('fails to start with more data threads than --memory allows, and names the required size', async () => {
-  const options = ['--shards', '16', '--memory', '64MiB'];
-  expect(await failureOf(startNode(await newData(), options))).toContain('need at least --memory 3328MiB');
-});
-
-test('above the disk usage limit, rejects produce requests, fails /readyz and still serves reads', async () => {
-  const data = await newData();
-  const node = await startNode(data);
-  const client = await connect(node.gateway);
-  await client.producer().send({ topic: 'full', value: 'before' });
-  await client.close();
-  await node.kill('SIGTERM');
-
-  const full = await startNode(data, ['--disk-full-percent', '1']);
-  const fullClient = await connect(full.gateway);
-  const producer = fullClient.producer({ deliveryTimeoutMs: 1000 });
-  await expect(producer.send({ topic: 'full', value: 'beyond' })).rejects.toThrow(/disk is .*% full/);
-  const ready = await fetch(`${full.url}/readyz`);
-  expect([ready.status, await ready.text()]).toEqual([503, expect.stringContaining('% full')]);
-  expect(await (await fetch(`${full.url}/metrics`)).text()).toContain('millrace_produce_blocked{reason="disk-full"} 1\n');
-  // Operations that would create files are also rejected, before any metadata is changed.
-  await expect(fullClient.admin.createTopic('other')).rejects.toMatchObject({ code: 'disk-full' });
-  expect(await fullClient.admin.listTopics(['other'])).toEqual([]);
-  expect(await valuesOf(full.gateway, 'full', 1)).toEqual(['before']);
-  await fullClient.admin.deleteTopic('full');
-  await fullClient.close();
-});
-
-test('producing to an unknown topic creates it, unless auto-creation is disabled', async () => {
-  const open = await startNode(await newData(), ['--num-partitions', '3']);
-  const client = await connect(open.gateway);
-  await client.producer().send({ topic: 'new', value: 'one' });
-  const [created] = await client.admin.listTopics(['new']);
-  expect(created?.partitions.length).toBe(3);
-  await client.close();
-
-  const closed = await startNode(await newData(), ['--auto-create-topics-enable', 'false']);
-  const other = await connect(closed.gateway);
-  await expect(other.producer({ deliveryTimeoutMs: 1000 }).send({ topic: 'new', value: 'one' })).rejects.toThrow();
-  await other.close();
-});
-
-test('a first start logs the new data directory without a warning, and --data-must-exist forbids it', async () => {
-  const data = await newData();
-  const mustExist = ['--data-must-exist'];
-  const failedStart = await startFailingNode(data, mustExist);
-  expect({ code: failedStart.code, isMade: existsSync(data) }).toEqual({ code: 1, isMade: false });
-  expect(failedStart.log).toContain('is not a data directory');
-  const isNew = ({ log }: { readonly log: readonly string[] }) =>
-    log.some((line) => line.includes('created a new data directory'));
-  const first = await startNode(data, ['--log-level', 'info']);
-  await expect.poll(() => isNew(first)).toBe(true);
-  expect(first.log.filter((line) => line.includes('mounted'))).toEqual([]);
-  await first.kill('SIGTERM');
-  const second = await startNode(data, [...mustExist, '--log-level', 'info']);
-  expect(isNew(second)).toBe(false);
-  expect(await second.kill('SIGTERM')).toBe(0);
-});
-
 test('a node bound to all addresses accepts its advertised host names and reports the first to clients', async () => {
   const names = ['--gateway-advertised', 'broker.example:0,other.example:443'];
-  const node = await startNode(await newData(), ['--gateway', '0.0.0.0:0', '--insecure', ...names]);
+  const node = await startNode(await newDirectory(), ['--shards', '2', '--gateway', '0.0.0.0:0', '--insecure', ...names]);
   const port = node.gateway.split(':')[1] ?? '';
   const responseFor = async (host: string) => {
     const [response] = (await once(get({ host: '127.0.0.1', port, path: '/readyz', headers: { host } }), 'response')) as [

@@ -1,4 +1,3 @@
-import { once } from 'node:events';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { findCoordinator } from '@millrace/protocol/kafka/schema/group-admin';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -91,21 +90,6 @@ test('rejected connections are counted by reason and logged with their address',
   await expect.poll(addresses, soon).toEqual(Array(3).fill(expect.stringMatching(/^127/)));
 });
 
-test('Kafka connections that are rejected or closed are counted by reason', async () => {
-  const strict = await startNode(await newDirectory(), ['--shards', '1', '--connections-per-address-max', '1']);
-  const unknownApi = Uint8Array.from([0x7f, 0, 0, 0, 0, 0, 0, 1, 0, 0]);
-  const first = await KafkaSocket.open(strict.kafka);
-  const second = await KafkaSocket.open(strict.kafka);
-  await once(second.socket, 'close');
-  await expect(first.roundTrip(unknownApi)).rejects.toThrow();
-  const counted = async () => {
-    const values = await metricsOf(strict.url);
-    const by = (what: string) => valuesBy('reason', `millrace_gateway_kafka_connections_${what}_total`, values);
-    return { rejected: by('rejected'), closed: by('closed') };
-  };
-  await expect.poll(counted, soon).toEqual({ rejected: { 'too-many-per-address': 1 }, closed: { protocol: 1 } });
-});
-
 test('reports consumer group lag', async () => {
   const count = 30;
   for (let produced = 0; produced < count; produced++) await client.produce('quiet', batchOf(['a', 'b']), produced % 2);
@@ -116,15 +100,6 @@ test('reports consumer group lag', async () => {
   await expect.poll(lag, soon).toBe(2 * count - 10 - 20);
   expect(await late.commit('quiet', [count, count])).toEqual([0, 0]);
   await expect.poll(lag, soon).toBe(0);
-});
-
-test('the node description counts the connections of both protocols on all threads', async () => {
-  const own = await startNode(await newDirectory());
-  const sockets = await Promise.all(Array.from({ length: 12 }, () => KafkaSocket.open(own.kafka)));
-  const clients = await Promise.all(Array.from({ length: 12 }, () => Client.open(Number(new URL(own.url).port))));
-  const description = async () => (await fetch(`${own.url}/api/v1/node`)).json();
-  await expect.poll(description, soon).toMatchObject({ connections: 24 });
-  for (const each of [...sockets, ...clients]) each.close();
 });
 
 test('lists the heaviest connections with their clients', async () => {

@@ -10,7 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { afterEach, expect, test } from 'vitest';
 import { exitCodes } from '../../../ts/model/exit-codes.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
-import { killAll, startFailingNode, startNode } from '../../support/node-process.mjs';
+import { killAll, startNode } from '../../support/node-process.mjs';
 
 removeDirectoriesAfterwards();
 afterEach(killAll);
@@ -87,14 +87,6 @@ test('when two nodes start on the same port, one serves and the other reports th
   expect(String(rejected?.reason)).toContain('is already in use');
   expect(others).toEqual([]);
   expect(await served?.value.kill('SIGTERM')).toBe(0);
-});
-
-test('starting the same node twice reports the data directory in use, not the port', async () => {
-  const data = await newDirectory();
-  const { gateway, kafka, pid } = await startNode(data);
-  const { code, log } = await startFailingNode(data, ['--gateway', gateway, '--kafka', kafka]);
-  expect(code).toBe(exitCodes.directoryInUse.code);
-  expect(log).toContain(`the data directory ${data} is in use by process ${pid}`);
 });
 
 // A signal arrives twice when npm forwards a Ctrl-C that the terminal also sent to the node, or when systemd signals every

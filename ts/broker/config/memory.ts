@@ -2,7 +2,7 @@ import { totalmem } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
 
 // How `--memory` is divided. The process needs about 90 MiB on top of it for Node, the thread heaps and the program itself.
-// test/e2e/node/memory.test.ts checks this by flooding a node.
+// test/e2e/node/memory.long.test.ts checks this by flooding a node.
 //
 // ```
 // 3/32   received data not yet written to a ring, including large batches

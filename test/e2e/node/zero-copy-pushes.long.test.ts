@@ -1,0 +1,118 @@
+import { execFileSync } from 'node:child_process';
+import { existsSync, readdirSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterEach, expect, test } from 'vitest';
+import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { batchOf } from '../../support/gateway/test-gateway.js';
+import { killAll, startNode } from '../../support/node-process.mjs';
+import {
+  clients,
+  count,
+  expectAllRecords,
+  filledNode,
+  mebibyte,
+  open,
+  readAll,
+  sentFromFiles,
+  storage,
+  subscribed,
+  textOf,
+  topic,
+} from './zero-copy-subscribers.js';
+
+// Zero-copy pushes to subscribers that stall while pages are evicted or their topic is deleted.
+
+removeDirectoriesAfterwards();
+afterEach(() => {
+  for (const client of clients.splice(0)) client.close();
+  return killAll();
+});
+
+const segmentsIn = (data: string) => {
+  const topics = join(data, 'topics');
+  const all = readdirSync(topics).flatMap((name) => readdirSync(join(topics, name)).map((file) => join(topics, name, file)));
+  return all.filter((path) => path.endsWith('.log')).sort();
+};
+
+/** Evicts a file from the page cache, as the kernel does under memory pressure. */
+function dropPages(path: string): void {
+  execFileSync('sync', [path]);
+  const size = statSync(path).size;
+  execFileSync('dd', [
+    `if=${path}`,
+    'of=/dev/null',
+    'status=none',
+    'iflag=nocache',
+    `bs=${mebibyte}`,
+    `count=${Math.ceil(size / mebibyte)}`,
+  ]);
+}
+
+test('pages evicted while a reader is stalled are read again, and the reader misses nothing', async () => {
+  const { node, data } = await filledNode();
+  await readAll(node);
+  const slow = await open(node);
+  await slow.request({ subscribe: { subscriptionId: 1, topic, credit: 1 << 30, start: { beginning: {} } } });
+  slow.stall();
+  await new Promise((resolve) => setTimeout(resolve, 300));
+  for (const path of segmentsIn(data)) dropPages(path);
+  slow.resume();
+  await slow.until(() => slow.records.length === count || slow.closed !== undefined);
+  expectAllRecords(slow);
+});
+
+test.each([
+  ['the subscription credit', 200_000, 100_000],
+  ['a push', 1_200_000, 1 << 30],
+])('batches larger than %s are also sent with sendfile, or read again after eviction', async (_, size, credit) => {
+  const data = join(await newDirectory(), 'data');
+  const first = await startNode(data, [...storage, '--memory', '64MiB', '--shards', '1']);
+  const producer = await open(first);
+  await producer.request({ createTopic: { name: topic, partitions: 1, configs: { 'max.message.bytes': String(2 * size) } } });
+  const texts = Array.from({ length: Math.ceil(20_000_000 / size) }, (_, number) => `${number}:`.padEnd(size, 'x'));
+  for (const text of texts) expect(await producer.produce(topic, batchOf([text], Date.now()))).toMatchObject({ error: null });
+  await first.kill('SIGTERM');
+
+  // With one shard, the smaller batches fit in a reply and the larger ones do not.
+  const node = await startNode(data, [...storage, '--memory', '64MiB', '--shards', '1']);
+  const reader = await open(node);
+  await reader.request({ subscribe: { subscriptionId: 1, topic, credit, start: { beginning: {} } } });
+  for (const [offset, text] of texts.entries()) {
+    await reader.until(() => reader.records.length > offset || reader.closed !== undefined);
+    expect(reader.records[offset]?.value === text).toBe(true);
+    if (credit < size) reader.send({ credit: { subscriptionId: 1, size: batchOf([text], 0).length } });
+  }
+  expect(await sentFromFiles(node)).toBeGreaterThan(12_000_000);
+
+  const slow = await subscribed(node);
+  slow.stall();
+  await new Promise((resolve) => setTimeout(resolve, 300));
+  for (const path of segmentsIn(data)) dropPages(path);
+  slow.resume();
+  await slow.until(() => slow.records.length === texts.length || slow.closed !== undefined);
+  expect(texts.every((text, offset) => slow.records[offset]?.value === text)).toBe(true);
+});
+
+test('a deleted topic’s files are removed although a stalled subscriber holds one, and the node shuts down cleanly', async () => {
+  const { node, data, producer } = await filledNode();
+  await readAll(node);
+  const slow = await subscribed(node);
+  slow.stall();
+  await new Promise((resolve) => setTimeout(resolve, 300));
+  const before = segmentsIn(data);
+  await producer.request({ deleteTopic: { name: topic } });
+  // Fill the journal of every shard, to reach the one that held the topic. Consecutive partitions are on consecutive shards.
+  const partitions = readdirSync(join(data, 'journal')).length;
+  await producer.request({ createTopic: { name: 'other', partitions } });
+  for (let number = 0; number < 150 * partitions; number++) {
+    await producer.produce('other', batchOf([textOf(number)], Date.now()), number % partitions);
+  }
+  await expect.poll(() => before.some((path) => existsSync(path)), { timeout: 20_000 }).toBe(false);
+  slow.resume();
+  await slow.until(() => slow.events().includes('deleted') || slow.closed !== undefined);
+  const known = slow.records.map(({ offset }) => offset);
+  expect(known).toEqual(Array.from({ length: known.length }, (_, number) => number));
+  expect(slow.records.every(({ value, offset }) => value === textOf(offset))).toBe(true);
+  for (const client of clients) client.close();
+  expect(await node.kill('SIGTERM')).toBe(0);
+});
