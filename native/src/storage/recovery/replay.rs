@@ -402,6 +402,11 @@ impl Replay {
             *size = (*size).min(position);
         }
         self.segments.retain(|segment| segment.base <= base);
+        // The log may now end in an empty segment that neither the checkpoint nor the journal lists, because an offset gap
+        // followed it. The segment before that one must stay whole.
+        if self.segments.last().is_some_and(|last| last.base < base) {
+            self.segments.push(Segment::new(base, 0));
+        }
         if let Some(last) = self.segments.last_mut() {
             last.truncate_to(FilePosition(position), entry.timestamp);
         }
