@@ -584,8 +584,8 @@ pub(super) fn partition_record(partition: &Partition) -> PartitionRecord {
         log_start: partition.log_start(),
         recovery_point: log_position.offset,
         last_sequence: log_position.sequence,
-        // Keep the last segment even if it is empty. After a truncation to a log start inside a batch, the log continues in
-        // that segment at an offset other than its base offset.
+        // Keep the last segment even if it is empty. Recovery looks for `buffered` appends from the last listed segment on, and
+        // would stop at a file that compaction has replaced.
         segments: segments.filter(|segment| segment.size > 0 || segment.base == log_position.segment).collect(),
         epochs: epochs.encode(),
         producers: partition.recovery().producers().to_vec(),

@@ -87,12 +87,6 @@ impl LogPositions {
         self.remote_start.map_or(self.start, |start| start.min(self.start))
     }
 
-    /// Whether the offset can only be read from tiered storage.
-    #[must_use]
-    pub fn is_remote(&self, offset: Offset) -> bool {
-        (self.earliest_offset()..self.start).contains(&offset)
-    }
-
     pub fn set_remote_start(&mut self, start: Offset) {
         self.remote_start = Some(start);
     }

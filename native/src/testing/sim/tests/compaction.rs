@@ -192,6 +192,20 @@ fn replaced_files_stay_readable_for_the_delay_and_are_then_deleted() {
 }
 
 #[test]
+fn buffered_appends_after_a_swap_are_recovered_while_the_replaced_files_remain() {
+    let mut fixture = dirty(5, buffered());
+    let config = *fixture.partition(id(1)).config();
+    fixture.store().configure(0, LogConfig { segment_size_max: 1 << 20, ..config }).unwrap();
+    fixture.compact();
+    // This checkpoint lists the merged segment and the empty active one.
+    fixture.checkpoint();
+    fixture.append(id(1), &keyed(COUNT, 10));
+    assert!(fixture.spare_files().len() > 1);
+    fixture.reopen_after_kill();
+    assert_eq!(fixture.record_offsets(), [survivors(), vec![COUNT as i64]].concat());
+}
+
+#[test]
 fn either_checkpoint_copy_may_be_lost_at_any_time_after_a_swap() {
     for (ticks, copy) in (0..40).step_by(3).flat_map(|ticks| [(ticks, "00000.a"), (ticks, "00000.b")]) {
         let mut fixture = dirty(6, small_log());

@@ -146,7 +146,10 @@ fn failed_recovery_leaves_the_damaged_segment_unchanged() {
 #[test]
 fn bit_flip_in_any_durable_journal_write_fails_recovery() {
     let mut fixture = Fixture::with_partition(1, small_log());
-    fixture.append_each(id(1), 0..4, 1000);
+    // A small batch lies in the header block, under that block's checksum. A large one has only its own CRC.
+    for (content, size) in [(0, 1000), (1, 5000), (2, 1000)] {
+        fixture.append(id(1), &batch_of(content, size));
+    }
     // Let the journal go idle so that it writes its commit marker.
     fixture.run_until_idle();
     fixture.advance_ms(50);

@@ -194,8 +194,15 @@ fn failed_checkpoint_write_takes_the_shard_offline_and_keeps_the_older_copy() {
     for fault in [(OpKind::Write, EIO), (OpKind::Write, Fault::Torn), (OpKind::Sync, EIO)] {
         for seed in 0..6 {
             let mut fixture = with_four_batches(seed);
+            // A record this small fits in one sector and cannot tear, so recovery alone would not show which copy was written.
+            let copies = ["00000.a", "00000.b"].map(|name| fixture.paths().checkpoints().join(name));
+            let generation = |bytes: &[u8]| u64::from_le_bytes(bytes[8..16].try_into().expect("eight bytes"));
+            let files = copies.iter().filter_map(|path| Some((path, fixture.disk.file(path)?)));
+            let (path, bytes) = files.max_by_key(|(_, bytes)| generation(bytes)).expect("recovery wrote a checkpoint");
             fixture.disk.set_faults(FaultPlan::new().nth(fault.0, "/checkpoint", 1, fault.1));
             fixture.store().request_checkpoint();
+            fixture.run_until(|fixture| fixture.offline.is_some());
+            assert_eq!(fixture.disk.file(path), Some(bytes), "seed {seed}");
             assert_goes_offline(fixture, OfflineCause::Checkpoint, &[]);
         }
     }

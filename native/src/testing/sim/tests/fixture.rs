@@ -367,6 +367,16 @@ impl Fixture {
         false
     }
 
+    /// Like `run_until`, but never waits for the disk, so it also works while some paths hang.
+    pub fn poll_until(&mut self, mut is_done: impl FnMut(&mut Self) -> bool) -> bool {
+        (0..TICKS_MAX).any(|_| {
+            self.disk.advance(100_000);
+            self.poll_io();
+            self.tick();
+            is_done(self)
+        })
+    }
+
     pub fn advance_ms(&mut self, ms: u64) {
         let until = self.harness.now().monotonic_ms + ms;
         assert!(self.run_until(|fixture| fixture.harness.now().monotonic_ms >= until), "simulated time did not advance");

@@ -178,7 +178,10 @@ fn replica_that_returns_is_created_only_once_its_tombstone_is_gone() {
         // The topic stays in the metadata. The deletion meets the checkpoint at a different stage for each seed.
         (0..2 * seed).for_each(|_| fixture.tick_and_step());
         assert_eq!(fixture.partition_op(id(1), PartitionOp::Delete), Response::Done);
+        let tombstone = fixture.paths().tombstone(&id(1));
+        assert!(fixture.disk.is_directory(&tombstone), "seed {seed}");
         fixture.create(id(1), small_log());
+        assert!(!fixture.disk.is_directory(&tombstone), "seed {seed}");
         fixture.assign(&role(2, 2));
         fixture.copy(0..3, 200);
         fixture.reopen_after_power_loss(seed);

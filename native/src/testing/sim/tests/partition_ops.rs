@@ -3,6 +3,7 @@
 
 use super::fixture::{batch_of, buffered, builder_of, id, Fixture, Response};
 use crate::storage::log::config::LogConfig;
+use crate::storage::log::segment::SegmentName;
 use crate::storage::types::{Durability, Offset};
 use crate::storage::{PartitionOp, StoreError};
 use crate::testing::sim::harness::small_log;
@@ -97,7 +98,7 @@ fn appends_survive_after_truncating_to_a_log_start_inside_a_batch() {
         let mut fixture = Fixture::with_partition(1, config);
         fixture.append(id(1), &builder_of(0, 100).value(b"second").value(b"third").finish());
         assert_eq!(fixture.partition_op(id(1), PartitionOp::LogStart { to: Offset(2) }), Response::Done);
-        // The whole batch is removed. Its segment is left empty, and the log continues in it at offset 2.
+        // The whole batch is removed. Its segment is left empty, and the log continues at offset 2.
         fixture.truncate(id(1), 2);
         fixture.checkpoint();
         fixture.append_each(id(1), 1..4, 100);
@@ -109,17 +110,42 @@ fn appends_survive_after_truncating_to_a_log_start_inside_a_batch() {
 }
 
 #[test]
-fn checkpoint_includes_a_concurrent_truncation_only_once_it_is_synced() {
-    for seed in 0..60 {
-        let mut fixture = Fixture::with_partition(seed, small_log());
-        (2..12).for_each(|other| fixture.create(id(other), small_log()));
-        for content in 0..4 {
-            (1..12).for_each(|other| fixture.append_each(id(other), content..content + 1, 2000));
+fn truncation_to_an_empty_segment_before_a_gap_keeps_the_earlier_segments() {
+    for (config, to) in [small_log(), buffered()].into_iter().flat_map(|config| [(config, 1), (config, 3)]) {
+        for (name, restart) in RESTARTS {
+            let mut fixture = Fixture::with_partition(to, config);
+            // Each batch fills a segment, so the truncation leaves an empty one at offset 1.
+            fixture.append_each(id(1), 0..2, 13_000);
+            fixture.truncate(id(1), 1);
+            let after_gap = builder_of(5, 100).base_offset(5).leader_epoch(fixture.partition(id(1)).leader_epoch()).finish();
+            assert!(matches!(fixture.append_as_follower(id(1), &after_gap), Response::Appended(_)));
+            fixture.checkpoint();
+            fixture.truncate(id(1), to);
+            restart(&mut fixture, to);
+            assert_eq!(fixture.append(id(1), &batch_of(9, 100)).base, Offset(to));
+            assert_eq!(fixture.contents(id(1)), [0, 9], "{:?}, truncated to {to}, after {name}", config.durability);
         }
-        let truncated = fixture.request_partition_op(id(1), PartitionOp::Truncate { to: Offset(3) });
-        (0..seed % 10).for_each(|_| fixture.tick_and_step());
+    }
+}
+
+#[test]
+fn checkpoint_includes_a_concurrent_truncation_only_once_it_is_synced() {
+    for seed in 0..4 {
+        let mut fixture = Fixture::with_partition(seed, small_log());
+        fixture.create(id(2), small_log());
+        (1..3).for_each(|number| fixture.append_each(id(number), 0..4, 2000));
+        fixture.run_until_idle();
+        // The checkpoint syncs the first partition, and waits for the second while the first is truncated.
+        fixture.disk.hang(Some(fixture.paths().partition(&id(2)).display().to_string()));
         fixture.store().request_checkpoint();
-        assert_eq!(fixture.await_response(truncated), Response::Done);
+        assert!(fixture.poll_until(|fixture| fixture.partition(id(1)).recovery().synced().offset == Offset(4)));
+        let truncated = fixture.request_partition_op(id(1), PartitionOp::Truncate { to: Offset(3) });
+        assert!(fixture.poll_until(|fixture| fixture.response(truncated) == Some(&Response::Done)));
+        let segment = fixture.paths().log(&id(1), SegmentName::appended(Offset(0)));
+        assert!(fixture.disk.has_unsynced(&segment) && fixture.store().counters().checkpoints == 0, "seed {seed}");
+        fixture.disk.hang(None);
+        assert!(fixture.run_until(|fixture| fixture.store().counters().checkpoints == 1));
+        assert!(!fixture.disk.has_unsynced(&segment), "seed {seed}");
         // After this change no journal entry truncates the file again, so recovery accepts whatever the file contains.
         assert_eq!(fixture.partition_op(id(1), PartitionOp::Durability(Durability::Buffered)), Response::Done);
         fixture.reopen_after_power_loss(seed);

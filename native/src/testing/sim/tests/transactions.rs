@@ -4,6 +4,8 @@ mod aborted_files;
 
 use super::fixture::{batch_of, builder_of, id, Fixture, Response};
 use super::replica_fixture::role;
+use crate::io::disk::sim::{Fault, FaultPlan, OpKind};
+use crate::io::IoError;
 use crate::protocol::records::batch::{Attributes, BatchError};
 use crate::protocol::records::marker::Marker;
 use crate::storage::log::partition::AppendOrigin::{self, Coordinator, Leader, StrictMarker};
@@ -223,23 +225,27 @@ fn a_transaction_stays_open_until_its_marker_is_replicated_and_reopens_if_that_i
 
 #[test]
 fn a_replayed_marker_does_not_count_before_the_high_watermark_has_passed_it() {
-    let mut fixture = Fixture::replica(1, small_log());
-    fixture.assign(&role(1, 1));
-    // Gaining other replicas takes a checkpoint.
-    fixture.run_until_idle();
-    let checkpoints = fixture.store().counters().checkpoints;
-    fixture.verify((1, 0));
-    fixture.submit(id(1), &data((1, 0), 0));
-    fixture.try_submit(id(1), &marker((1, 0), COMMIT, 0), Coordinator);
-    assert!(fixture.run_until(|fixture| fixture.offsets().durable_end == Offset(2)));
-    assert_eq!(fixture.store().counters().checkpoints, checkpoints);
-    fixture.reopen_after_power_loss(1);
-    fixture.assign(&role(1, 2));
-    let last_stable_at = |end| {
-        fixture.followers_reach(end);
-        (fixture.offsets().high_watermark.0, fixture.last_stable())
-    };
-    assert_eq!([1, 2].map(last_stable_at), [(1, 0), (2, 2)]);
+    // Gaining other replicas takes a checkpoint. Without its high watermark, replay forgets the transactions that have ended.
+    for checkpoints in [1, 0] {
+        let mut fixture = Fixture::replica(1, small_log());
+        if checkpoints == 0 {
+            fixture.disk.set_faults(FaultPlan::new().always(OpKind::Open, "checkpoint/", Fault::Error(IoError::OUT_OF_FILES)));
+        }
+        fixture.assign(&role(1, 1));
+        fixture.advance_ms(50);
+        fixture.verify((1, 0));
+        fixture.submit(id(1), &data((1, 0), 0));
+        fixture.try_submit(id(1), &marker((1, 0), COMMIT, 0), Coordinator);
+        assert!(fixture.run_until(|fixture| fixture.offsets().durable_end == Offset(2)));
+        assert_eq!(fixture.store().counters().checkpoints, checkpoints);
+        fixture.reopen_after_power_loss(1);
+        fixture.assign(&role(1, 2));
+        let last_stable_at = |end| {
+            fixture.followers_reach(end);
+            (fixture.offsets().high_watermark.0, fixture.last_stable())
+        };
+        assert_eq!([1, 2].map(last_stable_at), [(1, 0), (2, 2)], "after {checkpoints} checkpoints");
+    }
 }
 
 #[test]
