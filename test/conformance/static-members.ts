@@ -9,11 +9,11 @@ import { Wiretap } from './wiretap.js';
 // must accept join {…, instance} and report the number of `revocations` in `member`. Once a member is fenced, its `member`
 // command fails.
 
-// Longer than any client process needs to restart.
 const sessionMs = 6000;
 const pollOptions = { timeout: 40_000, interval: 50 };
 const partitions = [0, 1, 2, 3];
 const topic = 'static';
+const warmUpTopic = 'warm-up';
 const group = 'named';
 
 interface MemberState {
@@ -31,6 +31,7 @@ export function testStaticMembers(open: (kafka: string) => Promise<Driver> | Dri
     node = await newNode(['--kafka-advertised', tap.address]);
     tap.target = node.kafka;
     await createTopic(node.gateway, topic, {}, partitions.length);
+    await createTopic(node.gateway, warmUpTopic, {}, 1);
   });
 
   afterAll(async () => {
@@ -39,9 +40,18 @@ export function testStaticMembers(open: (kafka: string) => Promise<Driver> | Dri
     killAll();
   });
 
-  /** Starts a new process each time, so that only the instance id carries over. */
-  async function join(instance: string): Promise<Driver> {
+  /**
+   * Starts a new process each time, so that only the instance id carries over. The predecessor is killed only once the new process
+   * has loaded its client, which on a busy machine can take longer than a session.
+   */
+  async function join(instance: string, predecessor?: Driver): Promise<Driver> {
     const driver = await open(tap.address);
+    await driver.call('produce', {
+      topic: warmUpTopic,
+      partition: 0,
+      records: [{ timestamp: 1, key: null, value: '', headers: [] }],
+    });
+    await predecessor?.kill();
     await driver.call('join', { member: 'only', group, topic, sessionMs, instance });
     return driver;
   }
@@ -93,14 +103,12 @@ export function testStaticMembers(open: (kafka: string) => Promise<Driver> | Dri
     await expect.poll(() => values(follower), pollOptions).toEqual(each('early', followerPartitions));
 
     await expectUndisturbed('leader', leader, async () => {
-      await follower.kill();
-      follower = await join('follower');
+      follower = await join('follower', follower);
       await expect.poll(() => assigned(follower), pollOptions).toEqual(followerPartitions);
     });
     // Restart the leader too, since it is the member that would be asked for a new assignment.
     await expectUndisturbed('follower', follower, async () => {
-      await leader.kill();
-      leader = await join('leader');
+      leader = await join('leader', leader);
       await expect.poll(() => assigned(leader), pollOptions).toEqual(leaderPartitions);
     });
     await send(leader, 'late');
