@@ -25,6 +25,9 @@ function project(name: string, include: readonly string[], options: Options = {}
   return { ssr, test: { name, include: [...include], exclude, env, testTimeout: 60_000, hookTimeout: 60_000, ...options } };
 }
 
+/** A page in Chromium can take much longer to change than the one second that `expect.poll` waits by default. */
+const patientPolls = { expect: { poll: { timeout: 30_000 } } };
+
 const testsIn = (...folders: readonly string[]) => folders.map((folder) => `${folder}/**/*.test.ts`);
 
 export default defineConfig({
@@ -43,9 +46,9 @@ export default defineConfig({
       project('crash', testsIn('test/fault/crash')),
       // The first run compiles the simulator's addon in a hook.
       project('simulation', testsIn('test/simulation'), { testTimeout: 600_000, hookTimeout: 900_000 }),
-      // Only `npm run test:all` runs these.
-      project('long', [`{ts,packages,tools,bench,test}/${longTests}`]),
-      project('browser', testsIn('test/e2e/browser'), { fileParallelism: false, expect: { poll: { timeout: 30_000 } } }),
+      // Only `npm run test:all` runs these. Some of them use Chromium.
+      project('long', [`{ts,packages,tools,bench,test}/${longTests}`], patientPolls),
+      project('browser', testsIn('test/e2e/browser'), { fileParallelism: false, ...patientPolls }),
       // These need root. Their stages run in a private mount namespace.
       project('disk', testsIn(diskTests)),
       project('disk-long', [`${diskTests}/${longTests}`], { testTimeout: 300_000 }),

@@ -21,7 +21,7 @@ afterAll(async () => {
 });
 
 test('the console shows a notice or a truncated record for a decompression bomb, and the records after it', async () => {
-  const node = await startNode(await newDirectory());
+  const node = await startNode(await newDirectory(), ['--shards', '1']);
   const admin = await connect(node.gateway);
   await admin.admin.createTopic('bombs');
   await admin.close();

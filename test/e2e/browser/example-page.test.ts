@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect } from '@millrace/client';
 import type { Browser } from 'playwright-core';
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { freePort, root } from '../../support/cli/command-wrapper.js';
 import { blocksOf } from '../../support/cli/readme.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
@@ -19,6 +19,9 @@ import { launch } from './chromium.js';
 const html = readFileSync(new URL('../../../examples/page/index.html', import.meta.url));
 const server = createServer((_, reply) => reply.setHeader('content-type', 'text/html').end(html));
 const data = mkdtempSync(join(tmpdir(), 'millrace-page-'));
+/** Starts a node with one shard, because the subject of these tests is the page. */
+const startSmallNode = (name: string, options: readonly string[] = []) =>
+  startNode(join(data, name), ['--shards', '1', ...options]);
 let browser: Browser;
 let origin: string;
 
@@ -29,16 +32,21 @@ beforeAll(async () => {
   browser = await launch();
 });
 
+// Otherwise the pages and nodes of earlier tests would keep running.
+afterEach(async () => {
+  await Promise.all(browser.contexts().map((context) => context.close()));
+  killAll();
+});
+
 afterAll(async () => {
   await browser?.close();
-  killAll();
   server.close();
   rmSync(data, { recursive: true, force: true });
 });
 
 test('the example page connects two browsers across a node restart, and is rejected by a node that does not allow its origin', async () => {
   const options = ['--origins', `https://other.example,${origin}`];
-  const node = await startNode(join(data, 'a'), options);
+  const node = await startSmallNode('a', options);
   const open = async () => {
     const opened = await (await browser.newContext()).newPage();
     await opened.goto(`${origin}/?gateway=${node.gateway}`);
@@ -55,11 +63,11 @@ test('the example page connects two browsers across a node restart, and is rejec
   await sendMessage(ann, 'hello');
   await expect.poll(() => messages(ben).allInnerTexts()).toEqual(['hello']);
   await node.kill('SIGKILL');
-  await startNode(join(data, 'a'), [...options, '--gateway', node.gateway]);
+  await startSmallNode('a', [...options, '--gateway', node.gateway]);
   await sendMessage(ben, 'still here');
   for (const each of [ann, ben]) await expect.poll(() => messages(each).allInnerTexts()).toEqual(['hello', 'still here']);
 
-  const strict = await startNode(join(data, 'b'));
+  const strict = await startSmallNode('b');
   const rejectedPage = await (await browser.newContext()).newPage();
   const rejected = rejectedPage.waitForResponse(`${strict.url}/sdk.js`);
   await rejectedPage.goto(`${origin}/?gateway=${strict.gateway}`);
@@ -72,7 +80,7 @@ test('the example page connects two browsers across a node restart, and is rejec
 
 test('a table in a page has the latest committed value of each key, live and across a node restart', async () => {
   const options = ['--origins', origin, ...smallInternalTopics];
-  const node = await startNode(join(data, 'c'), options);
+  const node = await startSmallNode('c', options);
   const page = await (await browser.newContext()).newPage();
   const load = async () => {
     await page.goto(`${origin}/?gateway=${node.gateway}`);
@@ -95,7 +103,7 @@ test('a table in a page has the latest committed value of each key, live and acr
 
   await node.kill('SIGKILL');
   await status('stale');
-  await startNode(join(data, 'c'), [...options, '--gateway', node.gateway]);
+  await startSmallNode('c', [...options, '--gateway', node.gateway]);
   await producer.send({ topic: 'stock', key: 'pears', value: null });
   // The browser's SDK commits one transaction and aborts another, which leaves a marker at the end of the partition.
   await page.evaluate(`(async () => {
@@ -113,7 +121,7 @@ test('a table in a page has the latest committed value of each key, live and acr
 });
 
 test('two tabs work on a queue, and the job of a closed tab goes to the other before its lock expires', async () => {
-  const node = await startNode(join(data, 'd'), [
+  const node = await startSmallNode('d', [
     '--origins',
     origin,
     '--group-share-record-lock-duration-ms',
@@ -163,7 +171,7 @@ test("the README's dashboard shows the changing prices of its two symbols, and n
   const port = `${await freePort()}`;
   const [commands = ''] = blocksOf('Live dashboards');
   const [, options = ''] = /^npm start -- (.*)\nnode dashboard\.mjs /.exec(commands.replace('8000', port)) ?? [];
-  const node = await startNode(join(data, 'e'), options.split(' '));
+  const node = await startSmallNode('e', options.split(' '));
   const [program = ''] = blocksOf('Live dashboards', 'README.md', 'js');
   const source = program.replace('8000', port).replaceAll('127.0.0.1:9080', node.gateway);
   const backend = spawn(process.execPath, ['--input-type=module', '--eval', source], { cwd: root, stdio: 'inherit' });

@@ -4,6 +4,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { freePort } from '../../support/cli/command-wrapper.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
 import { launch } from './chromium.js';
@@ -61,12 +62,13 @@ test('connect fails at once with the --origins value to use, and the node logs t
 });
 
 test('the same page connects to a node that allows its origin', async () => {
-  const node = await startNode(await newDirectory(), ['--origins', origin]);
+  const node = await startNode(await newDirectory(), ['--shards', '1', '--origins', origin]);
   expect(await connectFromPage(node.gateway)).toBe('connected');
 });
 
 test('a node that is down is not reported as a rejection', async () => {
-  const node = await startNode(await newDirectory());
-  await node.kill('SIGKILL');
-  expect(await connectFromPage(node.gateway, 500)).toMatchObject({ code: 'connection-failed', retriable: true });
+  expect(await connectFromPage(`127.0.0.1:${await freePort()}`, 500)).toMatchObject({
+    code: 'connection-failed',
+    retriable: true,
+  });
 });

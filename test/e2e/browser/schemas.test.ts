@@ -44,7 +44,7 @@ beforeAll(async () => {
   await once(server.listen(0, '127.0.0.1'), 'listening');
   origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   browser = await launch();
-  gateway = new URL((await startNode(await newDirectory(), ['--origins', origin])).url).origin;
+  gateway = new URL((await startNode(await newDirectory(), ['--shards', '1', '--origins', origin])).url).origin;
   client = await connect(gateway);
   registry = schemaRegistry(gateway);
 });
