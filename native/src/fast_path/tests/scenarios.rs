@@ -12,6 +12,7 @@ use crate::testing::sim::harness::{small_config, small_log, Harness};
 use crate::testing::sim::tests::fixture::{batch_of, contents_of};
 use crate::testing::sim::tests::real_files::TempDir;
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 
 const PARTITIONS: usize = 3;
 
@@ -214,9 +215,8 @@ impl Scenario {
     }
 }
 
-#[test]
-fn random_scenarios_hold_on_a_simulated_disk() {
-    for seed in 0..8 {
+fn play_on_a_simulated_disk(seeds: Range<u64>) {
+    for seed in seeds {
         let mut harness = Harness::on_sim_disk(&SimDisk::seeded(seed), small_config());
         harness.ring_capacity = 64 << 10;
         let settings = FastPathSettings { read_size_max: if seed % 2 == 0 { 1 << 20 } else { 3 << 20 }, ..SETTINGS };
@@ -227,13 +227,34 @@ fn random_scenarios_hold_on_a_simulated_disk() {
 }
 
 #[test]
-fn random_scenarios_hold_on_real_files() {
-    for seed in 0..2 {
+fn random_scenarios_hold_on_a_simulated_disk() {
+    play_on_a_simulated_disk(0..1);
+}
+
+fn play_on_real_files(seeds: Range<u64>) {
+    for seed in seeds {
         let directory = TempDir::new(&format!("fast-path-{seed}"));
         let create_io = || -> Box<dyn Io> { open_io(IoChoice::Auto, PageCache::Buffered).expect("an io").io };
         let harness = Harness::on_real_files(Box::new(create_io), directory.path().to_owned(), small_config());
         let config = LogConfig { segment_size_max: 1 << 20, ..small_log() };
         let fixture = Fixture::over(harness, seed, SETTINGS).with_topic(PARTITIONS as u32, config);
         Scenario::new(fixture, seed).play();
+    }
+}
+
+#[test]
+fn random_scenarios_hold_on_real_files() {
+    play_on_real_files(0..1);
+}
+
+mod long {
+    #[test]
+    fn more_scenarios_hold_on_a_simulated_disk() {
+        super::play_on_a_simulated_disk(1..8);
+    }
+
+    #[test]
+    fn another_scenario_holds_on_real_files() {
+        super::play_on_real_files(1..2);
     }
 }

@@ -210,9 +210,8 @@ impl Scenario {
 }
 
 /// Each client's batches appear exactly once and in order in every partition, at the offsets that were acknowledged.
-#[test]
-fn random_producers_on_both_threads_keep_order_and_offsets() {
-    for seed in 0..6 {
+fn run_random_producers(seeds: std::ops::Range<u64>) {
+    for seed in seeds {
         let mut scenario = Scenario::seeded(seed);
         for _ in 0..1500 {
             scenario.produce();
@@ -227,6 +226,11 @@ fn random_producers_on_both_threads_keep_order_and_offsets() {
             .all(|fixture| fixture.js_frames.is_empty() && fixture.fast_path.request_memory_size() == 0));
         scenario.check_logs();
     }
+}
+
+#[test]
+fn random_producers_on_both_threads_keep_order_and_offsets() {
+    run_random_producers(0..1);
 }
 
 #[test]
@@ -250,4 +254,11 @@ fn pipelined_batches_wait_for_the_journal_write_in_flight_instead_of_waking_thei
         (0..3).for_each(|_| drop(pair.produced(&mut busy)));
     }
     assert_eq!(pair.produced(&mut other)[0].base, 7);
+}
+
+mod long {
+    #[test]
+    fn random_producers_with_more_seeds() {
+        super::run_random_producers(1..6);
+    }
 }

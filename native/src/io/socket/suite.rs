@@ -360,7 +360,9 @@ fn a_full_socket_is_reported_writable_when_it_drains(fixture: &mut Fixture) {
 
 fn a_file_send_resumes_after_the_socket_drains(fixture: &mut Fixture) {
     let (socket, number, mut peer) = fixture.connect();
-    let bytes: Vec<u8> = (0..6 << 20).map(|index: u32| (index ^ index >> 8 ^ index >> 16) as u8).collect();
+    // The file is several times the size of the send buffer, which is much smaller in the simulator.
+    let size = if fixture.sim.is_some() { 400 << 10 } else { 6 << 20 };
+    let bytes: Vec<u8> = (0..size).map(|index: u32| (index ^ index >> 8 ^ index >> 16) as u8).collect();
     let file = SharedFile::unlinked(&bytes);
     let whole = FileSpan { file: file.number(), position: 0, size: bytes.len() };
     let (mut sent, mut short_sends, mut read) = (0, 0, Vec::new());
@@ -369,8 +371,13 @@ fn a_file_send_resumes_after_the_socket_drains(fixture: &mut Fixture) {
         if sent < bytes.len() {
             let mut sends = [SendSpan { socket, span: whole.from(sent), sent: 0, result: Ok(()) }];
             fixture.sockets.send_spans(&mut sends);
-            assert_eq!(sends[0].result, Ok(()), "its bytes are in memory");
             sent += sends[0].sent;
+            // The kernel may evict the file's pages at any time. Reading them brings them back.
+            if sends[0].result == Err(IoError::WOULD_BLOCK) {
+                whole.from(sent).read().expect("the file is readable");
+                continue;
+            }
+            assert_eq!(sends[0].result, Ok(()));
             short_sends += usize::from(sent < bytes.len());
         }
         loop {
@@ -441,8 +448,9 @@ fn listening_on_a_port_in_use_fails(fixture: &mut Fixture) {
 }
 
 fn many_sockets_move_bytes_in_one_call(fixture: &mut Fixture) {
-    // More than a submission queue holds.
-    let mut connections: Vec<_> = (0..300).map(|_| fixture.connect()).collect();
+    // More than a submission queue holds. The simulator has no such queue.
+    let count = if fixture.sim.is_some() { 30 } else { 300 };
+    let mut connections: Vec<_> = (0..count).map(|_| fixture.connect()).collect();
     for (index, (_, _, peer)) in connections.iter_mut().enumerate() {
         peer.write(&(index as u32).to_be_bytes());
     }
@@ -485,7 +493,7 @@ fn many_sockets_move_bytes_in_one_call(fixture: &mut Fixture) {
 }
 
 fn a_closed_socket_gets_no_events(fixture: &mut Fixture) {
-    for _ in 0..50 {
+    for _ in 0..if fixture.has_tls { 10 } else { 50 } {
         let (socket, number, mut peer) = fixture.connect();
         peer.write(b"too late");
         fixture.sockets.close(socket);

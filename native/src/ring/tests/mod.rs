@@ -14,7 +14,9 @@ fn fill(claim: &Claim, request_id: u64) {
 }
 
 fn pattern(size: usize, request_id: u64) -> Vec<u8> {
-    (0..size).map(|index| (index as u64).wrapping_mul(31).wrapping_add(request_id.wrapping_mul(7)) as u8).collect()
+    let period: Vec<u8> =
+        (0..size.min(256) as u64).map(|index| (index * 31).wrapping_add(request_id.wrapping_mul(7)) as u8).collect();
+    period.repeat(size.div_ceil(256))[..size].to_vec()
 }
 
 fn put(writer: &mut RingWriter, size: usize, request_id: u64) -> bool {

@@ -362,13 +362,13 @@ mod tests {
 
     #[test]
     fn moves_between_drives_lose_nothing_in_a_crash_or_when_a_drive_fails() {
-        run_seeds(0..8);
+        run_seeds(0..3);
     }
 
     mod long {
         #[test]
         fn a_hundred_more_seeds_violate_no_guarantee() {
-            super::run_seeds(8..108);
+            super::run_seeds(3..103);
         }
     }
 }

@@ -60,12 +60,11 @@ fn batch_at(closed_log: &ClosedLog, segment: &str, position: u64) -> (u64, bool)
     panic!("position {position} is past the end of the log");
 }
 
-#[test]
-fn row_17_bit_flip_below_the_recovery_point_affects_only_its_batch() {
+fn flip_bits_in_segments(step: usize) {
     let mut closed_log = closed_log(small_log());
     for path in segments_of(&closed_log) {
         let name = path.file_stem().expect("a name").to_string_lossy().into_owned();
-        for position in (0..closed_log.size_of(&path)).step_by(151) {
+        for position in (0..closed_log.size_of(&path)).step_by(step) {
             let (damaged, is_in_records) = batch_at(&closed_log, &name, position);
             closed_log.flip(&path, position, (position % 8) as u8);
             let size = closed_log.fixture.disk.file(&path).expect("a segment").len();
@@ -87,6 +86,11 @@ fn row_17_bit_flip_below_the_recovery_point_affects_only_its_batch() {
 }
 
 #[test]
+fn row_17_bit_flip_below_the_recovery_point_affects_only_its_batch() {
+    flip_bits_in_segments(997);
+}
+
+#[test]
 fn row_17_detects_bit_flips_in_header_fields_outside_the_crc() {
     // The batch's CRC does not cover the base offset, length or leader epoch.
     let mut closed_log = closed_log(small_log());
@@ -102,19 +106,23 @@ fn row_17_detects_bit_flips_in_header_fields_outside_the_crc() {
     }
 }
 
-#[test]
-fn row_17_bit_flips_in_an_index_do_not_affect_readers() {
+fn flip_bits_in_indexes(step: usize) {
     let mut closed_log = closed_log(small_log());
     let paths = segments_of(&closed_log).into_iter().map(|path| path.with_extension("index"));
     let paths: Vec<PathBuf> = paths.filter(|path| closed_log.fixture.disk.file(path).is_some()).collect();
     assert!(!paths.is_empty(), "a sealed segment has an index");
     for path in paths {
-        for position in (0..closed_log.size_of(&path).min(700)).step_by(3) {
+        for position in (0..closed_log.size_of(&path).min(700)).step_by(step) {
             closed_log.flip(&path, position, (position % 8) as u8);
             closed_log.fixture.open();
             assert_eq!(closed_log.corrupt_offsets(), Vec::<u64>::new(), "{path:?} at {position}");
         }
     }
+}
+
+#[test]
+fn row_17_bit_flips_in_an_index_do_not_affect_readers() {
+    flip_bits_in_indexes(17);
 }
 
 #[test]
@@ -287,5 +295,13 @@ fn row_25_ignores_a_valid_index_from_another_log() {
     for offset in 0..40 {
         let bytes = fixture.read(id(1), offset).expect("readable");
         assert_eq!(contents_of(&bytes).first(), Some(&(offset / 2)), "offset {offset}");
+    }
+}
+
+mod long {
+    #[test]
+    fn row_17_with_many_more_bit_flips() {
+        super::flip_bits_in_segments(151);
+        super::flip_bits_in_indexes(3);
     }
 }

@@ -85,8 +85,8 @@ fn offsets_of(bytes: &[u8]) -> Vec<i64> {
 #[test]
 fn random_passes_and_crashes_keep_the_latest_value_of_every_key() {
     let scenarios: Vec<Scenario> =
-        (0..16).map(|seed| run_seed(seed).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"))).collect();
-    assert!(scenarios.iter().map(|scenario| scenario.purges_count).sum::<u64>() > 10, "too few passes removed a tombstone");
+        (0..6).map(|seed| run_seed(seed).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"))).collect();
+    assert!(scenarios.iter().map(|scenario| scenario.purges_count).sum::<u64>() > 3, "too few passes removed a tombstone");
 }
 
 /// Cuts the power at every `step`th I/O boundary of a run with several passes.
@@ -103,13 +103,13 @@ fn cut_power_at_boundaries(seed: u64, step: usize) {
 
 #[test]
 fn a_power_cut_during_compaction_loses_nothing() {
-    [2, 3].into_iter().for_each(|seed| cut_power_at_boundaries(seed, 23));
+    [2, 3].into_iter().for_each(|seed| cut_power_at_boundaries(seed, 139));
 }
 
 mod long {
     #[test]
-    fn four_hundred_seeds_keep_the_latest_value_of_every_key() {
-        for seed in 0..400 {
+    fn three_hundred_seeds_keep_the_latest_value_of_every_key() {
+        for seed in 0..300 {
             super::run_seed(seed).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
         }
     }

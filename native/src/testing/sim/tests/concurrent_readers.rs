@@ -84,10 +84,13 @@ fn truncation_does_not_wait_for_searches_of_other_partitions() {
 fn reads_and_searches_during_a_truncation_get_a_response() {
     for config in [small_log(), buffered()] {
         for op in [PartitionOp::Truncate { to: Offset(3) }, PartitionOp::Reset { to: Offset(50) }] {
+            let mut fixture = Fixture::with_partition(1, config);
+            fixture.append_each(id(1), 0..30, 2000);
+            fixture.close();
+            let snapshot = fixture.disk.snapshot();
             for steps in 0..30 {
-                let mut fixture = Fixture::with_partition(1, config);
-                fixture.append_each(id(1), 0..30, 2000);
-                fixture.reopen_after_close();
+                fixture.disk.restore(&snapshot);
+                fixture.open();
                 let truncation = fixture.request_partition_op(id(1), op);
                 (0..steps).for_each(|_| fixture.tick_and_step());
                 let (search, read) = (fixture.request_find(id(1), 0), fixture.request_read(id(1), 20, u64::MAX, 4 << 10));
@@ -101,6 +104,7 @@ fn reads_and_searches_during_a_truncation_get_a_response() {
                 assert!(matches!(fixture.await_response(search), Response::Found(Ok(_))), "{op:?}, {steps} steps");
                 fixture.raise_leader_epoch(id(1));
                 assert_eq!(fixture.append(id(1), &batch_of(40, 100)).base, end);
+                fixture.kill();
             }
         }
     }

@@ -1,5 +1,5 @@
 //! Runs one short workload and cuts the power at every I/O boundary of the first start and of the workload. For a sample of
-//! those crashes, it also cuts the power at every boundary of the recovery that follows.
+//! those crashes, it also cuts the power at every boundary of the recovery that follows. The short tests take a sample of each.
 
 use crate::io::disk::sim::{Random, SimDisk};
 use crate::testing::sim::audit::Shutdown;
@@ -87,20 +87,24 @@ fn boundaries() -> u64 {
     scenario.disk.boundaries()
 }
 
-#[test]
-fn crash_at_any_io_boundary_violates_no_guarantee() {
+fn crash_at_boundaries(step: usize) {
     let boundaries = boundaries();
     assert!(boundaries > 300, "{boundaries} boundaries");
-    for count in 0..boundaries {
+    for count in (0..boundaries).step_by(step) {
         let mut scenario = run_scenario(Some(count)).unwrap_or_else(|violation| panic!("crash at {count}: {violation}"));
         scenario.disk.restart(count);
         scenario.recover_and_audit().unwrap_or_else(|violation| panic!("crash at {count}: {violation}"));
     }
 }
 
-/// Cuts the power at boundary `first` of the workload, and again at each boundary of the recovery that follows.
-fn crash_at_every_boundary_of_recovery(first: u64) {
-    for second in 0.. {
+#[test]
+fn crash_at_a_sample_of_io_boundaries_violates_no_guarantee() {
+    crash_at_boundaries(17);
+}
+
+/// Cuts the power at boundary `first` of the workload, and again at every `step`th boundary of the recovery that follows.
+fn crash_at_boundaries_of_recovery(first: u64, step: usize) {
+    for second in (0..).step_by(step) {
         let mut scenario = run_scenario(Some(first)).unwrap_or_else(|violation| panic!("crash at {first}: {violation}"));
         match scenario.recover_with_crash(first, second) {
             Ok(true) => {}
@@ -111,16 +115,21 @@ fn crash_at_every_boundary_of_recovery(first: u64) {
 }
 
 #[test]
-fn crash_at_any_io_boundary_of_one_recovery_violates_no_guarantee() {
-    crash_at_every_boundary_of_recovery(boundaries() / 2);
+fn crash_at_a_sample_of_io_boundaries_of_one_recovery_violates_no_guarantee() {
+    crash_at_boundaries_of_recovery(boundaries() / 2, 7);
 }
 
 mod long {
     use super::*;
 
     #[test]
+    fn crash_at_any_io_boundary_violates_no_guarantee() {
+        crash_at_boundaries(1);
+    }
+
+    #[test]
     fn crash_at_any_io_boundary_of_recovery_violates_no_guarantee() {
         let boundaries = boundaries();
-        (0..boundaries).step_by(boundaries as usize / 7).for_each(crash_at_every_boundary_of_recovery);
+        (0..boundaries).step_by(boundaries as usize / 7).for_each(|first| crash_at_boundaries_of_recovery(first, 1));
     }
 }

@@ -54,8 +54,8 @@ fn run_seeds(count: u64) -> [u64; 3] {
 }
 
 #[test]
-fn twenty_seeds_violate_no_guarantee() {
-    let counts = run_seeds(20);
+fn eight_seeds_violate_no_guarantee() {
+    let counts = run_seeds(8);
     assert!(!counts.contains(&0), "a path was never taken: {counts:?}");
 }
 

@@ -40,8 +40,7 @@ fn fail_disk_during(op: PartitionOp, config: LogConfig, (kind, path): (OpKind, &
     (fixture, request_id)
 }
 
-#[test]
-fn every_partition_operation_gets_one_response_when_the_shard_goes_offline() {
+fn fail_disk_during_every_operation(stride: usize) {
     let ops = [
         PartitionOp::Truncate { to: Offset(2) },
         PartitionOp::LogStart { to: Offset(2) },
@@ -53,7 +52,7 @@ fn every_partition_operation_gets_one_response_when_the_shard_goes_offline() {
     let mut failed = 0;
     for failure in FAILURE_MODES {
         for op in ops {
-            for steps in 0..14 {
+            for steps in (0..14).step_by(stride) {
                 for config in [small_log(), buffered()] {
                     let (mut fixture, request_id) = fail_disk_during(op, config, failure, steps);
                     match fixture.await_response(request_id) {
@@ -67,7 +66,12 @@ fn every_partition_operation_gets_one_response_when_the_shard_goes_offline() {
             }
         }
     }
-    assert!(failed > 300, "only {failed} operations were in flight at the failure");
+    assert!(failed > 300 / stride, "only {failed} operations were in flight at the failure");
+}
+
+#[test]
+fn every_partition_operation_gets_one_response_when_the_shard_goes_offline() {
+    fail_disk_during_every_operation(4);
 }
 
 #[test]
@@ -247,7 +251,10 @@ fn offline_shard_does_not_request_useless_ticks() {
     for failure in FAILURE_MODES {
         for steps in 0..14 {
             let (mut fixture, _) = fail_disk_during(PartitionOp::Truncate { to: Offset(2) }, small_log(), failure, steps);
-            fixture.advance_ms(5_000);
+            // Let every deadline pass, and the work that it starts finish.
+            fixture.advance_ms(100);
+            fixture.disk.advance(5_000_000_000);
+            fixture.advance_ms(100);
             fixture.tick();
             let now_ms = fixture.harness.now().monotonic_ms;
             let due_ms = fixture.store().deadline_ms();
@@ -256,5 +263,12 @@ fn offline_shard_does_not_request_useless_ticks() {
                 "{failure:?}, {steps} steps: deadline {due_ms:?} is not after the current time {now_ms}"
             );
         }
+    }
+}
+
+mod long {
+    #[test]
+    fn every_partition_operation_gets_one_response_at_every_step() {
+        super::fail_disk_during_every_operation(1);
     }
 }
