@@ -48,6 +48,8 @@ async function startMirrorMaker(...clusters: readonly Cluster[]): Promise<Framew
     ...Object.fromEntries([...singleReplica, ...shortIntervals]),
     'sync.group.offsets.enabled': true,
     'offset.lag.max': 0,
+    // Scanning the jars for plugins would take most of the start.
+    'plugin.discovery': 'service_load',
     'offset.flush.interval.ms': 500,
     'reconnect.backoff.max.ms': 200,
   });
