@@ -71,7 +71,7 @@ const byReport: ResultParser = ({ exitCode, output }) => {
   return byExitCode({ exitCode: isFound ? 0 : 1, output });
 };
 
-const projects = ['unit', 'integration', 'e2e', 'crash', 'long'].map((name) => `--project=${name}`);
+const projects = ['unit', 'integration', 'e2e', 'crash'].map((name) => `--project=${name}`);
 
 /** The first stage is a positive control, which proves that the sanitizer detects errors. */
 function stages(): readonly Stage[] {
@@ -91,6 +91,7 @@ function stages(): readonly Stage[] {
       command: ['node_modules/.bin/vitest', 'run', '--root', tree, ...projects, 'test/', 'ts/cli/'],
       count: byVitest,
       env: errors,
+      secondsMax: 3600,
     },
   ];
 }

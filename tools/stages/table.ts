@@ -21,8 +21,8 @@ const denyWarnings = ['--all-targets', '--', '-D', 'warnings'];
 /** Selects the Rust tests inside a `mod long`, which only `npm run test:all` runs. */
 const longRustTests = '::long::';
 
-/** Without optimization, the stack frames of the loom models overflow their threads' small stacks. */
-const smallFrames = ['--config', 'profile.dev.package.millrace-native.opt-level=1'];
+/** Optimization pays for its compile time in the long tests. Without it, the loom models overflow their threads' small stacks. */
+const optimized = ['--config', 'profile.dev.package.millrace-native.opt-level=1'];
 
 const inBackground = (stage: Stage): Stage => ({ ...stage, isBackground: true });
 
@@ -211,6 +211,14 @@ export const testStages: readonly Stage[] = [
   { name: 'counts', command: [process.execPath, 'dist/bench/counts/counts.js'], count: byRuns, secondsMax: 300 },
 ];
 
+const longFolders = ['node', 'cluster', 'security', 'cli', 'browser'];
+
+/** The long TypeScript tests take over an hour, so each large folder has a stage that can be run again alone. */
+const longStages: readonly Stage[] = [
+  ...longFolders.map((name) => ({ name: `long-${name}`, filter: `test/e2e/${name}/` })),
+  { name: 'long-others', filter: `--exclude=test/e2e/{${longFolders.join(',')}}/**` },
+].map(({ name, filter }) => ({ name, command: [...vitest('long'), filter], ...vitestResults, secondsMax: 2400 }));
+
 /** This test needs the release tarball and Apache Kafka, but no container. */
 const loadTest = 'test/packages/load.test.ts';
 
@@ -225,14 +233,19 @@ export const allStages: readonly Stage[] = [
     count: byExitCode,
     needs: 'clippy',
   },
-  { name: 'rust-long', command: cargo('test', ...withoutNode, '--lib', longRustTests), count: byCargo },
+  {
+    name: 'rust-long',
+    command: cargo('test', ...withoutNode, '--lib', ...optimized, longRustTests),
+    count: byCargo,
+    secondsMax: 3600,
+  },
   { name: 'rust-docs', command: cargo('test', ...withoutNode, '--doc'), count: byExitCode },
   {
     name: 'loom',
-    command: cargo('test', '--locked', '--no-default-features', '--features', 'loom', '--lib', ...smallFrames, 'loom'),
+    command: cargo('test', '--locked', '--no-default-features', '--features', 'loom', '--lib', ...optimized, 'loom'),
     count: byCargo,
   },
-  { name: 'typescript-long', command: vitest('long'), ...vitestResults, secondsMax: 2400 },
+  ...longStages,
   {
     name: 'disk-long',
     command: ['unshare', '--mount', ...vitest('disk-long')],

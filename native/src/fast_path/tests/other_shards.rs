@@ -268,6 +268,6 @@ fn random_consumers_get_the_same_from_file_regions() {
 mod long {
     #[test]
     fn random_consumers_with_many_seeds() {
-        super::run_simulated(1..30);
+        super::run_simulated(1..60);
     }
 }

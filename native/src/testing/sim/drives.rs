@@ -368,7 +368,7 @@ mod tests {
     mod long {
         #[test]
         fn a_hundred_more_seeds_violate_no_guarantee() {
-            super::run_seeds(3..103);
+            super::run_seeds(3..108);
         }
     }
 }

@@ -108,8 +108,8 @@ fn a_power_cut_during_compaction_loses_nothing() {
 
 mod long {
     #[test]
-    fn three_hundred_seeds_keep_the_latest_value_of_every_key() {
-        for seed in 0..300 {
+    fn four_hundred_seeds_keep_the_latest_value_of_every_key() {
+        for seed in 0..400 {
             super::run_seed(seed).unwrap_or_else(|violation| panic!("seed {seed}: {violation}"));
         }
     }
