@@ -5,24 +5,24 @@ export interface CampaignArguments {
   readonly seconds: number;
   /** An empty list selects all targets. */
   readonly targets: readonly string[];
-  /** Whether to reuse the unoptimized test build. A short run would finish sooner than a release build. */
-  readonly isUnoptimized: boolean;
+  /** Whether to reuse the build of the tests. A short run would finish sooner than a release build. */
+  readonly usesTestBuild: boolean;
   /** The remaining arguments, which are passed to the targets. */
   readonly rest: readonly string[];
 }
 
 const secondsDefault = 60;
 
-const unoptimized = '--unoptimized';
+const testBuild = '--test-build';
 
 /**
- * Parses `--seed S`, `--seconds N` and `--target T` (repeatable), each also as `--name=value`, and `--unoptimized`. Returns
+ * Parses `--seed S`, `--seconds N` and `--target T` (repeatable), each also as `--name=value`, and `--test-build`. Returns
  * an error message on failure.
  */
 export function parseCampaignArguments(args: readonly string[]): CampaignArguments | string {
   const given = { seed: [] as string[], seconds: [] as string[], target: [] as string[] };
   const rest: string[] = [];
-  const valued = args.filter((word) => word !== unoptimized);
+  const valued = args.filter((word) => word !== testBuild);
   const words = valued.flatMap((word) => (/^--(seed|seconds|target)=/.test(word) ? word.split(/=(.*)/s, 2) : [word]));
   for (let word = words.shift(); word !== undefined; word = words.shift()) {
     const name = word.slice(2);
@@ -37,5 +37,5 @@ export function parseCampaignArguments(args: readonly string[]): CampaignArgumen
   const seconds = Number(given.seconds.at(-1) ?? secondsDefault);
   if (!(seconds > 0)) return `--seconds must be a positive number, not "${given.seconds.at(-1)}"`;
   const seed = given.seed.at(-1) ?? String(randomInt(2 ** 32));
-  return { seed, seconds, targets: given.target, isUnoptimized: valued.length < args.length, rest };
+  return { seed, seconds, targets: given.target, usesTestBuild: valued.length < args.length, rest };
 }

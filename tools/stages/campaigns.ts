@@ -6,7 +6,7 @@ export interface Target {
    * The command to run, to which `--seed S --seconds N` is appended. Its last line must be "N run, N failed" or "N killed,
    * N survived".
    */
-  command(isUnoptimized: boolean): Command;
+  command(usesTestBuild: boolean): Command;
   /** The target runs only when `--target` names it. `npm run test:all` covers it with a stage of its own. */
   readonly isOptIn?: boolean;
 }
@@ -61,8 +61,8 @@ function example(name: string, program: string, ...args: readonly string[]): Tar
     '--example',
     program,
   ];
-  const release = (isUnoptimized: boolean) => (isUnoptimized ? [] : ['--release']);
-  return { name, command: (isUnoptimized) => ['cargo', 'run', ...release(isUnoptimized), ...options, '--', ...args] };
+  const release = (usesTestBuild: boolean) => (usesTestBuild ? [] : ['--release']);
+  return { name, command: (usesTestBuild) => ['cargo', 'run', ...release(usesTestBuild), ...options, '--', ...args] };
 }
 
 function script(name: string, path: string): Target {

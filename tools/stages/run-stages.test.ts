@@ -56,6 +56,12 @@ test('a background stage runs at the same time as the others, and its result cou
   expect(lines.at(-1)).toBe('1 passed, 1 failed');
 });
 
+test('a barrier waits for the background stages before it', async () => {
+  const slow: Stage = { name: 'slow', command: ['sleep', '0.3'], count: byExitCode, isBackground: true };
+  const { lines } = await run([slow, { ...passing, isBarrier: true }]);
+  expect(lines.map((line) => line.split(' ')[0])).toEqual(['slow', 'passing', '2']);
+});
+
 test('--only selects stages', async () => {
   expect((await run([passing, failing], { only: ['passing'], filter: undefined })).lines.at(-1)).toBe('1 passed, 0 failed');
 });

@@ -16,15 +16,22 @@ const secondsMaxDefault = 1_200;
  * line printed is the total, in its machine-readable format.
  */
 export async function runStages(stages: readonly Stage[], selection: Selection): Promise<number> {
-  const rows = select(stages, selection);
-  const lanes = [rows.filter((stage) => stage.isBackground !== true), rows.filter((stage) => stage.isBackground === true)];
-  let total = (await Promise.all(lanes.map((lane) => runInOrder(lane, selection)))).reduce(add);
+  let total = emptyTally;
+  for (const rows of splitAtBarriers(select(stages, selection))) {
+    const lanes = [rows.filter((stage) => stage.isBackground !== true), rows.filter((stage) => stage.isBackground === true)];
+    total = (await Promise.all(lanes.map((lane) => runInOrder(lane, selection)))).reduce(add, total);
+  }
   if (total.passed + total.failed + total.skipped === 0) {
     console.log('nothing matched');
     total = oneFailed;
   }
   console.log(totalLine(total));
   return total.failed === 0 ? 0 : 1;
+}
+
+function splitAtBarriers(stages: readonly Stage[]): readonly (readonly Stage[])[] {
+  const starts = [0, ...stages.flatMap(({ isBarrier }, index) => (isBarrier === true ? [index] : []))];
+  return starts.map((start, index) => stages.slice(start, starts[index + 1]));
 }
 
 async function runInOrder(stages: readonly Stage[], selection: Selection): Promise<Tally> {

@@ -14,6 +14,8 @@ export interface Stage {
    * uses only one core.
    */
   readonly isBackground?: boolean;
+  /** The stage, and those after it, start only when all earlier stages have ended, also those in the background. */
+  readonly isBarrier?: boolean;
   readonly needs?: OptionalTool;
   /** Without this tool, the stage runs but leaves out some of its tests. That is reported like a skipped stage. */
   readonly partlyNeeds?: OptionalTool;

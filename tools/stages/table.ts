@@ -21,9 +21,6 @@ const denyWarnings = ['--all-targets', '--', '-D', 'warnings'];
 /** Selects the Rust tests inside a `mod long`, which only `npm run test:all` runs. */
 const longRustTests = '::long::';
 
-/** Optimization pays for its compile time in the long tests. Without it, the loom models overflow their threads' small stacks. */
-const optimized = ['--config', 'profile.dev.package.millrace-native.opt-level=1'];
-
 const inBackground = (stage: Stage): Stage => ({ ...stage, isBackground: true });
 
 /** Checks that take seconds and use one core. */
@@ -201,14 +198,21 @@ export const testStages: readonly Stage[] = [
     partlyNeeds: 'uwebsockets',
     secondsMax: 2400,
   },
-  // Compiles the simulator's addon first, which shares the release build's dependencies.
-  { name: 'simulation', command: vitest('simulation'), ...vitestResults, secondsMax: 1500 },
-  { name: 'browser', command: vitest('browser'), ...vitestResults, needs: 'chromium', secondsMax: 600 },
-  { name: 'network', command: ['unshare', '--net', ...vitest('network')], ...vitestResults, needs: 'tc', secondsMax: 300 },
+  // Each of the remaining stages leaves much of the machine idle, so these three run beside the third-party clients. The first
+  // compiles the simulator's addon, which shares the release build's dependencies.
+  inBackground({ name: 'simulation', command: vitest('simulation'), ...vitestResults, secondsMax: 1500, isBarrier: true }),
+  inBackground({ name: 'browser', command: vitest('browser'), ...vitestResults, needs: 'chromium', secondsMax: 600 }),
+  inBackground({
+    name: 'network',
+    command: ['unshare', '--net', ...vitest('network')],
+    ...vitestResults,
+    needs: 'tc',
+    secondsMax: 300,
+  }),
   ...mainClients,
   // Counts the operations that a node performs for a fixed workload, and fails if any count exceeds its baseline. It runs
   // alone, because a slowed workload also counts more of what the node's timers allocate.
-  { name: 'counts', command: [process.execPath, 'dist/bench/counts/counts.js'], count: byRuns, secondsMax: 300 },
+  { name: 'counts', command: [process.execPath, 'dist/bench/counts/counts.js'], count: byRuns, secondsMax: 300, isBarrier: true },
 ];
 
 const longFolders = ['node', 'cluster', 'security', 'cli', 'browser'];
@@ -235,14 +239,14 @@ export const allStages: readonly Stage[] = [
   },
   {
     name: 'rust-long',
-    command: cargo('test', ...withoutNode, '--lib', ...optimized, longRustTests),
+    command: cargo('test', ...withoutNode, '--lib', longRustTests),
     count: byCargo,
     secondsMax: 3600,
   },
   { name: 'rust-docs', command: cargo('test', ...withoutNode, '--doc'), count: byExitCode },
   {
     name: 'loom',
-    command: cargo('test', '--locked', '--no-default-features', '--features', 'loom', '--lib', ...optimized, 'loom'),
+    command: cargo('test', '--locked', '--no-default-features', '--features', 'loom', '--lib', 'loom'),
     count: byCargo,
   },
   ...longStages,
@@ -284,6 +288,6 @@ export const allStages: readonly Stage[] = [
 ];
 
 function sliceOf({ name, sliceSeconds, count }: Campaign): Stage {
-  const options = ['--unoptimized', '--seed', '1', '--seconds', String(sliceSeconds)];
+  const options = ['--test-build', '--seed', '1', '--seconds', String(sliceSeconds)];
   return { name, command: [process.execPath, 'dist/tools/campaign.js', name, ...options], count };
 }

@@ -42,7 +42,9 @@ test('anomaly 23: a node killed on a full disk restarts with all its data and ac
 
   const second = await startNode(data, [...options, '--gateway', first.gateway]);
   expect(await numbersIn(second.gateway, 'kept')).toEqual(kept.acknowledged);
-  await kept.write(100_000, deliveryTimeoutMs);
+  // The node may learn of the full disk only from a write, and the first ones can time out while the client still reconnects.
+  const nextFailure = async () => (await kept.write(100_000, deliveryTimeoutMs))[0];
+  await expect.poll(nextFailure, { timeout: 30_000 }).toMatchObject({ reason: expect.stringMatching(diskFullMessage) });
   await expectRejections(second);
   disk.empty();
   await untilReady(second);
