@@ -93,6 +93,13 @@ function stages(): readonly Stage[] {
       env: errors,
       secondsMax: 3600,
     },
+    {
+      name: 'long-tests',
+      command: ['node_modules/.bin/vitest', 'run', '--root', tree, '--project=long', 'test/'],
+      count: byVitest,
+      env: errors,
+      secondsMax: 4 * 3600,
+    },
   ];
 }
 

@@ -217,7 +217,7 @@ export const testStages: readonly Stage[] = [
 
 const longFolders = ['node', 'cluster', 'security', 'cli', 'browser'];
 
-/** The long TypeScript tests take over an hour, so each large folder has a stage that can be run again alone. */
+/** The stages of the long TypeScript tests. Each large folder has its own, so that it can be run again alone. */
 const longStages: readonly Stage[] = [
   ...longFolders.map((name) => ({ name: `long-${name}`, filter: `test/e2e/${name}/` })),
   { name: 'long-others', filter: `--exclude=test/e2e/{${longFolders.join(',')}}/**` },

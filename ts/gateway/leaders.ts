@@ -54,7 +54,7 @@ const viewMayBeBehind: Failure = {
   error: 'offset-not-available',
   message: 'the position is not in the log that this node knows, and the node may lack the latest metadata',
 };
-/** A sync takes two round trips. */
+/** How long `syncView` waits. A metadata sync normally takes two round trips. */
 const syncWaitMs = 1000;
 
 /**
@@ -71,8 +71,9 @@ export class Leaders {
   readonly #remotes: RemoteRouting;
   readonly #commands: LeadersOptions['commands'];
   #drainingSinceMs = Number.POSITIVE_INFINITY;
-  /** The number of the last metadata sync that has started, and of the last that has succeeded. */
+  /** The sequence number of the latest `syncMetadata` call. The first call is number 1. */
   #startedSync = 0;
+  /** The sequence number of the latest `syncMetadata` call that has succeeded. */
   #completedSync = 0;
   #isSyncing = false;
 
@@ -121,7 +122,7 @@ export class Leaders {
     return this.#startedSync;
   }
 
-  /** Returns the check for routes from the present view. It passes if a sync has begun after `syncMark` and has succeeded. */
+  /** Returns a `ViewCheck` for the current view. The check passes if a metadata sync that began after `syncMark` has succeeded. */
   viewCheck(syncMark: number): ViewCheck {
     return this.#completedSync > syncMark || this.routing.view.nodes.length === 1 ? isViewCurrent : this.#startSync;
   }

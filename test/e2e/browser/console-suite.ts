@@ -7,7 +7,7 @@ import { smallInternalTopics } from '../../support/transactions.js';
 import { launch } from './chromium.js';
 import { openConsole } from './console-page.js';
 
-/** What the tests of one file share. The hooks of `useConsole` set the fields. */
+/** The node, browser and page that the tests of one file share. The hooks of `useConsole` set the fields. */
 interface ConsoleSuite {
   node: RunningNode;
   client: Client;

@@ -95,16 +95,16 @@ const elsewhere = [
 ];
 /** Results of an earlier benchmark run. */
 const results = fileURLToPath(new URL('../../../bench/report/fixtures/quick.json', import.meta.url));
-/** These need a cluster of several nodes. cluster-resize.test.ts, recover.long.test.ts and rolling-restart.long.test.ts run them. */
+/** Commands that need several nodes. Their examples run in cluster-resize.test.ts, recover.long.test.ts and rolling-restart.long.test.ts. */
 const withCluster = ['cluster drain', 'cluster remove', 'cluster recover', 'cluster ok-to-stop'];
-/** These need a node with several drives. drive-commands.long.test.ts runs them. */
+/** Commands that need a node with several drives. Their examples run in drive-commands.long.test.ts. */
 const withDrives = ['drive drain', 'drive move', 'drive abandon'];
-/** These need a second cluster. mirror.long.test.ts runs them. */
+/** Commands that need a second cluster. Their examples run in mirror.long.test.ts. */
 const withSource = registry.map(({ commandName }) => commandName).filter((name) => name.startsWith('mirror '));
-/** These need an S3 server. backup-cli.test.ts runs them. */
+/** Commands that need an S3 server. Their examples run in backup-cli.test.ts. */
 const withBucket = registry.map(({ commandName }) => commandName).filter((name) => name.startsWith('backup '));
 
-/** These need a worker. connector.long.test.ts runs them. */
+/** Commands that need a worker. Their examples run in connector.long.test.ts. */
 const withWorker = registry.map(({ commandName }) => commandName).filter((name) => name.startsWith('connect'));
 
 /** Runs a command's example and expects it to succeed. `directory` has the command wrapper in `bin`. */

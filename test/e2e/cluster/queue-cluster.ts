@@ -52,7 +52,7 @@ export async function next(queue: AsyncIterable<Job>): Promise<Job> {
   return (await queue[Symbol.asyncIterator]().next()).value ?? expect.unreachable();
 }
 
-/** Processes records until the group has no lag, and returns their values. */
+/** Consumes a queue as a member of its share group until the group has no lag. Returns the values of the consumed records. */
 export async function drain(name: string, prefetch: number): Promise<readonly unknown[]> {
   const seen: unknown[] = [];
   const queue = queueOf(client, name, { prefetch, onError: (error) => seen.push(error) });

@@ -14,7 +14,7 @@ import {
   writesOf,
 } from './connect-worker.js';
 
-// The further converters of Connect, and its rarer encounters with the schema registry.
+// Tests the Connect converters and the schema registry cases that connect.test.ts leaves out.
 
 removeDirectoriesAfterwards();
 shareWorker();

@@ -5,7 +5,7 @@ import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll } from '../../support/node-process.mjs';
 import { block, expectFailedStart, flip, journal, writeIntactData } from './damaged-metadata.js';
 
-// The further kinds of damage to the metadata. damaged-metadata.test.ts has the common ones.
+// Tests rare kinds of metadata corruption. damaged-metadata.test.ts has the common ones.
 
 removeDirectoriesAfterwards();
 afterAll(killAll);

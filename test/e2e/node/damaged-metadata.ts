@@ -8,11 +8,11 @@ import { expect } from 'vitest';
 import { newDirectory } from '../../support/directory.js';
 import { startNode } from '../../support/node-process.mjs';
 
-/** One shard is enough, because the main thread reads the metadata. */
+/** The node's options. One shard is enough, because the main thread reads the metadata. */
 export const options = ['--journal', '1MiB', '--shards', '1'];
 export const block = 4096;
 export const journal = 'metadata/journal';
-/** Enough changes for the metadata journal to be rewritten from a snapshot. */
+/** The number of metadata changes to make: enough for the metadata journal to be rewritten from a snapshot. */
 const changesCount = 320;
 
 /** Returns the data directory of a node that has stopped cleanly, with two topics and a rewritten metadata journal. */

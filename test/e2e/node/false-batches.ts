@@ -12,7 +12,7 @@ import { KafkaSocket } from '../../support/kafka/socket.js';
 import { metricsOf } from '../../support/metrics.js';
 import { type RunningNode, startNode } from '../../support/node-process.mjs';
 
-/** Consecutive partitions are on consecutive shards, so these reach every shard. */
+/** The test topic's partitions. Consecutive partitions are on consecutive shards, so every shard has one. */
 export const partitions = [0, 1, 2];
 const codecs = Object.keys(codecIds) as CodecName[];
 export const skipping = (codec?: CodecName) => batchAround(encodedRecord({ offsetDelta: 5 }), codec);

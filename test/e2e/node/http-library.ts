@@ -1,4 +1,4 @@
-// What the tests of the choice between uWebSockets.js and node:http share.
+// Helpers for testing whether a node uses uWebSockets.js or node:http.
 
 import { expect, vi } from 'vitest';
 import type { RunningNode } from '../../support/node-process.mjs';

@@ -7,7 +7,7 @@ import { KafkaSocket } from '../../support/kafka/socket.js';
 import { metricsOf, valuesBy } from '../../support/metrics.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
 
-// The counts of connections, for which each test needs a node of its own.
+// Tests the connection counts that a node reports. Each test needs its own node.
 
 removeDirectoriesAfterwards();
 afterEach(killAll);

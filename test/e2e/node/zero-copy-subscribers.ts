@@ -1,4 +1,4 @@
-// What the tests of zero-copy pushes share.
+// Helpers for the tests of zero-copy pushes.
 
 import { join } from 'node:path';
 import { expect } from 'vitest';
@@ -27,7 +27,7 @@ export async function open({ url }: Address): Promise<Client> {
   return client;
 }
 
-/** Starts a node and writes far more data than its rings hold. */
+/** Starts a node and fills a topic with more data than the node keeps in memory, so that subscribers read from segment files. */
 export async function filledNode() {
   const data = join(await newDirectory(), 'data');
   const node = await startNode(data, options);

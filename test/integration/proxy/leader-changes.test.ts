@@ -90,7 +90,7 @@ describe('two leader changes in a row are not taken for a truncation', () => {
     const client = await start([1]);
     await subscribe(client, { beginning: {} });
     await write(client, 'a');
-    // The sync that this error takes must not vouch for the view from here on.
+    // This fetch causes a metadata sync. The gateway must not rely on that sync for the later leader changes.
     expect(errorIn(await client.request({ fetch: { topic: 't', partition: 0, offset: 9 } }))).toBe('offset-out-of-range');
     const { shard, cluster } = nodes.node(1);
     nodes.elect(0, 2, { behind: [1] });

@@ -26,7 +26,7 @@ export const controllerResponse = typed<ControllerResponse>({
   quorumEpoch: optional(count),
 });
 
-/** Every node responds to this request with its applied index and quorum epoch, even if it is not the controller. */
+/** The request that asks a node for its applied index and quorum epoch. A node responds even if it is not the controller. */
 export const probeCall = { name: 'describeQuorum', request: anything, response: controllerResponse };
 
 /**

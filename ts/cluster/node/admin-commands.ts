@@ -173,7 +173,7 @@ function customCommands(sender: CommandSender, ports: AdminCommandsPorts) {
     planDriveMoves: (nodeId: number | undefined) => balancing.planDriveMoves(nodeId),
     describeQuorum: (): Outcome<QuorumDescription> =>
       new Promise((resolve) => client.call('describeQuorum', {}, ({ result }) => resolve(result))),
-    /** The response reaches a gateway after the view changes, because both travel through one channel. */
+    /** Brings the caller's view up to date. The view changes arrive before the response, because both use one thread channel. */
     syncMetadata: (): Outcome<undefined> => syncMetadata(ports),
     /** Resolves with the future voters once the choice is recorded. */
     chooseVoters: (request: BodyOf<'chooseVoters'>) => sender.run('chooseVoters', request),

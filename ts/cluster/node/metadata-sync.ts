@@ -30,7 +30,7 @@ export async function syncMetadata(ports: Ports): Promise<Result<undefined, Fail
   return (await isLatestEpoch(ports, result.value.quorumEpoch)) ? ok(undefined) : failed({ error: 'no-controller' });
 }
 
-/** A voter of an earlier release does not tell its epoch, and counts as agreeing. */
+/** Whether a majority of the voters knows no later epoch. A voter of an earlier release sends no epoch, and counts as agreeing. */
 function isLatestEpoch({ replica: { raft }, links, clock }: Ports, quorumEpoch: number): Promise<boolean> {
   const voters = raft.members.filter(({ isVoter }) => isVoter);
   let [agreeingCount, respondedCount] = [0, 0];

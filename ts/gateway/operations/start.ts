@@ -187,7 +187,7 @@ export function checkPosition(lookup: Omit<StartLookup, 'start'>, position: Posi
   return (leaderEpoch === undefined ? offset > end : leaderEpoch > route.leaderEpoch) ? checkLeader(lookup) : undefined;
 }
 
-/** The only replica of a partition has no successor. */
+/** Fails if another node may have become the leader. That cannot happen to a partition with one replica. */
 function checkLeader({ routed, checkView }: Omit<StartLookup, 'start'>): Failure | undefined {
   return routed.route.replicas.length === 1 ? undefined : checkView();
 }

@@ -111,7 +111,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   #leaderWait: CancelHandle | undefined;
   /** Where the reader starts once it has a feed. Cleared when that has been resolved to an offset. */
   #start: Start | undefined;
-  /** The sync mark from when `start` was set. That start may come from a leader epoch that this node's view did not show then. */
+  /** The value of `Leaders.syncMark` when `start` was set. The start may come from a leader epoch that the view did not show then. */
   #syncMark: number;
   #isResolvingStart = false;
   /**

@@ -182,7 +182,7 @@ fn fetch_with_large_min_bytes_does_not_wait_when_the_log_has_more() {
     let harness = Harness::on_sim_disk(&SimDisk::seeded(4), small_config());
     let mut fixture = Fixture::over(harness, 4, settings).with_topic(1, small_log());
     let mut client = fixture.connect();
-    fill(&mut fixture, &mut client, 0..200, 20_000);
+    fill(&mut fixture, &mut client, 0..1000, 4000);
     let large =
         FetchOptions { size_min: 2 << 20, size_max: 4 << 20, partition_size_max: 4 << 20, wait_ms: 100_000, ..DEFAULT_FETCH };
     client.send(&fetch(1, large, "t", &[(0, 0)]));
@@ -339,8 +339,7 @@ fn requests_that_cost_more_than_their_partitions_explain_take_the_slow_path() {
 
 #[test]
 fn connection_that_pipelines_wide_fetches_leaves_the_fast_path() {
-    let harness = Harness { checks_invariants: false, ..Harness::on_sim_disk(&SimDisk::seeded(1), small_config()) };
-    let mut fixture = Fixture::over(harness, 1, SETTINGS).with_topic(257, small_log());
+    let mut fixture = Fixture::seeded(1).with_topic(257, small_log());
     let mut client = fixture.connect();
     let offsets: Vec<(i32, i64)> = (0..257).map(|index| (index, 0)).collect();
     (0..2).for_each(|id| client.send(&fetch(id, FetchOptions { wait_ms: 100_000, ..DEFAULT_FETCH }, "t", &offsets)));

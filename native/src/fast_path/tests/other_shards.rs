@@ -123,8 +123,7 @@ fn deleting_the_partition_ends_a_waiting_fetch() {
 
 #[test]
 fn expensive_fetch_that_finds_too_little_pauses_between_its_passes() {
-    let harnesses =
-        [0, 1].map(|_| Harness { checks_invariants: false, ..Harness::on_sim_disk(&SimDisk::seeded(7), small_config()) });
+    let harnesses = [0, 1].map(|_| Harness::on_sim_disk(&SimDisk::seeded(7), small_config()));
     let mut pair = Pair::with_partitions(harnesses, 7, SETTINGS, 1001);
     let mut reader = pair.0[0].connect();
     let offsets: Vec<_> = (3..1003).chain([2]).map(|index| (index, 0)).collect();
@@ -253,7 +252,7 @@ fn run_simulated(seeds: std::ops::Range<u64>) {
 
 #[test]
 fn random_consumers_get_every_batch_once_and_see_every_acknowledged_write() {
-    run_simulated(0..1);
+    run_simulated(0..4);
 }
 
 #[test]
@@ -268,6 +267,6 @@ fn random_consumers_get_the_same_from_file_regions() {
 mod long {
     #[test]
     fn random_consumers_with_many_seeds() {
-        super::run_simulated(1..60);
+        super::run_simulated(4..60);
     }
 }

@@ -360,9 +360,7 @@ fn a_full_socket_is_reported_writable_when_it_drains(fixture: &mut Fixture) {
 
 fn a_file_send_resumes_after_the_socket_drains(fixture: &mut Fixture) {
     let (socket, number, mut peer) = fixture.connect();
-    // The file is several times the size of the send buffer, which is much smaller in the simulator.
-    let size = if fixture.sim.is_some() { 400 << 10 } else { 6 << 20 };
-    let bytes: Vec<u8> = (0..size).map(|index: u32| (index ^ index >> 8 ^ index >> 16) as u8).collect();
+    let bytes: Vec<u8> = (0..6 << 20).map(|index: u32| (index ^ index >> 8 ^ index >> 16) as u8).collect();
     let file = SharedFile::unlinked(&bytes);
     let whole = FileSpan { file: file.number(), position: 0, size: bytes.len() };
     let (mut sent, mut short_sends, mut read) = (0, 0, Vec::new());
@@ -448,9 +446,8 @@ fn listening_on_a_port_in_use_fails(fixture: &mut Fixture) {
 }
 
 fn many_sockets_move_bytes_in_one_call(fixture: &mut Fixture) {
-    // More than a submission queue holds. The simulator has no such queue.
-    let count = if fixture.sim.is_some() { 30 } else { 300 };
-    let mut connections: Vec<_> = (0..count).map(|_| fixture.connect()).collect();
+    // More than a submission queue holds.
+    let mut connections: Vec<_> = (0..300).map(|_| fixture.connect()).collect();
     for (index, (_, _, peer)) in connections.iter_mut().enumerate() {
         peer.write(&(index as u32).to_be_bytes());
     }
@@ -493,7 +490,7 @@ fn many_sockets_move_bytes_in_one_call(fixture: &mut Fixture) {
 }
 
 fn a_closed_socket_gets_no_events(fixture: &mut Fixture) {
-    for _ in 0..if fixture.has_tls { 10 } else { 50 } {
+    for _ in 0..50 {
         let (socket, number, mut peer) = fixture.connect();
         peer.write(b"too late");
         fixture.sockets.close(socket);

@@ -129,9 +129,7 @@ fn run_echo_server(sockets: Box<dyn Sockets>, clients: usize, client: impl Fn(us
 fn pipelined_frames_written_in_fragments_are_echoed() {
     for sockets in real() {
         run_echo_server(sockets, 8, |index, mut stream| {
-            // The first client writes one byte at a time.
-            let size_max = if index == 0 { 2000 } else { 40_000 };
-            let sizes: Vec<usize> = (0..40).map(|round| (round * round * 37 + index * 11) % size_max).collect();
+            let sizes: Vec<usize> = (0..40).map(|round| (round * round * 37 + index * 11) % 40_000).collect();
             let sent: Vec<u8> = sizes.iter().enumerate().flat_map(|(round, &size)| frame(&body(round, size))).collect();
             let mut writer = stream.try_clone().expect("a socket");
             let copy = sent.clone();

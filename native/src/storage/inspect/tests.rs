@@ -152,8 +152,8 @@ fn torn_among_crash_scenarios(count: u64) -> u32 {
 
 #[test]
 fn predicts_the_result_of_recovery_without_modifying_the_disk() {
-    let torn = torn_among_crash_scenarios(8);
-    assert!(torn > 0 && torn < 8, "expected both clean and torn runs, but {torn} were torn");
+    let torn = torn_among_crash_scenarios(20);
+    assert!(torn > 0 && torn < 20, "expected both clean and torn runs, but {torn} were torn");
 }
 
 mod long {

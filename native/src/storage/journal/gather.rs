@@ -252,8 +252,6 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig::with_cases(64))]
-
         #[test]
         fn payloads_land_at_their_planned_positions_and_no_unrelated_bytes_are_written(
             sizes in prop::collection::vec((1usize..20_000, prop::bool::ANY), 1..40),

@@ -58,14 +58,15 @@ async fn write_to(files: &Files, file: FileId, target: &Target, copies: &[u8]) -
 }
 
 impl Target {
-    /// The copies up to the first that is invalid, or that this log never held.
+    /// Iterates over the batches copied from another replica, and stops at the first that is invalid or that this log never held.
     fn candidates<'a>(&'a self, copies: &'a [u8]) -> impl Iterator<Item = (BatchHeader, &'a [u8])> {
         let batches =
             split_batches(copies).map_while(|batch| batch.ok().and_then(|bytes| Some((BatchHeader::parse(bytes).ok()?, bytes))));
         batches.take_while(|(header, bytes)| self.has_held(header) && is_batch_valid(bytes, header))
     }
 
-    /// A leader epoch and an offset identify a batch (rule 15), so this rejects the diverged tail of another replica.
+    /// Whether this log held the batch. A leader epoch and an offset identify a batch (rule 15), so the diverged tail of another
+    /// replica does not pass.
     fn has_held(&self, header: &BatchHeader) -> bool {
         let is_own_epoch = self.epochs.epoch_of(header.last_offset()) == Some(header.leader_epoch);
         is_own_epoch && header.next() <= self.segment.next

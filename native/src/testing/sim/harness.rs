@@ -69,8 +69,6 @@ pub struct Harness {
     pub run_count: u64,
     pub set_aside_corrupt: bool,
     pub has_other_nodes: bool,
-    /// See `StoreConfig::checks_invariants`. Tests with hundreds of partitions turn it off, because each tick visits them all.
-    pub checks_invariants: bool,
     pub shards: u32,
     pub batch_size_max: u64,
     pub clock: Box<dyn Fn() -> Now>,
@@ -125,7 +123,6 @@ impl Harness {
             run_count: 0,
             set_aside_corrupt: false,
             has_other_nodes: false,
-            checks_invariants: true,
             shards: 1,
             batch_size_max: BATCH_SIZE_MAX,
             clock: Box::new(move || {
@@ -149,7 +146,6 @@ impl Harness {
             run_count: 0,
             set_aside_corrupt: false,
             has_other_nodes: false,
-            checks_invariants: true,
             shards: 1,
             batch_size_max: BATCH_SIZE_MAX,
             clock: Box::new(move || {
@@ -200,7 +196,7 @@ impl Harness {
         let mut lock = (self.io_factory)();
         let recovered = recover(lock.as_mut(), &options, &self.catalog)?;
         let mut lock = Some(lock);
-        let config = StoreConfig { checks_invariants: self.checks_invariants, awaits_computations: true, ..self.config };
+        let config = StoreConfig { checks_invariants: true, awaits_computations: true, ..self.config };
         let mut shards = Vec::new();
         for shard in recovered.shards {
             let mut store = Store::open((self.io_factory)(), config, shard, self.now())

@@ -19,7 +19,7 @@ export function isLedElsewhere({ nodeId }: ClusterView, route: PartitionRoute | 
   return route.leader !== nodeId || (route.handle < 0 && route.offlineReason === undefined);
 }
 
-/** Whether another node can have taken over the partition. The only replica has no successor, and a follower claims nothing. */
+/** Whether this node serves the partition as its leader, and another replica exists that could have replaced it. */
 export function mayHaveSuccessor(routed: RoutedPartition): boolean {
   return routed.route.replicas.length > 1 && !isAtFollower(routed);
 }

@@ -129,7 +129,7 @@ fn run_random_faults(seeds_count: u64) {
 
 #[test]
 fn replicas_agree_on_imports_through_random_faults() {
-    run_random_faults(2);
+    run_random_faults(8);
 }
 
 mod long {

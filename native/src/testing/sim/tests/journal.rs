@@ -321,7 +321,7 @@ fn recovery_syncs_an_unsynced_journal_entry_before_applying_it() {
         fixture.kill();
         fixture
     };
-    for seed in 0..3 {
+    for seed in 0..8 {
         let boundaries = {
             let mut fixture = setup(seed);
             fixture.open();
