@@ -132,7 +132,7 @@ fn index_is_written_through_the_page_cache() {
 #[test]
 fn segment_writes_stay_block_aligned_when_the_ring_is_full() {
     let (mut direct_writes, mut writes) = (0, 0);
-    for (seed, partitions) in (0..).zip([1, 2, 3]) {
+    for (seed, partitions) in (0..).zip([1, 2, 3, 1, 2, 3]) {
         let mut fixture = Fixture::large(seed);
         // A checkpoint forces out all durable data, aligned or not, so prevent checkpoints.
         fixture.harness.config.checkpoint_age_max_ms = 600_000;
@@ -160,7 +160,7 @@ fn segment_writes_stay_block_aligned_when_the_ring_is_full() {
 #[test]
 fn segment_writes_stay_block_aligned_with_many_partitions_and_little_memory() {
     let (mut direct_writes, mut writes) = (0, 0);
-    for seed in 0..2 {
+    for seed in 0..6 {
         let mut fixture = with_many_partitions(seed);
         direct_writes += fixture.disk.direct_writes();
         writes += fixture.store().counters().segment_writes;
