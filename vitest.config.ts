@@ -28,6 +28,12 @@ function project(name: string, include: readonly string[], options: Options = {}
 /** A page in Chromium can take much longer to change than the one second that `expect.poll` waits by default. */
 const patientPolls = { expect: { poll: { timeout: 30_000 } } };
 
+/**
+ * Runs many files in each process, because loading the sources takes longer than most files do. A test must undo its mocks and
+ * fake timers, and a helper must not register a hook when it is imported.
+ */
+const sharedProcesses = { isolate: false };
+
 const testsIn = (...folders: readonly string[]) => folders.map((folder) => `${folder}/**/*.test.ts`);
 
 export default defineConfig({
@@ -35,14 +41,13 @@ export default defineConfig({
     // One more than the cores, because tests that start a node spend about a third of their time waiting.
     maxWorkers: availableParallelism() + 1,
     projects: [
-      // Files share processes, because starting one takes longer than most files do. A test must undo its mocks and fake timers.
       project(
         'unit',
         [...testsIn('ts', 'packages', 'tools', 'bench', 'test/support'), 'test/fault/cluster/!(campaign).test.ts'],
-        { isolate: false },
+        sharedProcesses,
       ),
-      project('integration', testsIn('test/integration')),
-      project('e2e', [...testsIn('test/e2e/!(browser)'), 'examples/*/*.test.mjs']),
+      project('integration', testsIn('test/integration'), sharedProcesses),
+      project('e2e', [...testsIn('test/e2e/!(browser)'), 'examples/*/*.test.mjs'], sharedProcesses),
       project('crash', testsIn('test/fault/crash')),
       // The first run compiles the simulator's addon in a hook.
       project('simulation', testsIn('test/simulation'), { testTimeout: 600_000, hookTimeout: 900_000 }),

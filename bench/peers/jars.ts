@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { benchFolder } from '../harness/bench-folder.js';
 import { runTool } from './tool.js';
 
 const fetchSecondsMax = 600;
@@ -18,7 +19,8 @@ export function fetchJars(folder: string, into: string): string | undefined {
     mkdirSync(into, { recursive: true });
     const options = ['--batch-mode', '--quiet', '--strict-checksums', '--file', join(folder, 'pom.xml')];
     const args = [...options, 'dependency:copy-dependencies', '-DincludeScope=runtime', `-DoutputDirectory=${into}`];
-    const failure = runTool('mvn', args, { secondsMax: fetchSecondsMax });
+    // Maven 3.8 does not lock its local repository, so two runs that download the same file can fail.
+    const failure = runTool('flock', [benchFolder, 'mvn', ...args], { secondsMax: fetchSecondsMax });
     if (failure !== undefined) return failure;
   }
   const wrong = readdirSync(into).filter((name) => wanted.get(name) !== sha256(join(into, name)));

@@ -1,4 +1,5 @@
 import { execFileSync, type StdioOptions } from 'node:child_process';
+import { stripVTControlCharacters } from 'node:util';
 import { isAvailable, type Peer } from './outcome.js';
 
 interface Options {
@@ -27,7 +28,8 @@ function captureTool(file: string, args: readonly string[], { cwd, secondsMax }:
   } catch (error) {
     const { code, stderr, stdout, message } = error as NodeJS.ErrnoException & { stderr?: string; stdout?: string };
     if (code === 'ENOENT') return { unavailable: `${file} is not installed` };
-    const lastLine = `${stdout ?? ''}\n${stderr ?? ''}`.trim().split('\n').at(-1);
+    const output = stripVTControlCharacters(`${stdout ?? ''}\n${stderr ?? ''}`);
+    const lastLine = output.trim().split('\n').at(-1);
     return { unavailable: `${file} ${args[0] ?? ''} failed: ${lastLine === undefined || lastLine === '' ? message : lastLine}` };
   }
 }

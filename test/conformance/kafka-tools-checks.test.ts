@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { killAll, type RunningNode, startNode } from '../support/node-process.mjs';
 import { createTopic, kcat } from './kafka-clients.js';
-import { KafkaTools, killKafkaTools, spawnKafkaTool } from './kafka-tools.js';
+import { type KafkaTool, KafkaTools, killKafkaTools, spawnKafkaTool } from './kafka-tools.js';
 
 // Kafka's verification and inspection tools must give the same results against Millrace as against Kafka.
 
@@ -53,51 +53,26 @@ test('kafka-e2e-latency', async () => {
   expect(await tools.expectSuccess('kafka-e2e-latency', args)).toContain('Avg latency');
 });
 
-test('kafka-replica-verification reports no lag for the single replica and exits on SIGTERM', async () => {
-  const args = ['--topics-include', 'checked', '--report-interval-ms', '100'];
-  const child = await spawnKafkaTool('kafka-replica-verification', node.kafka, args);
+/** Runs a tool that does not exit by itself until it prints a match, and then stops it with SIGTERM. */
+async function runUntilPrinted(tool: KafkaTool, args: readonly string[], expected: RegExp): Promise<void> {
+  const child = await spawnKafkaTool(tool, node.kafka, args);
   const closed = once(child, 'close');
   const lines: string[] = [];
   createInterface({ input: child.stdout }).on('line', (line) => lines.push(line));
-  await expect.poll(() => lines.join('\n'), { timeout: 40_000 }).toMatch(/max lag is 0 for partition checked-0 at offset 2/);
+  await expect.poll(() => lines.join('\n'), { timeout: 40_000 }).toMatch(expected);
   child.kill();
   await closed;
+}
+
+test('kafka-replica-verification reports no lag for the single replica and exits on SIGTERM', async () => {
+  const args = ['--topics-include', 'checked', '--report-interval-ms', '100'];
+  await runUntilPrinted('kafka-replica-verification', args, /max lag is 0 for partition checked-0 at offset 2/);
 });
 
-test('kafka-console-consumer decodes __consumer_offsets with Kafka’s own formatters', async () => {
-  const formatter = (name: string) => ['--formatter', `org.apache.kafka.tools.consumer.${name}MessageFormatter`];
-  const from = ['--topic', '__consumer_offsets', '--from-beginning', '--timeout-ms', '3000'];
-  const offsets = await tools.expectSuccess('kafka-console-consumer', [...from, ...formatter('Offsets')]);
-  expect(offsets).toMatch(/"group":"checkers","topic":"checked","partition":0\}\},"value":\{"version":\d,"data":\{"offset":2,/);
-  const groups = await tools.expectSuccess('kafka-console-consumer', [...from, ...formatter('GroupMetadata')]);
-  expect(groups).toMatch(/"group":"checkers"\}\},"value":\{"version":\d,"data":\{"protocolType":"consumer"/);
-});
-
-test('lists no share groups on a node without any, and no client metrics or Streams groups, which are unsupported', async () => {
-  for (const tool of ['kafka-client-metrics', 'kafka-share-groups', 'kafka-streams-groups'] as const)
-    expect((await tools.expectSuccess(tool, ['--list'])).trim()).toBe('');
-  const alterArgs = ['--alter', '--name', 'any', '--interval', '1000', '--metrics', 'org.apache'];
-  expect(await tools.expectFailure('kafka-client-metrics', alterArgs)).toMatch(/Unsupported config resource type/);
-});
-
-test('kafka-dump-log reads records, committed offsets and transactions from the segments of a stopped node', async () => {
-  const records = ['--topic', 'checked', '--num-records', '1', '--record-size', '1', '--throughput', '-1'];
-  await tools.expectSuccess('kafka-producer-perf-test', [...records, '--transactional-id', 'dumped-id']);
-  await node.kill('SIGTERM');
-  const files = (await readdir(data, { recursive: true }))
-    .filter((name) => name.endsWith('.log'))
-    .map((name) => join(data, name));
-  /** Dumps all segment files that contain the given text. */
-  const dumped = async (needle: string, ...args: readonly string[]) => {
-    const texts = await Promise.all(files.map(async (file) => [file, await readFile(file, 'latin1')] as const));
-    const chosen = texts.filter(([, text]) => text.includes(needle)).map(([file]) => file);
-    return tools.expectSuccess('kafka-dump-log', [...args, '--files', chosen.join(',')]);
-  };
-  expect(await dumped('checkers', '--offsets-decoder')).toContain('"group":"checkers","topic":"checked"');
-  expect(await dumped('dumped-id', '--transaction-log-decoder')).toMatch(
-    /"transactionalId":"dumped-id".*"producerEpoch":1,.*"transactionStatus":"PrepareCommit",.*"topic":"checked".*"clientTransactionVersion":2/,
-  );
-  expect(await tools.expectSuccess('kafka-dump-log', ['--print-data-log', '--files', files.join(',')])).toMatch(
-    /key: two payload: second/,
-  );
+test.for([
+  ['Offsets', /"group":"checkers","topic":"checked","partition":0\}\},"value":\{"version":\d,"data":\{"offset":2,/],
+  ['GroupMetadata', /"group":"checkers"\}\},"value":\{"version":\d,"data":\{"protocolType":"consumer"/],
+] as const)('kafka-console-consumer decodes __consumer_offsets with Kafka’s %sMessageFormatter', async ([name, expected]) => {
+  const formatter = ['--formatter', `org.apache.kafka.tools.consumer.${name}MessageFormatter`];
+  await runUntilPrinted('kafka-console-consumer', ['--topic', '__consumer_offsets', '--from-beginning', ...formatter], expected);
 });

@@ -1,15 +1,144 @@
+import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, test } from 'vitest';
+import { fileURLToPath } from 'node:url';
+import { connect } from '@millrace/client';
+import { afterAll, expect, test } from 'vitest';
+import { registry } from '../../../ts/cli/registry.js';
 import { freePort, installCommandWrapper } from '../../support/cli/command-wrapper.js';
 import { runHelpExample } from '../../support/cli/help-example.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
-import { killAll } from '../../support/node-process.mjs';
-import { runHelpExamples } from './help-examples.js';
+import { killAll, startNode } from '../../support/node-process.mjs';
+import { smallInternalTopics } from '../../support/transactions.js';
+
+/** Commands in dependency order. Those in `withoutNode` need exclusive access to the data directory. */
+const withNode = [
+  'topic create',
+  'topic list',
+  'topic describe',
+  'topic alter',
+  'produce',
+  'consume',
+  'table',
+  'get',
+  'group alter',
+  'group reset',
+  'group list',
+  'group describe',
+  'group skip',
+  'group resend',
+  'group delete',
+  'cluster rebalance',
+  'txn list',
+  'txn describe',
+  'txn abort',
+  'streams reset',
+  'schema register',
+  'schema check',
+  'schema list',
+  'schema get',
+  'schema diff',
+  'schema types',
+  'schema compatibility',
+  'schema mode',
+  'schema delete',
+  'quota set',
+  'quota list',
+  'cluster status',
+  'cluster history',
+  'cluster versions',
+  'cluster voters',
+  'cluster elect-leaders',
+  'cluster scrub',
+  'cluster connections',
+  'cluster log-level',
+  'cluster settings',
+  'cluster alter',
+  'reassignment list',
+  'reassignment throttle',
+  'reassignment cancel',
+  'shard list',
+  'shard move',
+  'drive list',
+  'drive rebalance',
+  'doctor',
+  'topic trim',
+  'topic delete',
+];
+const withoutNode = [
+  'init',
+  'certificate allow',
+  'certificate renew',
+  'profile set',
+  'profile use',
+  'profile list',
+  'profile delete',
+  'completion',
+  'log append',
+  'log dump',
+  'log verify',
+  'bench compare',
+  'bench report',
+];
+/**
+ * Commands tested elsewhere. `start` does not exit, and readme.test.ts runs it. `bench` takes minutes and compiles its
+ * clients. `bench save-baseline` writes into the source tree, so bench/report/subcommands.test.ts runs it with another
+ * destination. `tune` measures for half a minute, so it has its own test below. security.long.test.ts runs
+ * the commands that need a secured node, and reassignment.long.test.ts the one that needs several nodes. load.long.test.ts
+ * runs the `load` commands.
+ */
+const elsewhere = [
+  'start',
+  'tune',
+  'reassignment start',
+  'bench',
+  'bench save-baseline',
+  ...registry.map(({ commandName }) => commandName).filter((name) => /^((user|acl|token) |load)/.test(name)),
+];
+/** Results of an earlier benchmark run. */
+const results = fileURLToPath(new URL('../../../bench/report/fixtures/quick.json', import.meta.url));
+/** Commands that need several nodes. Their examples run in cluster-resize.test.ts, recover.long.test.ts and rolling-restart.long.test.ts. */
+const withCluster = ['cluster drain', 'cluster remove', 'cluster recover', 'cluster ok-to-stop'];
+/** Commands that need a node with several drives. Their examples run in drive-commands.long.test.ts. */
+const withDrives = ['drive drain', 'drive move', 'drive abandon'];
+/** Commands that need a second cluster. Their examples run in mirror.long.test.ts. */
+const withSource = registry.map(({ commandName }) => commandName).filter((name) => name.startsWith('mirror '));
+/** Commands that need an S3 server. Their examples run in backup-cli.test.ts. */
+const withBucket = registry.map(({ commandName }) => commandName).filter((name) => name.startsWith('backup '));
+
+/** Commands that need a worker. Their examples run in connector.long.test.ts. */
+const withWorker = registry.map(({ commandName }) => commandName).filter((name) => name.startsWith('connect'));
 
 removeDirectoriesAfterwards();
 afterAll(killAll);
 
-test('the example in every --help runs successfully in a shell', { timeout: 300_000 }, () => runHelpExamples(runHelpExample));
+test('the example in every --help runs successfully', { timeout: 300_000 }, async () => {
+  expect(
+    [
+      ...withNode,
+      ...withoutNode,
+      ...withCluster,
+      ...withDrives,
+      ...withSource,
+      ...withBucket,
+      ...withWorker,
+      ...elsewhere,
+    ].sort(),
+  ).toEqual(registry.map(({ commandName }) => commandName).sort());
+  const directory = await newDirectory();
+  for (const name of ['before.json', 'after.json']) copyFileSync(results, join(directory, name));
+  const port = await freePort();
+  installCommandWrapper(join(directory, 'bin'), port);
+  const node = await startNode(join(directory, 'data'), ['--gateway', `127.0.0.1:${port}`, ...smallInternalTopics]);
+  const client = await connect(node.gateway);
+  await client.producer({ transactionalId: 'billing' }).initTransactions();
+  await client.admin.createTopic('scores');
+  await client.producer().send({ topic: 'scores', key: 'ann', value: '42' });
+  await client.queue({ group: 'mailers', topics: ['scores'], deadLetterTopic: 'dlq.scores' }).ready();
+  await client.close();
+  for (const commandName of withNode) await runHelpExample(commandName, directory);
+  expect(await node.kill('SIGTERM')).toBe(0);
+  for (const commandName of withoutNode) await runHelpExample(commandName, directory);
+});
 
 test('the example in tune --help runs successfully', { timeout: 120_000 }, async () => {
   const directory = await newDirectory();

@@ -1,16 +1,95 @@
 import { once } from 'node:events';
-import { afterEach, expect, test } from 'vitest';
+import { produce } from '@millrace/protocol/kafka/schema/00-produce';
+import { findCoordinator } from '@millrace/protocol/kafka/schema/group-admin';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import type { ConnectionUsage } from '../../../ts/model/ports.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { Client } from '../../support/gateway/client.js';
-import { untilSettled } from '../../support/kafka/cluster.js';
+import { RawWebSocket } from '../../support/gateway/raw-websocket.js';
+import { Consumer, newest } from '../../support/groups/consumer.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
-import { metricsOf, valuesBy } from '../../support/metrics.js';
-import { killAll, startNode } from '../../support/node-process.mjs';
+import { metricsOf, totalOf, valuesBy } from '../../support/metrics.js';
+import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';
+import { batchOf } from '../../support/store.js';
 
-// Tests the connection counts that a node reports. Each test needs its own node.
+// Tests the metrics and logs that an on-call operator relies on (docs/operating/monitoring.md).
 
 removeDirectoriesAfterwards();
-afterEach(killAll);
+
+let node: RunningNode;
+let client: Client;
+let kafka: KafkaSocket;
+
+beforeAll(async () => {
+  node = await startNode(await newDirectory());
+  client = await Client.open(Number(new URL(node.url).port));
+  kafka = await KafkaSocket.open(node.kafka);
+  for (const name of ['orders', 'quiet']) await client.request({ createTopic: { name, partitions: 2 } });
+});
+afterAll(killAll);
+
+const metrics = () => metricsOf(node.url);
+
+/** Most metrics are refreshed only every few seconds. */
+const soon = { timeout: 20_000, interval: 200 } as const;
+
+async function produceByKafka(index: number, records: Uint8Array): Promise<number | undefined> {
+  const topicData = [{ name: 'orders', partitionData: [{ index, records }] }];
+  const { responses } = await kafka.request(produce, 9, { acks: -1, timeoutMs: 10_000, topicData });
+  return responses[0]?.partitionResponses[0]?.errorCode;
+}
+
+function corruptBatch(): Uint8Array {
+  const batch = batchOf(['damaged']);
+  batch[batch.length - 1] = 1 ^ (batch[batch.length - 1] ?? 0);
+  return batch;
+}
+
+test('rejected batches are counted by reason for both protocols, and excluded from produce latency', async () => {
+  const missingPartition = 7;
+  await client.produce('orders', corruptBatch());
+  await client.produce('orders', batchOf(['nowhere']), missingPartition);
+  expect(await produceByKafka(0, corruptBatch())).not.toBe(0);
+  expect(await produceByKafka(missingPartition, batchOf(['nowhere']))).not.toBe(0);
+  const rejected = async () => valuesBy('error', 'millrace_gateway_batches_rejected_total', await metrics());
+  await expect.poll(rejected, soon).toEqual({ 'corrupt-batch': 2, 'unknown-partition': 2 });
+  const timed = async () => valuesBy('gateway', 'millrace_gateway_produce_duration_seconds_count', await metrics());
+  expect(await timed()).toEqual({});
+  expect(await produceByKafka(0, batchOf(['stored']))).toBe(0);
+  await expect.poll(async () => Object.values(await timed()), soon).toEqual([1]);
+});
+
+test('reports load per topic, journal write latency, and journal and disk usage', async () => {
+  const batch = batchOf(['x'.repeat(10_000)]);
+  const appended = async () => valuesBy('topic', 'millrace_topic_appended_bytes_total', await metrics());
+  const { orders: before = 0 } = await appended();
+  for (const partition of [0, 1, 0]) await client.produce('orders', batch, partition);
+  await expect.poll(async () => (await appended())['orders'], soon).toBeGreaterThanOrEqual(before + 3 * batch.length);
+  const snapshot = await metrics();
+  expect(await appended()).not.toHaveProperty('quiet');
+  const sumOf = (name: string) => Object.values(valuesBy('shard', name, snapshot)).reduce((sum, value) => sum + value, 0);
+  expect(sumOf('millrace_shard_journal_write_duration_seconds_count')).toBeGreaterThan(0);
+  expect(sumOf('millrace_shard_journal_write_duration_seconds_count')).toBeLessThanOrEqual(
+    sumOf('millrace_shard_journal_writes_total'),
+  );
+  expect(sumOf('millrace_shard_journal_write_duration_seconds_sum')).toBeGreaterThan(0);
+  expect(sumOf('millrace_shard_journal_used_ratio')).toBeLessThan(0.5);
+  const [headroom = 0, free = 0] = ['headroom', 'free'].map((name) => totalOf(`millrace_disk_${name}_bytes`, snapshot));
+  expect(headroom).toBeLessThan(free);
+});
+
+test('rejected connections are counted by reason and logged with their address', async () => {
+  const { port } = new URL(node.url);
+  expect((await fetch(`${node.url}/readyz`, { headers: { origin: 'https://elsewhere.example' } })).status).toBe(403);
+  const wrongHost = await RawWebSocket.open(Number(port), { host: 'elsewhere.example' });
+  expect(wrongHost.response).toContain('403 Forbidden');
+  const wrongProtocol = await RawWebSocket.open(Number(port), { 'sec-websocket-protocol': 'chat' });
+  expect(wrongProtocol.response).toContain('400 Bad Request');
+  const rejected = async () => valuesBy('reason', 'millrace_gateway_websocket_connections_rejected_total', await metrics());
+  await expect.poll(rejected, soon).toEqual({ host: 1, origin: 1, protocol: 1 });
+  const addresses = () => node.log.filter((line) => line.includes('rejected')).map((line) => JSON.parse(line).address);
+  await expect.poll(addresses, soon).toEqual(Array(3).fill(expect.stringMatching(/^127/)));
+});
 
 test('Kafka connections that are rejected or closed are counted by reason', async () => {
   const strict = await startNode(await newDirectory(), ['--shards', '1', '--connections-per-address-max', '1']);
@@ -24,7 +103,19 @@ test('Kafka connections that are rejected or closed are counted by reason', asyn
     const by = (what: string) => valuesBy('reason', `millrace_gateway_kafka_connections_${what}_total`, values);
     return { rejected: by('rejected'), closed: by('closed') };
   };
-  await expect.poll(counted, untilSettled).toEqual({ rejected: { 'too-many-per-address': 1 }, closed: { protocol: 1 } });
+  await expect.poll(counted, soon).toEqual({ rejected: { 'too-many-per-address': 1 }, closed: { protocol: 1 } });
+});
+
+test('reports consumer group lag', async () => {
+  const count = 30;
+  for (let produced = 0; produced < count; produced++) await client.produce('quiet', batchOf(['a', 'b']), produced % 2);
+  await kafka.request(findCoordinator, 4, { keyType: 0, coordinatorKeys: ['late'] });
+  const late = new Consumer(kafka, 'late', { ...newest, commit: 9 });
+  expect(await late.commit('quiet', [10, 20])).toEqual([0, 0]);
+  const lag = async () => (await metrics()).get('millrace_group_lag_records{group="late",topic="quiet"}');
+  await expect.poll(lag, soon).toBe(2 * count - 10 - 20);
+  expect(await late.commit('quiet', [count, count])).toEqual([0, 0]);
+  await expect.poll(lag, soon).toBe(0);
 });
 
 test('the node description counts the connections of both protocols on all threads', async () => {
@@ -32,6 +123,24 @@ test('the node description counts the connections of both protocols on all threa
   const sockets = await Promise.all(Array.from({ length: 12 }, () => KafkaSocket.open(own.kafka)));
   const clients = await Promise.all(Array.from({ length: 12 }, () => Client.open(Number(new URL(own.url).port))));
   const description = async () => (await fetch(`${own.url}/api/v1/node`)).json();
-  await expect.poll(description, untilSettled).toMatchObject({ connections: 24 });
+  await expect.poll(description, soon).toMatchObject({ connections: 24 });
   for (const each of [...sockets, ...clients]) each.close();
+});
+
+test('lists the heaviest connections with their clients', async () => {
+  let isOver = false;
+  const load = async () => {
+    while (!isOver) await client.produce('orders', batchOf(['x'.repeat(100_000)]));
+  };
+  const listConnections = async () => {
+    const response = await fetch(`${node.url}/api/v1/connections`);
+    return ((await response.json()) as { readonly connections: readonly ConnectionUsage[] }).connections;
+  };
+  const [, connections] = await Promise.all([load(), listConnections().finally(() => (isOver = true))]);
+  const [heaviest] = connections;
+  expect(heaviest).toMatchObject({ protocol: 'websocket', principal: 'User:ANONYMOUS', client: 'test', blockedMs: 0 });
+  expect(heaviest?.received).toBeGreaterThan(100_000);
+  expect(connections).toContainEqual(
+    expect.objectContaining({ protocol: 'kafka', principal: 'User:ANONYMOUS', address: expect.stringMatching(/^127/) }),
+  );
 });

@@ -3,36 +3,95 @@ import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { Client } from '../../support/gateway/client.js';
 import { batchOf } from '../../support/gateway/test-gateway.js';
+import { currentMetricsOf, totalOf } from '../../support/metrics.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
-import {
-  clients,
-  count,
-  expectAllRecords,
-  filledNode,
-  mebibyte,
-  open,
-  readAll,
-  sentFromFiles,
-  storage,
-  subscribed,
-  textOf,
-  topic,
-} from './zero-copy-subscribers.js';
 
-// Zero-copy pushes to subscribers that stall while pages are evicted or their topic is deleted.
+// Tests zero-copy pushes from segment files to WebSocket subscribers that are catching up (decision 0031).
 
 removeDirectoriesAfterwards();
+let clients: Client[] = [];
 afterEach(() => {
-  for (const client of clients.splice(0)) client.close();
+  for (const client of clients) client.close();
+  clients = [];
   return killAll();
 });
+
+const mebibyte = 1 << 20;
+const count = 200;
+const topic = 'zero-copy';
+const storage = ['--journal', '8MiB', '--page-cache', 'buffered'];
+const options = [...storage, '--memory', '192MiB'];
+const textOf = (number: number) => `${number}:${String.fromCharCode(97 + (number % 26)).repeat(100_000)}`;
+
+interface Address {
+  readonly url: string;
+}
+
+async function open({ url }: Address): Promise<Client> {
+  const client = await Client.open(Number(new URL(url).port));
+  clients.push(client);
+  return client;
+}
+
+/** Starts a node and writes far more data than its rings hold. */
+async function filledNode() {
+  const data = join(await newDirectory(), 'data');
+  const node = await startNode(data, options);
+  const producer = await open(node);
+  await producer.request({ createTopic: { name: topic, partitions: 1, configs: { 'segment.bytes': String(4 * mebibyte) } } });
+  await append(producer, 0, count);
+  return { node, data, producer };
+}
+
+async function append(producer: Client, from: number, to: number): Promise<void> {
+  for (let number = from; number < to; number++) {
+    expect(await producer.produce(topic, batchOf([textOf(number)], Date.now()))).toMatchObject({ error: null });
+  }
+}
+
+async function subscribed(node: Address): Promise<Client> {
+  const client = await open(node);
+  await client.request({ subscribe: { subscriptionId: 1, topic, credit: 1 << 30, start: { beginning: {} } } });
+  return client;
+}
+
+/** Reads the whole topic from the beginning and checks it. */
+async function readAll(node: Address): Promise<Client> {
+  const client = await subscribed(node);
+  await client.until(() => client.records.length === count || client.closed !== undefined);
+  expectAllRecords(client);
+  return client;
+}
+
+function expectAllRecords({ records }: Client): void {
+  expect(records.map(({ offset }) => offset)).toEqual(Array.from({ length: count }, (_, number) => number));
+  expect(records.every(({ value, offset }) => value === textOf(offset))).toBe(true);
+}
+
+async function sentFromFiles({ url }: Address): Promise<number> {
+  return totalOf('millrace_gateway_websocket_zero_copy_bytes_total', await currentMetricsOf(url));
+}
 
 const segmentsIn = (data: string) => {
   const topics = join(data, 'topics');
   const all = readdirSync(topics).flatMap((name) => readdirSync(join(topics, name)).map((file) => join(topics, name, file)));
   return all.filter((path) => path.endsWith('.log')).sort();
 };
+
+test('data that was read once is sent to later readers with sendfile, with its original leader epochs', async () => {
+  const { node, data } = await filledNode();
+  await readAll(node);
+  await readAll(node);
+  expect(await sentFromFiles(node)).toBeGreaterThan(5_000_000);
+  await node.kill('SIGKILL');
+  const restarted = await startNode(data, options);
+  await readAll(restarted);
+  const { epochs } = await readAll(restarted);
+  expect(await sentFromFiles(restarted)).toBeGreaterThan(5_000_000);
+  expect(epochs.filter(({ reported, stored }) => reported !== stored)).toEqual([]);
+});
 
 /** Evicts a file from the page cache, as the kernel does under memory pressure. */
 function dropPages(path: string): void {

@@ -1,17 +1,11 @@
 import { connect, type Socket } from 'node:net';
-import { afterEach, expect } from 'vitest';
+import { expect, onTestFinished } from 'vitest';
 import { createConnectionLimiter } from '../../../ts/native/connection-limiter.js';
 import { Net, type NetEvents, type NetOptions } from '../../../ts/native/net.js';
 import type { CloseCode, PartialFrame, RejectCode } from '../../../ts/native/net-abi.js';
 
 /** Generous timeout. A test that waits longer has hung. */
 const waitMs = 10_000;
-
-const opened: TestServer[] = [];
-
-afterEach(() => {
-  for (const server of opened.splice(0)) server.shut();
-});
 
 interface Frame {
   readonly connection: number;
@@ -53,7 +47,7 @@ export class TestServer {
     this.port = listener.value.port;
     const watcher = this.net.watch(() => this.tick());
     this.#stopWatching = () => watcher.close();
-    opened.push(this);
+    onTestFinished(() => this.shut());
   }
 
   tick(): void {

@@ -2,15 +2,8 @@ import { Client, type ConnectOptions, type Runtime } from '@millrace/client/inte
 import { codecLoaders } from '@millrace/client/internal/core/compression/loaders';
 import type { InstrumentationEvents } from '@millrace/client/internal/core/observer';
 import { type Clock, systemClock } from '@millrace/common/clock';
-import { afterEach } from 'vitest';
+import { onTestFinished } from 'vitest';
 import type { ModelServer } from './model-server.js';
-
-const clients: Client[] = [];
-
-afterEach(async () => {
-  // Ignore whatever a test left unsettled.
-  await Promise.all(clients.splice(0).map((client) => Promise.race([client.close().catch(() => undefined), sleep(500)])));
-});
 
 export function sleep(delayMs: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, delayMs));
@@ -44,7 +37,8 @@ export async function connectToModel(
     },
   };
   const client = new Client('model:1', { reconnect: { initialMs: 2, maxMs: 10 }, ...options }, runtime);
-  clients.push(client);
+  // Ignore whatever the test left unsettled.
+  onTestFinished(() => Promise.race([client.close().catch(() => undefined), sleep(500)]));
   await client.waitUntilConnected(5000);
   return { client, observed, wake: () => wake() };
 }

@@ -3,7 +3,7 @@ import { codecLoaders } from '@millrace/client/internal/core/compression/loaders
 import type { Dial, TransportEvents } from '@millrace/client/internal/core/connection/transport';
 import { DirectConnection } from '@millrace/client/internal/core/direct/direct-connection';
 import { decodeClientMessage, decodeServerMessage, encodeServerMessage } from '@millrace/protocol/proto/messages';
-import { afterEach } from 'vitest';
+import { onTestFinished } from 'vitest';
 import { ManualClock } from '../../support/gateway/memory-cluster.js';
 import { ModelServer } from './model-server.js';
 import { wireError } from './model-session.js';
@@ -59,9 +59,6 @@ class ModelNode {
     };
   }
 }
-
-const clients: Client[] = [];
-afterEach(() => Promise.all(clients.splice(0).map((client) => client.destroy())));
 
 export class ModelNodes {
   readonly server = new ModelServer();
@@ -130,7 +127,7 @@ export class ModelNodes {
         onWake: () => () => undefined,
       },
     );
-    clients.push(client);
+    onTestFinished(() => client.destroy());
     return client;
   }
 

@@ -29,6 +29,7 @@ const served = vi.spyOn(HttpHandler.prototype, 'serve');
 const messages = vi.spyOn(Connection.prototype, 'onMessage');
 const transportsServed = () => served.mock.calls.map(([request]) => request.transport);
 beforeEach(() => void vi.clearAllMocks());
+afterAll(() => void vi.restoreAllMocks());
 
 const get = (path: string, headers = '') => `GET ${path} HTTP/1.1\r\nhost: localhost\r\n${headers}\r\n`;
 

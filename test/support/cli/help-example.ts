@@ -4,14 +4,10 @@ import { join } from 'node:path';
 import { expect } from 'vitest';
 import { registry } from '../../../ts/cli/registry.js';
 
-export async function helpExampleOf(commandName: string): Promise<string> {
-  return (await registry.find((row) => row.commandName === commandName)?.load())?.example ?? '';
-}
-
 /** Runs the example from a command's --help and expects it to succeed. `directory` must have the command wrapper in `bin`. */
 export async function runHelpExample(commandName: string, directory: string): Promise<void> {
   const path = `${join(directory, 'bin')}:${process.env['PATH']}`;
-  const example = await helpExampleOf(commandName);
+  const example = (await registry.find((row) => row.commandName === commandName)?.load())?.example ?? '';
   const env = { ...process.env, PATH: path, XDG_CONFIG_HOME: directory };
   const shell = spawn('bash', ['-o', 'pipefail', '-c', example], { cwd: directory, env });
   let output = '';

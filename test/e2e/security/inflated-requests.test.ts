@@ -1,3 +1,0 @@
-import { testInflatedRequests } from './inflated-requests.js';
-
-testInflatedRequests({ elementsMax: 1500, isComplete: false });
