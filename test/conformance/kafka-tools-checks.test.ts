@@ -76,3 +76,32 @@ test.for([
   const formatter = ['--formatter', `org.apache.kafka.tools.consumer.${name}MessageFormatter`];
   await runUntilPrinted('kafka-console-consumer', ['--topic', '__consumer_offsets', '--from-beginning', ...formatter], expected);
 });
+
+test('lists no share groups on a node without any, and no client metrics or Streams groups, which are unsupported', async () => {
+  for (const tool of ['kafka-client-metrics', 'kafka-share-groups', 'kafka-streams-groups'] as const)
+    expect((await tools.expectSuccess(tool, ['--list'])).trim()).toBe('');
+  const alterArgs = ['--alter', '--name', 'any', '--interval', '1000', '--metrics', 'org.apache'];
+  expect(await tools.expectFailure('kafka-client-metrics', alterArgs)).toMatch(/Unsupported config resource type/);
+});
+
+test('kafka-dump-log reads records, committed offsets and transactions from the segments of a stopped node', async () => {
+  const records = ['--topic', 'checked', '--num-records', '1', '--record-size', '1', '--throughput', '-1'];
+  await tools.expectSuccess('kafka-producer-perf-test', [...records, '--transactional-id', 'dumped-id']);
+  await node.kill('SIGTERM');
+  const files = (await readdir(data, { recursive: true }))
+    .filter((name) => name.endsWith('.log'))
+    .map((name) => join(data, name));
+  /** Dumps all segment files that contain the given text. */
+  const dumped = async (needle: string, ...args: readonly string[]) => {
+    const texts = await Promise.all(files.map(async (file) => [file, await readFile(file, 'latin1')] as const));
+    const chosen = texts.filter(([, text]) => text.includes(needle)).map(([file]) => file);
+    return tools.expectSuccess('kafka-dump-log', [...args, '--files', chosen.join(',')]);
+  };
+  expect(await dumped('checkers', '--offsets-decoder')).toContain('"group":"checkers","topic":"checked"');
+  expect(await dumped('dumped-id', '--transaction-log-decoder')).toMatch(
+    /"transactionalId":"dumped-id".*"producerEpoch":1,.*"transactionStatus":"PrepareCommit",.*"topic":"checked".*"clientTransactionVersion":2/,
+  );
+  expect(await tools.expectSuccess('kafka-dump-log', ['--print-data-log', '--files', files.join(',')])).toMatch(
+    /key: two payload: second/,
+  );
+});
