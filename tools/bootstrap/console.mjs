@@ -12,7 +12,8 @@ const configuration = join(packages, 'console', 'vite.config.ts');
 function inputs() {
   const folders = ['console', 'connect', 'client', 'protocol', 'common'].map((name) => join(packages, name, 'src'));
   const sources = folders.flatMap((folder) => filesUnder(folder, (path) => !path.endsWith('.test.ts')));
-  return fingerprint(root, [...sources, configuration, join(root, 'docs/OPERATING.md'), packageLock]);
+  const others = ['docs/OPERATING.md', 'tools/bootstrap/precompress.mjs'].map((path) => join(root, path));
+  return fingerprint(root, [...sources, ...others, configuration, packageLock]);
 }
 
 export function isConsoleFresh() {

@@ -57,7 +57,7 @@ test('the files of a release are enough to run a node', async () => {
     };
     expect(await get('/')).toContain('<title>');
     expect(await get('/sdk.js')).toContain('export');
-    for (const path of ['/', '/sdk.js']) await expectCompressed(`${gateway}${path}`);
+    for (const path of ['/runbooks.html', '/sdk.js']) await expectCompressed(`${gateway}${path}`);
     const at = ['--bootstrap', gateway.replace('http://', '')];
     const produced = spawnSync(command, ['produce', 'lines', ...at], { input: 'a line\n', encoding: 'utf8' });
     expect(produced.status, produced.stderr).toBe(0);

@@ -113,15 +113,18 @@ test(
   async () => {
     const fixture = await StreamsFixture.create({ in: 1 });
     const options = { guarantee: 'exactly-once', cacheSize: 200_000 } as const;
+    const keyAt = (index: number) => `k${(index * 7919) % 20_000}`;
     const send = () =>
       fixture.send(
         'in',
-        numbers(20_000).map((key) => [`k${(key * 7919) % 20_000}`, '1']),
+        numbers(20_000).map((index) => [keyAt(index), '1']),
       );
     const first = await fixture.start(countByKey(), options);
     await send();
     await send();
-    await expect.poll(() => sumOf(first, 'counts'), { ...patience, interval: 500 }).toBe(40_000);
+    // Polling for the sum would scan the whole store again and again, on the thread that processes the records.
+    await expect.poll(() => first.query('counts', { key: keyAt(19_999) }), patience).toMatchObject([{ value: 2 }]);
+    expect(await sumOf(first, 'counts')).toBe(40_000);
     expect(Number(/streams_cache_bytes\S+ (\d+)/.exec(first.metrics())?.[1])).toBeLessThan(200_000);
     await expect(first.query('counts')).rejects.toThrow('more than 10000 rows');
     await first.close();

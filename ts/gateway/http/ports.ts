@@ -94,7 +94,7 @@ export const sdkFiles = /^\/(sdk(-\w+)?\.js|zstd\.wasm)(\.br|\.gz)?$/;
 export interface StaticFiles {
   /**
    * Returns `undefined` if there is no such file. `path` never contains `.` or `..` segments. The build puts compressed copies
-   * beside each file, whose names end in `.br` and `.gz`.
+   * beside each larger file, whose names end in `.br` and `.gz`.
    */
   find(path: string): { readonly bytes: Uint8Array; readonly etag: string } | undefined;
 }
