@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { apiOf } from '@millrace/protocol/kafka/apis';
 import { readRequestHeader } from '@millrace/protocol/kafka/frames';
 import { Reader } from '@millrace/protocol/kafka/reader';
+import { apiVersions } from '@millrace/protocol/kafka/schema/18-api-versions';
 import { createAcls, deleteAcls, describeAcls } from '@millrace/protocol/kafka/schema/acls';
 import { heartbeat } from '@millrace/protocol/kafka/schema/classic-groups';
 import { saslAuthenticate, saslHandshake } from '@millrace/protocol/kafka/schema/login';
@@ -55,6 +56,8 @@ function record(client: string, requests = tap.requests.splice(0)): void {
   const kinds = new Map<string, Line[]>();
   for (const frame of requests.filter(({ length }) => length <= frameSizeMax)) {
     const { key, version } = apiIn(frame);
+    // A client begins with its own newest version, and falls back if the node rejects that.
+    if (key === apiVersions.key && version > apiVersions.served[1]) continue;
     const line = { client, api: apiOf(key)?.name ?? '', version, frame: Buffer.from(frame).toString('hex') };
     const [first, largest] = kinds.get(`${key}/${version}`) ?? [];
     if (first === undefined) kinds.set(`${key}/${version}`, [line]);

@@ -41,7 +41,11 @@ export class KafkaCluster {
 
   async #untilAllListed(): Promise<void> {
     for (const nodeId of this.running)
-      await eventually(async () => expect((await this.metadataOf(nodeId, [])).brokers).toHaveLength(this.running.length));
+      await eventually(async () => {
+        // A node that has lost the quorum disconnects its Kafka clients.
+        if (this.socket(nodeId).isClosed) await this.#connect(nodeId);
+        expect((await this.metadataOf(nodeId, [])).brokers).toHaveLength(this.running.length);
+      });
   }
 
   get running(): readonly number[] {
