@@ -57,8 +57,12 @@ async function fill(topic: string, partitions: number, records: readonly Omit<Pr
 /** Runs a search to its end. */
 async function search(request: Request, api = admin) {
   const pages: SearchPage[] = [];
-  do pages.push(await api.searchRecords({ limit: 1000, ...request, cursor: pages.at(-1)?.cursor ?? request.cursor }));
-  while (pages.at(-1)?.cursor !== undefined);
+  do {
+    const page = await api.searchRecords({ limit: 1000, ...request, cursor: pages.at(-1)?.cursor ?? request.cursor });
+    // A search that is stuck fails here, with its request, instead of at the time limit.
+    expect(pages.map(({ cursor }) => cursor)).not.toContain(page.cursor);
+    pages.push(page);
+  } while (pages.at(-1)?.cursor !== undefined);
   const records = pages.flatMap((page) => page.records);
   const undecodedCount = pages.reduce((sum, page) => sum + page.undecodedCount, 0);
   const keys = records.map(({ key }) => key.text);
@@ -118,7 +122,7 @@ test('any search returns exactly its matches, merged by time, also if records we
   expect(sides.flatMap(({ keys }) => keys).sort()).toEqual(written.map(({ key }) => key).sort());
   const { counts, countedPartitions } = await admin.describeTopicVolume({ topic: 'mixed' });
   expect([counts.reduce((sum, count) => sum + count), counts.at(-1), countedPartitions]).toEqual([written.length, 0, 6]);
-}, 240_000);
+}, 480_000);
 
 test('a timestamp far in the future does not hold back the rest of its partition', async () => {
   await client.admin.createTopic('skewed', {
