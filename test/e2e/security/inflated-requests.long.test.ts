@@ -4,7 +4,7 @@ import { apis } from '@millrace/protocol/kafka/apis';
 import { encodeRequest } from '@millrace/protocol/kafka/frames';
 import { metadata } from '@millrace/protocol/kafka/schema/03-metadata';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { Attacker, type Credentials } from '../../../bench/load/hostile/attacker.js';
+import { Attacker } from '../../../bench/load/hostile/attacker.js';
 import type { Scene } from '../../../bench/load/hostile/inflate.js';
 import * as hostile from '../../../bench/load/hostile/requests.js';
 import { defaultSettings } from '../../../ts/gateway/settings.js';
@@ -48,7 +48,6 @@ describe('with the default limit', () =>
 function testInflatedRequests({ elementsMax, isComplete }: Campaign): void {
   let node: RunningNode;
   let scene: Scene;
-  let token: Credentials;
 
   beforeAll(async () => {
     const options = [
@@ -74,7 +73,6 @@ function testInflatedRequests({ elementsMax, isComplete }: Campaign): void {
       aclOf('topic', topic, 'read', { principal: 'User:ANONYMOUS' }),
     ];
     expect((await rest(node.url, admin, 'POST /api/v1/acls', { acls })).status).toBeLessThan(300);
-    token = await tokenFor(node.url, admin, { scope: [], allowKafka: true });
     const client = await connectAs(node.kafka, 'admin');
     const { topics } = await client.request(metadata, 12, { topics: [{ name: topic }] });
     client.close();
@@ -82,7 +80,9 @@ function testInflatedRequests({ elementsMax, isComplete }: Campaign): void {
   });
   afterAll(() => node.kill('SIGKILL'));
 
-  function attackerFor(client: (typeof clientNames)[number]): Attacker {
+  async function attackerFor(client: (typeof clientNames)[number]): Promise<Attacker> {
+    // Each test needs a new token, because all of them together can take longer than a token is valid.
+    const token = await tokenFor(node.url, admin, { scope: [], allowKafka: true });
     const credentials = { 'a user': { username: 'alice', password }, 'an empty token': token, 'an anonymous client': undefined }[
       client
     ];
@@ -148,7 +148,7 @@ function testInflatedRequests({ elementsMax, isComplete }: Campaign): void {
     async (protocol, client) => {
       const share = clientNames.indexOf(client);
       const requests = (await requestsOf(protocol)).filter((_, index) => isComplete || share === 0 || index % 8 === share);
-      const attacker = attackerFor(client);
+      const attacker = await attackerFor(client);
       const before = await countedWork();
       expect(await attack(attacker, requests)).toEqual([]);
       attacker.close();
