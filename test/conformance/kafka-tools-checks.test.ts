@@ -1,7 +1,6 @@
 import { once } from 'node:events';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { createInterface } from 'node:readline';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { killAll, type RunningNode, startNode } from '../support/node-process.mjs';
@@ -57,9 +56,9 @@ test('kafka-e2e-latency', async () => {
 async function runUntilPrinted(tool: KafkaTool, args: readonly string[], expected: RegExp): Promise<void> {
   const child = await spawnKafkaTool(tool, node.kafka, args);
   const closed = once(child, 'close');
-  const lines: string[] = [];
-  createInterface({ input: child.stdout }).on('line', (line) => lines.push(line));
-  await expect.poll(() => lines.join('\n'), { timeout: 40_000 }).toMatch(expected);
+  const chunks: Buffer[] = [];
+  child.stdout.on('data', (chunk) => chunks.push(chunk));
+  await expect.poll(() => Buffer.concat(chunks).toString(), { timeout: 40_000 }).toMatch(expected);
   child.kill();
   await closed;
 }

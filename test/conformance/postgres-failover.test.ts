@@ -183,10 +183,10 @@ test('the task warns of a slot that is not synchronized, and fails with two prim
   expect(await failureOf(source)).toMatch(/no longer exists \(after a failover.*To start over/);
 });
 
-test('slot.failover is rejected before PostgreSQL 17', async ({ skip }) => {
+test('slot.failover is rejected before PostgreSQL 17, and accepted from then on', async () => {
   const database = await newDatabase(tables);
-  skip((await database.number(`current_setting('server_version_num')`)) >= 170_000);
-  expect(await validateSource({ ...database.sourceConfig, 'slot.failover': 'true' })).toEqual({
-    'slot.failover': expect.stringContaining('needs PostgreSQL 17 or later'),
-  });
+  const isSupported = (await database.number(`current_setting('server_version_num')`)) >= 170_000;
+  expect(await validateSource({ ...database.sourceConfig, 'slot.failover': 'true' })).toEqual(
+    isSupported ? {} : { 'slot.failover': expect.stringContaining('needs PostgreSQL 17 or later') },
+  );
 });
