@@ -29,8 +29,8 @@ function project(name: string, include: readonly string[], options: Options = {}
 const patientPolls = { expect: { poll: { timeout: 30_000 } } };
 
 /**
- * Runs many files in each process, because loading the sources takes longer than most files do. A test must undo its mocks and
- * fake timers, and a helper must not register a hook when it is imported.
+ * The Vitest option that runs many test files in one process, because importing the sources takes longer than running most files.
+ * A test must therefore undo its mocks and fake timers, and a helper must not register a hook when it is imported.
  */
 const sharedProcesses = { isolate: false };
 

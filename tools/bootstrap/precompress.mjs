@@ -3,8 +3,8 @@ import { promisify } from 'node:util';
 import { brotliCompress, gzip } from 'node:zlib';
 
 /**
- * A smaller file fits into one packet anyway. The console's start page is one, which also keeps TLS scanners from reporting BREACH
- * for it.
+ * The size in bytes below which a file is not compressed, because it fits into one packet anyway. This covers the console's
+ * index.html, for which TLS scanners would otherwise report BREACH.
  */
 const compressedSizeMin = 1024;
 

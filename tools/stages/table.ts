@@ -217,7 +217,7 @@ export const testStages: readonly Stage[] = [
 
 const longFolders = ['node', 'cluster', 'security', 'cli', 'browser'];
 
-/** The stages of the long TypeScript tests. Each large folder has its own, so that it can be run again alone. */
+/** The stages that run the `*.long.test.ts` files. Each of `longFolders` is a separate stage, which `--only` can run again. */
 const longStages: readonly Stage[] = [
   ...longFolders.map((name) => ({ name: `long-${name}`, filter: `test/e2e/${name}/` })),
   { name: 'long-others', filter: `--exclude=test/e2e/{${longFolders.join(',')}}/**` },

@@ -10,7 +10,7 @@ import { newDirectory, removeDirectoriesAfterwards } from '../../support/directo
 import { killAll, startNode } from '../../support/node-process.mjs';
 import { smallInternalTopics } from '../../support/transactions.js';
 
-/** Commands in dependency order. Those in `withoutNode` need exclusive access to the data directory. */
+/** CLI commands whose --help examples run against a running node. They run in this order, because some use what earlier ones create. */
 const withNode = [
   'topic create',
   'topic list',
@@ -64,6 +64,7 @@ const withNode = [
   'topic trim',
   'topic delete',
 ];
+/** CLI commands whose --help examples run after the node has stopped, because some need its data directory to themselves. */
 const withoutNode = [
   'init',
   'certificate allow',
@@ -96,16 +97,16 @@ const elsewhere = [
 ];
 /** Results of an earlier benchmark run. */
 const results = fileURLToPath(new URL('../../../bench/report/fixtures/quick.json', import.meta.url));
-/** Commands that need several nodes. Their examples run in cluster-resize.test.ts, recover.long.test.ts and rolling-restart.long.test.ts. */
+/** CLI commands that need several nodes. Their --help examples run in cluster-resize.test.ts, recover.long.test.ts and rolling-restart.long.test.ts. */
 const withCluster = ['cluster drain', 'cluster remove', 'cluster recover', 'cluster ok-to-stop'];
-/** Commands that need a node with several drives. Their examples run in drive-commands.long.test.ts. */
+/** CLI commands that need a node with several data directories. Their --help examples run in drive-commands.long.test.ts. */
 const withDrives = ['drive drain', 'drive move', 'drive abandon'];
-/** Commands that need a second cluster. Their examples run in mirror.long.test.ts. */
+/** CLI commands that need a second cluster. Their --help examples run in mirror.long.test.ts. */
 const withSource = registry.map(({ commandName }) => commandName).filter((name) => name.startsWith('mirror '));
-/** Commands that need an S3 server. Their examples run in backup-cli.test.ts. */
+/** CLI commands that need an S3 server. Their --help examples run in backup-cli.test.ts. */
 const withBucket = registry.map(({ commandName }) => commandName).filter((name) => name.startsWith('backup '));
 
-/** Commands that need a worker. Their examples run in connector.long.test.ts. */
+/** CLI commands that need a Connect worker. Their --help examples run in connector.long.test.ts. */
 const withWorker = registry.map(({ commandName }) => commandName).filter((name) => name.startsWith('connect'));
 
 removeDirectoriesAfterwards();

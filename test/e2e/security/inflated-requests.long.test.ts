@@ -44,7 +44,10 @@ describe('on the slow path', () => testInflatedRequests({ elementsMax: 1500, isC
 describe('with the default limit', () =>
   testInflatedRequests({ elementsMax: defaultSettings.requests.elementsMax, isComplete: true }));
 
-/** Inflates every list and string of every request of every protocol, and checks what that cost the node. */
+/**
+ * Defines tests that send each Kafka, WebSocket and REST request with oversized lists and strings. They check that the node's
+ * response size, work and memory stay within their limits.
+ */
 function testInflatedRequests({ elementsMax, isComplete }: Campaign): void {
   let node: RunningNode;
   let scene: Scene;

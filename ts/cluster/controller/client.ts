@@ -26,7 +26,10 @@ export const controllerResponse = typed<ControllerResponse>({
   quorumEpoch: optional(count),
 });
 
-/** The request that asks a node for its applied index and quorum epoch. A node responds even if it is not the controller. */
+/**
+ * The request that asks a node how far it has applied the metadata log, and which controller epoch it knows. A node responds
+ * even if it is not the controller.
+ */
 export const probeCall = { name: 'describeQuorum', request: anything, response: controllerResponse };
 
 /**
