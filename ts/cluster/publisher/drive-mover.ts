@@ -10,7 +10,7 @@
 import type { Clock } from '@millrace/common/clock';
 import { type PartitionName, partitionIdKey, type TopicId } from '@millrace/protocol/ids';
 import type { HostedPartition, HostResult } from '../../model/assignment.js';
-import { type ShardLayout, shardsOfDrive } from '../../model/drives.js';
+import { isReadable, type ShardLayout, shardsOfDrive } from '../../model/drives.js';
 import type { HandoverCall, HandoverResult } from '../../model/shard-moves.js';
 import { homeShard, shardsOfTopic } from '../assignments/shard-of.js';
 import type { Image, PartitionImage } from '../metadata/image.js';
@@ -62,6 +62,8 @@ interface Move extends PartitionName {
   readonly copy: ReplicaCopy;
   /** Aborts when the metadata no longer asks for the move. */
   readonly abort: AbortController;
+  /** Aborts when the target drive hangs or has failed, so that work on it may never end. */
+  readonly targetLoss: AbortController;
   isReady: boolean;
 }
 
@@ -100,6 +102,9 @@ export class DriveMover {
     const move = this.#move;
     if (move !== undefined && !this.#isWanted(move)) {
       move.abort.abort();
+      move.copy.cancel();
+      const drives = image().nodes.get(layout.nodeId)?.drives;
+      if (!drives?.some((drive) => drive.id === move.to && isReadable(drive))) move.targetLoss.abort();
       if (move.isReady) this.#fail(move, cancelled);
     }
     this.#startNext();
@@ -109,6 +114,7 @@ export class DriveMover {
     this.#isStopped = true;
     this.#cancelRetry?.();
     this.#move?.abort.abort();
+    this.#move?.targetLoss.abort();
     this.#move?.copy.cancel();
     for (const waiter of [...this.#imageWaiters]) waiter();
   }
@@ -129,7 +135,8 @@ export class DriveMover {
       return { shard };
     }
     const [home, target] = [this.#homeShard(name, move.from), this.#homeShard(name, move.to)];
-    const copied = await untilAborted(move, this.#adoptCopy(move, target, hosted));
+    // A cancelled copy must be gone before the move ends, because the replica may then start again, empty, on the same drive.
+    const copied = await untilAborted(move.targetLoss, this.#adoptCopy(move, target, hosted));
     if (typeof copied === 'string') move.copy.cancel();
     const original = await this.#adopt(home, hosted, shard);
     const isCopied = typeof copied !== 'string';
@@ -153,13 +160,14 @@ export class DriveMover {
       const { drive: from, target: to } = this.#stateOf(name)?.drives?.[layout.nodeId] ?? {};
       if (from === undefined || to === undefined || [from, to].some((drive) => shardsOfDrive(layout, drive).count === 0))
         continue;
-      this.#move = { ...name, from, to, copy: copyReplica(name, from, to), abort: new AbortController(), isReady: false };
+      const [abort, targetLoss] = [new AbortController(), new AbortController()];
+      this.#move = { ...name, from, to, copy: copyReplica(name, from, to), abort, targetLoss, isReady: false };
       void this.#prepare(this.#move);
     }
   }
 
   async #prepare(move: Move): Promise<void> {
-    const problem = await untilAborted(move, move.copy.copyClosedSegments());
+    const problem = await untilAborted(move.abort, move.copy.copyClosedSegments());
     move.isReady = problem === undefined;
     if (problem === undefined) this.#ports.onReady();
     else this.#fail(move, problem);
@@ -267,8 +275,8 @@ export class DriveMover {
   }
 }
 
-/** The result of the work, or the reason why it has failed. A drive that hangs is not waited for once the move is cancelled. */
-function untilAborted<T>({ abort: { signal } }: Move, work: Promise<T>): Promise<T | string> {
+/** Resolves with the result of the work, or with the reason why it has failed or is no longer waited for. */
+function untilAborted<T>({ signal }: AbortController, work: Promise<T>): Promise<T | string> {
   return new Promise((resolve) => {
     const onAbort = () => resolve(cancelled);
     if (signal.aborted) onAbort();

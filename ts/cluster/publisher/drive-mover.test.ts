@@ -1,0 +1,60 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { ok } from '@millrace/common/result';
+import type { DriveState } from '@millrace/protocol/admin/cluster-status';
+import { expect, test } from 'vitest';
+import { hostedPartition } from '../assignments/diff.js';
+import { TestCluster } from '../commands/cluster.fixture.js';
+import { type BodyOf, type CommandName, decide } from '../controller/requests.js';
+import type { ControllerSettings } from '../controller/settings.js';
+import type { NodeImage, TopicImage } from '../metadata/image.js';
+import { DriveMover } from './drive-mover.js';
+
+const drivesIn = (...states: readonly DriveState[]) =>
+  states.map((state, index) => ({ id: index + 1, path: `/${index + 1}`, state, shardsCount: 1, totalSize: 300, freeSize: 100 }));
+
+/** Drains the first drive of node 1, and pauses the move of its only replica after the second drive has adopted the copy. */
+async function pausedMove() {
+  const cluster = new TestCluster(3, () => ({ drives: drivesIn('online', 'online'), shardsCount: 2 }));
+  const name = { topicId: cluster.create('t', { assignments: [[2, 3, 1]] }), partition: 0 };
+  const commit = <N extends CommandName>(command: N, body: BodyOf<N>) =>
+    cluster.commit(decide(cluster.image, { name: command, body }, {} as ControllerSettings));
+  const events: string[] = [];
+  const done = () => Promise.resolve();
+  let resume: () => void = () => undefined;
+  const keep = () => new Promise<void>((resolve) => (resume = resolve));
+  const mover = new DriveMover({
+    clock: { monotonicMs: () => 0, wallMs: () => 0, after: () => () => undefined },
+    layout: cluster.image.nodes.get(1) as NodeImage,
+    image: () => cluster.image,
+    handOver: async (_, { step }) => ok(step === 'adopt' ? { ...name, handle: 1 } : undefined),
+    copyReplica: () => ({ source: 1, copyClosedSegments: done, copyRest: done, keep, withdraw: done, cancel: done }),
+    remove: (shard) => events.push(`removed from shard ${shard}`),
+    onReady: () => undefined,
+    recordDrive: () => undefined,
+    onDriveMoveFailed: () => undefined,
+  });
+  cluster.onDelta = ({ touched }) => mover.review(touched);
+  commit('drainDrive', { nodeId: 1, path: '/1', isDraining: true });
+  await nextTurn();
+  const hosted = hostedPartition(cluster.image, cluster.image.topics.get(name.topicId) as TopicImage, 0);
+  void mover.finish(0, hosted).then(() => events.push('ended'));
+  await nextTurn();
+  const report = (...states: readonly DriveState[]) => commit('reportDrives', { ...cluster.run(1), drives: drivesIn(...states) });
+  return { events, report, resume };
+}
+
+test('when the drained drive fails, the cancelled copy is removed before the replica can start again on the same drive', async () => {
+  const { events, report, resume } = await pausedMove();
+  report('failed', 'online');
+  await nextTurn();
+  resume();
+  await nextTurn();
+  expect(events).toEqual(['removed from shard 1', 'ended']);
+});
+
+test('a move ends without waiting for a target drive that hangs', async () => {
+  const { events, report } = await pausedMove();
+  report('online', 'stalled');
+  await nextTurn();
+  expect(events).toEqual(['ended']);
+});
