@@ -90,8 +90,10 @@ test.each(Object.keys(fillings))(
     await client.admin.createTopic('t', { partitions: 6 });
     await client.admin.createTopic('large', { partitions: 3, replicationFactor: 1 });
     const inEachPartition = (some: readonly string[]) => some.map((value, partition) => ({ topic: 't', partition, value }));
-    const open = await holdOpen(client.producer({ transactionalId: 'committed' }), inEachPartition(values.slice(0, 6)));
-    await holdOpen(client.producer({ transactionalId: 'aborted' }), inEachPartition(Array(6).fill('aborted')));
+    // Filling the disks can take longer than the default timeout.
+    const producer = (transactionalId: string) => client.producer({ transactionalId, transactionTimeoutMs: 300_000 });
+    const open = await holdOpen(producer('committed'), inEachPartition(values.slice(0, 6)));
+    await holdOpen(producer('aborted'), inEachPartition(Array(6).fill('aborted')));
     await cluster.write('t', 6, values.slice(6));
     await fillings[filling]?.(cluster);
 

@@ -147,6 +147,8 @@ test.for([
     await Promise.all(disks.map((disk) => disk.release()));
     await created;
     expect(await leadership()).toEqual(before);
+    // A single disk that stalls for 70 % of the time counts as hung.
+    if (disksCount === 1) await sleep(stallMs);
   }
   await load.finish();
 });
