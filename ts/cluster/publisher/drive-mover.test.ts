@@ -28,7 +28,7 @@ async function pausedMove() {
     image: () => cluster.image,
     handOver: async (_, { step }) => ok(step === 'adopt' ? { ...name, handle: 1 } : undefined),
     copyReplica: () => ({ source: 1, copyClosedSegments: done, copyRest: done, keep, withdraw: done, cancel: done }),
-    remove: (shard) => events.push(`removed from shard ${shard}`),
+    remove: (shard) => nextTurn().then(() => void events.push(`removed from shard ${shard}`)),
     onReady: () => undefined,
     recordDrive: () => undefined,
     onDriveMoveFailed: () => undefined,
@@ -48,8 +48,7 @@ test('when the drained drive fails, the cancelled copy is removed before the rep
   report('failed', 'online');
   await nextTurn();
   resume();
-  await nextTurn();
-  expect(events).toEqual(['removed from shard 1', 'ended']);
+  await expect.poll(() => events).toEqual(['removed from shard 1', 'ended']);
 });
 
 test('a move ends without waiting for a target drive that hangs', async () => {

@@ -6,6 +6,7 @@
 //   4. The controller records which of the two counts. The other is deleted like any removed replica.
 //
 // Until step 4 the metadata names the old drive, whose files no step changes. So a crash or a failure at any point loses nothing.
+// A move ends only once a copy that does not count is gone: if the old drive has failed, the replica starts again on the new one.
 
 import type { Clock } from '@millrace/common/clock';
 import { type PartitionName, partitionIdKey, type TopicId } from '@millrace/protocol/ids';
@@ -45,8 +46,8 @@ export interface DriveMoverPorts extends DriveMoverEvents {
   image(): Image;
   /** Step 1 has ended, and `ready` names the replica. */
   onReady(): void;
-  /** Has the shard delete its copy of the replica. */
-  remove(shard: number, name: PartitionName): void;
+  /** Has the shard delete its copy of the replica and forget its role. Resolves once it has, or the node stops. */
+  remove(shard: number, name: PartitionName): Promise<void>;
 }
 
 /** Where a replica is after a move. */
@@ -135,15 +136,15 @@ export class DriveMover {
       return { shard };
     }
     const [home, target] = [this.#homeShard(name, move.from), this.#homeShard(name, move.to)];
-    // A cancelled copy must be gone before the move ends, because the replica may then start again, empty, on the same drive.
     const copied = await untilAborted(move.targetLoss, this.#adoptCopy(move, target, hosted));
     if (typeof copied === 'string') move.copy.cancel();
     const original = await this.#adopt(home, hosted, shard);
     const isCopied = typeof copied !== 'string';
     await this.#record(name, () => (isCopied && this.#isWanted(move) ? move.to : stay()));
-    this.#end(move, isCopied ? undefined : copied);
     const hasMoved = isCopied && this.#driveOf(name) === move.to;
-    if (isCopied && !this.#isStopped) this.#ports.remove(hasMoved ? home : target, name);
+    if (hasMoved) void this.#remove(home, name);
+    else if (isCopied) await untilAborted(move.targetLoss, this.#remove(target, name));
+    this.#end(move, isCopied ? undefined : copied);
     return hasMoved ? { shard: target, result: copied } : { shard: home, result: original };
   }
 
@@ -194,9 +195,13 @@ export class DriveMover {
       abort.signal.throwIfAborted();
       return result;
     } catch (error) {
-      if (!this.#isStopped) this.#ports.remove(shard, { topicId, partition });
+      await this.#remove(shard, { topicId, partition });
       throw error;
     }
+  }
+
+  async #remove(shard: number, name: PartitionName): Promise<void> {
+    if (!this.#isStopped) await this.#ports.remove(shard, name);
   }
 
   /** Takes all steps of a handover from the shard `previous` to `shard`. */

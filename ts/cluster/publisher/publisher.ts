@@ -113,7 +113,7 @@ export class MetadataPublisher {
       hasAssignmentsInFlight: () => !this.#outbox.isEmpty,
       onLeaving: (topicId) => this.#view.publish(this.#image, [topicId]),
       onArrived: (arrivals) => this.#onArrived(arrivals),
-      remove: (shard, name) => this.#outbox.add(this.#pending.add(new Set(), [shard]), { shard, host: [], remove: [name] }),
+      remove: (shard, name) => this.#removeCopy(shard, name),
     });
     this.#layout = this.#mover.layout;
     this.#events = events;
@@ -253,6 +253,12 @@ export class MetadataPublisher {
     this.#mover.stop();
     this.#outbox.clear();
     this.#pending.rejectAll({ error: 'shutting-down' });
+  }
+
+  #removeCopy(shard: number, name: PartitionName): Promise<void> {
+    const number = this.#pending.add(new Set(), [shard]);
+    this.#outbox.add(number, { shard, host: [], remove: [name] });
+    return new Promise((resolve) => this.wait(number, undefined, () => resolve()));
   }
 
   #assignAgain(names: readonly PartitionName[]): void {
