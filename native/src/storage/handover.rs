@@ -142,8 +142,6 @@ impl Handovers {
             ..Entry::control(EntryKind::Adopt, partition.id(), partition.end(), partition.end())
         };
         let after = partition.log_mut().append_control_entry(journal.sequence_next());
-        // If this shard released the partition earlier, the incoming record supersedes that one.
-        self.released.remove(&partition.id());
         let handle = partitions.add(partition, env.now.monotonic_ms);
         self.arriving.push((handle, request_id));
         journal.stage(entry, None, JournalTag::Adopted { partition: handle, request_id, after });
@@ -163,6 +161,8 @@ impl Handovers {
         self.arriving.retain(|(arriving, _)| *arriving != handle);
         let state = partitions.live(handle);
         state.on_move_durable(Transition::Arrived, after.sequence);
+        // If this shard released the partition itself, that record had to stay until now: checkpoints omit an arriving partition.
+        self.released.remove(&state.id());
         self.unsettled.push((handle, state.id()));
         checkpointer.note_change();
         checkpointer.request();

@@ -207,6 +207,26 @@ fn a_power_loss_at_any_step_of_a_move_loses_nothing() {
     }
 }
 
+/// A move between drives ends like this for the original.
+#[test]
+fn a_checkpoint_while_a_shard_takes_back_its_own_partition_still_lists_it() {
+    for ticks_count in 0..30 {
+        let mut pair = ShardPair::new(ticks_count, small_log());
+        pair.append_each(OLD, 0..10);
+        let handover = pair.release(OLD);
+        let ShardPair { harness, node, .. } = &mut pair;
+        let store = &mut node.as_mut().expect("the node is running").shards[OLD].store;
+        store.request_checkpoint();
+        store.adopt(RequestId(99), &handover).expect("the shard is online");
+        for _ in 0..ticks_count {
+            store.tick(harness.now());
+            store.wait(harness.now());
+        }
+        pair.reopen_after_power_loss(ticks_count, 2);
+        assert_eq!(pair.contents(), (0..10).collect::<Vec<ContentId>>(), "after {ticks_count} ticks");
+    }
+}
+
 #[test]
 fn partition_stays_intact_when_moved_back_and_forth() {
     for config in [small_log(), buffered()] {
