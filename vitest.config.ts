@@ -10,6 +10,15 @@ type Options = NonNullable<TestProjectInlineConfiguration['test']>;
 const longTests = '**/*.long.test.ts';
 const diskTests = 'test/fault/disk';
 
+/** The slowest end-to-end files. `npm test` leaves them to CI, which runs `npm test -- --extended`. */
+const extendedTests = [
+  'test/e2e/cli/{load,readme,records}.test.ts',
+  'test/e2e/cluster/{drives,proxy,queues,sdk-and-cli,websocket-groups}.test.ts',
+  'test/e2e/node/{backup,compaction,connect,damaged-metadata,record-validation}.test.ts',
+  'test/e2e/security/{addresses,web-matrix}.test.ts',
+  'test/fault/crash/groups/kill.test.ts',
+];
+
 /** Loading extra certificates triples the time that Node takes to start, and only tests that run `npm install` need them. */
 const withoutExtraCertificates = { NODE_EXTRA_CA_CERTS: '' };
 const projectsThatDownload = ['conformance', 'packages'];
@@ -20,6 +29,7 @@ const ssr = { resolve: { conditions: [sourceCondition, 'node'] } };
 function project(name: string, include: readonly string[], options: Options = {}): TestProjectInlineConfiguration {
   const exclude = [...configDefaults.exclude, '**/target/**', 'dist/**', ...(name.endsWith('long') ? [] : [longTests])];
   if (name === 'long') exclude.push(`${diskTests}/**`);
+  if (name !== 'extended') exclude.push(...extendedTests);
   const env = projectsThatDownload.includes(name) ? {} : withoutExtraCertificates;
   // Time limits are generous: they end a hang, and do not judge speed on a busy machine.
   return { ssr, test: { name, include: [...include], exclude, env, testTimeout: 60_000, hookTimeout: 60_000, ...options } };
@@ -49,6 +59,7 @@ export default defineConfig({
       project('integration', testsIn('test/integration'), sharedProcesses),
       project('e2e', [...testsIn('test/e2e/!(browser)'), 'examples/*/*.test.mjs'], sharedProcesses),
       project('crash', testsIn('test/fault/crash')),
+      project('extended', extendedTests),
       // The first run compiles the simulator's addon in a hook.
       project('simulation', testsIn('test/simulation'), { testTimeout: 600_000, hookTimeout: 900_000 }),
       // Only `npm run test:all` runs these. Some of them use Chromium.

@@ -71,7 +71,7 @@ const byReport: ResultParser = ({ exitCode, output }) => {
   return byExitCode({ exitCode: isFound ? 0 : 1, output });
 };
 
-const projects = ['unit', 'integration', 'e2e', 'crash'].map((name) => `--project=${name}`);
+const projects = ['unit', 'integration', 'e2e', 'crash', 'extended'].map((name) => `--project=${name}`);
 
 /** The first stage is a positive control, which proves that the sanitizer detects errors. */
 function stages(): readonly Stage[] {

@@ -1,4 +1,7 @@
 import { runSelected } from './stages/select.js';
-import { testStages } from './stages/table.js';
+import { extendedStages, testStages } from './stages/table.js';
 
-process.exitCode = await runSelected(testStages, process.argv.slice(2));
+const args = process.argv.slice(2);
+const selection = args.filter((arg) => arg !== '--extended');
+
+process.exitCode = await runSelected(args.includes('--extended') ? extendedStages : testStages, selection);

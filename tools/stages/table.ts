@@ -78,10 +78,14 @@ function conformanceStage(name: string, files: readonly string[], needs: Optiona
   return { name, command: [...vitest('conformance'), ...paths], ...vitestResults, needs, secondsMax: 600 };
 }
 
-/** The clients in `npm test`: one written from the documentation alone, librdkafka, kafkajs and the Java client. */
+/** The clients in `npm test`: one written from the documentation alone, librdkafka and kafkajs. */
 const mainClients: readonly Stage[] = [
   conformanceStage('conformance', ['python'], 'python'),
   conformanceStage('kafka-clients', ['kcat', 'kafkajs', 'broken-input', 'anomalies'], 'kcat'),
+];
+
+/** The clients that `npm test -- --extended` adds. */
+const extendedClients: readonly Stage[] = [
   conformanceStage('kafka-java', ['java'], 'jvm'),
   // Here the third party is the server, and the connectors are its clients.
   conformanceStage('postgres', ['postgres-source', 'postgres-sink'], 'postgres'),
@@ -177,7 +181,7 @@ const onPostgres18: Stage = {
 };
 
 /** The stages of `npm run conformance`: all third-party clients and Kafka's command-line tools. */
-export const conformanceStages: readonly Stage[] = [...mainClients, ...otherClients];
+export const conformanceStages: readonly Stage[] = [...mainClients, ...extendedClients, ...otherClients];
 
 /** The stages of `npm test`, which must finish within 15 minutes on two cores. */
 export const testStages: readonly Stage[] = [
@@ -215,6 +219,13 @@ export const testStages: readonly Stage[] = [
   { name: 'counts', command: [process.execPath, 'dist/bench/counts/counts.js'], count: byRuns, secondsMax: 300, isBarrier: true },
 ];
 
+/** The stages of `npm test -- --extended`, which CI runs. */
+export const extendedStages: readonly Stage[] = [
+  ...testStages,
+  { name: 'extended', command: vitest('extended'), ...vitestResults, partlyNeeds: 'uwebsockets', secondsMax: 1200 },
+  ...extendedClients,
+];
+
 const longFolders = ['node', 'cluster', 'security', 'cli', 'browser'];
 
 /** The stages that run the `*.long.test.ts` files. Each of `longFolders` is a separate stage, which `--only` can run again. */
@@ -226,9 +237,9 @@ const longStages: readonly Stage[] = [
 /** This test needs the release tarball and Apache Kafka, but no container. */
 const loadTest = 'test/packages/load.test.ts';
 
-/** The stages of `npm run test:all`: those of `npm test`, then everything that is slow or needs another Rust build. */
+/** The stages of `npm run test:all`: those of CI, then everything that is slow or needs another Rust build. */
 export const allStages: readonly Stage[] = [
-  ...testStages,
+  ...extendedStages,
   // The core without the Node binding, and the campaigns' programs.
   { name: 'clippy-core', command: cargo('clippy', ...withoutNode, ...denyWarnings), count: byExitCode, needs: 'clippy' },
   {
