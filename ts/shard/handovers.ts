@@ -110,5 +110,6 @@ export class Handovers {
 }
 
 function resultOf(failure: StepFailure | undefined): HandoverResult {
-  return failure === undefined ? ok(undefined) : failed({ error: 'storage-failed', message: failure.message });
+  if (failure === undefined) return ok(undefined);
+  return failed({ error: failure.code === wentOffline.code ? 'storage-failed' : 'internal', message: failure.message });
 }

@@ -1,7 +1,8 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { ok } from '@millrace/common/result';
+import { failed, ok } from '@millrace/common/result';
 import type { DriveState } from '@millrace/protocol/admin/cluster-status';
 import { expect, test } from 'vitest';
+import type { HandoverCall } from '../../model/shard-moves.js';
 import { hostedPartition } from '../assignments/diff.js';
 import { TestCluster } from '../commands/cluster.fixture.js';
 import { type BodyOf, type CommandName, decide } from '../controller/requests.js';
@@ -13,7 +14,7 @@ const drivesIn = (...states: readonly DriveState[]) =>
   states.map((state, index) => ({ id: index + 1, path: `/${index + 1}`, state, shardsCount: 1, totalSize: 300, freeSize: 100 }));
 
 /** Drains the first drive of node 1, and pauses the move of its only replica after the second drive has adopted the copy. */
-async function pausedMove() {
+async function pausedMove(failure?: { readonly step: HandoverCall['step']; readonly error: 'storage-failed' | 'internal' }) {
   const cluster = new TestCluster(3, () => ({ drives: drivesIn('online', 'online'), shardsCount: 2 }));
   const name = { topicId: cluster.create('t', { assignments: [[2, 3, 1]] }), partition: 0 };
   const commit = <N extends CommandName>(command: N, body: BodyOf<N>) =>
@@ -22,12 +23,16 @@ async function pausedMove() {
   const done = () => Promise.resolve();
   let resume: () => void = () => undefined;
   const keep = () => new Promise<void>((resolve) => (resume = resolve));
+  const withdraw = async () => void events.push('withdrawn');
   const mover = new DriveMover({
     clock: { monotonicMs: () => 0, wallMs: () => 0, after: () => () => undefined },
     layout: cluster.image.nodes.get(1) as NodeImage,
     image: () => cluster.image,
-    handOver: async (_, { step }) => ok(step === 'adopt' ? { ...name, handle: 1 } : undefined),
-    copyReplica: () => ({ source: 1, copyClosedSegments: done, copyRest: done, keep, withdraw: done, cancel: done }),
+    handOver: async (shard, { step }) => {
+      if (shard === 1 && step === failure?.step) return failed({ error: failure.error });
+      return ok(step === 'adopt' ? { ...name, handle: 1 } : undefined);
+    },
+    copyReplica: () => ({ source: 1, copyClosedSegments: done, copyRest: done, keep, withdraw, cancel: done }),
     remove: (shard) => nextTurn().then(() => void events.push(`removed from shard ${shard}`)),
     onReady: () => undefined,
     recordDrive: () => undefined,
@@ -51,9 +56,14 @@ test('when the drained drive fails, the cancelled copy is removed before the rep
   await expect.poll(() => events).toEqual(['removed from shard 1', 'ended']);
 });
 
-test('a move ends without waiting for a target drive that hangs', async () => {
+test.for(['stalled', 'full'] as const)('a move ends without waiting for a target drive that is %s', async (state) => {
   const { events, report } = await pausedMove();
-  report('online', 'stalled');
+  report('online', state);
   await nextTurn();
   expect(events).toEqual(['ended']);
+});
+
+test('a copy is withdrawn if the shard rejects it, but not if the journal of an offline shard may name it', async () => {
+  expect((await pausedMove({ step: 'adopt', error: 'internal' })).events).toEqual(['withdrawn']);
+  expect((await pausedMove({ step: 'await-checkpoint', error: 'storage-failed' })).events).toEqual([]);
 });

@@ -6,12 +6,12 @@
 //   4. The controller records which of the two counts. The other is deleted like any removed replica.
 //
 // Until step 4 the metadata names the old drive, whose files no step changes. So a crash or a failure at any point loses nothing.
-// A move ends only once a copy that does not count is gone: if the old drive has failed, the replica starts again on the new one.
+// If the old drive fails, the replica may start again on the new one, so that move ends only once its copy is gone.
 
 import type { Clock } from '@millrace/common/clock';
 import { type PartitionName, partitionIdKey, type TopicId } from '@millrace/protocol/ids';
 import type { HostedPartition, HostResult } from '../../model/assignment.js';
-import { isReadable, type ShardLayout, shardsOfDrive } from '../../model/drives.js';
+import { isOffline, type ShardLayout, shardsOfDrive, takesReplicas } from '../../model/drives.js';
 import type { HandoverCall, HandoverResult } from '../../model/shard-moves.js';
 import { homeShard, shardsOfTopic } from '../assignments/shard-of.js';
 import type { Image, PartitionImage } from '../metadata/image.js';
@@ -25,7 +25,7 @@ export interface ReplicaCopy {
   copyRest(): Promise<void>;
   /** Makes recovery keep the copy. Call it once a checkpoint lists it. */
   keep(): Promise<void>;
-  /** Takes a copy that no working shard has adopted out of the drive's partitions again, and deletes it. */
+  /** Takes a copy that no shard has adopted out of the drive's partitions again, and deletes it. */
   withdraw(): Promise<void>;
   /** Stops copying, and deletes the copy unless `copyRest` has completed it. */
   cancel(): void;
@@ -63,8 +63,8 @@ interface Move extends PartitionName {
   readonly copy: ReplicaCopy;
   /** Aborts when the metadata no longer asks for the move. */
   readonly abort: AbortController;
-  /** Aborts when the target drive hangs or has failed, so that work on it may never end. */
-  readonly targetLoss: AbortController;
+  /** Aborts when the move no longer waits for its target drive, which may hang. */
+  readonly abandon: AbortController;
   isReady: boolean;
 }
 
@@ -104,8 +104,7 @@ export class DriveMover {
     if (move !== undefined && !this.#isWanted(move)) {
       move.abort.abort();
       move.copy.cancel();
-      const drives = image().nodes.get(layout.nodeId)?.drives;
-      if (!drives?.some((drive) => drive.id === move.to && isReadable(drive))) move.targetLoss.abort();
+      if (!this.#mayRestartOnTarget(move)) move.abandon.abort();
       if (move.isReady) this.#fail(move, cancelled);
     }
     this.#startNext();
@@ -115,7 +114,7 @@ export class DriveMover {
     this.#isStopped = true;
     this.#cancelRetry?.();
     this.#move?.abort.abort();
-    this.#move?.targetLoss.abort();
+    this.#move?.abandon.abort();
     this.#move?.copy.cancel();
     for (const waiter of [...this.#imageWaiters]) waiter();
   }
@@ -136,14 +135,14 @@ export class DriveMover {
       return { shard };
     }
     const [home, target] = [this.#homeShard(name, move.from), this.#homeShard(name, move.to)];
-    const copied = await untilAborted(move.targetLoss, this.#adoptCopy(move, target, hosted));
+    const copied = await untilAborted(move.abandon, this.#adoptCopy(move, target, hosted));
     if (typeof copied === 'string') move.copy.cancel();
     const original = await this.#adopt(home, hosted, shard);
     const isCopied = typeof copied !== 'string';
     await this.#record(name, () => (isCopied && this.#isWanted(move) ? move.to : stay()));
     const hasMoved = isCopied && this.#driveOf(name) === move.to;
     if (hasMoved) void this.#remove(home, name);
-    else if (isCopied) await untilAborted(move.targetLoss, this.#remove(target, name));
+    else if (isCopied) await untilAborted(move.abandon, this.#remove(target, name));
     this.#end(move, isCopied ? undefined : copied);
     return hasMoved ? { shard: target, result: copied } : { shard: home, result: original };
   }
@@ -161,8 +160,8 @@ export class DriveMover {
       const { drive: from, target: to } = this.#stateOf(name)?.drives?.[layout.nodeId] ?? {};
       if (from === undefined || to === undefined || [from, to].some((drive) => shardsOfDrive(layout, drive).count === 0))
         continue;
-      const [abort, targetLoss] = [new AbortController(), new AbortController()];
-      this.#move = { ...name, from, to, copy: copyReplica(name, from, to), abort, targetLoss, isReady: false };
+      const [abort, abandon] = [new AbortController(), new AbortController()];
+      this.#move = { ...name, from, to, copy: copyReplica(name, from, to), abort, abandon, isReady: false };
       void this.#prepare(this.#move);
     }
   }
@@ -180,14 +179,16 @@ export class DriveMover {
   }
 
   async #adoptCopy({ copy, abort, topicId, partition }: Move, shard: number, hosted: HostedPartition): Promise<HostResult> {
-    let result: HostResult;
+    let result: HostResult | undefined;
     try {
       await copy.copyRest();
       result = await this.#adopt(shard, hosted, shard, copy.source);
       if ('failure' in result) throw new Error(result.failure.message);
     } catch (error) {
+      // A shard that went offline may have the copy in its journal, so its next start must find the copy, and deletes it.
+      const mayBeAdopted = result !== undefined && 'failure' in result && result.failure.error === 'storage-failed';
       // A replica that is later created in the same directory would inherit the marker, and the next start would delete it.
-      await copy.withdraw();
+      if (!mayBeAdopted) await copy.withdraw();
       throw error;
     }
     try {
@@ -258,6 +259,15 @@ export class DriveMover {
       this.#cancelRetry = undefined;
       this.#startNext();
     });
+  }
+
+  /** Whether the controller may start the replica again, empty, where the cancelled copy still lies. */
+  #mayRestartOnTarget({ from, to }: Move): boolean {
+    const drives = this.#ports.image().nodes.get(this.#ports.layout.nodeId)?.drives ?? [];
+    return (
+      drives.some((drive) => drive.id === from && isOffline(drive)) &&
+      drives.some((drive) => drive.id === to && takesReplicas(drive))
+    );
   }
 
   #isWanted(move: Move): boolean {
