@@ -110,7 +110,7 @@ test.each(Object.keys(fillings))(
     expect(await cluster.drain('sdk', 't', values.length)).toEqual(values);
     const shared = new Set<unknown>();
     const queue = client.queue({ group: 'share', topics: ['t'], from: 'beginning', valueDeserializer: text.deserialize });
-    const running = queue.run({ eachMessage: ({ value }) => shared.add(value) });
+    const running = queue.run({ concurrency: 16, eachMessage: ({ value }) => shared.add(value) });
     await expect.poll(() => values.every((value) => shared.has(value)), patience).toBe(true);
     await Promise.all([queue.close(), running]);
     expect(await leaders()).toEqual(settled);
