@@ -16,11 +16,16 @@ test('every conformance test is in exactly one stage, and npm run test:all runs 
   expect([...checkStages, ...testStages, ...conformanceStages].filter((stage) => !allStages.includes(stage))).toEqual([]);
 });
 
-test('every test file belongs to exactly one Vitest project, and a stage runs each project', () => {
+test('every test file belongs to exactly one Vitest project, and a stage runs it', () => {
   const output = execFileSync('node_modules/.bin/vitest', ['list', '--filesOnly', '--json'], { cwd: root, encoding: 'utf8' });
   const listed = JSON.parse(output) as readonly { readonly file: string; readonly projectName: string }[];
   const inRepository = [...readTree(root).keys()].filter((path) => /\.test\.(tsx?|m?js)$/.test(path));
   expect(listed.map(({ file }) => relative(root, file)).sort()).toEqual(inRepository);
-  const words = allStages.flatMap(({ command }) => command);
-  expect(listed.filter(({ projectName }) => !words.includes(`--project=${projectName}`))).toEqual([]);
+  // A stage without a path runs its whole project.
+  const isRunBy = (command: readonly string[], { file, projectName }: (typeof listed)[number]) => {
+    const paths = command.filter((word) => /^(test|tools)\//.test(word));
+    const isSelected = paths.length === 0 || paths.some((path) => relative(root, file).startsWith(path));
+    return command.includes(`--project=${projectName}`) && isSelected;
+  };
+  expect(listed.filter((each) => !allStages.some(({ command }) => isRunBy(command, each)))).toEqual([]);
 });

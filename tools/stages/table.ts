@@ -226,16 +226,25 @@ export const extendedStages: readonly Stage[] = [
   ...extendedClients,
 ];
 
-const longFolders = ['node', 'cluster', 'security', 'cli', 'browser'];
+/** The folders of each stage that runs `*.long.test.ts` files. There are several stages, so that `--only` can run one again. */
+const longFolders: Readonly<Record<string, readonly string[]>> = {
+  ...Object.fromEntries(
+    ['node', 'cluster', 'security', 'cli', 'browser', 'examples'].map((name) => [name, [`test/e2e/${name}/`]]),
+  ),
+  others: ['tools/', 'test/integration/', 'test/fault/crash/'],
+};
 
-/** The stages that run the `*.long.test.ts` files. Each of `longFolders` is a separate stage, which `--only` can run again. */
-const longStages: readonly Stage[] = [
-  ...longFolders.map((name) => ({ name: `long-${name}`, filter: `test/e2e/${name}/` })),
-  { name: 'long-others', filter: `--exclude=test/e2e/{${longFolders.join(',')}}/**` },
-].map(({ name, filter }) => ({ name, command: [...vitest('long'), filter], ...vitestResults, secondsMax: 2400 }));
+const longStages = Object.entries(longFolders).map(
+  ([name, folders]): Stage => ({
+    name: `long-${name}`,
+    command: [...vitest('long'), ...folders],
+    ...vitestResults,
+    secondsMax: 2400,
+  }),
+);
 
-/** This test needs the release tarball and Apache Kafka, but no container. */
-const loadTest = 'test/packages/load.test.ts';
+const packageTests = (...names: string[]) =>
+  [...vitest('packages'), ...names.map((name) => `test/packages/${name}.test.ts`)] as const;
 
 /** The stages of `npm run test:all`: those of CI, then everything that is slow or needs another Rust build. */
 export const allStages: readonly Stage[] = [
@@ -287,12 +296,13 @@ export const allStages: readonly Stage[] = [
   },
   {
     name: 'packages',
-    command: [...vitest('packages'), `--exclude=${loadTest}`],
+    command: packageTests('connect', 'contents', 'install', 'libraries', 'runbooks'),
     ...vitestResults,
     needs: 'debianContainer',
     secondsMax: 1800,
   },
-  { name: 'load', command: [...vitest('packages'), loadTest], ...vitestResults, needs: 'jvm', secondsMax: 1200 },
+  // This test needs the release tarball and Apache Kafka, but no container.
+  { name: 'load', command: packageTests('load'), ...vitestResults, needs: 'jvm', secondsMax: 1200 },
   ...campaigns.map(sliceOf),
   // Nearly all of the time goes to the three mutants for which the simulator has to find a seed.
   { name: 'mutants', command: [process.execPath, 'dist/tools/mutants.js', '--seed', '1'], count: byMutants, secondsMax: 7200 },

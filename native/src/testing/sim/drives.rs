@@ -194,8 +194,14 @@ impl Simulation {
             // Appends that wait for a release may fill a ring, so they are completed first.
             workload.drain(harness, node)?;
             let (acknowledged, has_partitions) = (workload.acknowledged, workload.models.len() > 1);
-            workload.run(harness, node, 100, || true)?;
-            workload.drain(harness, node)?;
+            // One round of random steps may acknowledge nothing if a single partition is left to write to.
+            for _ in 0..20 {
+                workload.run(harness, node, 100, || true)?;
+                workload.drain(harness, node)?;
+                if !has_partitions || workload.acknowledged > acknowledged {
+                    break;
+                }
+            }
             let is_silent = has_partitions && workload.acknowledged == acknowledged;
             let offline = node.shards.iter().find_map(|shard| shard.store.offline());
             if is_silent || offline.is_some() {
