@@ -63,7 +63,7 @@ export default defineConfig({
       // The first run compiles the simulator's addon in a hook.
       project('simulation', testsIn('test/simulation'), { testTimeout: 600_000, hookTimeout: 900_000 }),
       // Only `npm run test:all` runs these. Some of them use Chromium.
-      project('long', [`{ts,packages,tools,bench,test}/${longTests}`], patientPolls),
+      project('long', [`{ts,packages,tools,bench,test}/${longTests}`], { testTimeout: 300_000, ...patientPolls }),
       project('browser', testsIn('test/e2e/browser'), { fileParallelism: false, ...patientPolls }),
       // These need root. Their stages run in a private mount namespace.
       project('disk', testsIn(diskTests)),

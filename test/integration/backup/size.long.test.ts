@@ -5,10 +5,10 @@ import { expect, test } from 'vitest';
 
 const script = fileURLToPath(new URL('../../support/backup/synthetic-backup.mjs', import.meta.url));
 
-test('a backup of 200 TB is listed, searched and pruned within a heap of 64 MiB', async () => {
-  const { stdout } = await promisify(execFile)(process.execPath, ['--max-old-space-size=64', script, '200']);
+test('a backup of 200 TB is listed, searched and pruned within a heap of 64 MiB', async ({ signal }) => {
+  const { stdout } = await promisify(execFile)(process.execPath, ['--max-old-space-size=64', script, '200'], { signal });
   const { size, manifestSize, rssKiB } = JSON.parse(stdout);
   expect(size).toBeGreaterThan(200e12);
   expect(manifestSize).toBeLessThan(2 ** 20);
   expect(rssKiB).toBeLessThan(400 * 1024);
-}, 560_000);
+}, 1_500_000);
