@@ -30,7 +30,7 @@ async function buildAddon(): Promise<string> {
 }
 
 /** Some tests read documents and examples or build the client package, so those files are copied too. */
-const documents = ['docs', 'examples', 'proto', 'README.md', 'LICENSE'];
+const documents = ['docs', 'examples', 'hardware-profiles', 'packaging', 'proto', 'README.md', 'LICENSE'];
 const copied = ['dist', 'test', 'ts', 'tools', 'config', 'package.json', 'tsconfig.json', 'vitest.config.ts', ...documents];
 
 /** These tests run shell scripts whose programs (curl) hang with the sanitizer runtime preloaded. */

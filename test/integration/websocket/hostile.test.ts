@@ -299,6 +299,7 @@ const body: fc.Arbitrary<Draft<ClientMessage>> = fc.oneof(
   fc.record({ name, partitions: fc.nat(3), validateOnly: fc.boolean() }).map((createTopic) => ({ createTopic })),
   name.map((each) => ({ deleteTopic: { name: each } })),
   fc.record({ name, partitions: fc.nat(4), validateOnly: fc.boolean() }).map((addPartitions) => ({ addPartitions })),
+  fc.constant({ listTransactions: {} }),
   name.map((each) => ({ describeTopic: { name: each } })),
 );
 

@@ -18,6 +18,7 @@ import type {
   ShardPort,
   SubmitStatus,
   Tail,
+  TransactionPort,
 } from '../../../ts/model/ports.js';
 
 // An in-memory shard for tests. Calls complete only when the test runs them, in any order.
@@ -114,6 +115,13 @@ export class MemoryShard implements ShardPort {
   appendFailure: Failure | undefined;
   /** If set, every read fails with this. */
   readFailure: Failure | undefined;
+  /** The transaction calls. This shard accepts no transactional producer, so it lists no open transaction. */
+  readonly transactions: TransactionPort = {
+    beginVerification: () => 'closed',
+    confirmVerification: () => 'closed',
+    writeMarker: () => 'closed',
+    openTransactions: (done) => this.#call('openTransactions', () => done(ok([]))),
+  };
   #spaceCallbacks: (() => void)[] = [];
 
   partition(handle: number): MemoryPartition {
