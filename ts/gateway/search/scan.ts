@@ -1,5 +1,5 @@
 // Tests the records of one read against a search. It runs on the record pool's worker, so that no batch, value or schema can
-// stall a data thread. A scan stops after about `durationMsMax`, and the tasks of other requests then get the worker.
+// stall a data thread. A scan stops at its deadline, and the tasks of other requests then get the worker.
 
 import { concatBytes } from '@millrace/common/bytes';
 import type { Failure } from '@millrace/protocol/errors';
@@ -53,6 +53,8 @@ class Scan implements QueryDecoder {
   readonly #startedMs: number;
   readonly #stops: ScanStop[] = [];
   readonly #json: Uint8Array[] = [];
+  /** The deadline, which is set once the first batch has been unpacked. */
+  #deadlineMs: number | undefined;
   #jsonSize = 0;
   #scannedSize = 0;
   /** The boundary between the offsets that were scanned and the others, and the merge time there. */
@@ -125,7 +127,7 @@ class Scan implements QueryDecoder {
     const { isBackward, start, end, countMax } = this.#task;
     if (this.#next === (isBackward ? end : start)) return false;
     const isFull = this.#stops.length >= countMax || this.#jsonSize >= jsonSizeMax || this.#scannedSize >= scannedSizeMax;
-    return isFull || this.#ports.monotonicMs() - this.#startedMs >= durationMsMax;
+    return isFull || this.#ports.monotonicMs() >= (this.#deadlineMs ?? 0);
   }
 
   /** Returns whether the scan has passed the whole batch. */
@@ -140,6 +142,9 @@ class Scan implements QueryDecoder {
       this.#next = isBackward ? start : end;
       return false;
     }
+    // The next scan unpacks this batch again, so testing its records gets at least as much time as unpacking took.
+    const nowMs = this.#ports.monotonicMs();
+    this.#deadlineMs ??= Math.max(this.#startedMs + durationMsMax, nowMs + (nowMs - this.#startedMs));
     for (const [index, { place, time }] of (isBackward ? found.candidates.reverse() : found.candidates).entries()) {
       if (index > 0 && this.#isOver) return false;
       this.#time = time;
