@@ -69,7 +69,7 @@ test('the campaign fails when all nodes return to an old copy of their data', as
 });
 
 test('the campaign reports each fault that is planted in its transactional clients', async () => {
-  const { status, output } = await runCampaign('--plant', '--seconds', '20', '--clients', 'sdk', '--transactions', 'sdk,java');
+  const { status, output } = await runCampaign('--plant', '--seconds', '40', '--clients', 'sdk', '--transactions', 'sdk,java');
   expect(status, output).toBe(1);
   const kinds = ['aborted-read', 'circular-information-flow', 'torn-transaction', 'hanging-transaction'];
   for (const kind of [...kinds, 'lost-last-value', 'resurrected-key'])

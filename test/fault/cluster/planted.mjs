@@ -6,7 +6,7 @@ import { table } from '../../support/transactions/workload.mjs';
 /** @typedef {import('../../support/transactions/workload.mjs').Transactor} Transactor */
 
 /** Long enough for transactions of different clients to read from each other. */
-const pollDelayMs = 100;
+const pollDelayMs = 400;
 
 /** Losing these tears a transaction, loses the values of a key, and keeps deleted keys. @param {Write} write */
 const isDropped = ({ key, value }) => value === null || value.endsWith('/1') || key?.endsWith('.-7') === true;
