@@ -5,6 +5,7 @@ import { alterUserScramCredentials } from '@millrace/protocol/kafka/schema/users
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { TestAuthority } from '../../support/certificates.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
+import { webSocketTransports } from '../../support/gateway/transports.js';
 import { eventually } from '../../support/kafka/cluster.js';
 import type { KafkaSocket } from '../../support/kafka/socket.js';
 import { killAll, type RunningNode } from '../../support/node-process.mjs';
@@ -19,7 +20,7 @@ const authority = new TestAuthority();
 const topicDenied = ['topic-authorization-failed'];
 const subscribeTo = (topic: string) => ({ subscribe: { subscriptionId: 1, topic, credit: 1 << 20 } });
 
-describe.each(['native', 'library'])('with --websocket-implementation %s', (sockets) => {
+describe.each(webSocketTransports)('with --websocket-implementation %s', (sockets) => {
   let node: RunningNode;
   let acls: KafkaSocket;
   let admin: SdkClient;
