@@ -13,5 +13,6 @@ function publish(at, requestId) {
 for (const requestId of [0, 1, 2]) publish(writer.claim(100), requestId);
 writer.data.fill(0xee, writer.claim(5000));
 publish(writer.claim(100), 4);
-parentPort?.postMessage('in mid-claim');
+// Node.js 22 aborts if a worker is terminated while it evaluates a module that depends on a top-level await.
+setImmediate(() => parentPort?.postMessage('in mid-claim'));
 setInterval(() => undefined, 1000);
