@@ -226,7 +226,7 @@ export const extendedStages: readonly Stage[] = [
   ...extendedClients,
 ];
 
-/** The folders of each stage that runs `*.long.test.ts` files. There are several stages, so that `--only` can run one again. */
+/** The test folders of each `long-NAME` stage, by name. The long tests are split up so that `--only` can rerun a part of them. */
 const longFolders: Readonly<Record<string, readonly string[]>> = {
   ...Object.fromEntries(
     ['node', 'cluster', 'security', 'cli', 'browser', 'examples'].map((name) => [name, [`test/e2e/${name}/`]]),

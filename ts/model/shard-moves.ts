@@ -22,5 +22,5 @@ export type HandoverCall =
   | { readonly step: 'adopt'; readonly partition: HostedPartition; readonly copiedFrom?: number }
   | { readonly step: 'release' | 'await-checkpoint' | 'forget' | 'end'; readonly partition: PartitionName };
 
-/** Only `adopt` has a value. The error is `storage-failed` if the shard is offline, in which case the step may still have happened. */
+/** The result of a step. Only `adopt` has a value. `storage-failed` means that the shard is offline, and the step may have happened. */
 export type HandoverResult = Result<HostResult | undefined, Failure>;

@@ -115,7 +115,7 @@ export class MemoryShard implements ShardPort {
   appendFailure: Failure | undefined;
   /** If set, every read fails with this. */
   readFailure: Failure | undefined;
-  /** The transaction calls. This shard accepts no transactional producer, so it lists no open transaction. */
+  /** A minimal transaction port: it rejects transactional writes and lists no open transactions. */
   readonly transactions: TransactionPort = {
     beginVerification: () => 'closed',
     confirmVerification: () => 'closed',

@@ -6,7 +6,7 @@
 //   4. The controller records which of the two counts. The other is deleted like any removed replica.
 //
 // Until step 4 the metadata names the old drive, whose files no step changes. So a crash or a failure at any point loses nothing.
-// If the old drive fails, the replica may start again on the new one, so that move ends only once its copy is gone.
+// If the old drive fails, the controller may create an empty replica on the new one. The move deletes its copy there first.
 
 import type { Clock } from '@millrace/common/clock';
 import { type PartitionName, partitionIdKey, type TopicId } from '@millrace/protocol/ids';
@@ -25,7 +25,7 @@ export interface ReplicaCopy {
   copyRest(): Promise<void>;
   /** Makes recovery keep the copy. Call it once a checkpoint lists it. */
   keep(): Promise<void>;
-  /** Takes a copy that no shard has adopted out of the drive's partitions again, and deletes it. */
+  /** Deletes the copy from the target drive, even after `copyRest` has installed it. Call it only if no shard has opened the copy. */
   withdraw(): Promise<void>;
   /** Stops copying, and deletes the copy unless `copyRest` has completed it. */
   cancel(): void;
@@ -46,7 +46,7 @@ export interface DriveMoverPorts extends DriveMoverEvents {
   image(): Image;
   /** Step 1 has ended, and `ready` names the replica. */
   onReady(): void;
-  /** Has the shard delete its copy of the replica and forget its role. Resolves once it has, or the node stops. */
+  /** Tells the shard to delete its copy of the replica and its leader or follower state. Resolves when it is done, or the node stops. */
   remove(shard: number, name: PartitionName): Promise<void>;
 }
 
@@ -63,7 +63,7 @@ interface Move extends PartitionName {
   readonly copy: ReplicaCopy;
   /** Aborts when the metadata no longer asks for the move. */
   readonly abort: AbortController;
-  /** Aborts when the move no longer waits for its target drive, which may hang. */
+  /** The signal to stop waiting for I/O on the target drive, which may hang. */
   readonly abandon: AbortController;
   isReady: boolean;
 }
@@ -185,7 +185,7 @@ export class DriveMover {
       result = await this.#adopt(shard, hosted, shard, copy.source);
       if ('failure' in result) throw new Error(result.failure.message);
     } catch (error) {
-      // A shard that went offline may have the copy in its journal, so its next start must find the copy, and deletes it.
+      // An offline shard's journal may refer to the copy. Recovery fails if those files are missing, so it must delete them itself.
       const mayBeAdopted = result !== undefined && 'failure' in result && result.failure.error === 'storage-failed';
       // A replica that is later created in the same directory would inherit the marker, and the next start would delete it.
       if (!mayBeAdopted) await copy.withdraw();
@@ -261,7 +261,7 @@ export class DriveMover {
     });
   }
 
-  /** Whether the controller may start the replica again, empty, where the cancelled copy still lies. */
+  /** Whether the source drive is offline and the target healthy, so that the controller may create a new, empty replica on the target. */
   #mayRestartOnTarget({ from, to }: Move): boolean {
     const drives = this.#ports.image().nodes.get(this.#ports.layout.nodeId)?.drives ?? [];
     return (
@@ -290,7 +290,7 @@ export class DriveMover {
   }
 }
 
-/** Resolves with the result of the work, or with the reason why it has failed or is no longer waited for. */
+/** Resolves with the result of `work`, or with an error message if it fails or the signal aborts first. */
 function untilAborted<T>({ signal }: AbortController, work: Promise<T>): Promise<T | string> {
   return new Promise((resolve) => {
     const onAbort = () => resolve(cancelled);

@@ -53,7 +53,7 @@ class Scan implements QueryDecoder {
   readonly #startedMs: number;
   readonly #stops: ScanStop[] = [];
   readonly #json: Uint8Array[] = [];
-  /** The deadline, which is set once the first batch has been unpacked. */
+  /** The monotonic time at which this scan stops. It is `undefined` until the first batch has been decompressed and parsed. */
   #deadlineMs: number | undefined;
   #jsonSize = 0;
   #scannedSize = 0;
@@ -142,7 +142,7 @@ class Scan implements QueryDecoder {
       this.#next = isBackward ? start : end;
       return false;
     }
-    // The next scan unpacks this batch again, so testing its records gets at least as much time as unpacking took.
+    // A scan that stops within a batch makes the next one parse it again, so match for at least as long as parsing took.
     const nowMs = this.#ports.monotonicMs();
     this.#deadlineMs ??= Math.max(this.#startedMs + durationMsMax, nowMs + (nowMs - this.#startedMs));
     for (const [index, { place, time }] of (isBackward ? found.candidates.reverse() : found.candidates).entries()) {
