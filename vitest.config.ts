@@ -13,9 +13,10 @@ const diskTests = 'test/fault/disk';
 /** The slowest end-to-end files. `npm test` leaves them to CI, which runs `npm test -- --extended`. */
 const extendedTests = [
   'test/e2e/cli/{load,readme,records}.test.ts',
-  'test/e2e/cluster/{drives,proxy,queues,sdk-and-cli,websocket-groups}.test.ts',
-  'test/e2e/node/{backup,compaction,connect,damaged-metadata,record-validation}.test.ts',
-  'test/e2e/security/{addresses,web-matrix}.test.ts',
+  'test/e2e/cluster/{drives,peer-tls,proxy,queues,sdk-and-cli,sdk-groups,sdk-transactions,websocket-groups}.test.ts',
+  'test/e2e/node/{backup,compaction,connect,damaged-metadata,fast-path-messages,fetch-sessions}.test.ts',
+  'test/e2e/node/{kafka,record-validation,tiered-storage}.test.ts',
+  'test/e2e/security/{addresses,kafka-matrix,web-matrix}.test.ts',
   'test/fault/crash/groups/kill.test.ts',
 ];
 
