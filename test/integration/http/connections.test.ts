@@ -1,7 +1,8 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { Agent, request } from 'node:http';
-import { createConnection } from 'node:net';
-import { afterEach, describe, expect, test, vi } from 'vitest';
+import { createConnection, type Socket } from 'node:net';
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { defaultLimits, defaultSettings, type GatewaySettings } from '../../../ts/gateway/settings.js';
 import { LimitedInput } from '../../../ts/gateway/websocket/native/limited-input.js';
 import { large, TestGateway } from '../../support/gateway/test-gateway.js';
@@ -125,6 +126,48 @@ describe.each(httpTransports)('%s', (transport) => {
     await new Promise((resolve) => socket.once('close', resolve));
     expect(server.shard.pending.length).toBeLessThanOrEqual(1);
     expect(await server.gateway.drain('upgrade', { reconnectAfterMs: 0, waitMs: 10_000 })).toBe(true);
+  });
+
+  test.each([
+    ['a second Host header', 'host: 127.0.0.1\r\nhost: evil.example\r\n', /^HTTP\/1.1 40[03] /],
+    ['an unknown Expect header and an unknown host', 'host: evil.example\r\nexpect: x\r\n', /^HTTP\/1.1 403 /],
+  ])('rejects a request with %s', async (_, headers, expected) => {
+    const socket = connectRaw((await start()).port);
+    socket.write(`GET /healthz HTTP/1.1\r\n${headers}\r\n`);
+    expect(String((await once(socket, 'data'))[0])).toMatch(expected);
+    socket.destroy();
+  });
+});
+
+describe('node:http', () => {
+  const get = 'GET /healthz HTTP/1.1\r\nhost: 127.0.0.1\r\n';
+  const closed = (socket: Socket) => new Promise((resolve) => socket.resume().once('close', resolve));
+
+  test.each([
+    ['plain requests', 'GET / HTTP/1.1\r\nhost:\r\n\r\n'],
+    ['requests without a Host header', 'GET / HTTP/1.1\r\n\r\n'],
+    ['requests with an unknown Expect header', 'GET / HTTP/1.1\r\nhost:\r\nexpect:x\r\n\r\n'],
+  ])('stops parsing a flood of pipelined %s', async (_, pipelined) => {
+    const socket = connectRaw((await startOn('node-http')).port);
+    socket.write(`${get}\r\n`);
+    await once(socket, 'data');
+    const onParsed = vi.fn();
+    subscribe('http.server.request.start', onParsed);
+    onTestFinished(() => void unsubscribe('http.server.request.start', onParsed));
+    socket.write(pipelined.repeat(2000));
+    await closed(socket);
+    expect(onParsed.mock.calls.length).toBeGreaterThan(1);
+    expect(onParsed.mock.calls.length).toBeLessThan(150);
+  });
+
+  test('closes a connection that keeps sending the head of its second request', async () => {
+    const socket = connectRaw((await startOn('node-http')).port);
+    socket.write(`${get}\r\n`);
+    await once(socket, 'data');
+    socket.write(`${get}x: `);
+    const dripping = setInterval(() => socket.write('x'), 1000);
+    onTestFinished(() => clearInterval(dripping));
+    await closed(socket);
   });
 });
 

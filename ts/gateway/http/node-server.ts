@@ -1,4 +1,4 @@
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import { createServer, type IncomingMessage, type Server, type ServerOptions, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { HttpServer } from './message.js';
@@ -9,6 +9,20 @@ import { HttpDispatcher, type HttpExchange, type HttpServerPorts, headSizeMax, s
 const idleMsMax = 10_000;
 /** Larger than the relay's connection limit, because connecting to a Unix socket with a full backlog fails at once. */
 const backlog = 2048;
+/** The most bytes that the parser gets at once. It cannot be stopped within them, and they hold at most about 100 requests. */
+const sliceSize = 2048;
+
+const serverOptions: ServerOptions = {
+  maxHeaderSize: headSizeMax,
+  keepAliveTimeout: idleMsMax,
+  // These timeouts also end a request that arrives byte by byte, and so is never idle.
+  headersTimeout: idleMsMax,
+  requestTimeout: 60_000,
+  connectionsCheckingInterval: 1000,
+  // The dispatcher rejects a missing or repeated Host header.
+  requireHostHeader: false,
+  joinDuplicateHeaders: true,
+};
 
 /**
  * The HTTP server on node:http, for systems where uWebSockets.js does not load. It listens on a Unix socket, to which the
@@ -23,13 +37,15 @@ export class NodeHttpServer implements HttpServer {
   constructor(ports: HttpServerPorts, socketPath: string, clients: RelayedClients) {
     this.#socketPath = socketPath;
     this.#dispatcher = new HttpDispatcher(ports, true);
-    this.#server = createServer({ maxHeaderSize: headSizeMax, keepAliveTimeout: idleMsMax }, (request, response) => {
+    const onRequest = (request: IncomingMessage, response: ServerResponse) => {
       const client = this.#clients.get(request.socket);
       // A response has no socket while an earlier one on its connection is in flight. Node would queue such pipelined
       // requests without limit, so the connection is closed instead.
       if (response.socket === null || client === undefined) request.socket.destroy();
       else this.#dispatcher.dispatch(exchangeOf(request, response, client));
-    });
+    };
+    // Without the second listener, Node would answer an unknown Expect header by itself, outside all limits.
+    this.#server = createServer(serverOptions, onRequest).on('checkExpectation', onRequest);
     this.#server.timeout = idleMsMax;
     this.#readRelayHeaders(clients);
   }
@@ -46,6 +62,7 @@ export class NodeHttpServer implements HttpServer {
         if (client === undefined) return void socket.destroy();
         this.#clients.set(socket, client);
         for (const listener of httpListeners) listener.call(this.#server, socket);
+        parseInSlices(socket);
       });
     });
   }
@@ -70,6 +87,20 @@ export class NodeHttpServer implements HttpServer {
     this.#server.close();
     this.#server.closeAllConnections();
   }
+}
+
+/**
+ * Passes a connection's input to node:http in slices, until the connection is closed. Node would otherwise parse the whole of a
+ * 64 KiB read, and spend over 100 ms on its thousands of pipelined requests.
+ */
+function parseInSlices(socket: Socket): void {
+  const parsers = socket.listeners('data');
+  socket.removeAllListeners('data').on('data', (chunk: Buffer) => {
+    for (let start = 0; start < chunk.length && !socket.destroyed; start += sliceSize) {
+      if (socket.isPaused()) return socket.unshift(chunk.subarray(start));
+      for (const parse of parsers) parse(chunk.subarray(start, start + sliceSize));
+    }
+  });
 }
 
 function exchangeOf(request: IncomingMessage, response: ServerResponse, { transport, input }: RelayedClient): HttpExchange {
