@@ -116,8 +116,12 @@ function profileOf(measurements: Measurements, choices: readonly Choice[]): Hard
   return { name: 'tuned', about, isVerified: true, settings, reasons, measured: { ...measurements } };
 }
 
-/** Returns a function that updates the progress line if stderr is a terminal. An empty string clears the line. */
+/**
+ * Returns a function that updates the progress line, which an empty string clears. If stderr is not a terminal, only the expected
+ * duration is printed.
+ */
 function progress({ isStderrTty, error }: Terminal, expectedSeconds: number): (what: string) => void {
+  if (!isStderrTty) error(`measuring, which takes about ${expectedSeconds} s on an idle host\n`);
   const clearLine = '\r\u001b[K';
   const startedAt = performance.now();
   return (what) => {
