@@ -7,7 +7,7 @@ import { root } from '#paths';
 import { version } from '#ts/broker/version';
 import { completionScript, shells } from '#ts/cli/completion';
 import { registry } from '#ts/cli/registry';
-import { brokerComponents, libraryComponents, nodeComponent } from './release/components.js';
+import { brokerComponents, libraryComponents, nodeComponent, referenceComponents } from './release/components.js';
 import { buildDebianPackage } from './release/debian.js';
 import { publishedPackages, readManifest, writeLibrary } from './release/library-package.js';
 import { unsupportedNodeProblem } from './release/node-support.js';
@@ -48,6 +48,8 @@ async function buildRelease(scratch: string): Promise<void> {
   console.error('writing the API reference');
   const reference = `millrace-api-reference-${version}`;
   run(process.execPath, ['dist/tools/api-reference.js', join(scratch, reference)]);
+  const product = { ecosystem: 'generic', name: 'millrace-api-reference', version } as const;
+  await writeNotices(join(scratch, reference), product, referenceComponents());
   writeTarball(scratch, reference);
 }
 

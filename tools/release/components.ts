@@ -65,6 +65,11 @@ export function libraryComponents(dependencies: object = {}): readonly Component
   return names.map((name) => npmPackage(`node_modules/${name}`));
 }
 
+/** The packages whose scripts and styles TypeDoc copies into the API reference. */
+export function referenceComponents(): readonly Component[] {
+  return ['node_modules/lunr', 'node_modules/typedoc'].map(npmPackage);
+}
+
 /** Every package that npm installs for production, on any platform, according to the lock file. */
 export function productionPackages(): readonly Pick<Component, 'name' | 'version' | 'license'>[] {
   return Object.entries(lockedPackages)

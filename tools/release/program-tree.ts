@@ -9,7 +9,15 @@ export const addonPath = 'dist/millrace.node';
 export const unbundledPackages = ['node_modules/piscina', 'node_modules/@bokuweb/zstd-wasm'];
 
 /** The documents in a release. They keep their paths under `share/doc`, so that the links between them work. */
-const documents = ['README.md', 'CHANGELOG.md', 'LICENSE', 'docs', 'examples/alerts.yml', 'examples/grafana-dashboard.json'];
+const documents = [
+  'README.md',
+  'CHANGELOG.md',
+  'LICENSE',
+  'docs',
+  'packages/client/README.md',
+  'examples/alerts.yml',
+  'examples/grafana-dashboard.json',
+];
 
 /** What a node loads, by its path in the repository. A pattern selects among the files of a folder. */
 const programFiles: readonly (readonly [path: string, files?: RegExp])[] = [

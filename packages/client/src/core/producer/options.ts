@@ -50,7 +50,9 @@ export interface ProducerOptions<Key = Bytes, Value = Bytes> extends ProducerCal
   readonly acks?: Acks | -1 | 0 | 1;
   /** Prevents duplicates and reordering across retries. Default: true, unless `acks` is `none`. */
   readonly idempotent?: boolean;
+  /** The codec that compresses each batch. Default: `none`. */
   readonly compression?: CompressionName;
+  /** Chooses the partition of a record that names none. Default: murmur2 of the key, or one partition per batch without a key. */
   readonly partitioner?: Partitioner;
   readonly keySerializer?: Serializer<Key>;
   readonly valueSerializer?: Serializer<Value>;
