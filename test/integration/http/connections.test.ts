@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { Agent, request } from 'node:http';
@@ -158,6 +159,18 @@ describe('node:http', () => {
     await closed(socket);
     expect(onParsed.mock.calls.length).toBeGreaterThan(1);
     expect(onParsed.mock.calls.length).toBeLessThan(150);
+  });
+
+  test('receives large bodies intact, one after another on one connection', async () => {
+    const server = await startOn('node-http');
+    server.cluster.add('t', 1);
+    const headers = { 'content-type': 'application/octet-stream' };
+    for (const offset of [0, 1, 2]) {
+      const body = randomBytes(250_000).toString('hex');
+      expect((await fetch(`${server.url}/api/v1/topics/t/records`, { method: 'POST', headers, body })).status).toBe(200);
+      const read = await fetch(`${server.url}/api/v1/topics/t/partitions/0/records?from=${offset}`);
+      expect((await read.text()).includes(body)).toBe(true);
+    }
   });
 
   test('closes a connection that keeps sending the head of its second request', async () => {
