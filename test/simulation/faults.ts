@@ -34,6 +34,8 @@ interface Target extends Scene {
   readonly drive: string;
   readonly random: Random;
   readonly forMs: number;
+  /** Whether the fault stays until all clients have been served. */
+  readonly isLasting: boolean;
   /** Adds a detail to the timeline. */
   say(text: string): void;
 }
@@ -255,9 +257,11 @@ const injectors: Readonly<Record<FaultKind, Injector>> = {
     return isMute ? impair([victim.host], hostsOf(others), 'drop', true) : impair(hostsOf(others), [victim.host], 'drop', true);
   },
   refuse: ({ victim, others }) => impair([victim.host], hostsOf(others), 'reject'),
-  delay({ plan, victim, others, random, say }) {
+  delay({ plan, victim, others, random, isLasting, say }) {
+    // A classic transaction sends up to 19 requests in a row. With a delay of 400 ms, it always exceeds its timeout of 8 s.
+    const longestMs = isLasting ? 100 : 400;
     // A connection carries one send buffer for each round trip, which must be enough for the load.
-    const delayMs = Math.min(random.pick([20, 100, 400]), plan.network.sendBufferSize / 256);
+    const delayMs = Math.min(random.pick([20, 100, longestMs]), plan.network.sendBufferSize / 256);
     say(`by up to ${delayMs} ms`);
     return impair([victim.host], [...hostsOf(others), scheduler.main.host], delayMs);
   },
@@ -420,7 +424,8 @@ const injectors: Readonly<Record<FaultKind, Injector>> = {
 };
 
 /** Starts a fault at its time. Resolves with the function that ends it. */
-export async function inject({ kind, victim: wanted, atMs, forMs, choice }: Fault, scene: Scene): Promise<() => Promise<void>> {
+export async function inject(fault: Fault, scene: Scene, { isLasting = false } = {}): Promise<() => Promise<void>> {
+  const { kind, victim: wanted, atMs, forMs, choice } = fault;
   await sleep(atMs);
   const { nodes, report } = scene;
   const random = new Random(choice);
@@ -430,7 +435,8 @@ export async function inject({ kind, victim: wanted, atMs, forMs, choice }: Faul
   const say = (text: string) => report.note('FAULT', `${name}: ${text}`);
   const others = nodes.filter((node) => node !== victim);
   say('starts');
-  const heal = await injectors[kind]({ ...scene, victim, others, drive: oneOf(random, victim.directories), random, forMs, say });
+  const drive = oneOf(random, victim.directories);
+  const heal = await injectors[kind]({ ...scene, victim, others, drive, random, forMs, isLasting, say });
   return async () => {
     if (heal !== undefined) say('ends');
     await heal?.();

@@ -124,7 +124,7 @@ class Run implements Scene {
   };
 
   async #runEpisode({ faults, lasting }: Episode): Promise<void> {
-    const lastingStarted = lasting && inject(lasting, this);
+    const lastingStarted = lasting && inject(lasting, this, { isLasting: true });
     await Promise.all(
       faults.map(async (fault) => {
         const heal = await inject(fault, this);
