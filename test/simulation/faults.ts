@@ -258,7 +258,7 @@ const injectors: Readonly<Record<FaultKind, Injector>> = {
   },
   refuse: ({ victim, others }) => impair([victim.host], hostsOf(others), 'reject'),
   delay({ plan, victim, others, random, isLasting, say }) {
-    // A classic transaction sends up to 19 requests in a row. With a delay of 400 ms, it always exceeds its timeout of 8 s.
+    // A classic transaction sends up to 19 requests in a row. With 400 ms in each direction, it exceeds its timeout of 8 s.
     const longestMs = isLasting ? 100 : 400;
     // A connection carries one send buffer for each round trip, which must be enough for the load.
     const delayMs = Math.min(random.pick([20, 100, longestMs]), plan.network.sendBufferSize / 256);

@@ -15,6 +15,7 @@ const documents = [
   'LICENSE',
   'docs',
   'packages/client/README.md',
+  'examples/market/page.tsx',
   'examples/alerts.yml',
   'examples/grafana-dashboard.json',
 ];

@@ -9,7 +9,7 @@ import { HttpDispatcher, type HttpExchange, type HttpServerPorts, headSizeMax, s
 const idleMsMax = 10_000;
 /** Larger than the relay's connection limit, because connecting to a Unix socket with a full backlog fails at once. */
 const backlog = 2048;
-/** The most bytes that the parser gets at once. It cannot be stopped within them, and they hold at most about 100 requests. */
+/** The most bytes passed to the HTTP parser in one call. A call cannot be interrupted, and 2 KiB holds about 100 requests. */
 const sliceSize = 2048;
 
 const serverOptions: ServerOptions = {
@@ -19,9 +19,8 @@ const serverOptions: ServerOptions = {
   headersTimeout: idleMsMax,
   requestTimeout: 60_000,
   connectionsCheckingInterval: 1000,
-  // The dispatcher rejects a missing or repeated Host header.
+  // The dispatcher rejects a request without a Host header.
   requireHostHeader: false,
-  joinDuplicateHeaders: true,
 };
 
 /**
@@ -97,6 +96,7 @@ function parseInSlices(socket: Socket): void {
   const parsers = socket.listeners('data');
   socket.removeAllListeners('data').on('data', (chunk: Buffer) => {
     for (let start = 0; start < chunk.length && !socket.destroyed; start += sliceSize) {
+      // node:http asserts that it gets no data while it has paused the socket.
       if (socket.isPaused()) return socket.unshift(chunk.subarray(start));
       for (const parse of parsers) parse(chunk.subarray(start, start + sliceSize));
     }
@@ -106,7 +106,8 @@ function parseInSlices(socket: Socket): void {
 function exchangeOf(request: IncomingMessage, response: ServerResponse, { transport, input }: RelayedClient): HttpExchange {
   const { method = '', url = '', socket } = request;
   const [path = ''] = url.split('?', 1);
-  const header = (name: string) => String(request.headers[name] ?? '');
+  // Node keeps only the first of several Host headers. Joined, they are an unknown host, which the dispatcher rejects.
+  const header = (name: string) => String((name === 'host' ? request.headersDistinct : request.headers)[name] ?? '');
   return {
     head: { method, path, query: new URLSearchParams(url.slice(path.length + 1)), header, transport },
     input,
