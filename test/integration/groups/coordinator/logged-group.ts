@@ -37,6 +37,8 @@ export class LoggedGroup {
   /** The group crashes when its log has this many records. */
   crashAtCount = Number.POSITIVE_INFINITY;
   crashesCount = 0;
+  /** The version of `cluster` from which a classic leader last computed an assignment. */
+  assignedVersion: number | undefined;
   readonly #waiting = new Map<number, (response: GroupResponse) => void>();
   #lastRequestId = 0;
 

@@ -58,7 +58,11 @@ export class ModelClassic extends ModelClient {
     if (this.#isEager) this.owned = new Set();
     const { subscription, memberId, instanceId } = this;
     this.#next = 'join';
-    this.#joinedWith = { subscription, version: this.server.cluster.version, owned: [...this.owned] };
+    // As in Kafka, a static member that restarts causes no rebalance, even if partitions were added since the last assignment.
+    // The model then joins a second time, so that every partition must still get an owner.
+    const isRestart = instanceId !== undefined && memberId === '';
+    const version = (isRestart ? this.server.assignedVersion : undefined) ?? this.server.cluster.version;
+    this.#joinedWith = { subscription, version, owned: [...this.owned] };
     const metadata = encodeSubscription(subscription.topics, this.#named([...this.owned]));
     const protocols = (this.#isEager ? ['a', 'b'] : ['b', 'a']).map((name) => ({ name, metadata }));
     const details = { clientId: 'c', clientHost: '/h', sessionTimeoutMs, rebalanceTimeoutMs, protocolType: 'consumer' };
@@ -88,6 +92,7 @@ export class ModelClassic extends ModelClient {
       const { topics = [], owned = [] } = decodeSubscription(metadata) ?? {};
       return { memberId, topics, claimed: this.#keysOf(owned), assigned: [] as Key[] };
     });
+    if (members.length > 0) this.server.assignedVersion = this.server.cluster.version;
     for (const name of new Set(members.flatMap(({ topics }) => topics))) {
       const subscribers = members.filter(({ topics }) => topics.includes(name));
       const { topicId, partitionsCount = 0 } = this.server.cluster.topic(name) ?? {};

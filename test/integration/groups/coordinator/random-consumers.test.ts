@@ -66,3 +66,33 @@ test('a crash after any record of a migration to the consumer protocol and back 
     expect(consumers.play(migration), `a crash after record ${count}`).toEqual([]);
   }
 });
+
+test.each([
+  ['at once', []],
+  ['in steps', [['pace', 0, 0]]],
+] as const)('a member that syncs after a downgrade, a crash and an upgrade joins again (assigned %s)', (_, pacing) => {
+  const go = (...some: readonly number[]) => some.map((slot): Move => ['go', slot, 0]);
+  const consumers = new RandomConsumers('mixed');
+  // The member in slot 0 prefers another protocol than the one that the downgraded group stores.
+  const violations = consumers.play([
+    ['start', 2, 0],
+    ['start', 1, 40],
+    ['start', 0, 35],
+    ...go(1),
+    ...rounds(1),
+    ...go(1, 1),
+    ['leave', 2, 0],
+    ...go(0, 1, 1, 0, 1, 0),
+    ['start', 2, 0],
+    ['crash', 0, 4],
+    ...go(1),
+    ...pacing,
+  ]);
+  expect(violations).toEqual([]);
+  expect(consumers.server.crashesCount).toBe(1);
+});
+
+test('partitions that are added while a static classic leader restarts get an owner when it joins again', () => {
+  const restart: readonly Move[] = [['start', 1, 8], ...rounds(2), ['leave', 1, 0], ['changeTopic', 1, 1], ['start', 1, 8]];
+  expect(new RandomConsumers('mixed').play(restart)).toEqual([]);
+});

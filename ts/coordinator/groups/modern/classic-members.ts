@@ -89,19 +89,25 @@ function admit(
 
 export function syncAsClassic(context: StepContext, modern: ModernState, requestId: RequestId, request: SyncRequest): void {
   const { memberId } = request;
-  const names = modern.members.get(memberId)?.classic?.protocols.map(({ name }) => name) ?? [];
-  // A member that joined just before the upgrade names the protocol that the classic group chose, which need not be its first.
-  const { protocolType = consumerProtocolType, protocolName = names[0] ?? '' } = request;
-  const isConsistent = protocolType === consumerProtocolType && names.includes(protocolName);
-  const error = checkClaim(modern, request) ?? (isConsistent ? undefined : 'inconsistent-group-protocol');
+  const error = checkClaim(modern, request);
   if (error !== undefined) {
     context.reject(requestId, error);
     return;
   }
-  renewSession(context, modern, memberId);
+  const names = modern.members.get(memberId)?.classic?.protocols.map(({ name }) => name) ?? [];
+  // A member that joined just before the upgrade names the protocol that the classic group chose, which need not be its first.
+  const { protocolType = consumerProtocolType, protocolName = names[0] ?? '' } = request;
+  const isConsistent = protocolType === consumerProtocolType && names.includes(protocolName);
   const { state, memberEpoch } = modern.currentOf(memberId);
+  // A classic group stores only its chosen protocol, so a failover and an upgrade can lose the one that the member names.
+  // A member in an older epoch therefore joins again, which restores its list, instead of getting this fatal error.
+  if (!isConsistent && memberEpoch === modern.epoch) {
+    context.reject(requestId, 'inconsistent-group-protocol');
+    return;
+  }
+  renewSession(context, modern, memberId);
   // A member that must revoke partitions stays in its old epoch, and learns of them only here.
-  if (memberEpoch !== modern.targetEpoch && state !== 'unrevoked') {
+  if (!isConsistent || (memberEpoch !== modern.targetEpoch && state !== 'unrevoked')) {
     demandJoin(context, requestId, memberId);
     return;
   }
