@@ -31,7 +31,7 @@ Other options go to millrace start. Each node has one shard unless --shards is g
     example: 'npm run check -- --only types --only tidy',
   },
   test: {
-    text: `Runs the checks and most tests. Takes about 15 minutes on two cores, after the first build.\n
+    text: `Runs the checks and most tests. Takes about 12 minutes on two cores, after the first build.\n
   --extended       add the Java client, PostgreSQL and the slowest end-to-end tests, as CI does
 ${stages}`,
     example: 'npm test -- --only typescript --filter "resume"',
