@@ -128,6 +128,16 @@ test('rejects records that cannot be sent, with a specific error code', async ()
   expect(() => client.producer({ lingerMs: -1 })).toThrow('lingerMs must be between 0 and 60000, but is -1');
 });
 
+test('a missing topic is reported as unknown-topic, even if the delivery timeout cuts the last lookup short', async () => {
+  const server = new ModelServer();
+  server.isAutoCreating = false;
+  const { client } = await connectToModel(server);
+  const sent = client.producer({ deliveryTimeoutMs: 2000 }).send({ topic: 'none', value: 'x' });
+  await until(() => server.requests.filter((type) => type === 'metadata').length >= 2);
+  server.isMute = true;
+  await expect(sent).rejects.toMatchObject({ code: 'unknown-topic' });
+});
+
 test('a permanent failure fails only its own batch', async () => {
   const server = new ModelServer();
   const { client } = await connectToModel(server);
@@ -150,7 +160,7 @@ test('reports failures before batching to onError, and the promise from write ca
   const { client } = await connectToModel(server);
   const failures: unknown[] = [];
   const producer = client.producer({
-    deliveryTimeoutMs: 100,
+    deliveryTimeoutMs: 500,
     onError: ({ topic, partition, count, error }) => failures.push([topic, partition, count, error.code]),
   });
   // The promise is ignored on purpose. An unhandled rejection would terminate the process.

@@ -1,6 +1,6 @@
 import type { TopicDescription } from '@millrace/protocol/proto/generated/messages';
 import { type Context, withRetries } from '../context.js';
-import { errorForName, UnknownTopicError } from '../errors.js';
+import { errorForName, TimeoutError, UnknownTopicError } from '../errors.js';
 import { topicNotFound } from '../recent-topics.js';
 import type { ProducerSettings } from './options.js';
 import { PartitionQueue } from './partition-queue.js';
@@ -69,16 +69,18 @@ export class TopicQueues {
 
   async #fetchMetadata(): Promise<void> {
     this.#refreshedAt = this.#context.clock.monotonicMs();
-    let missingSince: number | undefined;
+    let missing: { readonly sinceMs: number; readonly error: UnknownTopicError } | undefined;
     const { partitions } = await withRetries(this.#context, this.#settings.deliveryTimeoutMs, async (remainingMs) => {
       try {
         return await describeTopic(this.#context, this.name, true, remainingMs);
       } catch (error) {
+        // The last attempt may get only a millisecond. Its timeout must not hide that the topic is missing.
+        if (error instanceof TimeoutError && missing !== undefined) throw missing.error;
         // Connection errors are retried until the delivery timeout. A missing topic gets less time to appear.
         if (!(error instanceof UnknownTopicError)) throw error;
         const now = this.#context.clock.monotonicMs();
-        missingSince ??= now;
-        if (now - missingSince < unknownTopicTimeoutMs) throw error;
+        missing ??= { sinceMs: now, error };
+        if (now - missing.sinceMs < unknownTopicTimeoutMs) throw error;
         throw topicNotFound(this.name);
       }
     });
