@@ -70,7 +70,7 @@ test('a released node uses node:http and says how to add uWebSockets.js, which i
   expect(await logOfRun(folder)).toMatch(/serving HTTP with node:http, .*more CPU.*docs\/operating\/install\.md/);
   // The clone's copy has the same layout as the makers' build, which is only on GitHub.
   cpSync(join(root, 'node_modules/uWebSockets.js'), join(folder, 'node_modules/uWebSockets.js'), { recursive: true });
-  // That copy has a binary only for the Node.js that runs the tests.
+  // The clone's uWebSockets.js has a binary only for the Node.js version that runs the tests.
   const hasSameNode = execFileSync(join(folder, 'bin/node'), ['--version'], { encoding: 'utf8' }).trim() === process.version;
   const expected = library !== undefined && hasSameNode ? 'uWebSockets.js' : 'node:http, because uWebSockets.js does not load';
   expect(await logOfRun(folder)).toContain(`serving HTTP with ${expected}`);

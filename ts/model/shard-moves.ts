@@ -22,5 +22,8 @@ export type HandoverCall =
   | { readonly step: 'adopt'; readonly partition: HostedPartition; readonly copiedFrom?: number }
   | { readonly step: 'release' | 'await-checkpoint' | 'forget' | 'end'; readonly partition: PartitionName };
 
-/** The result of a step. Only `adopt` has a value. `storage-failed` means that the shard is offline, and the step may have happened. */
+/**
+ * The result of one step of moving a replica between shards. Only the `adopt` step returns a value. The error `storage-failed`
+ * means that the shard is offline, so it is unknown whether the step took effect.
+ */
 export type HandoverResult = Result<HostResult | undefined, Failure>;

@@ -117,8 +117,8 @@ function profileOf(measurements: Measurements, choices: readonly Choice[]): Hard
 }
 
 /**
- * Returns a function that updates the progress line, which an empty string clears. If stderr is not a terminal, only the expected
- * duration is printed.
+ * Returns a function that updates the progress line. An empty string clears the line. If stderr is not a terminal, only the
+ * expected duration is printed.
  */
 function progress({ isStderrTty, error }: Terminal, expectedSeconds: number): (what: string) => void {
   if (!isStderrTty) error(`measuring, which takes about ${expectedSeconds} s on an idle host\n`);

@@ -46,7 +46,7 @@ export interface DriveMoverPorts extends DriveMoverEvents {
   image(): Image;
   /** Step 1 has ended, and `ready` names the replica. */
   onReady(): void;
-  /** Tells the shard to delete its copy of the replica and its leader or follower state. Resolves when it is done, or the node stops. */
+  /** Deletes a replica from a shard, including its leader or follower state. Resolves after the deletion, or when the node stops. */
   remove(shard: number, name: PartitionName): Promise<void>;
 }
 
@@ -185,7 +185,7 @@ export class DriveMover {
       result = await this.#adopt(shard, hosted, shard, copy.source);
       if ('failure' in result) throw new Error(result.failure.message);
     } catch (error) {
-      // An offline shard's journal may refer to the copy. Recovery fails if those files are missing, so it must delete them itself.
+      // An offline shard's journal may refer to the copy's files, and recovery would fail without them. Recovery deletes them later.
       const mayBeAdopted = result !== undefined && 'failure' in result && result.failure.error === 'storage-failed';
       // A replica that is later created in the same directory would inherit the marker, and the next start would delete it.
       if (!mayBeAdopted) await copy.withdraw();
@@ -290,7 +290,7 @@ export class DriveMover {
   }
 }
 
-/** Resolves with the result of `work`, or with an error message if it fails or the signal aborts first. */
+/** Waits for `work` until the signal aborts. Never rejects: a failure or an abort resolves to an error message. */
 function untilAborted<T>({ signal }: AbortController, work: Promise<T>): Promise<T | string> {
   return new Promise((resolve) => {
     const onAbort = () => resolve(cancelled);

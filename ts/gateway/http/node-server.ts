@@ -43,7 +43,7 @@ export class NodeHttpServer implements HttpServer {
       if (response.socket === null || client === undefined) request.socket.destroy();
       else this.#dispatcher.dispatch(exchangeOf(request, response, client));
     };
-    // Without the second listener, Node would answer an unknown Expect header by itself, outside all limits.
+    // Without a `checkExpectation` listener, Node answers an unknown Expect header with 417 and bypasses the dispatcher's limits.
     this.#server = createServer(serverOptions, onRequest).on('checkExpectation', onRequest);
     this.#server.timeout = idleMsMax;
     this.#readRelayHeaders(clients);
@@ -106,7 +106,7 @@ function parseInSlices(socket: Socket): void {
 function exchangeOf(request: IncomingMessage, response: ServerResponse, { transport, input }: RelayedClient): HttpExchange {
   const { method = '', url = '', socket } = request;
   const [path = ''] = url.split('?', 1);
-  // Node keeps only the first of several Host headers. Joined, they are an unknown host, which the dispatcher rejects.
+  // `request.headers` keeps only the first Host header. Joining all of them makes the dispatcher reject a request with several.
   const header = (name: string) => String((name === 'host' ? request.headersDistinct : request.headers)[name] ?? '');
   return {
     head: { method, path, query: new URLSearchParams(url.slice(path.length + 1)), header, transport },

@@ -53,7 +53,7 @@ class Scan implements QueryDecoder {
   readonly #startedMs: number;
   readonly #stops: ScanStop[] = [];
   readonly #json: Uint8Array[] = [];
-  /** The monotonic time at which this scan stops. It is `undefined` until the first batch has been decompressed and parsed. */
+  /** The scan's deadline, on the monotonic clock. It is set once the first batch has been decompressed and parsed. */
   #deadlineMs: number | undefined;
   #jsonSize = 0;
   #scannedSize = 0;

@@ -59,6 +59,7 @@ test('a member whose join and sync are separated by an upgrade is told to join a
   scenario.joinAll(other, classic);
   consumer.heartbeat();
   expect(errorOf(other.sync([], { protocolName: 'range' }))).toBe('rebalance-in-progress');
+  expect(errorOf(other.sync([], { protocolName: 'unknown' }))).toBe('rebalance-in-progress');
   other.acceptJoin(other.join());
   expect(errorOf(other.sync([], { protocolName: 'unknown' }))).toBe('inconsistent-group-protocol');
 });

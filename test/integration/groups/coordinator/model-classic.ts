@@ -59,7 +59,7 @@ export class ModelClassic extends ModelClient {
     const { subscription, memberId, instanceId } = this;
     this.#next = 'join';
     // As in Kafka, a static member that restarts causes no rebalance, even if partitions were added since the last assignment.
-    // The model then joins a second time, so that every partition must still get an owner.
+    // This model client then sends a second JoinGroup, so the test can still require an owner for every partition.
     const isRestart = instanceId !== undefined && memberId === '';
     const version = (isRestart ? this.server.assignedVersion : undefined) ?? this.server.cluster.version;
     this.#joinedWith = { subscription, version, owned: [...this.owned] };

@@ -73,7 +73,7 @@ test.each([
 ] as const)('a member that syncs after a downgrade, a crash and an upgrade joins again (assigned %s)', (_, pacing) => {
   const go = (...some: readonly number[]) => some.map((slot): Move => ['go', slot, 0]);
   const consumers = new RandomConsumers('mixed');
-  // The member in slot 0 prefers another protocol than the one that the downgraded group stores.
+  // The member in slot 0 prefers the assignor `b`, but the downgraded group stores only `a`.
   const violations = consumers.play([
     ['start', 2, 0],
     ['start', 1, 40],

@@ -99,8 +99,9 @@ export function syncAsClassic(context: StepContext, modern: ModernState, request
   const { protocolType = consumerProtocolType, protocolName = names[0] ?? '' } = request;
   const isConsistent = protocolType === consumerProtocolType && names.includes(protocolName);
   const { state, memberEpoch } = modern.currentOf(memberId);
-  // A classic group stores only its chosen protocol, so a failover and an upgrade can lose the one that the member names.
-  // A member in an older epoch therefore joins again, which restores its list, instead of getting this fatal error.
+  // A classic group persists only its chosen protocol. After a coordinator failover and an upgrade, `names` can therefore lack
+  // the protocol in this SyncGroup. INCONSISTENT_GROUP_PROTOCOL is fatal to clients, so a member in an older epoch is told to
+  // rejoin instead. Its JoinGroup supplies the full list again.
   if (!isConsistent && memberEpoch === modern.epoch) {
     context.reject(requestId, 'inconsistent-group-protocol');
     return;

@@ -74,7 +74,7 @@ export class TopicQueues {
       try {
         return await describeTopic(this.#context, this.name, true, remainingMs);
       } catch (error) {
-        // The last attempt may get only a millisecond. Its timeout must not hide that the topic is missing.
+        // The last metadata request may start just before the deadline and time out. Report the missing topic, not that timeout.
         if (error instanceof TimeoutError && missing !== undefined) throw missing.error;
         // Connection errors are retried until the delivery timeout. A missing topic gets less time to appear.
         if (!(error instanceof UnknownTopicError)) throw error;
