@@ -84,6 +84,39 @@ test('each row becomes one event, in order, although the worker is killed', { ti
   expect(await client.admin.listTopics([`${database.name}.public.outbox`])).toEqual([]);
 });
 
+test.each([
+  ['a new slot', 'no_data', false],
+  ['a snapshot', 'initial', false],
+  ['a newly selected table', 'no_data', true],
+])(
+  'a connector is not RUNNING while %s waits for an open transaction, and then captures every event',
+  async (_, mode, isAdded) => {
+    const database = await newDatabase(`${outboxTable}; CREATE TABLE other (id integer PRIMARY KEY)`);
+    const { name, server } = database;
+    const status = async () => (await worker.request('GET', `/connectors/${name}/status`)).body;
+    const untilRunning = () =>
+      expect.poll(status, { ...patiently, interval: 10 }).toMatchObject({ connector: { state: 'RUNNING' } });
+    if (isAdded) await startRouter(database, { 'table.include.list': 'public.other' }).then(untilRunning);
+    const session = await server.connect(name);
+    onTestFinished(() => session.end());
+    await session.query('BEGIN');
+    const [{ pid }] = (await session.query('SELECT pg_backend_pid() AS pid, txid_current()')).rows;
+    const logStart = worker.log.length;
+    await worker.put(name, { ...configOf(database), 'snapshot.mode': mode });
+
+    const reason = expect.stringContaining(`waits for open transactions; the oldest has pid ${pid}`);
+    await expect
+      .poll(status, patiently)
+      .toMatchObject({ connector: { state: 'STARTING' }, tasks: [{ state: 'STARTING', activity: reason }] });
+    expect(worker.log.slice(logStart)).toContainEqual(reason);
+    expect(worker.log.slice(logStart).join()).not.toContain(`${name} task 0: running`);
+    await session.query('COMMIT');
+    await untilRunning();
+    await emit(database, `VALUES (1, '${name}', 'k', '{}')`);
+    await expect.poll(() => idsIn(`outbox.event.${name}`), patiently).toEqual([1]);
+  },
+);
+
 test('a bad row fails the task, and with errors.tolerance=all every kind of bad row is dead-lettered', async () => {
   const database = await newDatabase(outboxTable);
   const settings = {

@@ -131,6 +131,18 @@ test('the copy follows a table that is dropped and recreated while the connector
   await expectEqualItems(origin, copy);
 });
 
+test.each([
+  ['the sink', {}, unwrap],
+  ['the source', { ...unwrap, 'value.converter': 'avro' }, { 'value.converter': 'avro' }],
+])('a truncate empties the copy when %s unwraps the events', async (_, source, sink) => {
+  const table = 'CREATE TABLE items (id integer PRIMARY KEY)';
+  const [origin, copy] = [await newDatabase(`${table}; INSERT INTO items VALUES (1)`), await newDatabase(table)];
+  await copyItems(origin, copy, source, sink);
+  await expectEqualItems(origin, copy);
+  await origin.query('TRUNCATE items; INSERT INTO items VALUES (2)');
+  await expectEqualItems(origin, copy);
+});
+
 describe.each(['avro', 'protobuf', 'json-schema'])('in %s', (format) => {
   const table = 'CREATE TABLE items (id integer PRIMARY KEY, n integer)';
   const converter = { 'value.converter': format };

@@ -2,6 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, connect } from '@millrace/client';
+import { schemaRegistry } from '@millrace/client/registry';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { committedRecords, killWorkers, type RunningWorker, startWorker, testPlugin } from '../support/connect.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
@@ -88,6 +89,53 @@ test("columns come from the registry's Avro, Protobuf and JSON schemas", async (
     ]);
   }
   expect(await (await fetch(`${worker.url}/metrics`)).text()).toContain('millrace_connect_task_s3_buffered_bytes{');
+});
+
+const avroRecord = (name: string, field: string, type: string) => ({ type: 'record', name, fields: [{ name: field, type }] });
+const jsonObject = (field: string, type: object) => ({ type: 'object', properties: { [field]: type } });
+
+test.each([
+  [
+    'avro',
+    'AVRO',
+    {
+      'a.City': avroRecord('a.City', 'zip', 'long'),
+      'b.Buyer': avroRecord('b.Buyer', 'city', 'a.City'),
+      order: avroRecord('b.Order', 'buyer', 'Buyer'),
+    },
+  ],
+  [
+    'protobuf',
+    'PROTOBUF',
+    {
+      'city.proto': 'syntax = "proto3"; package a; message City { int64 zip = 1; }',
+      'buyer.proto': 'syntax = "proto3"; package b; import "city.proto"; message Buyer { a.City city = 1; }',
+      order: 'syntax = "proto3"; package b; import "buyer.proto"; message Order { Buyer buyer = 1; }',
+    },
+  ],
+  [
+    'json-schema',
+    'JSON',
+    {
+      'city.json': { definitions: { zip: { type: 'integer' }, city: jsonObject('zip', { $ref: '#/definitions/zip' }) } },
+      'buyer.json': jsonObject('city', { $ref: 'city.json#/definitions/city' }),
+      order: jsonObject('buyer', { anyOf: [{ type: 'null' }, { $ref: 'buyer.json' }] }),
+    },
+  ],
+] as const)('a schema in %s that refers to others, directly or not, gives typed columns', async (format, type, schemas) => {
+  const [topic, registry] = [`referring-${format}`, schemaRegistry(gateway)];
+  let references: { name: string; subject: string; version: number }[] = [];
+  for (const [name, schema] of Object.entries(schemas)) {
+    await registry.register(name === 'order' ? `${topic}-value` : name, { type, schema, references });
+    references = [{ name, subject: name, version: 1 }];
+  }
+  await client.admin.createTopic(topic);
+  await client.producer().send({ topic, value: (await registry.serializer({ topic }))({ buyer: { city: { zip: 7 } } }) });
+  await (await start(topic)).put('lake', { ...sinkOf(topic), 'value.converter': format });
+  await eventually(() => dataKeysOf(s3.clientOf(topic))).toHaveLength(1);
+  expect(await queryBucket(s3.clientOf(topic), `SELECT typeof(buyer) AS type, buyer.city.zip FROM ${parquet}`)).toEqual([
+    { type: 'STRUCT(city STRUCT(zip BIGINT))', zip: 7 },
+  ]);
 });
 
 test('a recreated topic fails the task, and is written from its beginning once the old objects are gone', async () => {

@@ -141,7 +141,7 @@ const otherClients: readonly Stage[] = [
   { ...conformanceStage('postgres-failover', ['postgres-failover'], 'postgresAndMicromamba'), secondsMax: 1200 },
   conformanceStage('postgres-example', ['postgres-example'], 'postgresAndChromium'),
   conformanceStage('debezium', ['debezium'], 'postgresAndJvm'),
-  { ...conformanceStage('s3-sink', ['s3-sink', 's3-sink-pipeline'], 'micromambaAndPython'), secondsMax: 900 },
+  { ...conformanceStage('s3-sink', ['s3-sink', 's3-sink-pipeline', 'postgres-lake'], 'micromambaAndPython'), secondsMax: 900 },
   conformanceStage('prometheus', ['prometheus'], 'prometheus'),
   conformanceStage('backup', ['s3-client', 'backup-cli', 'backup-tiered'], 'micromamba'),
   { ...conformanceStage('backup-cluster', ['backup-cluster'], 'micromamba'), secondsMax: 900 },

@@ -2,7 +2,8 @@ import { checkOptions } from '../core/arguments.js';
 import { RegistryApi } from './api.js';
 import { Decoders } from './decoders.js';
 import { createDeserializer, type DeserializerOptions, deserializerShape, type SchemaDeserializer } from './deserializer.js';
-import { schemaOf } from './schema.js';
+import { loadSource } from './load.js';
+import { type Schema, schemaOf } from './schema.js';
 import { createSerializer, type SchemaSerializer, type SerializerOptions, serializerShape } from './serializer.js';
 
 export type SerdeOptions = SerializerOptions & Pick<DeserializerOptions, 'longs' | 'logicalTypes'>;
@@ -14,6 +15,11 @@ export interface SchemaSerde<T> {
 
 /** A client of the schema registry. It holds nothing that needs closing. Type arguments declare types and do not check them. */
 export class SchemaRegistry extends RegistryApi {
+  /** Returns the texts of the schemas that a schema refers to, directly or not, by name. Each comes after those that it refers to. */
+  async getReferences(schema: Schema): Promise<ReadonlyMap<string, string>> {
+    return (await loadSource(this, schema)).references;
+  }
+
   /** Registers or looks up a schema, and returns a serializer that needs the registry no more. */
   async serializer<T = unknown>(options: SerializerOptions): Promise<SchemaSerializer<T>> {
     checkOptions('serializer', options, serializerShape);

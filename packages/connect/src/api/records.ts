@@ -88,6 +88,8 @@ export interface SourceRecord {
   /** Milliseconds since 1970. The default is the current time. */
   readonly timestamp?: number | undefined;
   readonly headers?: readonly Header[] | undefined;
+  /** Why a source could not read this record correctly. Unless a transform drops it, it is then a bad record: see `errors.tolerance`. */
+  readonly problem?: string | undefined;
 }
 
 export interface TopicPartition {

@@ -29,6 +29,11 @@ export interface SourceContext<Config> extends TaskContext<Config> {
    * Commits happen in order, also while `read` is waiting. A crash can lose the call; the offsets are then in `offsets` at the next start.
    */
   onCommit(listener: (offsets: readonly SourceOffset[]) => void): void;
+  /**
+   * Reports that a change in the external system could still be missed, and what the task does or waits for. The task is STARTING instead of
+   * RUNNING until it calls `heartbeat` and the batches before that call are committed. A source that begins at the present must call this first.
+   */
+  starting(activity: string): void;
 }
 
 /** What a source creates in its external system and what remains there after the connector is deleted, such as a replication slot. */

@@ -30,8 +30,8 @@ export const statusKeys = {
 };
 
 export type TargetState = 'RUNNING' | 'PAUSED' | 'STOPPED';
-/** Kafka Connect's states, and STALLED. The most severe comes last. */
-export const taskStates = ['UNASSIGNED', 'RUNNING', 'PAUSED', 'RESTARTING', 'STALLED', 'FAILED'] as const;
+/** Kafka Connect's states, with STARTING and STALLED. The most severe comes last. */
+export const taskStates = ['UNASSIGNED', 'RUNNING', 'PAUSED', 'STARTING', 'RESTARTING', 'STALLED', 'FAILED'] as const;
 export type TaskState = (typeof taskStates)[number];
 
 export interface ApiRequest {

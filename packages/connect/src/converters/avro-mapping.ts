@@ -56,7 +56,17 @@ const defaultPrecision = 64;
 
 export const mapping: SchemaMapping = {
   write: (schema) => JSON.stringify(toAvro({ ...schema, optional: false }, new StructNames())),
-  read: (text) => fromAvro(JSON.parse(text), new Map(), ''),
+  read(text, references = new Map()) {
+    const named = new Map<string, Schema>();
+    for (const definition of [...references.values()].flatMap((each) => JSON.parse(each))) {
+      try {
+        fromAvro(definition, named, '');
+      } catch {
+        // A type without an equivalent matters only if the schema uses it, which then throws again.
+      }
+    }
+    return fromAvro(JSON.parse(text), named, '');
+  },
   keepsRemovedFields: false,
 };
 
@@ -96,7 +106,7 @@ function logicalTypeOf({ name, parameters = {} }: Schema): Omit<AvroObject, 'typ
 
 function fromAvro(avro: Avro, named: Map<string, Schema>, outerNamespace: string): Schema {
   if (typeof avro === 'string')
-    return named.get(fullName(avro, outerNamespace)) ?? { type: connectTypes.get(avro) ?? noEquivalent() };
+    return named.get(fullName(avro, outerNamespace)) ?? named.get(avro) ?? { type: connectTypes.get(avro) ?? noEquivalent() };
   if (Array.isArray(avro)) {
     const [only = noEquivalent(), other] = avro.filter((branch) => branch !== 'null');
     return other === undefined ? { ...fromAvro(only, named, outerNamespace), optional: avro.length > 1 } : noEquivalent();

@@ -6,6 +6,7 @@ import {
   elementOf,
   mapOf,
   noEquivalent,
+  type References,
   type SchemaMapping,
 } from './schema-mapping.js';
 
@@ -17,6 +18,10 @@ interface JsonSchema extends Omit<Annotations, 'connect.type'> {
   readonly additionalProperties?: JsonSchema | false;
   readonly items?: JsonSchema;
   readonly oneOf?: readonly JsonSchema[];
+  readonly anyOf?: readonly JsonSchema[];
+  readonly allOf?: readonly JsonSchema[];
+  readonly $ref?: string;
+  readonly $id?: string;
 }
 
 /** The first row of each JSON type applies to a schema without `connect.type`. */
@@ -34,7 +39,7 @@ const scalars: readonly { readonly connect: SchemaType; readonly json: string; r
 
 export const mapping: SchemaMapping = {
   write: (schema) => JSON.stringify({ title: schema.name, ...toJsonSchema({ ...schema, optional: false }) }),
-  read: (text) => fromJsonSchema(JSON.parse(text)),
+  read: (text, references = new Map()) => new DocumentReader(text, references, new Map()).read(''),
   keepsRemovedFields: true,
 };
 
@@ -54,21 +59,59 @@ function structureOf(schema: Schema): JsonSchema {
   return { type: 'object', properties, additionalProperties: false };
 }
 
-function fromJsonSchema(json: JsonSchema): Schema {
-  const branches = json.oneOf ?? (Array.isArray(json.type) ? json.type.map((type) => ({ ...json, type })) : undefined);
-  if (branches === undefined) return annotated(fromStructure(json), { ...json, 'connect.type': undefined });
-  const [only = noEquivalent(), other] = branches.filter(({ type }) => type !== 'null');
-  return other === undefined ? { ...fromJsonSchema(only), optional: branches.length > 1 } : noEquivalent();
-}
+/** Converts the parts of one JSON Schema document. */
+class DocumentReader {
+  readonly #root: JsonSchema;
+  readonly #references: References;
+  /** The readers of the referenced documents, by their text. All readers of a schema share this map. */
+  readonly #readers: Map<string, DocumentReader>;
+  /** The converted parts, by JSON pointer. A part that is still being converted is undefined, which reveals recursion. */
+  readonly #parts = new Map<string, Schema | undefined>();
 
-function fromStructure({ type, 'connect.type': label, properties, additionalProperties, items }: JsonSchema): Schema {
-  if (items) return { type: 'array', items: fromJsonSchema(items) };
-  if (properties)
-    return {
-      type: 'struct',
-      fields: Object.entries(properties).map(([field, member]) => ({ ...fromJsonSchema(member), field })),
-    };
-  if (additionalProperties) return mapOf(fromJsonSchema(additionalProperties));
-  const scalar = scalars.find((each) => each.json === type && (label === undefined || each.label === label));
-  return { type: scalar?.connect ?? noEquivalent() };
+  constructor(text: string, references: References, readers: Map<string, DocumentReader>) {
+    this.#root = JSON.parse(text);
+    this.#references = references;
+    this.#readers = readers.set(text, this);
+  }
+
+  read(pointer: string): Schema {
+    if (!this.#parts.has(pointer)) {
+      this.#parts.set(pointer, undefined);
+      const [anchor, ...path] = pointer
+        .split('/')
+        .map((name) => decodeURIComponent(name).replaceAll('~1', '/').replaceAll('~0', '~'));
+      if (anchor === '') this.#parts.set(pointer, this.#convert(path.reduce((part, name) => Object(part)[name], this.#root)));
+    }
+    return this.#parts.get(pointer) ?? noEquivalent();
+  }
+
+  #follow(ref: string): Schema {
+    const [name = '', pointer = ''] = ref.split('#');
+    if (name === '' || name === this.#root.$id) return this.read(pointer);
+    const text = this.#references.get(name) ?? this.#references.get(new URL(name, this.#root.$id).href) ?? noEquivalent();
+    return (this.#readers.get(text) ?? new DocumentReader(text, this.#references, this.#readers)).read(pointer);
+  }
+
+  #convert(json: JsonSchema): Schema {
+    // Beside `properties`, these keywords usually only add constraints.
+    const { $ref, anyOf, allOf }: JsonSchema = json.properties === undefined ? json : {};
+    if ($ref !== undefined) return this.#follow($ref);
+    const types = Array.isArray(json.type) ? json.type.map((type) => ({ ...json, type })) : undefined;
+    const branches = json.oneOf ?? (json.type === undefined ? (anyOf ?? allOf) : types);
+    if (branches === undefined) return annotated(this.#structureOf(json), { ...json, 'connect.type': undefined });
+    const [only = noEquivalent(), other] = branches.filter(({ type }) => type !== 'null');
+    return other === undefined ? { ...this.#convert(only), ...(branches.length > 1 && { optional: true }) } : noEquivalent();
+  }
+
+  #structureOf({ type, 'connect.type': label, properties, additionalProperties, items }: JsonSchema): Schema {
+    if (items) return { type: 'array', items: this.#convert(items) };
+    if (properties)
+      return {
+        type: 'struct',
+        fields: Object.entries(properties).map(([field, member]) => ({ ...this.#convert(member), field })),
+      };
+    if (additionalProperties) return mapOf(this.#convert(additionalProperties));
+    const scalar = scalars.find((each) => each.json === type && (label === undefined || each.label === label));
+    return { type: scalar?.connect ?? noEquivalent() };
+  }
 }

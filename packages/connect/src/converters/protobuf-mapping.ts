@@ -1,3 +1,4 @@
+import { commonProtoFiles } from '@millrace/protocol/protobuf-imports';
 import protobuf, { type Field, type NamespaceBase, type ReflectionObject, type Type } from 'protobufjs';
 import type { Schema, SchemaField, SchemaType } from '../api/records.js';
 import {
@@ -8,6 +9,7 @@ import {
   isCollection,
   mapOf,
   noEquivalent,
+  type References,
   type SchemaMapping,
   StructNames,
   unsignedInt64,
@@ -36,7 +38,7 @@ export const mapping: SchemaMapping = {
     return new FileWriter().write(schema);
   },
   /** Describes the file's first message. */
-  read: (text) => fromMessage(parseFirstMessage(text), new Map()),
+  read: (text, references = new Map()) => fromMessage(parseFirstMessage(text, references), new Map()),
   keepsRemovedFields: true,
 };
 
@@ -86,11 +88,19 @@ function withLabel(type: string, member: Schema): string {
   return member.optional && member.type !== 'struct' ? `optional ${type}` : type;
 }
 
-/** Parses a file and returns its first message. Only the imports of well-known types, such as timestamp.proto, are resolved. */
-function parseFirstMessage(text: string): Type {
+/** Parses a file with its imports, and returns its first message. */
+function parseFirstMessage(text: string, references: References): Type {
   const { root, imports = [] } = protobuf.parse(text, { keepCase: true });
   const message = firstMessageIn(root);
-  for (const name of imports) root.addJSON(protobuf.common.get(name)?.nested ?? {});
+  const names = new Set(imports);
+  // The loop also visits the imports that it adds.
+  for (const name of names) {
+    const imported = references.get(name) ?? commonProtoFiles.get(name);
+    if (imported === undefined) root.addJSON(protobuf.common.get(name)?.nested ?? {});
+    else for (const next of protobuf.parse(imported, root, { keepCase: true }).imports ?? []) names.add(next);
+  }
+  // Custom options extend descriptor.proto, which is not loaded.
+  root.deferred = [];
   try {
     // Until this has run, every field seems to be optional.
     root.resolveAll();

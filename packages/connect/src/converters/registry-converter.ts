@@ -1,5 +1,6 @@
 import type { ConsumerRecord } from '@millrace/client';
 import {
+  type Schema as RegisteredSchema,
   RegistryError,
   readFrame,
   type SchemaDeserializer,
@@ -146,12 +147,12 @@ export class RegistryConverter implements Converter {
 
   /** Adapts the schema to the latest version of the topic's subject, if there is one. */
   async #textToRegister(topic: string, schema: Schema): Promise<string> {
-    const { registry, type, mapping, serializer } = this.#options;
+    const { registry, mapping, serializer } = this.#options;
     if (!serializer.autoRegister || serializer.subjectNameStrategy !== 'topic') return this.#textOf(schema);
     const stored = await registry.getVersion(`${topic}-${this.#part}`).catch((error: unknown) => {
       if (!hasStatus(error, 404)) throw error;
     });
-    const latest = stored?.type === type ? this.#connectSchemaOf(stored.schema) : undefined;
+    const latest = stored ? await this.#connectSchemaOf(stored) : undefined;
     if (latest === undefined) return this.#textOf(schema);
     return mapping.write(evolveSchema(this.#storedForm(schema), latest, mapping.keepsRemovedFields));
   }
@@ -171,16 +172,20 @@ export class RegistryConverter implements Converter {
       );
     await Promise.resolve(this.#deserialize.prepare([record], this.#part)).catch(failTask);
     this.#read(record);
-    const { type, schema: text } = await this.#options.registry.getSchema(id).catch(failTask);
-    const stored = type === this.#options.type ? this.#connectSchemaOf(text) : undefined;
+    const registered = await this.#options.registry.getSchema(id).catch(failTask);
+    const { type } = registered;
+    const stored = await this.#connectSchemaOf(registered).catch(failTask);
     const schema = stored && mapFields(stored, (fields) => fields.filter((member) => !isRemoved(member)));
     this.#writerSchemas.set(id, { type, schema: schema && type === 'PROTOBUF' ? withoutNullFlags(schema) : schema });
   }
 
   /** Converts a registry's schema. Returns undefined if Connect cannot describe it, and its values are then passed on without a schema. */
-  #connectSchemaOf(text: string): Schema | undefined {
+  async #connectSchemaOf(registered: RegisteredSchema): Promise<Schema | undefined> {
+    const { registry, type, mapping } = this.#options;
+    if (registered.type !== type) return undefined;
+    const references = await registry.getReferences(registered);
     try {
-      return this.#options.mapping.read(text);
+      return mapping.read(registered.schema, references);
     } catch {
       return undefined;
     }

@@ -2,11 +2,14 @@
 
 import type { Schema, SchemaField } from '../api/records.js';
 
+/** The texts of the schemas that a schema refers to, directly or not, by name. Each comes after those that it refers to. */
+export type References = ReadonlyMap<string, string>;
+
 export interface SchemaMapping {
   /** Returns the text of the registry's schema. */
   write(schema: Schema): string;
   /** Parses the text of a registry's schema. Throws if Connect has no equivalent, as for a union or a recursive type. */
-  read(text: string): Schema;
+  read(text: string, references?: References): Schema;
   /** Whether a removed field must stay in the schema, because the format rejects its removal or numbers fields by position. */
   readonly keepsRemovedFields: boolean;
 }
@@ -53,13 +56,23 @@ export function isCollection({ type }: Schema): boolean {
 
 /** Returns a schema in which `change` has replaced the fields of every struct, at any depth. */
 export function mapFields(schema: Schema, change: (fields: readonly SchemaField[]) => readonly SchemaField[]): Schema {
-  const { items, values, fields } = schema;
-  return {
-    ...schema,
-    ...(items && { items: mapFields(items, change) }),
-    ...(values && { values: mapFields(values, change) }),
-    ...(fields && { fields: change(fields).map((member) => ({ ...member, ...mapFields(member, change) })) }),
+  // A named type is visited once. A small schema that uses each type twice in the next would otherwise take exponential time.
+  const changed = new Map<readonly SchemaField[], readonly SchemaField[]>();
+  const visit = (each: Schema): Schema => {
+    const { items, values, fields } = each;
+    if (fields !== undefined && !changed.has(fields))
+      changed.set(
+        fields,
+        change(fields).map((member) => ({ ...member, ...visit(member) })),
+      );
+    return {
+      ...each,
+      ...(items && { items: visit(items) }),
+      ...(values && { values: visit(values) }),
+      ...(fields && { fields: changed.get(fields) ?? [] }),
+    };
   };
+  return visit(schema);
 }
 
 export function elementOf(schema: Schema): Schema {

@@ -1,5 +1,5 @@
 import { bufferOf } from '@millrace/common/bytes';
-import { type RawJson, rawJsonKey, type Schema, type SchemaField } from '../api/records.js';
+import { type RawJson, rawJsonKey, type Schema, type SchemaField, type SourceRecord } from '../api/records.js';
 
 export type Struct = Record<string, unknown>;
 
@@ -82,7 +82,12 @@ export function perSchema<Result>(derive: (schema: Schema) => Result): (schema: 
 /** A cache that drops its oldest entry when it is full. */
 export class BoundedCache<Key, Value> extends Map<Key, Value> {
   override set(key: Key, value: Value): this {
-    if (this.size >= cacheCapacity) this.delete(this.keys().next().value as Key);
+    if (this.size >= cacheCapacity && !this.has(key)) this.delete(this.keys().next().value as Key);
     return super.set(key, value);
   }
+}
+
+/** Returns the value of a record's first header with that name. */
+export function headerOf({ headers }: SourceRecord, name: string): string | Uint8Array | undefined {
+  return headers?.find(({ key }) => key === name)?.value ?? undefined;
 }

@@ -157,8 +157,11 @@ class ConnectorHandlers {
   }
 
   #statusOf(connector: ConnectorSummary, members: readonly GroupMemberStatus[]) {
-    const { name, state, type } = connector;
+    const { name, type } = connector;
     const tasks = taskStatusesOf(connector, this.#worker.statuses.records, members);
+    // Scripts often wait for the connector's state alone, so it is not RUNNING before the tasks have started.
+    const unstarted = tasks.find((task) => task.state === 'UNASSIGNED' || task.state === 'STARTING');
+    const state = connector.state === 'RUNNING' ? (unstarted?.state ?? 'RUNNING') : connector.state;
     return { name, connector: { state, worker_id: tasks[0]?.worker_id || this.#worker.workerId }, tasks, type };
   }
 

@@ -6,7 +6,7 @@ import type { Attempt } from './context.js';
 import { type EncodedRecord, prepareTopic, sizeOf } from './output-topics.js';
 
 /** Kafka Connect's names for the step at which a record failed. */
-export type Stage = 'KEY_CONVERTER' | 'VALUE_CONVERTER' | 'TRANSFORMATION' | 'TASK_PUT' | 'KAFKA_PRODUCE';
+export type Stage = 'TASK_POLL' | 'KEY_CONVERTER' | 'VALUE_CONVERTER' | 'TRANSFORMATION' | 'TASK_PUT' | 'KAFKA_PRODUCE';
 
 export interface BadRecord {
   readonly record: EncodedRecord;

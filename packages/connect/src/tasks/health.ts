@@ -12,6 +12,8 @@ export class TaskHealth {
   readonly #onStateChange: () => void;
   readonly #gauges = new Map<string, number>();
   #state: TaskState = 'UNASSIGNED';
+  /** The state that progress leads to. */
+  #healthyState: 'STARTING' | 'RUNNING' = 'RUNNING';
   #progressAtMs: number;
   #trace: string | undefined;
   #activity: string | undefined;
@@ -38,8 +40,23 @@ export class TaskHealth {
     };
   }
 
+  /** Reports that the task has a worker, but has not yet shown that it works. */
+  assigned(): void {
+    if (this.#state !== 'FAILED') this.#enter('STARTING');
+  }
+
+  /** Keeps a source from becoming RUNNING, even if it makes progress, until `capturing` is called. */
+  notCapturing(): void {
+    this.#healthyState = 'STARTING';
+    this.assigned();
+  }
+
+  capturing(): void {
+    this.#healthyState = 'RUNNING';
+  }
+
   started(): void {
-    if (this.#state === 'UNASSIGNED') this.progressed();
+    if (this.#state === 'STARTING') this.progressed();
   }
 
   progressed(recordCount = 0, deadLetterCount = 0): void {
@@ -48,7 +65,7 @@ export class TaskHealth {
     this.#progressAtMs = this.#nowMs();
     if (this.hasFailedBatch) return;
     this.#trace = undefined;
-    this.#enter('RUNNING');
+    this.#enter(this.#healthyState);
   }
 
   failed(trace: string): void {
@@ -66,6 +83,7 @@ export class TaskHealth {
     this.stallTimeoutMs = Number.POSITIVE_INFINITY;
     this.hasFailedBatch = false;
     this.#activity = 'finished';
+    this.capturing();
     this.progressed();
   }
 

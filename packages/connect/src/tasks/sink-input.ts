@@ -143,7 +143,8 @@ export class SinkInput {
       const problem = `the sink's offset for ${topic}-${partition} has expired (see offsets.retention.minutes) or was deleted`;
       if (offset === 0) context.log.warn(`${problem}; the sink reads all records again`);
       else this.#reportGap(topic, `${problem}, so it may not have read the deleted records before offset ${offset}`, offset);
-    }
+    } else if (offset > 0)
+      context.log.warn(`${topic}-${partition} starts at offset ${offset}, so the sink lacks its earlier records`);
     // Committing the start position lets a later task notice records that were deleted before the first write.
     if (!context.signal.aborted) assignment.writtenOffset = offset;
   }

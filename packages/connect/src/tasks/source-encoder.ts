@@ -45,6 +45,8 @@ export class SourceEncoder {
         const record = transform(original);
         if (record === null) continue;
         latest = record;
+        stage = 'TASK_POLL';
+        if (original.problem !== undefined) throw new Error(original.problem);
         const { topic, key = null, value = null } = record;
         // The topic is checked first, because the converters use its subjects.
         stage = 'KAFKA_PRODUCE';

@@ -25,6 +25,7 @@ const batchSizeMin = 256;
 
 interface TransactionContents {
   readonly offsets: Map<string, SourceOffset>;
+  batchCount: number;
   recordCount: number;
   deadLetterCount: number;
 }
@@ -36,6 +37,10 @@ export class SourceRunner implements TaskRunner {
   readonly #queue: BatchQueue<EncodedBatch>;
   readonly #commitListeners: ((offsets: readonly SourceOffset[]) => void)[] = [];
   #isInTransaction = false;
+  #queuedBatchCount = 0;
+  #committedBatchCount = 0;
+  /** How many batches must be committed before the task is RUNNING. It is infinite from `starting` until the next heartbeat. */
+  #startingBatchCount = 0;
 
   constructor(attempt: Attempt<SourceConfig>) {
     const { worker, stored, context, config } = attempt;
@@ -50,9 +55,8 @@ export class SourceRunner implements TaskRunner {
   }
 
   async run(): Promise<void> {
-    const { health, fail } = this.#attempt;
+    const { fail } = this.#attempt;
     const offsets = await this.#fenceAndReadOffsets();
-    health.started();
     const writing = this.#write().catch(fail);
     // The batches before a failure of the source are still committed.
     const [reading] = await Promise.allSettled([this.#read(offsets).finally(() => this.#queue.close()), writing]);
@@ -79,17 +83,30 @@ export class SourceRunner implements TaskRunner {
     const encoder = new SourceEncoder(this.#attempt);
     // While a transaction is open, only its commit is progress: a healthy source must not hide a stuck commit.
     const heartbeat = (activity?: string) => {
+      this.#startingBatchCount = Math.min(this.#startingBatchCount, this.#queuedBatchCount);
+      this.#reportCapturing();
       if (!this.#isInTransaction) context.heartbeat(activity);
       else if (activity !== undefined) health.setActivity(config.secrets.redact(activity));
     };
+    const starting = (activity: string) => {
+      if (context.signal.aborted) return;
+      this.#startingBatchCount = Number.POSITIVE_INFINITY;
+      health.setActivity(config.secrets.redact(activity));
+      health.notCapturing();
+    };
     const onCommit = (listener: (offsets: readonly SourceOffset[]) => void) => void this.#commitListeners.push(listener);
-    for await (const batch of config.connector.read({ ...context, ...offsetLookup(offsets), heartbeat, onCommit })) {
+    for await (const batch of config.connector.read({ ...context, ...offsetLookup(offsets), heartbeat, starting, onCommit })) {
       await this.#enqueue(batch, encoder);
       await this.#queue.waitForSpace();
       // A source that never waits for I/O would otherwise block heartbeats and the other tasks.
       await setImmediate();
       if (context.signal.aborted) return;
     }
+  }
+
+  #reportCapturing(): void {
+    const { context, health } = this.#attempt;
+    if (this.#committedBatchCount >= this.#startingBatchCount && !context.signal.aborted) health.capturing();
   }
 
   /**
@@ -100,6 +117,7 @@ export class SourceRunner implements TaskRunner {
     const { context, health, fail } = this.#attempt;
     try {
       this.#queue.add(await unlessAborted(encoder.encode(batch), context.signal));
+      this.#queuedBatchCount++;
       if (batch.records.length > 0) health.hasFailedBatch = false;
     } catch (error) {
       if (!context.signal.aborted) health.hasFailedBatch = true;
@@ -111,11 +129,13 @@ export class SourceRunner implements TaskRunner {
     const { health, context } = this.#attempt;
     while (await this.#queue.waitForBatches()) {
       this.#isInTransaction = true;
-      const { offsets, recordCount, deadLetterCount } = await this.#producer.transaction((transaction) =>
+      const { offsets, batchCount, recordCount, deadLetterCount } = await this.#producer.transaction((transaction) =>
         this.#fill(transaction),
       );
       this.#isInTransaction = false;
       if (context.signal.aborted) continue;
+      this.#committedBatchCount += batchCount;
+      this.#reportCapturing();
       health.progressed(recordCount, deadLetterCount);
       for (const listener of this.#commitListeners) listener([...offsets.values()]);
     }
@@ -123,7 +143,7 @@ export class SourceRunner implements TaskRunner {
 
   async #fill(transaction: Transaction): Promise<TransactionContents> {
     const { worker, stored, config, permissions } = this.#attempt;
-    const contents: TransactionContents = { offsets: new Map(), recordCount: 0, deadLetterCount: 0 };
+    const contents: TransactionContents = { offsets: new Map(), batchCount: 0, recordCount: 0, deadLetterCount: 0 };
     const commitAtMs = performance.now() + config.source['transaction.boundary.interval.ms'];
     do {
       const batches = this.#queue.takeAll();
@@ -141,6 +161,7 @@ async function writeBatch(transaction: Transaction, batch: EncodedBatch, content
     if (backPressure !== undefined) await backPressure;
   }
   for (const offset of batch.offsets) contents.offsets.set(sourcePartitionKey(offset.partition), offset);
+  contents.batchCount++;
   contents.recordCount += batch.records.length - batch.deadLetterCount;
   contents.deadLetterCount += batch.deadLetterCount;
 }

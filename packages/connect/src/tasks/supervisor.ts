@@ -64,6 +64,7 @@ export class TaskSupervisor {
 
   async #supervise(): Promise<void> {
     const { signal } = this.#stopping;
+    this.#health.assigned();
     for (let failureCount = 0; !signal.aborted; failureCount++) {
       const startedAtMs = performance.now();
       const outcome = await this.#runOnce();

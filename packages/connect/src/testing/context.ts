@@ -19,6 +19,8 @@ export class TaskObservations {
   readonly log: string[] = [];
   readonly gauges = new Map<string, number>();
   heartbeatCount = 0;
+  /** What a source has passed to `starting`, until its next heartbeat. */
+  starting: string | undefined;
 }
 
 const access = new AccessPolicy();
@@ -62,7 +64,10 @@ export function testContext<Config>(
     signal,
     access,
     log: { info: write, warn: write },
-    heartbeat: () => void observed.heartbeatCount++,
+    heartbeat() {
+      observed.heartbeatCount++;
+      observed.starting = undefined;
+    },
     gauge: (gauge, value) => void observed.gauges.set(gauge, value),
   };
 }

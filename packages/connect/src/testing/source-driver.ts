@@ -32,7 +32,10 @@ export class SourceTestDriver {
     return [...this.#committed.values()].map((text) => JSON.parse(text));
   }
 
-  /** Reads one batch, and more until it has `count` records or the source ends. It starts the task if that is not running. */
+  /**
+   * Reads one batch, and more until it has `count` records or the source ends. It starts the task if that is not running, and throws
+   * at a record that has a `problem`.
+   */
   async read(count = 1): Promise<readonly SourceRecord[]> {
     this.#task ??= await this.#start();
     const { batches, uncommitted } = this.#task;
@@ -40,7 +43,10 @@ export class SourceTestDriver {
     do {
       const next = await batches.next();
       if (next.done) break;
-      for (const record of next.value.records) records.push(withPlainData(record));
+      for (const record of next.value.records) {
+        if (record.problem !== undefined) throw new Error(record.problem);
+        records.push(withPlainData(record));
+      }
       for (const offset of next.value.offsets) uncommitted.set(sourcePartitionKey(offset.partition), offset);
     } while (records.length < count);
     return records;
@@ -73,6 +79,9 @@ export class SourceTestDriver {
     const batches = this.#connector.read({
       ...testContext(config, this.#options, controller.signal, this.observed),
       ...offsetLookup(this.committedOffsets),
+      starting: (activity) => {
+        this.observed.starting = activity;
+      },
       onCommit: (listener) => void commitListeners.push(listener),
     });
     return { batches: batches[Symbol.asyncIterator](), controller, commitListeners, uncommitted: new Map() };

@@ -5,7 +5,7 @@
 import type { Schema } from '../api/records.js';
 import type { Transform } from '../api/transform.js';
 import { encodingsHeader, encodingsHeaderOf, parseEncodings, wholeKey } from '../connectors/postgres/types/encodings.js';
-import { BoundedCache, isStruct, textOf } from '../data/values.js';
+import { BoundedCache, headerOf, isStruct, textOf } from '../data/values.js';
 import { isChangeEvent } from './new-record-state.js';
 
 type Encodings = ReadonlyMap<string, Schema>;
@@ -13,17 +13,19 @@ type Encodings = ReadonlyMap<string, Schema>;
 const noEncodings: Encodings = new Map();
 const typesByJsonType: Readonly<Record<string, Schema['type']>> = { boolean: 'boolean', number: 'double', bigint: 'int64' };
 
+const schemas = new BoundedCache<string, Schema>();
+
+/** Returns a schema for a key or value, given its encodings header. Values of the same shape share one, because work is cached by its identity. */
+export function cachedSchemaOf(value: unknown, header: string): Schema | undefined {
+  const id = header + shapeOf(value);
+  if (!schemas.has(id)) schemas.set(id, inferSchema(value, parseEncodings(header)));
+  return schemas.get(id);
+}
+
 /** Wraps a sink's transforms, so that the encodings header of their result describes the transformed record. */
 export function updatingEncodings(transform: Transform): Transform {
-  // Records of the same shape share a schema, because transforms cache their work by its identity.
-  const schemas = new BoundedCache<string, Schema>();
-  const cachedSchemaOf = (value: unknown, header: string) => {
-    const id = header + shapeOf(value);
-    if (!schemas.has(id)) schemas.set(id, inferSchema(value, parseEncodings(header)));
-    return schemas.get(id);
-  };
   return (record) => {
-    const stored = record.headers?.find(({ key }) => key === encodingsHeader)?.value;
+    const stored = headerOf(record, encodingsHeader);
     if (!stored || record.valueSchema !== undefined) return transform(record);
     const header = textOf(stored);
     const result = transform({
@@ -52,7 +54,7 @@ function shapeOf(value: unknown): string {
 function inferSchema(value: unknown, encodings: Encodings): Schema {
   if (!isStruct(value)) return { type: typesByJsonType[typeof value] ?? 'string', optional: true };
   const schemaOf = (name: string) =>
-    isChangeEvent(value) && isStruct(value['source'])
+    isChangeEvent(value)
       ? inferSchema(value[name], name === 'before' || name === 'after' ? encodings : noEncodings)
       : (encodings.get(name) ?? inferSchema(value[name], noEncodings));
   return { type: 'struct', optional: true, fields: Object.keys(value).map((field) => ({ ...schemaOf(field), field })) };

@@ -5,6 +5,7 @@ import type { Schema, SchemaField } from '../api/records.js';
 import { defineTransform, type TransformRecord } from '../api/transform.js';
 import { fieldOf, isStruct, perSchema, requireStruct, type Struct } from '../data/values.js';
 import { kafkaNames, keyAndValueTransforms, pairsField, timestampSchema, withAddedFields, withFields } from './data-transform.js';
+import { isChangeEvent } from './new-record-state.js';
 
 const optionalName = (content: string) => field.optional(field.string(`The field that receives ${content}.`));
 
@@ -82,7 +83,12 @@ const extractField = keyAndValueTransforms(
   'ExtractField',
   { field: field.string('The field that replaces the whole.') },
   (config) => ({
-    value: (value) => requireField(value, config.field),
+    value(value) {
+      const extracted = requireField(value, config.field);
+      if (extracted === null && isChangeEvent(value) && value['op'] === 't')
+        throw new Error('a truncate event would become a record without key and value; use ExtractNewRecordState instead');
+      return extracted;
+    },
     schema: (schema) => fieldOf(schema, config.field),
   }),
 );

@@ -9,7 +9,7 @@ import { displayText, stringifyJson } from '../data/json.js';
 import { BoundedCache, type Data, fieldOf, perSchema, requireStruct, type Struct } from '../data/values.js';
 import { messageOf } from '../errors.js';
 import { microsPerUnit } from './dates.js';
-import { isChangeEvent } from './new-record-state.js';
+import { isChangeEvent, operationOf } from './new-record-state.js';
 import { topicRenamer } from './routing.js';
 
 const placementPattern = /^[^:]+:(header|envelope|partition)(:[^:]+)?$/;
@@ -80,8 +80,9 @@ export const outboxEventRouter = defineTransform({
       const change = record.value;
       if (change === null) return null;
       if (!isChangeEvent(change)) return record;
-      if (change['op'] === 'c' || change['op'] === 'r') return router.route(record, change);
-      if (change['op'] !== 'u') return null;
+      const op = operationOf(change);
+      if (op === 'c' || op === 'r') return router.route(record, change);
+      if (op !== 'u') return null;
       const problem = `the outbox row ${shown(record.key)} of ${record.topic} was updated, but only an INSERT creates an event`;
       if (config['table.op.invalid.behavior'] === 'fatal') throw new Error(problem);
       log.warn(problem);

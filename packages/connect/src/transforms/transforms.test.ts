@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { beforeEach, expect, test } from 'vitest';
 import type { RawConfig } from '../api/config.js';
 import { rawJson, type Schema } from '../api/records.js';
 import type { Transform } from '../api/transform.js';
@@ -10,6 +10,8 @@ import { OwnerPermissions } from '../security/permissions.js';
 import { loadPlugins } from '../worker/load-plugins.js';
 
 const warnings: string[] = [];
+beforeEach(() => void warnings.splice(0));
+
 const environment = {
   group: 'workers',
   plugins: await loadPlugins([]),
@@ -138,16 +140,17 @@ test.each<[string, RawConfig, boolean]>([
 });
 
 const flat = { ...row, __op: 'c', __table: 'orders' };
+const truncated = { ...Object.fromEntries(Object.keys(row).map((name) => [name, null])), __op: 't', __table: 'orders' };
 const rewritten = [
   { ...flat, __deleted: 'false' },
   { ...flat, __op: 'd', __deleted: 'true' },
 ];
 
 test.each<[string, unknown[]]>([
-  ['tombstone', [flat, null]],
+  ['tombstone', [flat, null, truncated]],
   ['drop', [flat]],
-  ['rewrite', rewritten],
-  ['rewrite-with-tombstone', [...rewritten, null]],
+  ['rewrite', [...rewritten, { ...truncated, __deleted: 'true' }]],
+  ['rewrite-with-tombstone', [...rewritten, null, { ...truncated, __deleted: 'true' }]],
 ])(
   'ExtractNewRecordState in mode %s unwraps an insert, a deletion with its tombstone, and a truncation',
   async (mode, expected) => {
@@ -158,11 +161,38 @@ test.each<[string, unknown[]]>([
     const source = { table: 'orders' };
     const events = [{ op: 'c', source, after: row }, { op: 'd', source, before: row }, null, { op: 't', source }];
     const valueSchema: Schema = { type: 'struct', fields: [{ ...rowSchema, field: 'after' }] };
-    const results = events.flatMap((value) => unwrap({ topic: 't', value, valueSchema }) ?? []);
+    const results = events.flatMap((value) => unwrap({ topic: 't', key: { id: 1 }, value, valueSchema }) ?? []);
     expect(results.map(({ value }) => value)).toEqual(expected);
     expect(results[0]?.valueSchema?.fields?.map(({ field }) => field)).toEqual(Object.keys(Object(expected[0])));
   },
 );
+
+test('ExtractNewRecordState keeps a deletion of which compaction has left only the tombstone', async () => {
+  const tombstone = { topic: 't', key: { id: 1 }, value: null };
+  expect((await transformOf('ExtractNewRecordState', {}))(tombstone)).toEqual(tombstone);
+  const rewrite = await transformOf('ExtractNewRecordState', { 'delete.tombstone.handling.mode': 'rewrite', 'add.fields': 'op' });
+  rewrite({ topic: 't', key: { id: 2 }, value: { op: 'd', source: {} } });
+  expect(rewrite(tombstone)?.value).toEqual({ id: 1, __op: 'd', __deleted: 'true' });
+  expect(() => rewrite({ ...tombstone, key: Buffer.from('1') })).toThrow('set key.converter');
+});
+
+test.each(['ExtractNewRecordState', 'EventRouter'])(
+  '%s discards neither an unknown event nor a row that resembles one',
+  async (type) => {
+    const transform = await transformOf(type, {});
+    const plain = { topic: 't', value: { op: 'login', source: 'web' } };
+    expect(transform(plain)).toEqual(plain);
+    expect(() => transform({ topic: 't', value: { op: 'm', source: {} } })).toThrow('unknown op "m"');
+  },
+);
+
+test.each([
+  ['ExtractNewRecordState', {}, 'd'],
+  ['ExtractField$Value', { field: 'after' }, 't'],
+])('%s rejects a removal that would become a record without key and value', async (type, settings, op) => {
+  const transform = await transformOf(type, settings);
+  expect(() => transform({ topic: 't', key: null, value: { op, source: {}, after: null } })).toThrow(/without (a )?key/);
+});
 
 const outboxRow = { id: 'e1', aggregatetype: 'order', aggregateid: 7, payload: '{"total": 0.10}', type: 'paid', at: 5_000_999 };
 const outboxSchema: Schema = {

@@ -1,4 +1,4 @@
-import { statusKeys, type TaskReport, type TaskState } from '../control/status.js';
+import { statusKeys, type TaskReport, type TaskStatus } from '../control/status.js';
 import type { StoredConnector } from '../storage/config-store.js';
 import type { WorkerContext } from '../tasks/context.js';
 import { TaskSupervisor } from '../tasks/supervisor.js';
@@ -10,7 +10,7 @@ export class LocalTasks {
   /** The running tasks, by their keys in the status topic. */
   readonly #running = new Map<string, TaskSupervisor>();
   readonly #stopping = new Map<string, Promise<void>>();
-  readonly #loggedStates = new WeakMap<TaskSupervisor, TaskState>();
+  readonly #loggedLines = new WeakMap<TaskSupervisor, string | undefined>();
   #memberId: string | undefined;
 
   constructor(worker: WorkerContext) {
@@ -88,10 +88,16 @@ export class LocalTasks {
     const restartCount = stored.tasks[status.id]?.restartCount ?? 0;
     const report: TaskReport = { memberId: this.#memberId, generation: stored.generation, restartCount, status };
     void this.#worker.statuses.set(key, report);
-    if (this.#loggedStates.get(task) === status.state) return;
-    this.#loggedStates.set(task, status.state);
-    if (status.state === 'STALLED') this.#worker.log.warn(`${task.label}: stalled: ${status.trace}`);
-    if (status.state === 'RUNNING' || status.state === 'PAUSED')
-      this.#worker.log.info(`${task.label}: ${status.state.toLowerCase()}`);
+    const line = logLineOf(status);
+    if (line !== undefined && line !== this.#loggedLines.get(task))
+      this.#worker.log[status.state === 'STALLED' ? 'warn' : 'info'](`${task.label}: ${line}`);
+    this.#loggedLines.set(task, line);
   }
+}
+
+/** Returns what the log says about a state. It leaves out failures, which the supervisor logs, and the progress of a snapshot. */
+function logLineOf({ state, trace, activity, records }: TaskStatus): string | undefined {
+  if (state === 'STALLED') return `stalled: ${trace}`;
+  if (state === 'STARTING') return activity === undefined || records > 0 ? 'starting' : `starting: ${activity}`;
+  return state === 'RUNNING' || state === 'PAUSED' ? state.toLowerCase() : undefined;
 }

@@ -8,8 +8,8 @@ import { stringifyJson } from '../../data/json.js';
 import { isNumeric, requireStruct, typeNameOf } from '../../data/values.js';
 import { messageOf } from '../../errors.js';
 import { logical } from '../postgres/types/names.js';
-import { decimalText, isDecimal } from '../postgres/types/numbers.js';
-import { storedCount, type TimeType, timeTypeOf } from './time-types.js';
+import { decimalText, isDecimal, significantScale } from '../postgres/types/numbers.js';
+import { storedCount, type TimeType, timeTypeOf, zonedTimestampToMicros } from './time-types.js';
 import { wrappedScalarOf } from './well-known-types.js';
 
 /** Returns the value in the form that the Parquet library takes. Throws if the column cannot hold it exactly. */
@@ -21,6 +21,8 @@ export const anyJson: Schema = { type: 'string', name: 'millrace.AnyJson' };
 
 /** The highest precision that Spark, Trino and DuckDB support for a decimal. */
 const precisionMax = 38;
+/** The scale for decimals whose own scale varies. PostgreSQL gives a quotient such as 1.0 / 3 this many digits. */
+const variableScale = 20;
 /** The most elements in a Parquet schema. A small record schema can expand to millions of them by reusing named types. */
 const elementCountMax = 4_000;
 const depthMax = 100;
@@ -44,9 +46,13 @@ function toText(value: unknown): string {
   return value;
 }
 
-function toInt32(value: unknown): number {
-  return typeof value === 'number' && (value | 0) === value ? value : mismatch('an integer that fits in 32 bits', value);
-}
+/** Returns a converter for signed integers of at most 32 bits. */
+const toSmallInteger = (bits: number) => (value: unknown) =>
+  typeof value === 'number' && (value << (32 - bits)) >> (32 - bits) === value
+    ? value
+    : mismatch(`an integer that fits in ${bits} bits`, value);
+
+const toInt32 = toSmallInteger(32);
 
 function toBigInt(value: unknown): bigint {
   if (Number.isSafeInteger(value)) return BigInt(value as number);
@@ -74,14 +80,32 @@ const toBytes = (value: unknown) => (value instanceof Uint8Array ? new Uint8Arra
 
 const scalars = new Map<string, readonly [ElementType, Convert]>([
   ['boolean', [{ type: 'BOOLEAN' }, ofType('boolean')]],
-  ['int8', [{ type: 'INT32' }, toInt32]],
-  ['int16', [{ type: 'INT32' }, toInt32]],
+  ['int8', [{ type: 'INT32', converted_type: 'INT_8' }, toSmallInteger(8)]],
+  ['int16', [{ type: 'INT32', converted_type: 'INT_16' }, toSmallInteger(16)]],
   ['int32', [{ type: 'INT32' }, toInt32]],
   ['int64', [{ type: 'INT64' }, to64Bits(BigInt.asIntN)]],
   ['float', [{ type: 'FLOAT' }, toFloat]],
   ['double', [{ type: 'DOUBLE' }, toDouble]],
   ['string', [stringType, toText]],
   ['bytes', [{ type: 'BYTE_ARRAY' }, toBytes]],
+]);
+
+/** Returns a converter that makes the empty string null. MaskField writes it, and so does a delete event for a required UUID. */
+const unlessEmpty = (convert: Convert) => (value: unknown) => (value === '' ? null : convert(value));
+
+const toUuid = (value: unknown) =>
+  /^[\da-f]{8}(-[\da-f]{4}){4}[\da-f]{8}$/i.test(toText(value)) ? value : mismatch('a UUID', value);
+
+/** Debezium's logical types that are strings in a record, and have a type of their own in Parquet. */
+const typedStrings = new Map<string | undefined, readonly [ElementType, Convert]>([
+  [
+    logical.zonedTimestamp,
+    [
+      { type: 'INT64', logical_type: { type: 'TIMESTAMP', unit: 'MICROS', isAdjustedToUTC: true } },
+      unlessEmpty((value) => zonedTimestampToMicros(toText(value))),
+    ],
+  ],
+  [logical.uuid, [{ type: 'FIXED_LEN_BYTE_ARRAY', type_length: 16, logical_type: { type: 'UUID' } }, unlessEmpty(toUuid)]],
 ]);
 
 /** Whether the schema can become a Parquet group, which must have at least one field. */
@@ -194,6 +218,8 @@ export class ParquetColumns {
  */
 function scalarOf(schema: Schema): readonly [ElementType, Convert] {
   if (isDecimal(schema)) return decimalOf(schema);
+  const typed = schema.type === 'string' ? typedStrings.get(schema.name) : undefined;
+  if (typed !== undefined) return typed;
   const scalar = schema.name === anyJson.name ? undefined : scalars.get(schema.type);
   if (scalar === undefined) return [stringType, stringifyJson];
   if (schema.name === unsignedInt64 && schema.type === 'int64')
@@ -209,12 +235,18 @@ function annotationOf({ kind, unit = 'MILLIS', isAdjustedToUTC }: TimeType): Ele
   return { logical_type: { type: kind, unit, isAdjustedToUTC } };
 }
 
-/** Returns the Parquet type and the converter for a decimal. It is a string unless its scale is fixed, and between 0 and its precision. */
+/**
+ * Returns the Parquet type and the converter for a decimal. It is a string only if its scale exceeds what query engines support. All files
+ * have the same scale for a decimal whose own scale varies, because an engine that combines different scales may round.
+ */
 function decimalOf(schema: Schema): readonly [ElementType, Convert] {
-  const scale = Number(schema.parameters?.['scale']);
-  const precision = Math.min(Number(schema.parameters?.['connect.decimal.precision'] ?? precisionMax), precisionMax);
-  const isFixed = schema.name === logical.decimal && Number.isInteger(scale) && Number.isInteger(precision);
-  if (!isFixed || scale < 0 || precision < Math.max(scale, 1)) return [stringType, (value) => decimalText(value, schema)];
+  const declaredScale = schema.name === logical.decimal ? Number(schema.parameters?.['scale']) : variableScale;
+  const declaredPrecision = Number(schema.parameters?.['connect.decimal.precision'] ?? precisionMax);
+  // Parquet needs a scale from 0 to the precision, which PostgreSQL does not.
+  const scale = Math.max(declaredScale, 0);
+  const precision = Math.min(Math.max(declaredPrecision + scale - declaredScale, scale, 1), precisionMax);
+  if (!Number.isInteger(scale) || !Number.isInteger(precision) || scale > precision)
+    return [stringType, (value) => decimalText(value, schema)];
   const limit = 10n ** BigInt(precision);
   const type: ElementType = {
     ...(precision <= 18 ? { type: 'INT64' } : { type: 'FIXED_LEN_BYTE_ARRAY', type_length: 16 }),
@@ -224,9 +256,14 @@ function decimalOf(schema: Schema): readonly [ElementType, Convert] {
     scale,
   };
   const toUnscaled = (value: unknown) => {
-    const unscaled = BigInt(decimalText(value, schema).replace('.', ''));
-    if (unscaled >= limit || unscaled <= -limit) throw new Error(`the decimal has more than ${precision} digits`);
-    return unscaled;
+    const text = decimalText(value, schema);
+    const [whole, fraction = ''] = text.split('.');
+    const unscaled = BigInt(whole + fraction.slice(0, scale).padEnd(scale, '0'));
+    if (significantScale(text) <= scale && unscaled < limit && unscaled > -limit) return unscaled;
+    throw new Error(
+      `the decimal has more than ${precision - scale} digits before the point or ${scale} after it; ` +
+        'to keep them all, make the field a string with the Cast transform, or set format.class=json',
+    );
   };
   return [type, toUnscaled];
 }

@@ -3,6 +3,7 @@
 import type { PartitionOffset, SinkRecord } from '../../api/records.js';
 import { type Data, fieldOf, isNumeric, isStruct, typeNameOf } from '../../data/values.js';
 import { formatTime, parseTime } from '../../transforms/dates.js';
+import { isDeletedRow } from '../../transforms/new-record-state.js';
 import { timeTypeOf } from './time-types.js';
 import { wrappedScalarOf } from './well-known-types.js';
 
@@ -90,9 +91,9 @@ function directoryValue(record: SinkRecord, path: string): string {
   return encodeURIComponent(String(value));
 }
 
-/** Returns the time for `path.format` in milliseconds. A tombstone has no fields, so it always uses the record's timestamp. */
+/** Returns the time for `path.format` in milliseconds. A tombstone or a deleted row without that field uses the record's timestamp. */
 function timeOf(record: SinkRecord, path: string | undefined): number {
-  if (path === undefined || record.value === null) {
+  if (path === undefined || record.value === null || (isDeletedRow(record.value) && fieldAt(record, path).value === null)) {
     if (record.timestamp === undefined) throw new Error('it has no timestamp; set timestamp.field, or an empty path.format');
     return record.timestamp;
   }

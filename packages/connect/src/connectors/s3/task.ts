@@ -4,6 +4,7 @@ import type { S3Client } from '@millrace/common/s3/client';
 import { partitionKey } from '@millrace/protocol/ids';
 import type { PartitionOffset, SinkRecord, TopicPartition } from '../../api/records.js';
 import type { SinkBatch, SinkContext, SinkPartition, SinkTask } from '../../api/sink.js';
+import { requireUsableChange, withChangeColumns } from './captured-rows.js';
 import { CommitObject, type CompleteFile, type Position } from './commits.js';
 import type { S3SinkConfig } from './config.js';
 import { extensionOf, type OpenFile, type Row, RowFormatter } from './formats.js';
@@ -95,10 +96,12 @@ export class S3SinkTask implements SinkTask {
     const { topicId, records, nextOffset } = batch;
     const owned = this.#partitions.get(partitionKey(batch)) as OwnedPartition;
     requireContinuation(owned, batch);
-    for (const record of records) {
+    for (const [index, record] of records.entries()) {
+      requireUsableChange(record, config, batch.partitionCount);
       owned.buffered ??= new Buffered();
       await this.#add(owned, owned.buffered, record);
-      owned.position = { topicId, nextOffset: record.origin.offset + 1 };
+      // The position also passes the records that a transform has dropped, such as the tombstone after a delete event.
+      owned.position = { topicId, nextOffset: records[index + 1]?.origin.offset ?? nextOffset };
       const { size, recordCount } = owned.buffered;
       if (size >= config['flush.bytes'] || recordCount === config['flush.size']) await this.#flush(owned);
       while (this.#size >= config['buffer.bytes']) await this.#flush(this.#largest());
@@ -136,7 +139,7 @@ export class S3SinkTask implements SinkTask {
     let directory: string;
     let key: string;
     try {
-      row = formatter.format(record, config);
+      row = formatter.format(withChangeColumns(record, config), config);
       this.#checkColumns(row.columns);
       directory = directoryOf(record, config);
       key = objectKey(directory, record.origin, extensionOf(config));

@@ -77,3 +77,14 @@ export function storedCount(count: number | bigint, timeType: TimeType): number 
   if (count > max || count < -max) throw new Error(`the timestamp ${count} is out of range for its unit, which is ${unit}`);
   return count;
 }
+
+/** Converts Debezium's ZonedTimestamp, which is ISO 8601 text, to the count of microseconds to store. Throws if that would change it. */
+export function zonedTimestampToMicros(text: string): bigint {
+  if (text === 'infinity' || text === '-infinity') return text === 'infinity' ? int64Max : -int64Max;
+  const [, sign, year = '', rest, fraction = '', zone] =
+    /^([+-]?)(\d{4,6})(-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{1,6})0{0,3})?(Z|[+-]\d\d:\d\d)$/.exec(text) ?? [];
+  const timeMs = rest === undefined ? Number.NaN : Date.parse(`${sign || '+'}${year.padStart(6, '0')}${rest}${zone}`);
+  if (Number.isNaN(timeMs))
+    throw new Error('expected a time in ISO 8601 with a zone, in whole microseconds and before the year 275760');
+  return BigInt(timeMs) * unitsPerMs.MICROS + BigInt(fraction.padEnd(6, '0'));
+}

@@ -2,9 +2,9 @@
 
 import type { Schema, SinkRecord } from '../../../api/records.js';
 import { parseJson } from '../../../data/json.js';
-import { fieldOf, isStruct, type Struct, textOf } from '../../../data/values.js';
+import { fieldOf, headerOf, isStruct, type Struct, textOf } from '../../../data/values.js';
 import { encodingsHeader, parseEncodings } from '../types/encodings.js';
-import { keyHeaders, nullColumnsParameter } from '../types/names.js';
+import { keyHeaders, nullColumnsParameter, truncateHeader } from '../types/names.js';
 import { BadRecordError } from './bad-record.js';
 
 export interface SinkEvent {
@@ -32,11 +32,12 @@ const kindsByOp = new Map<unknown, SinkEvent['kind']>([
 ]);
 
 const structOf = (value: unknown) => (isStruct(value) ? value : undefined);
-const headerOf = (record: SinkRecord, name: string) => record.headers?.find((header) => header.key === name)?.value ?? undefined;
 
 export function eventOf(record: SinkRecord): SinkEvent {
   const { value } = record;
   const encodings = parseHeader(record, encodingsHeader, parseEncodings);
+  if (headerOf(record, truncateHeader) !== undefined)
+    return { record, encodings, kind: 'truncate', isEnvelope: false, mayHavePlaceholders: false };
   if (value === null) return { record, encodings, kind: 'tombstone', isEnvelope: false, mayHavePlaceholders: false };
   if (!isStruct(value)) throw new BadRecordError('the value is not an object with one field for each column');
   const kind = isStruct(value['source']) ? kindsByOp.get(value['op']) : undefined;

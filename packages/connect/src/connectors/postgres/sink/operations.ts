@@ -2,6 +2,7 @@
 
 import type { Schema } from '../../../api/records.js';
 import { fieldOf, isStruct, type Struct } from '../../../data/values.js';
+import { isDeletedRow } from '../../../transforms/new-record-state.js';
 import { wholeKey } from '../types/encodings.js';
 import { logical } from '../types/names.js';
 import { isPlaceholder } from '../types/placeholder.js';
@@ -45,6 +46,10 @@ export function operationsOf(event: SinkEvent, target: Target, config: SinkConfi
 }
 
 function truncateOf({ record }: SinkEvent, target: Target, isOrdered: boolean): Operation {
+  if (isDeletedRow(record.value))
+    throw new Error(
+      `the table of ${record.topic} was truncated, but ${target.name} keeps deleted rows. Mark them yourself, and set truncate.enabled=false`,
+    );
   if (isOrdered) return { kind: 'truncate', target, values: new Map() };
   const advice = 'Use a topic with one partition, or set truncate.enabled=false';
   throw new Error(`a truncate event in ${record.topic} cannot be ordered against the topic's other partitions. ${advice}`);

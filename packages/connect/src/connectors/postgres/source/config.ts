@@ -64,7 +64,7 @@ export const sourceFields = {
     },
   ),
   'event.converting.failure.handling.mode': field.choice(
-    'Whether a value that its schema cannot express fails the task, or is replaced with a warning.',
+    'Whether a value that its schema cannot express makes its change a bad record, or is replaced with a warning.',
     ['fail', 'warn'],
     { default: 'fail' },
   ),

@@ -4,7 +4,7 @@ import { type Header, rawJson, type SourceRecord } from '../../../api/records.js
 import { keyHeaders } from '../types/names.js';
 import type { SourceConfig } from './config.js';
 import type { Row } from './pgoutput.js';
-import type { TableFormat } from './table-format.js';
+import type { TableFormat, Unconverted } from './table-format.js';
 
 /** The transaction or snapshot that a change comes from. */
 export interface Transaction {
@@ -35,6 +35,9 @@ interface SourceTemplate {
   readonly end: string;
 }
 
+/** The header of a dead letter that has the values which its event cannot express, as JSON by field name. */
+const unconvertedHeader = '__millrace.unconverted';
+
 /** Concatenates strings. Unlike `+`, `join` returns a flat string, which is cheaper to copy into many events. */
 const flat = (...parts: readonly string[]) => parts.join('');
 
@@ -53,37 +56,55 @@ export class EventWriter {
   recordsOf(changes: readonly Change[], nowMs: number): SourceRecord[] {
     const records: SourceRecord[] = [];
     const ending = flat(`","ts_ms":${nowMs}`, `,"ts_us":${nowMs}000,"ts_ns":${nowMs}000000}`);
-    const add = (change: Change, headers?: readonly Header[]) => {
-      const record = this.#recordOf(change, ending, headers);
+    const add = (record: SourceRecord, op: Change['op']) => {
       records.push(record);
-      if (change.op === 'd' && this.#config['tombstones.on.delete'])
+      if (op === 'd' && this.#config['tombstones.on.delete'] && record.problem === undefined)
         records.push({ ...record, value: null, valueSchema: undefined });
     };
     for (const change of changes) {
       const { op, table, before, after } = change;
       if (this.#config['skipped.operations'].includes(op)) continue;
       if (before !== undefined && after !== undefined && table.isKeyChanged(before, after)) {
-        add({ ...change, op: 'd', after: undefined }, [{ key: keyHeaders.newKey, value: table.keyJson(after) }]);
-        add({ ...change, op: 'c', before: undefined }, [{ key: keyHeaders.oldKey, value: table.keyJson(before) }]);
-      } else add(change);
+        const [deletion, creation] = this.#keyChangeOf(change, before, after, ending);
+        add(deletion, 'd');
+        add(creation, 'c');
+      } else add(this.#recordOf(change, ending), op);
     }
     return records;
   }
 
-  #recordOf(change: Change, ending: string, headers: readonly Header[] | undefined): SourceRecord {
+  /** Returns the delete event and the create event for an update of a row's key. */
+  #keyChangeOf(change: Change, before: Row, after: Row, ending: string): [SourceRecord, SourceRecord] {
+    const header = (key: string, row: Row) => [{ key, value: change.table.keyJson(row, []) }];
+    const creation = this.#recordOf({ ...change, op: 'c', before: undefined }, ending, header(keyHeaders.oldKey, before));
+    // A sink moves the row to the key in this header, and relies on the create event for its new values.
+    const newKey = creation.problem === undefined ? header(keyHeaders.newKey, after) : undefined;
+    return [this.#recordOf({ ...change, op: 'd', after: undefined }, ending, newKey), creation];
+  }
+
+  #recordOf(change: Change, ending: string, headers?: readonly Header[]): SourceRecord {
     const { op, table, before, after } = change;
     const { start, middle, end } = this.#templateOf(change);
     const lsn = String(change.lsn);
-    const rows = `{"before":${table.rowJson(before)},"after":${table.rowJson(after)}`;
     const row = after ?? before;
     const hasKey = row !== undefined && table.keySchema !== undefined;
-    return {
+    const unconverted: Unconverted = [];
+    // The change that repairs or deletes a bad row must pass. Its old values matter only if they identify the row.
+    const rows = `{"before":${table.rowJson(before, hasKey ? undefined : unconverted)},"after":${table.rowJson(after, unconverted)}`;
+    const record = {
       topic: table.topic,
-      key: hasKey ? rawJson(table.keyJson(row)) : null,
+      key: hasKey ? rawJson(table.keyJson(row, unconverted)) : null,
       keySchema: hasKey ? table.keySchema : undefined,
       value: rawJson(rows + start + lsn + middle + lsn + end + op + ending),
       valueSchema: table.valueSchema,
       headers,
+    };
+    if (unconverted.length === 0) return record;
+    const texts = JSON.stringify(Object.fromEntries(unconverted.map(({ field, text }) => [field, text])));
+    return {
+      ...record,
+      headers: [...(headers ?? []), { key: unconvertedHeader, value: texts }],
+      problem: unconverted[0]?.problem,
     };
   }
 

@@ -1,5 +1,6 @@
 import { setTimeout } from 'node:timers/promises';
-import type { ConnectorContext, TaskContext } from '../../../api/connector.js';
+import type { ConnectorContext } from '../../../api/connector.js';
+import type { SourceContext } from '../../../api/source.js';
 import { type Database, quoteName } from '../database.js';
 import type { SourceConfig } from './config.js';
 import { formatLsn, parseLsn } from './pgoutput.js';
@@ -46,6 +47,36 @@ export async function waitUntilReleased(database: Database, { config, signal }: 
   }
 }
 
+interface OpenTransaction {
+  readonly id: string;
+  /** The server process. A prepared transaction has none. */
+  readonly pid: number | null;
+}
+
+/** Lists the server's transactions that have written something, oldest first. A new slot waits until they have ended. */
+export function openTransactions(database: Database): Promise<OpenTransaction[]> {
+  return database.rows<OpenTransaction>(
+    `SELECT transactionid::text AS id, pid FROM pg_locks WHERE locktype = 'transactionid' AND granted ORDER BY age(transactionid) DESC`,
+  );
+}
+
+/** Describes a step that waits for transactions, for the task's status. */
+export function waitingFor(step: string, [oldest]: readonly OpenTransaction[]): string {
+  const owner = oldest?.pid === null ? 'is in pg_prepared_xacts' : `has pid ${oldest?.pid} in pg_stat_activity`;
+  return `${step}, which waits for open transactions${oldest === undefined ? '' : `; the oldest ${owner}`}`;
+}
+
+/** Waits until the transactions that are open now have ended. What they wrote to a table before it was published is never sent. */
+export async function waitForEarlierWrites(database: Database, { signal, starting }: SourceContext<SourceConfig>): Promise<void> {
+  let open = await openTransactions(database);
+  const ids = new Set(open.map(({ id }) => id));
+  while (open.length > 0) {
+    starting(waitingFor('publishing tables', open));
+    await setTimeout(releasePollMs, undefined, { signal });
+    open = (await openTransactions(database)).filter(({ id }) => ids.has(id));
+  }
+}
+
 /** Drops the connector's slot if it exists. Returns a sentence that says what happened. */
 export async function dropSlot(database: Database, context: ConnectorContext<SourceConfig>): Promise<string> {
   const name = context.config['slot.name'];
@@ -59,10 +90,10 @@ export async function dropSlot(database: Database, context: ConnectorContext<Sou
 /** The replication slot, which makes PostgreSQL keep the WAL that the connector has not confirmed. */
 export class Slot {
   readonly #database: Database;
-  readonly #context: TaskContext<SourceConfig>;
+  readonly #context: SourceContext<SourceConfig>;
   readonly #name: string;
 
-  constructor(database: Database, context: TaskContext<SourceConfig>) {
+  constructor(database: Database, context: SourceContext<SourceConfig>) {
     this.#database = database;
     this.#context = context;
     this.#name = context.config['slot.name'];
@@ -75,7 +106,7 @@ export class Slot {
     if (existing?.isLost)
       throw new Error(`the replication slot ${this.#name} has been invalidated. Drop it, or change slot.name`);
     if (existing?.confirmedLsn) return parseLsn(existing.confirmedLsn);
-    this.#context.heartbeat('creating the replication slot, which waits for open transactions');
+    this.#context.starting(waitingFor('creating the replication slot', await openTransactions(this.#database)));
     const sql = `SELECT lsn FROM pg_create_logical_replication_slot($1, 'pgoutput')`;
     return parseLsn((await this.#database.row<{ lsn: string }>(sql, [this.#name])).lsn);
   }

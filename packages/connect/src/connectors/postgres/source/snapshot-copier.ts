@@ -1,4 +1,4 @@
-import type { TaskContext } from '../../../api/connector.js';
+import type { SourceContext } from '../../../api/source.js';
 import { displayName } from '../catalog.js';
 import type { SourceConfig } from './config.js';
 import type { Change, Transaction } from './events.js';
@@ -9,11 +9,11 @@ import type { SnapshotTable } from './snapshot-table.js';
 
 /** Reads the undelivered rows of a snapshot. At each yield, `progress` describes the state after the yielded changes. */
 export class SnapshotCopier {
-  readonly #context: TaskContext<SourceConfig>;
+  readonly #context: SourceContext<SourceConfig>;
   readonly #snapshot: Snapshot;
   readonly #progress: Progress;
 
-  constructor(context: TaskContext<SourceConfig>, snapshot: Snapshot, progress: Progress) {
+  constructor(context: SourceContext<SourceConfig>, snapshot: Snapshot, progress: Progress) {
     this.#context = context;
     this.#snapshot = snapshot;
     this.#progress = progress;
@@ -71,6 +71,6 @@ export class SnapshotCopier {
     this.#context.gauge('postgres_snapshot_tables_remaining', this.#progress.pending.size);
     this.#context.gauge('postgres_snapshot_table_rows_read', count);
     this.#context.gauge('postgres_snapshot_table_rows_estimated', estimate);
-    this.#context.heartbeat(`snapshot of ${displayName(format.layout)}: ${count} of about ${estimate} rows`);
+    this.#context.starting(`snapshot of ${displayName(format.layout)}: ${count} of about ${estimate} rows`);
   }
 }

@@ -77,6 +77,9 @@ interface FieldFormat {
   readonly placeholderJson: string;
 }
 
+/** Values that their schemas cannot express, such as a decimal that is NaN. `text` is in PostgreSQL's format. */
+export type Unconverted = { readonly field: string; readonly text: string; readonly problem: string }[];
+
 type Context = Pick<ConnectorContext<SourceConfig>, 'config' | 'log'>;
 
 export function topicOf(config: SourceConfig, table: TableName): string {
@@ -127,12 +130,15 @@ export class TableFormat {
     return this.#keyFields.some(({ index }) => before[index] !== after[index]);
   }
 
-  keyJson(row: Row): string {
-    return this.#json(this.#keyFields, row);
+  /** Adds the values that the key cannot express to `unconverted`. They are never tolerated, because a replacement could be another row's key. */
+  keyJson(row: Row, unconverted: Unconverted): string {
+    return this.#json(this.#keyFields, row, unconverted);
   }
 
-  rowJson(row: Row | undefined): string {
-    return row === undefined ? 'null' : this.#json(this.#valueFields, row);
+  /** Adds the values that the row cannot express to `unconverted`. Without it, or if the settings say so, they only cause a warning. */
+  rowJson(row: Row | undefined, unconverted: Unconverted | undefined): string {
+    const isTolerant = this.#context.config['event.converting.failure.handling.mode'] === 'warn';
+    return row === undefined ? 'null' : this.#json(this.#valueFields, row, isTolerant ? undefined : unconverted);
   }
 
   /**
@@ -168,27 +174,31 @@ export class TableFormat {
     });
   }
 
-  #json(fields: readonly FieldFormat[], row: Row): string {
+  #json(fields: readonly FieldFormat[], row: Row, unconverted: Unconverted | undefined): string {
     let json = '{';
     for (const field of fields) {
       const value = row[field.index];
       json += field.prefix;
       if (value === null) json += field.nullJson;
       else if (value === undefined) json += field.placeholderJson;
-      else json += field.toJson(value) ?? this.#replacementFor(field);
+      else json += field.toJson(value) ?? this.#replacementFor(field, value, unconverted);
     }
     return `${json}}`;
   }
 
-  #replacementFor({ schema, nullJson }: FieldFormat): string {
+  #replacementFor({ schema, nullJson }: FieldFormat, text: string, unconverted: Unconverted | undefined): string {
     const column = `${displayName(this.layout)}.${schema.field}`;
     const array = 'an array with several dimensions, a lower bound other than 1, ';
     const problem = `${column} holds ${schema.type === 'array' ? array : ''}NaN or an infinity, which its schema cannot express`;
     const advice = 'Exclude the column, or for NaN and infinities set decimal.handling.mode or interval.handling.mode to string';
-    if (this.#context.config['event.converting.failure.handling.mode'] === 'fail')
-      throw new Error(`${problem}. ${advice}. To write ${nullJson} instead, set event.converting.failure.handling.mode=warn`);
-    if (!this.#warnedColumns.has(column)) this.#context.log.warn(`${problem}; such values are written as ${nullJson}. ${advice}`);
-    this.#warnedColumns.add(column);
+    if (unconverted !== undefined) {
+      const isInKey = this.#keyFields.some((each) => each.schema.field === schema.field);
+      const replacing = isInKey ? '' : `. To write ${nullJson} instead, set event.converting.failure.handling.mode=warn`;
+      unconverted.push({ field: schema.field, text, problem: `${problem}. ${advice}${replacing}` });
+    } else if (!this.#warnedColumns.has(column)) {
+      this.#context.log.warn(`${problem}; it is written as ${nullJson}. ${advice}`);
+      this.#warnedColumns.add(column);
+    }
     return nullJson;
   }
 }

@@ -5,6 +5,7 @@
 // 2. Only a position that the worker has committed is confirmed to PostgreSQL, even when no captured table changes.
 // 3. The slot is therefore never ahead of the stored position. If it is, or if it is gone, the task fails.
 // 4. The server's WAL contains everything up to the position. If a failover has lost some of it, the task fails.
+// 5. The task is RUNNING only while it streams with no snapshot pending. A change that commits from then on gets its own event.
 
 import { setMaxListeners } from 'node:events';
 import { setTimeout } from 'node:timers/promises';
@@ -25,7 +26,15 @@ import { PositionTracker } from './position.js';
 import { notStarted, Progress } from './progress.js';
 import { findUnwritableTables, planPublication, planUpdate, publish, publishGeneratedColumns } from './publication.js';
 import { Replication } from './replication.js';
-import { Slot, startOverAdvice, waitUntilReleased } from './slot.js';
+import {
+  openTransactions,
+  readSlot,
+  Slot,
+  startOverAdvice,
+  waitForEarlierWrites,
+  waitingFor,
+  waitUntilReleased,
+} from './slot.js';
 import { openSnapshot, type Snapshot } from './snapshot.js';
 import { SnapshotCopier } from './snapshot-copier.js';
 import type { SnapshotTable } from './snapshot-table.js';
@@ -133,6 +142,7 @@ class PublicationMonitor {
 }
 
 export async function* capture(context: SourceContext<SourceConfig>): AsyncGenerator<SourceBatch> {
+  context.starting('connecting to the database');
   const database = await Database.connect(context);
   const stopping = new AbortController();
   const signal = AbortSignal.any([context.signal, stopping.signal]);
@@ -156,6 +166,8 @@ export async function* capture(context: SourceContext<SourceConfig>): AsyncGener
     database.close();
   }
 }
+
+const publishing = 'publishing tables, which waits for locks on them';
 
 class CaptureTask {
   readonly #context: SourceContext<SourceConfig>;
@@ -203,8 +215,12 @@ class CaptureTask {
     const problems = Object.values(await findProblems(this.#database, config));
     if (problems.length > 0) throw new Error(problems.join('; '));
     const plan = await planPublication(this.#database, config);
+    this.#context.starting(publishing);
     await publish(this.#database, config, plan);
     await publishGeneratedColumns(this.#database, this.#context);
+    // A new slot waits for earlier writes by itself.
+    if (plan.additions.length > 0 && (await readSlot(this.#database, config['slot.name'])) !== undefined)
+      await waitForEarlierWrites(this.#database, this.#context);
     this.#progress.position = { lsn: await this.#slot.ensure(), changes: 0 };
     this.#progress.systemId = await this.#slot.systemId();
     const current = await planUpdate(this.#database, config);
@@ -228,6 +244,7 @@ class CaptureTask {
       const plan = await planUpdate(database, config);
       if (!plan.exists) throw new Error(`the publication ${config['publication.name']} no longer exists. ${startOverAdvice}`);
       if (this.#tables.differFrom(plan)) {
+        this.#context.starting(publishing);
         await this.#tables.update(plan);
         // Whether a table gets a snapshot depends on whether it was already published, so that decision must be durable first.
         const batch = this.#batchOf([]);
@@ -236,6 +253,7 @@ class CaptureTask {
         await unlessAborted(committed, signal);
       }
       await publish(database, config, plan);
+      if (plan.additions.length > 0) await waitForEarlierWrites(database, this.#context);
       this.#publication.hasFoundChanges = false;
     } finally {
       database.close();
@@ -244,7 +262,7 @@ class CaptureTask {
 
   async *#snapshot(): AsyncGenerator<SourceBatch> {
     this.#context.gauge('postgres_snapshot_tables_remaining', this.#progress.pending.size);
-    this.#context.heartbeat('starting a snapshot, which waits for open transactions');
+    this.#context.starting(waitingFor('starting a snapshot', await openTransactions(this.#database)));
     const database = await Database.connect(this.#context);
     try {
       const snapshot = await openSnapshot(database, this.#context, this.#progress);
@@ -276,7 +294,8 @@ class CaptureTask {
       for (let dueMs = 0; !shouldStop(); messages = await replication.next()) {
         this.#database.assertConnected();
         const warning = this.#publication.warning ?? this.#failover.warning;
-        this.#context.heartbeat(warning === undefined ? activity : `${activity}, but ${warning}`);
+        const report = progress.pending.size > 0 ? this.#context.starting : this.#context.heartbeat;
+        report(warning === undefined ? activity : `${activity}, but ${warning}`);
         const changes = await reader.read(messages);
         const isDue = tracker.position.lsn > progress.position.lsn && performance.now() >= dueMs;
         if (changes.length === 0 && !isDue && !tracker.isAtEnd) continue;

@@ -31,3 +31,6 @@ export const keyHeaders = { newKey: '__debezium.newkey', oldKey: '__debezium.old
  * The WAL lacks the values that ADD COLUMN gives to existing rows, so a sink can add only these columns by itself.
  */
 export const nullColumnsParameter = 'millrace.initially.null.columns';
+
+/** The header that marks the row with which ExtractNewRecordState replaces a truncate event. */
+export const truncateHeader = '__millrace.truncate';
