@@ -109,6 +109,11 @@ test.each([
       .poll(status, patiently)
       .toMatchObject({ connector: { state: 'STARTING' }, tasks: [{ state: 'STARTING', activity: reason }] });
     expect(worker.log.slice(logStart)).toContainEqual(reason);
+    if (isAdded) {
+      // The table is already published when the task starts again.
+      await worker.put(name, { ...configOf(database), 'snapshot.mode': mode, 'errors.log.enable': true });
+      await expect.poll(status, patiently).toMatchObject({ tasks: [{ state: 'STARTING', activity: reason }] });
+    }
     expect(worker.log.slice(logStart).join()).not.toContain(`${name} task 0: running`);
     await session.query('COMMIT');
     await untilRunning();

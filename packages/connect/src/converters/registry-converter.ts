@@ -75,6 +75,8 @@ interface WriterSchema {
 /** The size of the prefix before each payload: a zero byte and the schema's ID. */
 const prefixSize = 5;
 
+const fieldNameAdvice = 'For the columns of a captured table, set field.name.adjustment.mode=avro';
+
 const incompatibleAdvice = (subject: string) =>
   `If the topic's consumers can read both versions, run millrace schema compatibility ${subject} --set NONE. ` +
   'The task then continues by itself, after which you can restore the level';
@@ -133,7 +135,8 @@ export class RegistryConverter implements Converter {
     const serialize = await create().catch((error: unknown) => {
       const action = own ? 'register the schema' : 'find a registered schema for the records';
       const subject = serializer.subjectNameStrategy === 'topic' ? `${topic}-${this.#part}` : 'SUBJECT';
-      const advice = hasStatus(error, 409) ? `. ${incompatibleAdvice(subject)}` : '';
+      const nameAdvice = /must be letters|valid field name/.test(messageOf(error)) ? `. ${fieldNameAdvice}` : '';
+      const advice = hasStatus(error, 409) ? `. ${incompatibleAdvice(subject)}` : nameAdvice;
       throw new DependencyError(`cannot ${action} of the topic ${topic}: ${messageOf(error)}${advice}`);
     });
     const text = own && this.#textOf(own);

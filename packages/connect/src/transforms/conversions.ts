@@ -2,7 +2,7 @@
 
 import { bufferOf } from '@millrace/common/bytes';
 import { field } from '../api/config.js';
-import type { Schema } from '../api/records.js';
+import { rawJson, type Schema } from '../api/records.js';
 import { logical } from '../connectors/postgres/types/names.js';
 import { decimalText, isDecimal } from '../connectors/postgres/types/numbers.js';
 import { displayText } from '../data/json.js';
@@ -73,6 +73,11 @@ function parseCast(item: string): [string, Conversion] {
   const conversion = casts.get(type);
   if (conversion === undefined) throw new Error(`spec has the unknown type ${type}; use ${[...casts.keys()].join(', ')}`);
   const convert: Conversion['convert'] = (value, schema) => {
+    if (Array.isArray(value) && schema?.items !== undefined && isDecimal(schema.items))
+      return conversion.convert(
+        value.map((item) => item && rawJson(decimalText(item, schema.items))),
+        undefined,
+      );
     if (schema === undefined || !isDecimal(schema)) return conversion.convert(value, schema);
     const digits = decimalText(value, schema);
     return conversion.convert(type === 'boolean' ? Number(digits) : digits, undefined);

@@ -167,6 +167,12 @@ test.each<[string, unknown[]]>([
   },
 );
 
+test('Cast writes the digits of an array of decimals', async () => {
+  const items: Schema = { type: 'bytes', name: 'org.apache.kafka.connect.data.Decimal', parameters: { scale: '2' } };
+  const cast = await transformOf('Cast$Value', { spec: 'string' });
+  expect(cast({ topic: 't', value: [Buffer.of(5), null], valueSchema: { type: 'array', items } })?.value).toBe('[0.05,null]');
+});
+
 test('ExtractNewRecordState keeps a deletion of which compaction has left only the tombstone', async () => {
   const tombstone = { topic: 't', key: { id: 1 }, value: null };
   expect((await transformOf('ExtractNewRecordState', {}))(tombstone)).toEqual(tombstone);

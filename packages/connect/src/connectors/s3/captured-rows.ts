@@ -27,7 +27,7 @@ function isCaptured(record: SinkRecord, value: Struct): boolean {
     valueSchema?.parameters?.[nullColumnsParameter] !== undefined ||
     (isChangeEvent(value) && 'after' in value) ||
     (valueSchema?.name?.endsWith('.Envelope') === true && fieldOf(valueSchema, 'op') !== undefined) ||
-    '__deleted' in value ||
+    (typeof value['__deleted'] === 'string' && '__op' in value) ||
     headerOf(record, encodingsHeader) !== undefined
   );
 }
@@ -39,6 +39,12 @@ export function requireUsableChange(record: SinkRecord, config: S3SinkConfig, pa
     throw new Error(
       `a truncate event in ${topic} cannot be ordered against the topic's other partitions. ` +
         `Use a topic with one partition, or drop the records that have the header ${truncateHeader} with the Filter transform`,
+    );
+  const { key, value } = record;
+  if (key === null && isStruct(value) && value['__op'] === 'u' && isCaptured(record, value))
+    throw new Error(
+      `an unwrapped update in ${topic} has no key, so it does not say which row it replaces. ` +
+        'Name the columns that identify a row with the ValueToKey transform, or write the whole events',
     );
   const needsSchema = config['format.class'] === 'parquet' && config.content === 'value' && record.value !== null;
   if (needsSchema && record.valueSchema === undefined && headerOf(record, encodingsHeader) !== undefined)
@@ -52,6 +58,8 @@ export function requireUsableChange(record: SinkRecord, config: S3SinkConfig, pa
 export function withChangeColumns(record: SinkRecord, config: S3SinkConfig): SinkRecord {
   const { value, origin } = record;
   if (!isStruct(value) || !isCaptured(record, value)) return record;
+  const taken = addedFields.find(({ field }) => field in value && value[field] !== origin.offset);
+  if (taken !== undefined) throw new Error(`it already has a field ${taken.field}; rename that with the ReplaceField transform`);
   const isEnvelope = isChangeEvent(value) && isStruct(value['after']);
   const op = value[isEnvelope ? 'op' : '__op'];
   const isComplete = op === 'r' || (op === 'c' && headerOf(record, keyHeaders.oldKey) === undefined);

@@ -41,6 +41,8 @@ export class Progress {
   timeline: Timeline | undefined;
   /** The highest OID of a table that existed when the captured tables were last updated. A table with a higher one is newer. */
   oidMax = 0;
+  /** Whether a transaction may still be open that wrote to a table before it was published. */
+  awaitsEarlierWrites = false;
   readonly #captured = new Map<string, CapturedTable>();
   readonly #server: string;
   readonly #pending = new Map<number, TableProgress>();
@@ -107,7 +109,8 @@ export class Progress {
 
   /** Combines records with the current offsets, which must describe the state after them. */
   batchOf(records: SourceBatch['records']): SourceBatch {
-    const offset = { ...this.position, systemId: this.systemId ?? null, timeline: this.timeline ?? null, oidMax: this.oidMax };
+    const { position, systemId = null, timeline = null, oidMax, awaitsEarlierWrites } = this;
+    const offset = { ...position, systemId, timeline, oidMax, ...(awaitsEarlierWrites && { awaitsEarlierWrites }) };
     return { records, offsets: [...this.#changedTables.splice(0), { partition: { server: this.#server }, offset }] };
   }
 
@@ -120,6 +123,7 @@ export class Progress {
     this.timeline = (timeline ?? undefined) as Timeline | undefined;
     // Without the stored value, no table counts as newer.
     this.oidMax = typeof oidMax === 'number' ? oidMax : 2 ** 32;
+    this.awaitsEarlierWrites = stored['awaitsEarlierWrites'] === true;
     this.#durableLsn = lsn;
   }
 }

@@ -5,7 +5,7 @@
 // 2. Only a position that the worker has committed is confirmed to PostgreSQL, even when no captured table changes.
 // 3. The slot is therefore never ahead of the stored position. If it is, or if it is gone, the task fails.
 // 4. The server's WAL contains everything up to the position. If a failover has lost some of it, the task fails.
-// 5. The task is RUNNING only while it streams with no snapshot pending. A change that commits from then on gets its own event.
+// 5. The task is RUNNING only while it streams with no snapshot pending. Each later change to a captured table gets its own event.
 
 import { setMaxListeners } from 'node:events';
 import { setTimeout } from 'node:timers/promises';
@@ -219,7 +219,7 @@ class CaptureTask {
     await publish(this.#database, config, plan);
     await publishGeneratedColumns(this.#database, this.#context);
     // A new slot waits for earlier writes by itself.
-    if (plan.additions.length > 0 && (await readSlot(this.#database, config['slot.name'])) !== undefined)
+    if ((await readSlot(this.#database, config['slot.name'])) !== undefined)
       await waitForEarlierWrites(this.#database, this.#context);
     this.#progress.position = { lsn: await this.#slot.ensure(), changes: 0 };
     this.#progress.systemId = await this.#slot.systemId();
@@ -246,6 +246,7 @@ class CaptureTask {
       if (this.#tables.differFrom(plan)) {
         this.#context.starting(publishing);
         await this.#tables.update(plan);
+        this.#progress.awaitsEarlierWrites ||= plan.additions.length > 0;
         // Whether a table gets a snapshot depends on whether it was already published, so that decision must be durable first.
         const batch = this.#batchOf([]);
         const committed = this.#progress.whenCommitted(batch);
@@ -253,7 +254,8 @@ class CaptureTask {
         await unlessAborted(committed, signal);
       }
       await publish(database, config, plan);
-      if (plan.additions.length > 0) await waitForEarlierWrites(database, this.#context);
+      if (this.#progress.awaitsEarlierWrites) await waitForEarlierWrites(database, this.#context);
+      this.#progress.awaitsEarlierWrites = false;
       this.#publication.hasFoundChanges = false;
     } finally {
       database.close();
