@@ -1,7 +1,9 @@
-import { describe, expect, test } from 'vitest';
+import { setTimeout } from 'node:timers/promises';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { largeText } from '../support/postgres/column-samples.js';
-import { type TestDatabase, useDatabases } from '../support/postgres/database.js';
+import { TestDatabase, useDatabases } from '../support/postgres/database.js';
 import { canonicalRows } from '../support/postgres/rebuilt-table.js';
+import { startServer } from '../support/postgres/server.js';
 import { SteppedSource, validateSource } from '../support/postgres/stepped-source.js';
 
 // The PostgreSQL source against a real server, with crashes at exact points. postgres-kills.test.ts kills real processes.
@@ -191,6 +193,23 @@ describe('the stream', () => {
     }
     expect(source.records.length).toBeLessThan(10_000);
     await expectRebuilt(source, database);
+  });
+
+  test('reads the catalog only once a migration is visible, although its commit is in the WAL before that', async () => {
+    // A commit that asks for it waits for this standby, which never connects.
+    const server = await startServer({ settings: { synchronous_standby_names: 'absent', synchronous_commit: 'local' } });
+    onTestFinished(() => server.remove());
+    const database = await TestDatabase.create(server, items);
+    const source = new SteppedSource(database);
+    await source.drain();
+    const migrating = database.query(`SET synchronous_commit = on; ALTER TABLE items ADD note text; ${fill(1)}`);
+    const committing = `FROM pg_stat_activity WHERE wait_event = 'SyncRep'`;
+    await expect.poll(() => database.number(`SELECT count(*) ${committing}`), patiently).toBe(1);
+    const taking = source.take(1);
+    // This gives a source that does not wait the time to go wrong.
+    await Promise.race([taking, setTimeout(1_000)]);
+    await Promise.all([database.query(`SELECT pg_cancel_backend(pid) ${committing}`), migrating, taking]);
+    expect(source.records[0]?.valueSchema?.fields?.[1]?.parameters).toEqual({ 'millrace.initially.null.columns': '["note"]' });
   });
 
   test('confirms a position only after it is committed', async () => {

@@ -304,7 +304,16 @@ test('a value that its column cannot hold is rejected, and the other records are
   const records = [{ id: 0 }, ...bad, { id: 1 }].map((value) => ({ value, valueSchema }));
   const sink = await written('bad', [...records, { value: {}, valueSchema: huge }]);
   expect(reasonsOf(sink)).toEqual(
-    containing('id: expected', '64 bits', '3 digits', 'surrogate', 'extra is not in', 'got array', 'tombstone', '4000 columns'),
+    containing(
+      'id: expected',
+      '64 bits',
+      '1 digits before the point',
+      'surrogate',
+      'extra is not in',
+      'got array',
+      'tombstone',
+      '4000 columns',
+    ),
   );
   expect(await idsIn('bad')).toEqual([0, 1]);
   expect(sink.committedOffset).toBe(10);

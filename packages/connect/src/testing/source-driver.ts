@@ -33,8 +33,8 @@ export class SourceTestDriver {
   }
 
   /**
-   * Reads one batch, and more until it has `count` records or the source ends. It starts the task if that is not running, and throws
-   * at a record that has a `problem`.
+   * Reads one batch, and more until it has `count` records or the source ends. It starts the task if that is not running.
+   * At a record that has a `problem`, it stops the task and throws.
    */
   async read(count = 1): Promise<readonly SourceRecord[]> {
     this.#task ??= await this.#start();
@@ -44,7 +44,10 @@ export class SourceTestDriver {
       const next = await batches.next();
       if (next.done) break;
       for (const record of next.value.records) {
-        if (record.problem !== undefined) throw new Error(record.problem);
+        if (record.problem !== undefined) {
+          await this.stop();
+          throw new Error(record.problem);
+        }
         records.push(withPlainData(record));
       }
       for (const offset of next.value.offsets) uncommitted.set(sourcePartitionKey(offset.partition), offset);

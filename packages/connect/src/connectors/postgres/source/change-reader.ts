@@ -1,15 +1,18 @@
 import type { ConnectorContext } from '../../../api/connector.js';
-import { type Catalog, displayName } from '../catalog.js';
+import { Catalog, displayName } from '../catalog.js';
+import type { Database } from '../database.js';
 import type { CapturedTables } from './captured-tables.js';
 import { type SourceConfig, selectsTable } from './config.js';
 import type { Change, Transaction } from './events.js';
 import type { Message, Relation, RowMessage } from './pgoutput.js';
 import type { PositionTracker } from './position.js';
+import { waitUntilVisible } from './slot.js';
 import { TableFormat, type TableLayout } from './table-format.js';
 
 /** Turns the messages of one replication connection into the changes of selected tables that have not been delivered before. */
 export class ChangeReader {
   readonly #context: ConnectorContext<SourceConfig>;
+  readonly #database: Database;
   readonly #catalog: Catalog;
   readonly #captured: CapturedTables;
   readonly #tracker: PositionTracker;
@@ -18,9 +21,10 @@ export class ChangeReader {
   #transaction: Transaction = { id: null, timeMicros: 0, previousCommitLsn: null, snapshot: 'false' };
   #previousCommitLsn: number | null = null;
 
-  constructor(context: ConnectorContext<SourceConfig>, catalog: Catalog, captured: CapturedTables, tracker: PositionTracker) {
+  constructor(context: ConnectorContext<SourceConfig>, database: Database, captured: CapturedTables, tracker: PositionTracker) {
     this.#context = context;
-    this.#catalog = catalog;
+    this.#database = database;
+    this.#catalog = new Catalog(database);
     this.#captured = captured;
     this.#tracker = tracker;
   }
@@ -81,6 +85,7 @@ export class ChangeReader {
    * it supplies only what the message lacks, such as NOT NULL.
    */
   async #formatOf(relation: Relation): Promise<TableFormat | null> {
+    await waitUntilVisible(this.#database, this.#transaction.id, this.#context.signal);
     const nullColumns = await this.#captured.observe(relation);
     if (!selectsTable(this.#context.config, relation)) return null;
     const current = await this.#catalog.table(relation.oid);

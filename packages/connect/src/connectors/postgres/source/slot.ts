@@ -77,6 +77,12 @@ export async function waitForEarlierWrites(database: Database, { signal, startin
   }
 }
 
+/** Waits until other sessions see a transaction's effects. Its commit reaches the stream earlier, by a whole round trip with a synchronous standby. */
+export async function waitUntilVisible(database: Database, transactionId: number | null, signal: AbortSignal): Promise<void> {
+  while ((await openTransactions(database)).some(({ id }) => Number(id) === transactionId))
+    await setTimeout(releasePollMs, undefined, { signal });
+}
+
 /** Drops the connector's slot if it exists. Returns a sentence that says what happened. */
 export async function dropSlot(database: Database, context: ConnectorContext<SourceConfig>): Promise<string> {
   const name = context.config['slot.name'];

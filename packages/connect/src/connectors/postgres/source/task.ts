@@ -14,7 +14,6 @@ import { formatAddress } from '@millrace/common/quantities';
 import type { TaskContext } from '../../../api/connector.js';
 import type { SourceBatch, SourceContext } from '../../../api/source.js';
 import { messageOf } from '../../../errors.js';
-import { Catalog } from '../catalog.js';
 import { Database, errorCodeOf } from '../database.js';
 import { CapturedTables } from './captured-tables.js';
 import { ChangeReader } from './change-reader.js';
@@ -284,7 +283,7 @@ class CaptureTask {
   async *#changesUntil(endLsn: number, activity: string, shouldStop = () => false): AsyncGenerator<Change[]> {
     const progress = this.#progress;
     const tracker = new PositionTracker(progress.position, endLsn);
-    const reader = new ChangeReader(this.#context, new Catalog(this.#database), this.#tables, tracker);
+    const reader = new ChangeReader(this.#context, this.#database, this.#tables, tracker);
     await waitUntilReleased(this.#database, this.#context);
     const replication = await Replication.start(this.#context, progress.position.lsn, (connection) =>
       this.#slot.prepare(connection, progress),
