@@ -10,15 +10,8 @@ type Options = NonNullable<TestProjectInlineConfiguration['test']>;
 const longTests = '**/*.long.test.ts';
 const diskTests = 'test/fault/disk';
 
-/** The slowest end-to-end files. `npm test` leaves them to CI, which runs `npm test -- --extended`. */
-const extendedTests = [
-  'test/e2e/cli/{load,readme,records}.test.ts',
-  'test/e2e/cluster/{drives,peer-tls,proxy,queues,sdk-and-cli,sdk-groups,sdk-transactions,websocket-groups}.test.ts',
-  'test/e2e/node/{backup,compaction,connect,damaged-metadata,fast-path-messages,fetch-sessions}.test.ts',
-  'test/e2e/node/{kafka,record-validation,tiered-storage}.test.ts',
-  'test/e2e/security/{addresses,kafka-matrix,web-matrix}.test.ts',
-  'test/fault/crash/groups/kill.test.ts',
-];
+/** Nodes serve HTTP with node:http, as the packages do. The `uwebsockets` stages set this variable to `library`. */
+const httpServer = { MILLRACE_HTTP_SERVER: process.env['MILLRACE_HTTP_SERVER'] ?? 'node' };
 
 /** Loading extra certificates triples the time that Node takes to start, and only tests that run `npm install` need them. */
 const withoutExtraCertificates = { NODE_EXTRA_CA_CERTS: '' };
@@ -27,13 +20,25 @@ const projectsThatDownload = ['conformance', 'packages'];
 /** Tests import the sources of our packages, so that most of them need no build. */
 const ssr = { resolve: { conditions: [sourceCondition, 'node'] } };
 
+const common: Options = {
+  setupFiles: ['test/support/setup.ts'],
+  // Keeps the transformed modules on disk. Each stage would otherwise transform the same sources again.
+  experimental: { fsModuleCache: true },
+};
+
 function project(name: string, include: readonly string[], options: Options = {}): TestProjectInlineConfiguration {
   const exclude = [...configDefaults.exclude, '**/target/**', 'dist/**', ...(name.endsWith('long') ? [] : [longTests])];
   if (name === 'long') exclude.push(`${diskTests}/**`);
-  if (name !== 'extended') exclude.push(...extendedTests);
-  const env = projectsThatDownload.includes(name) ? {} : withoutExtraCertificates;
+  const env = {
+    KAFKA_JVM_PERFORMANCE_OPTS: '-XX:TieredStopAtLevel=1 -XX:+UseSerialGC',
+    ...(name !== 'packages' && httpServer),
+    ...(!projectsThatDownload.includes(name) && withoutExtraCertificates),
+  };
   // Time limits are generous: they end a hang, and do not judge speed on a busy machine.
-  return { ssr, test: { name, include: [...include], exclude, env, testTimeout: 60_000, hookTimeout: 60_000, ...options } };
+  return {
+    ssr,
+    test: { name, include: [...include], exclude, env, ...common, testTimeout: 60_000, hookTimeout: 60_000, ...options },
+  };
 }
 
 /** A page in Chromium can take much longer to change than the one second that `expect.poll` waits by default. */
@@ -60,10 +65,9 @@ export default defineConfig({
       project('integration', testsIn('test/integration'), sharedProcesses),
       project('e2e', [...testsIn('test/e2e/!(browser)'), 'examples/*/*.test.mjs'], sharedProcesses),
       project('crash', testsIn('test/fault/crash')),
-      project('extended', extendedTests),
       // The first run compiles the simulator's addon in a hook.
       project('simulation', testsIn('test/simulation'), { testTimeout: 600_000, hookTimeout: 900_000 }),
-      // Only `npm run test:all` runs these. Some of them use Chromium.
+      // Some of these use Chromium.
       project('long', [`{ts,packages,tools,bench,test}/${longTests}`], { testTimeout: 300_000, ...patientPolls }),
       project('browser', testsIn('test/e2e/browser'), { fileParallelism: false, ...patientPolls }),
       // These need root. Their stages run in a private mount namespace.

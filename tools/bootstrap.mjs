@@ -27,6 +27,8 @@ const scripts = {
   conformance: ['tools/conformance.js'],
   sim: ['tools/campaign.js', 'sim'],
   fuzz: ['tools/campaign.js', 'fuzz'],
+  seeds: ['tools/seeds.js'],
+  'large-backup': ['tools/large-backup.js'],
   mutants: ['tools/mutants.js'],
   sanitize: ['tools/sanitize.js'],
   package: ['tools/package.js'],

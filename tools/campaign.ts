@@ -1,7 +1,10 @@
+import { root } from '#paths';
 import { type CampaignArguments, parseCampaignArguments } from './stages/campaign-arguments.js';
 import { type Campaign, campaigns, type Target } from './stages/campaigns.js';
+import { Fingerprints } from './stages/fingerprints.js';
+import { Results, resultsFolderOf } from './stages/results.js';
 import { spawnStage } from './stages/spawn-stage.js';
-import { lastPair } from './stages/tally.js';
+import { add, bySeeds, emptyTally, isGreen, totalLine } from './stages/tally.js';
 
 // Runs `npm run sim|fuzz -- --seed S --seconds N --target T`. Streams each target's output, then prints the summed totals as
 // the last line.
@@ -28,26 +31,32 @@ function chooseTargets(all: readonly Target[], options: CampaignArguments): [rea
 }
 
 async function runTargets(campaign: Campaign, targets: readonly Target[], options: CampaignArguments): Promise<number> {
-  const [goodWord, badWord] = campaign.words;
-  const line = new RegExp(`^(\\d+) ${goodWord}, (\\d+) ${badWord}$`, 'gm');
-  const sum = { good: 0, bad: 0 };
-  for (const target of targets) {
-    console.log(`${campaign.name} ${target.name}, seed ${options.seed}`);
-    const { good, bad } = await runTarget(target, options, options.seconds / targets.length, line);
-    sum.good += good;
-    sum.bad += bad;
+  const results = new Results(resultsFolderOf(campaign.name), options.resumes, options.seed);
+  const fingerprints = new Fingerprints(root);
+  const seconds = Math.max(1, Math.floor(options.seconds / targets.length));
+  const summary: string[] = [];
+  let total = emptyTally;
+  for (const { name, command: commandOf } of targets) {
+    const command = [
+      ...commandOf(options.usesTestBuild),
+      '--seed',
+      results.seed,
+      '--seconds',
+      String(seconds),
+      ...options.rest,
+    ] as const;
+    const fingerprint = fingerprints.of({ command, inputs: command.map((word) => word.replace(/^dist\/(.*)js$/, '$1ts')) });
+    let result = results.standing(name, fingerprint);
+    if (result === undefined) {
+      console.log(`${campaign.name} ${name}, seed ${results.seed}`);
+      const ended = await spawnStage(command, { name, secondsMax: seconds + marginSeconds, shows: 'output' });
+      result = results.record(name, { fingerprint, tally: bySeeds(ended) });
+    }
+    summary.push(`${name}: ${totalLine(result.tally, 'run')}`);
+    total = add(total, result.tally);
   }
-  console.log(`${sum.good} ${goodWord}, ${sum.bad} ${badWord}`);
-  return sum.bad === 0 && sum.good > 0 ? 0 : 1;
-}
-
-async function runTarget(target: Target, { seed, usesTestBuild, rest }: CampaignArguments, share: number, line: RegExp) {
-  const seconds = Math.max(1, Math.floor(share));
-  const watch = { name: target.name, secondsMax: seconds + marginSeconds, isLive: true };
-  const command = target.command(usesTestBuild);
-  const ended = await spawnStage([...command, '--seed', seed, '--seconds', String(seconds), ...rest], watch);
-  const { good, bad } = lastPair(ended.output, line);
-  return { good, bad: ended.exitCode === 0 ? bad : Math.max(bad, 1) };
+  console.log(['', ...summary, totalLine(total, 'run')].join('\n'));
+  return isGreen(total) ? 0 : 1;
 }
 
 function usageError(text: string): number {

@@ -3,8 +3,11 @@ import { root } from '#paths';
 import { chooseMutants } from './mutants/choose.js';
 import { problemsOf } from './mutants/fit.js';
 import { MutantSandbox } from './mutants/sandbox.js';
-import { type Mutant, readTable } from './mutants/table.js';
+import { isTypeScript, type Mutant, readTable } from './mutants/table.js';
 import { parseCampaignArguments } from './stages/campaign-arguments.js';
+import { Fingerprints } from './stages/fingerprints.js';
+import { Results, resultsFolderOf } from './stages/results.js';
+import { add, emptyTally, isGreen, oneFailed, onePassed, totalLine } from './stages/tally.js';
 
 // Mutation testing: `npm run mutants -- [--seed S] [--seconds N] [--target NAME]`. Activates one mutant at a time in a copy
 // of native/ and expects the named test to fail. A mutant of a TypeScript file is left to the cluster simulator.
@@ -22,29 +25,38 @@ async function main(args: readonly string[]): Promise<number> {
   const options = parseCampaignArguments(args);
   if (typeof options === 'string') return usageError([options]);
   if (options.rest.length > 0) return usageError([`unknown argument "${options.rest[0]}"; see --help`]);
-  const mutants = chooseMutants(table, options);
+  const results = new Results(resultsFolderOf('mutants'), options.resumes || options.targets.length > 0, options.seed);
+  const mutants = chooseMutants(table, { ...options, seed: results.seed });
   if (mutants.length === 0) return usageError([`no mutant matches: ${options.targets.join(', ')}`]);
   const isBounded = args.some((word) => /^--seconds(=|$)/.test(word));
-  return tryAll(mutants, isBounded ? options.seconds : Number.POSITIVE_INFINITY);
+  return tryAll(mutants, isBounded ? options.seconds : Number.POSITIVE_INFINITY, results, options.resumes);
 }
 
 /** Runs at least one mutant and continues until the time is up. Without a time limit it runs all of them. */
-async function tryAll(mutants: readonly Mutant[], seconds: number): Promise<number> {
+async function tryAll(mutants: readonly Mutant[], seconds: number, results: Results, resumes: boolean): Promise<number> {
   const startedMs = performance.now();
-  const sum = { killed: 0, survived: 0 };
+  const fingerprints = new Fingerprints(root);
+  let total = emptyTally;
   const sandbox = MutantSandbox.open(mutants);
   try {
     for (const mutant of mutants) {
+      const inputs = isTypeScript(mutant) ? ['test/simulation/campaign.mjs'] : [];
+      const fingerprint = fingerprints.of({ command: [JSON.stringify(mutant)], inputs });
+      const standing = resumes ? results.standing(mutant.name, fingerprint) : undefined;
+      if (standing !== undefined) {
+        total = add(total, standing.tally);
+        continue;
+      }
       const verdict = await sandbox.judge(mutant);
-      sum[verdict.isKilled ? 'killed' : 'survived'] += 1;
+      total = add(total, results.record(mutant.name, { fingerprint, tally: verdict.isKilled ? onePassed : oneFailed }).tally);
       console.log(`${verdict.isKilled ? 'killed  ' : 'SURVIVED'}  ${mutant.name}: ${verdict.reason}`);
       if ((performance.now() - startedMs) / 1000 > seconds) break;
     }
   } finally {
     sandbox.close();
   }
-  console.log(`${sum.killed} killed, ${sum.survived} survived`);
-  return sum.survived === 0 ? 0 : 1;
+  console.log(totalLine(total, 'killed', 'survived'));
+  return isGreen(total) ? 0 : 1;
 }
 
 /** The text belongs to the bootstrap, which is not compiled into dist/. */

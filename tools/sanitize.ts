@@ -1,7 +1,8 @@
 import { execFileSync } from 'node:child_process';
-import { copyFileSync, cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
-import { join } from 'node:path';
+import { copyFileSync, cpSync, mkdirSync, rmSync, symlinkSync } from 'node:fs';
+import { basename, join } from 'node:path';
 import { root } from '#paths';
+import { resultsFolderOf } from './stages/results.js';
 import { runSelected } from './stages/select.js';
 import { spawnStage } from './stages/spawn-stage.js';
 import type { Stage } from './stages/stage.js';
@@ -24,7 +25,7 @@ async function buildAddon(): Promise<string> {
   const triple = /^host: (.*)$/m.exec(version)?.[1] ?? '';
   const pathOptions = ['--manifest-path', 'native/Cargo.toml', '--target', triple, '--target-dir', target];
   const command = ['cargo', 'rustc', '--release', '--locked', '--lib', '--crate-type', 'cdylib', ...pathOptions] as const;
-  const built = await spawnStage(command, { name: 'compiling', secondsMax: 1_800, env: sanitizerEnv, isLive: false });
+  const built = await spawnStage(command, { name: 'compiling', secondsMax: 1_800, env: sanitizerEnv, shows: 'progress' });
   if (built.exitCode !== 0) throw new Error(built.output);
   return join(target, triple, 'release', 'libmillrace_native.so');
 }
@@ -62,7 +63,8 @@ function environment(withLeaks: boolean) {
 
 /** Returns the command that runs a test script in its own process, with an empty directory. */
 function script(path: string, ...args: readonly string[]): Stage['command'] {
-  const empty = mkdtempSync(join(tree, 'native', 'target', 'd'));
+  const empty = join(tree, 'native', 'target', basename(path));
+  mkdirSync(empty, { recursive: true });
   return [process.execPath, '--expose-gc', join(tree, 'test', path), empty, ...args];
 }
 
@@ -71,7 +73,7 @@ const byReport: ResultParser = ({ exitCode, output }) => {
   return byExitCode({ exitCode: isFound ? 0 : 1, output });
 };
 
-const projects = ['unit', 'integration', 'e2e', 'crash', 'extended'].map((name) => `--project=${name}`);
+const projects = ['unit', 'integration', 'e2e', 'crash'].map((name) => `--project=${name}`);
 
 /** The first stage is a positive control, which proves that the sanitizer detects errors. */
 function stages(): readonly Stage[] {
@@ -104,4 +106,4 @@ function stages(): readonly Stage[] {
 }
 
 createTestTree(await buildAddon());
-process.exitCode = await runSelected(stages(), process.argv.slice(2));
+process.exitCode = await runSelected(resultsFolderOf('sanitize'), stages, ['--jobs=1', ...process.argv.slice(2)]);

@@ -98,7 +98,9 @@ function format(
   const file = join(directory, 'server.properties');
   writeFileSync(file, `${properties}log.dirs=${logDirs.join(',')}\n`);
   writeFileSync(join(directory, 'log4j2.properties'), logging);
-  const java = [...jvmFlags, '-Xms1g', '-Xmx1g', '-cp', `${directory}:${jars}/*`];
+  // Kafka's scripts read this variable too. The tests set it, because their brokers stop before the optimizing compiler pays off.
+  const flags = process.env['KAFKA_JVM_PERFORMANCE_OPTS']?.split(' ') ?? jvmFlags;
+  const java = [...flags, '-Xms1g', '-Xmx1g', '-cp', `${directory}:${jars}/*`];
   const args = [...java, 'kafka.tools.StorageTool', 'format', ...options, '-t', clusterId, '-c', file];
   const isFormatted = logDirs.every((logDir) => existsSync(join(logDir, 'meta.properties')));
   const failure = isFormatted ? undefined : runTool('java', args, { secondsMax: toolSecondsMax });

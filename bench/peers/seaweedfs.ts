@@ -16,6 +16,8 @@ export interface S3Server {
 
 const bucket = 'millrace';
 const env = { AWS_ACCESS_KEY_ID: 'test-key', AWS_SECRET_ACCESS_KEY: 'test-secret' };
+/** With Go's default settings, the server spends most of its CPU on collecting and clearing the buffers of small uploads. */
+const rareCollections = { GOGC: 'off', GOMEMLIMIT: '1GiB' };
 const components = ['s3', 'master', 'volume', 'filer'];
 /** Each component also listens for gRPC, this far above its HTTP port. */
 const grpcPortDistance = 10_000;
@@ -41,7 +43,7 @@ export async function startSeaweedFs(
       ...components.map((component, index) => `-${component}.port=${firstPort + index}`),
     ],
     // By default a bucket starts with seven volumes, and writes stall for 15 seconds while they are created.
-    env: { ...defaultEnvironment(), ...env, WEED_MASTER_VOLUME_GROWTH_COPY_1: '1' },
+    env: { ...defaultEnvironment(), ...env, WEED_MASTER_VOLUME_GROWTH_COPY_1: '1', ...rareCollections },
     isReady: (line) => line.includes('Start Seaweed S3 API Server'),
   });
   const endpoint = `http://${host}:${firstPort}`;

@@ -10,6 +10,7 @@ import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.
 import { eventually } from '../support/kafka/cluster.js';
 import { KafkaSocket } from '../support/kafka/socket.js';
 import { killAll } from '../support/node-process.mjs';
+import { testSeed as seed } from '../support/random-runs.js';
 import { aclOf, addAcls, anyAcl, creationOf, denialsIn, errorsIn, fieldsIn, setAcls } from '../support/security/kafka-acls.js';
 import { type KafkaCase, kafkaCases } from '../support/security/kafka-cases.js';
 import { createResources } from '../support/security/kafka-resources.js';
@@ -18,11 +19,10 @@ import { installedJars } from './java.js';
 
 // Gives Millrace and Apache Kafka the same random ACLs, and sends both the request of every API. They must return the same
 // error codes, list the same resources and report the same authorized operations. A failure prints its
-// seed, which ACL_SEED repeats. ACL_ROUNDS sets the number of ACL sets.
+// seed, which TEST_SEED repeats. ACL_ROUNDS sets the number of ACL sets.
 
 removeDirectoriesAfterwards();
 
-const seed = Number(process.env['ACL_SEED'] ?? Date.now() % 2 ** 31);
 const roundsCount = Number(process.env['ACL_ROUNDS'] ?? 40);
 
 const responseTimeoutMs = 20_000;

@@ -1,7 +1,9 @@
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { expect } from 'vitest';
+import { installed } from '../../bench/peers/installed.js';
 import { newDirectory } from '../support/directory.js';
 import { installedJars, quickJava } from './java.js';
 import { type ProcessResult, runToExit } from './kafka-clients.js';
@@ -56,10 +58,31 @@ export async function spawnKafkaTool(
   args: readonly string[],
 ): Promise<ChildProcessWithoutNullStreams> {
   const jars = join(await installedJars('kafka-tools'), '*');
-  const javaArgs = ['-cp', jars, mainClasses[tool], ...withBrokerArgs(tool, kafka, args)];
+  const javaArgs = [
+    `-XX:SharedArchiveFile=${await classArchiveOf(jars)}`,
+    '-Xlog:disable',
+    '-cp',
+    jars,
+    mainClasses[tool],
+    ...withBrokerArgs(tool, kafka, args),
+  ];
   const child = spawn('java', [...quickJava, ...javaArgs], { timeout: toolSecondsMax * 1000, killSignal: 'SIGKILL' });
   running.add(child);
   return child.on('close', () => running.delete(child));
+}
+
+/**
+ * Returns an archive of the classes that Kafka's admin client loads, which halves the time that a tool takes to start. It comes from a call
+ * that finds no broker. A JVM ignores the archive of another version.
+ */
+async function classArchiveOf(jars: string): Promise<string> {
+  const pin = fileURLToPath(new URL('kafka-tools/checksums.txt', import.meta.url));
+  const home = await installed('kafka-tools-archive', [pin], async (draft) => {
+    await writeFile(join(draft, 'properties'), 'request.timeout.ms=500\ndefault.api.timeout.ms=500');
+    const call = [mainClasses['kafka-topics'], '--list', '--bootstrap-server', '127.0.0.1:1', '--command-config', 'properties'];
+    await runToExit(spawn('java', [...quickJava, '-XX:ArchiveClassesAtExit=classes.jsa', '-cp', jars, ...call], { cwd: draft }));
+  });
+  return join(home, 'classes.jsa');
 }
 
 /** Adds the broker address, which each tool takes in its own way. */

@@ -2,13 +2,14 @@
 
 import { readFileSync } from 'node:fs';
 import { type Client, connect } from '@millrace/client';
-import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { committedRecords, killWorkers, type RunningWorker, startWorker } from '../support/connect.js';
 import { SeededRandom } from '../support/control-plane/scheduler.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.js';
 import { killAll, startNode } from '../support/node-process.mjs';
 import { createSamples, insertSamples, largeText } from '../support/postgres/column-samples.js';
 import { type TestDatabase, useDatabases } from '../support/postgres/database.js';
+import { testSeed as seed } from '../support/random-runs.js';
 import { installedDuckDb, queryBucket } from '../support/s3/duckdb.js';
 import { startS3, type TestS3 } from '../support/s3/server.js';
 import { smallInternalTopics } from '../support/transactions.js';
@@ -42,6 +43,9 @@ afterAll(async () => {
 
 async function copyToLake({ name, sourceConfig }: TestDatabase, table: string, source = {}, sink = {}): Promise<void> {
   const common = { 'key.converter': 'avro', 'value.converter': 'avro', 'errors.retry.delay.max.ms': 1_000 };
+  onTestFinished(async () => {
+    for (const connector of [name, `${name}-lake`]) await worker.request('DELETE', `/connectors/${connector}`);
+  });
   await worker.put(name, { 'connector.class': 'postgres-source', ...sourceConfig, ...common, ...source });
   await worker.put(`${name}-lake`, {
     'connector.class': 's3-sink',
@@ -81,7 +85,7 @@ test("the guide's query gives the table's values and types after random changes,
     CREATE TABLE orders (id integer PRIMARY KEY, version smallint NOT NULL, ratio numeric, price numeric(10,2) NOT NULL,
       placed timestamptz NOT NULL, token uuid NOT NULL, body text, parts integer[]);
     INSERT INTO orders SELECT id, ${row('id')} FROM generate_series(0, 19) id`);
-  const random = new SeededRandom(1);
+  const random = new SeededRandom(seed);
   const changeOf = (step: number) => {
     const [id, other] = [random.below(30), random.below(30)];
     const changes = [
@@ -98,8 +102,10 @@ test("the guide's query gives the table's values and types after random changes,
   for (let round = 0; round < 4; round++) {
     const [killAt, truncateAt] = [random.below(60), round % 2 === 1 ? random.below(40) : -1];
     for (let step = 0; step < 60; step++) {
-      const seed = 100 * round + step;
-      await database.query([changeOf(seed), step === truncateAt ? 'TRUNCATE orders' : changeOf(seed), changeOf(seed)].join(';'));
+      const version = 100 * round + step;
+      await database.query(
+        [changeOf(version), step === truncateAt ? 'TRUNCATE orders' : changeOf(version), changeOf(version)].join(';'),
+      );
       if (step !== killAt) continue;
       await worker.kill('SIGKILL');
       worker = await startWorker(gateway, { env: s3.env });
@@ -181,6 +187,20 @@ test('with errors.tolerance=all, a value that no schema can express is dead-lett
 const json = { 'key.converter': 'json', 'value.converter': 'json' };
 
 test.each([
+  [
+    'an update without a key',
+    {},
+    {},
+    'ALTER TABLE orders DROP CONSTRAINT orders_pkey, REPLICA IDENTITY FULL; UPDATE orders SET id = 2',
+    'has no key',
+  ],
+  [
+    'a column that it would overwrite',
+    {},
+    {},
+    'ALTER TABLE orders ADD __offset text; UPDATE orders SET n = 1',
+    'already has a field __offset',
+  ],
   ['rows without a schema', json, json, '', 'Capture the table with key.converter=avro'],
   ['a truncate in several partitions', { 'topic.creation.default.partitions': 2 }, {}, 'TRUNCATE orders', 'cannot be ordered'],
   [
@@ -198,12 +218,14 @@ test.each([
   await eventually(async () => (await worker.tasks(`${database.name}-lake`))[0]?.trace).toContain(reason);
 });
 
-test("the guide's query fails if the bucket never got a row's large value", async () => {
+test("the guide's query fails while the bucket lacks the large value of a renamed column", async () => {
   const database = await newDatabase(
     `CREATE TABLE orders (id integer PRIMARY KEY, body text); INSERT INTO orders VALUES (1, ${largeText('1')})`,
   );
-  await copyToLake(database, 'orders', { 'snapshot.mode': 'no_data' });
+  await copyToLake(database, 'orders');
   await untilRunning(database);
-  await database.query('UPDATE orders SET id = id');
-  await eventually(() => queryLake(database, `FROM ${currentRows}`).catch(String)).toContain('no complete version of the row (1');
+  await database.query('ALTER TABLE orders RENAME body TO __note; UPDATE orders SET id = id');
+  await eventually(() => queryLake(database, `FROM ${currentRows}`).catch(String)).toContain('lacks a large value of the row (1');
+  await database.query(`UPDATE orders SET __note = __note || ''`);
+  await expectCopy(database, 'id, __note');
 });

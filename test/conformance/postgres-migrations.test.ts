@@ -5,14 +5,14 @@ import { newDirectory, removeDirectoriesAfterwards } from '../support/directory.
 import { killAll, startNode } from '../support/node-process.mjs';
 import { useDatabases } from '../support/postgres/database.js';
 import { type Migration, RandomTable } from '../support/postgres/random-table.js';
+import { testSeed as seed } from '../support/random-runs.js';
 
-// Random migrations of a source table and its copy, with a real worker between them. SEED selects other statements.
+// Random migrations of a source table and its copy, with a real worker between them. TEST_SEED selects other statements.
 
 removeDirectoriesAfterwards();
 
 const newDatabase = useDatabases();
 const patiently = { timeout: 60_000, interval: 100 };
-const seed = Number(process.env['SEED'] ?? 1);
 let worker: RunningWorker;
 
 beforeAll(async () => {

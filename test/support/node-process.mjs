@@ -33,6 +33,9 @@ const running = new Set();
  * @property {string} [logFile] Receives the log, in place of `RunningNode.log`.
  */
 
+/** Tests run on node:http (vitest.config.ts), which these options exclude. @param {readonly string[]} options */
+const needsLibrary = (options) => options.join(' ').includes('--websocket-implementation library');
+
 const anyPorts = { '--gateway': '127.0.0.1:0', '--kafka': '127.0.0.1:0' };
 /**
  * Production servers run many shards, but the default on two cores is one, which would leave the paths between threads
@@ -47,7 +50,11 @@ const severalShards = { '--shards': '3' };
  */
 function spawnNode(data, options, { filesMax, choosesShards = false, main = currentMain, env, logFile } = {}) {
   // A config file has its own addresses.
-  const defaults = { ...(!options.includes('--config') && anyPorts), ...(!choosesShards && severalShards) };
+  const defaults = {
+    ...(needsLibrary(options) && { '--http-server': 'auto' }),
+    ...(!options.includes('--config') && anyPorts),
+    ...(!choosesShards && severalShards),
+  };
   const added = Object.entries(defaults).flatMap(([name, value]) => (options.includes(name) ? [] : [name, value]));
   const args = [main, 'start', '--data', data, ...added, ...options];
   const limit = filesMax === undefined ? '' : `ulimit -n ${filesMax}; `;

@@ -1,11 +1,17 @@
 // The `--help` text of the tool scripts, available before anything is installed or built. start and bench print their own.
 
-const stages = `  --only STAGE     run only this stage (may be repeated)
-  --filter PATTERN run only tests whose names match`;
+const resume =
+  '  --resume         continue the last run: leave out what has passed, unless its files or the product have changed';
+
+const stages = `  --only STAGE     run only this stage, or the stages of this folder (may be repeated)
+  --filter PATTERN run only tests whose names match
+  --jobs N         run at most N stages at once
+${resume}`;
 
 const campaign = `  --seed S         random seed (default: a new one each time, which is printed)
   --seconds N      how long to run (default: 60)
-  --target NAME    run only this target (may be repeated)`;
+  --target NAME    run only this target (may be repeated)
+${resume}`;
 
 /** @type {Readonly<Record<string, { readonly text: string, readonly example: string }>>} */
 export const usages = {
@@ -31,14 +37,14 @@ Other options go to millrace start. Each node has one shard unless --shards is g
     example: 'npm run check -- --only types --only tidy',
   },
   test: {
-    text: `Runs the checks and most tests. Takes about 12 minutes on two cores, after the first build.\n
-  --extended       add the Java client, PostgreSQL and the slowest end-to-end tests, as CI does
+    text: `Runs the quick checks and the short tests.\n
+  --extended       add clippy, the simulator, Java, PostgreSQL and more end-to-end tests, as CI does
 ${stages}`,
-    example: 'npm test -- --only typescript --filter "resume"',
+    example: 'npm test -- --only integration --filter "resume"',
   },
   'test:all': {
-    text: `Runs npm test, the long tests, every third-party client, the mutants and a slice of each campaign.\n\n${stages}`,
-    example: 'npm run test:all -- --only rust-long --only loom',
+    text: `Runs every test that has a fixed input, including the third-party clients, the packages and the upgrade.\n\n${stages}`,
+    example: 'npm run test:all -- --resume',
   },
   conformance: { text: `Runs third-party clients against a real node.\n\n${stages}`, example: 'npm run conformance' },
   sim: {
@@ -54,13 +60,18 @@ ${campaign}`,
     example: 'npm run sim -- --target crashes --seconds 10',
   },
   fuzz: { text: `Fuzzes every decoder with arbitrary bytes.\n\n${campaign}`, example: 'npm run fuzz -- --seconds 20' },
+  seeds: { text: `Runs the randomized tests with a new seed, or with TEST_SEED.\n\n${stages}`, example: 'npm run seeds' },
+  'large-backup': { text: 'Lists, searches and prunes a synthetic backup of 200 TB.', example: 'npm run large-backup' },
   mutants: {
     text: `Runs mutation tests: applies one bug at a time to a copy of the sources and expects a test to fail.\n
   --check          only verify that the mutant table matches the sources
 ${campaign}`,
     example: 'npm run mutants -- --seconds 60',
   },
-  sanitize: { text: 'Tests the native binding under AddressSanitizer, including worker threads.', example: 'npm run sanitize' },
+  sanitize: {
+    text: `Tests the native binding under AddressSanitizer, including worker threads.\n\n${stages}`,
+    example: 'npm run sanitize',
+  },
   package: {
     text: `Writes the release to dist/release: a tarball and a .deb of the broker, and the npm tarballs of the client libraries.
 The broker's packages include the Node.js that runs this command, which must be a supported version.\n

@@ -92,7 +92,7 @@ async function judgeBySimulator(mutant: Mutant): Promise<Verdict> {
     spawnStage([process.execPath, 'test/simulation/campaign.mjs', '--shrink-runs', '0', ...args], {
       name: 'the simulator',
       secondsMax: compileSecondsMax + searchSecondsMax,
-      isLive: false,
+      shows: 'progress',
     });
   const { output } = await simulate('--edit', JSON.stringify(mutant), '--seconds', String(searchSecondsMax));
   const [reason, seed] = /^seed (\d+) fails.*/m.exec(output) ?? [];
@@ -144,14 +144,19 @@ function cargo(...args: readonly string[]): readonly [string, ...string[]] {
 const env = { CARGO_TARGET_DIR: targetFolder, RUST_BACKTRACE: '0' };
 
 async function compile(): Promise<void> {
-  const watch = { name: 'compiling the mutants', secondsMax: compileSecondsMax, env, isLive: false };
+  const watch = { name: 'compiling the mutants', secondsMax: compileSecondsMax, env, shows: 'progress' } as const;
   const ended = await spawnStage(cargo('--no-run'), watch);
   if (ended.exitCode !== 0)
     throw new Error(`${ended.output}\nsome mutants do not compile; the errors refer to the files in ${crate}`);
 }
 
 function run(tests: readonly string[], mutant: string): Promise<ProcessResult> {
-  const watch = { name: 'tests', secondsMax: runSecondsMax, env: { ...env, [mutantVariable]: mutant }, isLive: false };
+  const watch = {
+    name: 'tests',
+    secondsMax: runSecondsMax,
+    env: { ...env, [mutantVariable]: mutant },
+    shows: 'progress',
+  } as const;
   return spawnStage(cargo('--', '--exact', ...tests), watch);
 }
 

@@ -3,17 +3,10 @@ import { parseCampaignArguments } from './campaign-arguments.js';
 
 test('parses known options in both spellings and passes the rest to the targets', () => {
   const args = ['--seed', '7', '--gate', '--seconds=5', '--target', 'a', '--target=b', 'x', '--list=1'];
-  const expected = { seed: '7', seconds: 5, targets: ['a', 'b'], rest: ['--gate', 'x', '--list=1'] };
+  const expected = { seed: '7', resumes: false, seconds: 5, targets: ['a', 'b'], rest: ['--gate', 'x', '--list=1'] };
   expect(parseCampaignArguments(args)).toEqual({ ...expected, usesTestBuild: false });
   expect(parseCampaignArguments(['--test-build', ...args])).toEqual({ ...expected, usesTestBuild: true });
-});
-
-test('picks a different seed for each run by default', () => {
-  const seedOf = () => {
-    const parsed = parseCampaignArguments([]);
-    return typeof parsed === 'string' ? undefined : parsed.seed;
-  };
-  expect(new Set(Array.from({ length: 8 }, seedOf)).size).toBeGreaterThan(1);
+  expect(parseCampaignArguments(['--resume'])).toMatchObject({ resumes: true, usesTestBuild: false, rest: [] });
 });
 
 test.each([

@@ -1,10 +1,7 @@
-import { byRuns, type ResultParser } from './tally.js';
-
 export interface Target {
   readonly name: string;
   /**
-   * The command to run, to which `--seed S --seconds N` is appended. Its last line must be "N run, N failed" or "N killed,
-   * N survived".
+   * The command to run, to which `--seed S --seconds N` is appended. Its last line must be "N run, N failed".
    */
   command(usesTestBuild: boolean): Command;
   /** The target runs only when `--target` names it. `npm run test:all` covers it with a stage of its own. */
@@ -17,13 +14,7 @@ export interface Campaign {
   /** The name of the npm script. */
   readonly name: string;
   readonly targets: readonly Target[];
-  readonly count: ResultParser;
-  readonly words: readonly [string, string];
-  /** How long the campaign runs in `npm run test:all`. */
-  readonly sliceSeconds: number;
 }
-
-const runs = { count: byRuns, words: ['run', 'failed'] } as const;
 
 // These names match native/src/testing/fuzz/mod.rs, which tests that each target has seeds and a libFuzzer file.
 const fuzzTargets = [
@@ -89,13 +80,7 @@ const simTargets: readonly Target[] = [
   { ...script('cluster', 'test/fault/cluster/campaign.mjs'), isOptIn: true },
 ];
 
-/** All campaigns. To add a target, add an entry here, and `npm run test:all` will run a slice of it. */
 export const campaigns: readonly Campaign[] = [
-  {
-    name: 'sim',
-    targets: simTargets,
-    ...runs,
-    sliceSeconds: 25,
-  },
-  { name: 'fuzz', targets: [...fuzzTargets, kafkaRequests], ...runs, sliceSeconds: 20 },
+  { name: 'sim', targets: simTargets },
+  { name: 'fuzz', targets: [...fuzzTargets, kafkaRequests] },
 ];

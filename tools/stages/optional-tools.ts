@@ -13,10 +13,6 @@ const clusterFaultsProbe = `
 ip link add hub type bridge; nft add table inet probe; mvn --version; javac -version; losetup --find; mkfs.xfs -V; ls /usr/lib/*/faketime
 python3 -c 'import sys, venv, ensurepip; sys.exit(not (3, 11) <= sys.version_info < (3, 15))'`;
 
-const everyClientProbe = `
-mvn --version; javac -version; kcat -V; cd test/conformance/go; go list -m
-python3 -c 'import sys, venv, ensurepip; sys.exit(not (3, 11) <= sys.version_info < (3, 15))'`;
-
 // The tools that may be missing. A stage that needs one of them is skipped without it, while any other missing tool is a
 // failure. MILLRACE_NO_SKIP=1 (set in .ci/run) forbids skipping, except for the tools listed in MILLRACE_MAY_SKIP, which is
 // meant for privileges that no package can provide.
@@ -41,20 +37,6 @@ export const optionalTools = {
     install:
       'root; apt-get install nftables iproute2 util-linux e2fsprogs xfsprogs libfaketime maven default-jdk-headless python3-venv, Python 3.11 to 3.14',
   },
-  // The same, with Prometheus and SeaweedFS.
-  acceptance: {
-    probe: [
-      'unshare',
-      '--net',
-      '--pid',
-      '--fork',
-      '--mount-proc',
-      'sh',
-      '-ec',
-      `prometheus --version; micromamba --version${clusterFaultsProbe}`,
-    ],
-    install: 'what the stage cluster-faults needs; apt-get install prometheus; micromamba, from the Mamba project',
-  },
   // A Debian system that boots in a container, and the clients that test/packages points at it.
   debianContainer: {
     probe: ['unshare', '--mount', 'sh', '-ec', 'debootstrap --version; systemd-nspawn --version; promtool --version; kcat -V'],
@@ -65,21 +47,8 @@ export const optionalTools = {
     probe: ['sh', '-c', 'mvn --version && javac -version'],
     install: 'apt-get install maven default-jdk-headless, JDK 17 or later',
   },
-  jvmAndChromium: {
-    probe: ['sh', '-c', 'mvn --version && javac -version && "$0" --version', chromiumPath()],
-    install: 'apt-get install maven default-jdk-headless chromium',
-  },
-  jvmAndKcat: {
-    probe: ['sh', '-c', 'mvn --version && javac -version && kcat -V'],
-    install: 'apt-get install maven default-jdk-headless kcat',
-  },
   // The TLS scanner testssl.sh, under the name that Debian gives it.
   testssl: { probe: ['sh', '-c', 'command -v testssl'], install: 'apt-get install testssl.sh' },
-  // The Java, Python and Go clients together.
-  everyClient: {
-    probe: ['sh', '-ec', everyClientProbe],
-    install: 'apt-get install maven default-jdk-headless kcat python3-venv, Python 3.11 to 3.14, Go 1.26 or later',
-  },
   // Go modules are downloaded, and they declare the Go version that they need.
   go: {
     probe: ['sh', '-c', 'cd test/conformance/go && go list -m'],
@@ -96,35 +65,9 @@ export const optionalTools = {
     probe: [postgresProgram('initdb'), '--version'],
     install: 'apt-get install postgresql, version 15 or later, or MILLRACE_POSTGRES_BIN=/path/to/bin',
   },
-  postgresAndChromium: {
-    probe: ['sh', '-c', '"$0" --version && "$1" --version', postgresProgram('initdb'), chromiumPath()],
-    install: 'apt-get install postgresql chromium',
-  },
-  postgresAndJvm: {
-    probe: ['sh', '-c', '"$0" --version && mvn --version', postgresProgram('initdb')],
-    install: 'apt-get install postgresql maven default-jdk-headless',
-  },
-  postgresAndMicromamba: {
-    probe: ['sh', '-c', '"$0" --version && micromamba --version', postgresProgram('initdb')],
-    install: 'apt-get install postgresql; micromamba, from the Mamba project',
-  },
-  micromambaAndKcat: {
-    probe: ['sh', '-c', 'micromamba --version && kcat -V'],
-    install: 'micromamba, from the Mamba project; apt-get install kcat',
-  },
-  micromambaAndPython: {
-    probe: ['sh', '-c', 'micromamba --version && python3 -c "import sys, venv, ensurepip; sys.exit(sys.version_info < (3, 11))"'],
-    install: 'micromamba, from the Mamba project; apt-get install python3-venv, Python 3.11 or later',
-  },
-  micromambaAndChromium: {
-    probe: ['sh', '-c', 'micromamba --version && "$0" --version', chromiumPath()],
-    install: 'micromamba, from the Mamba project; apt-get install chromium',
-  },
-  // The Prometheus server and promtool, and PostgreSQL for the metrics of its connector.
-  prometheus: {
-    probe: ['sh', '-c', 'promtool --version && "$0" --version', postgresProgram('initdb')],
-    install: 'apt-get install prometheus postgresql',
-  },
+  prometheus: { probe: ['promtool', '--version'], install: 'apt-get install prometheus' },
+  curl: { probe: ['curl', '--version'], install: 'apt-get install curl' },
+  faketime: { probe: ['sh', '-c', 'ls /usr/lib/*/faketime'], install: 'apt-get install libfaketime' },
   // The binary of uWebSockets.js. Without it, HTTP is tested only on node:http and WebSockets only on native sockets.
   uwebsockets: {
     probe: [process.execPath, '-e', "import('uWebSockets.js')"],

@@ -1,25 +1,41 @@
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, expect, test, vi } from 'vitest';
-import { runStages, type Selection } from './run-stages.js';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { Results } from './results.js';
+import { type RunOptions, runStages } from './run-stages.js';
 import type { Stage } from './stage.js';
 import { byCargo, byExitCode } from './tally.js';
 
 const node = (script: string) => [process.execPath, '-e', script] as const;
 const passing: Stage = { name: 'passing', command: node(''), count: byExitCode };
 const failing: Stage = { name: 'failing', command: node('console.log("the reason"); process.exit(3)'), count: byExitCode };
-const everything: Selection = { only: [], filter: undefined };
+let folder: string;
 
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'millrace-stages-'));
+});
 afterEach(() => {
+  rmSync(folder, { recursive: true });
   vi.restoreAllMocks();
   vi.unstubAllEnvs();
 });
 
-async function run(stages: readonly Stage[], selection = everything): Promise<{ lines: readonly string[]; code: number }> {
+async function run(
+  stages: readonly Stage[],
+  options: Partial<RunOptions> = {},
+): Promise<{ lines: readonly string[]; code: number }> {
   const lines: string[] = [];
   vi.spyOn(console, 'log').mockImplementation((line: string) => void lines.push(...line.split('\n')));
-  const code = await runStages(stages, selection);
+  const results = new Results(join(folder, 'results'), options.resumes === true);
+  const code = await runStages(stages, {
+    filter: undefined,
+    resumes: false,
+    jobs: 2,
+    results,
+    fingerprints: { of: ({ env }) => String(env?.['VERSION']) },
+    ...options,
+  });
   return { lines, code };
 }
 
@@ -42,28 +58,56 @@ test('kills a hung stage together with its children', async () => {
   expect(lines.at(-1)).toBe('0 passed, 1 failed');
 });
 
-test('a background stage runs at the same time as the others, and its result counts', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'millrace-stages-'));
+const shell = (name: string, script: string): Stage => ({
+  name,
+  command: ['sh', '-c', `cd "$0"; ${script}`, folder],
+  count: byExitCode,
+  secondsMax: 20,
+});
+const written = () => readFileSync(join(folder, 'order'), 'utf8').trim().split('\n');
+
+test('stages run at the same time', async () => {
   // Each stage creates its own file and waits for the other one's, so neither can finish if they run in turn.
-  const meeting = (own: string, other: string, code: number): Stage => ({
-    name: own,
-    command: ['sh', '-c', `cd "$0"; touch ${own}; until [ -e ${other} ]; do sleep 0.02; done; exit ${code}`, folder],
-    count: byExitCode,
-    secondsMax: 20,
-  });
-  const { lines } = await run([meeting('a', 'b', 0), { ...meeting('b', 'a', 1), isBackground: true }]);
-  rmSync(folder, { recursive: true });
-  expect(lines.at(-1)).toBe('1 passed, 1 failed');
+  const meeting = (own: string, other: string) => shell(own, `touch ${own}; until [ -e ${other} ]; do sleep 0.02; done`);
+  expect((await run([meeting('a', 'b'), meeting('b', 'a')])).lines.at(-1)).toBe('2 passed, 0 failed');
 });
 
-test('a barrier waits for the background stages before it', async () => {
-  const slow: Stage = { name: 'slow', command: ['sleep', '0.3'], count: byExitCode, isBackground: true };
-  const { lines } = await run([slow, { ...passing, isBarrier: true }]);
-  expect(lines.map((line) => line.split(' ')[0])).toEqual(['slow', 'passing', '2']);
+test('the stages of a lane run in order, and one that runs alone comes after all others', async () => {
+  await run([
+    { ...shell('alone', 'echo alone >> order'), runsAlone: true },
+    { ...shell('first', 'sleep 0.2; echo first >> order'), lane: 'one' },
+    { ...shell('second', 'echo second >> order'), lane: 'one' },
+  ]);
+  expect(written()).toEqual(['first', 'second', 'alone']);
 });
 
-test('--only selects stages', async () => {
-  expect((await run([passing, failing], { only: ['passing'], filter: undefined })).lines.at(-1)).toBe('1 passed, 0 failed');
+test('a resumed run repeats only the stages that failed, changed or did not run, and counts all', async () => {
+  const stage = (name: string, code = 0) => shell(name, `echo ${name} >> order; exit ${code}`);
+  await run([stage('passed'), stage('changed'), stage('failed', 1)]);
+  rmSync(join(folder, 'order'));
+  const { lines } = await run(
+    [stage('passed'), { ...stage('changed'), env: { VERSION: '2' } }, stage('failed', 1), stage('new')],
+    { resumes: true },
+  );
+  expect(written().sort()).toEqual(['changed', 'failed', 'new']);
+  expect(lines.at(-1)).toBe('3 passed, 1 failed');
+});
+
+test('a stage that fails and then passes is flaky until it changes', async () => {
+  const stage = shell('unsteady', '[ -e tried ] || ! touch tried');
+  await run([stage]);
+  for (const _ of [1, 2]) {
+    const { code, lines } = await run([stage], { resumes: true });
+    expect([code, ...lines.slice(-2)]).toEqual([1, expect.stringMatching(/^FLAKY unsteady/), '0 passed, 0 failed, 1 flaky']);
+  }
+  expect(await run([{ ...stage, env: { VERSION: '2' } }], { resumes: true })).toMatchObject({ code: 0 });
+});
+
+test('a campaign gets a new seed, unless it continues a run', () => {
+  const first = new Results(folder, false);
+  first.record('target', { fingerprint: '', tally: byExitCode({ exitCode: 0, output: '' }) });
+  expect(new Results(folder, true).seed).toBe(first.seed);
+  expect(new Results(folder, false).seed).not.toBe(first.seed);
 });
 
 test('--filter runs the stages that support it, and fails only if none of them matches a test', async () => {
@@ -71,13 +115,13 @@ test('--filter runs the stages that support it, and fails only if none of them m
   const filter = () => ['pattern'];
   const found: Stage = { name: 'found', command: node(result(2)), count: byCargo, filter };
   const empty: Stage = { name: 'empty', command: node(result(0)), count: byCargo, filter };
-  const selection = { only: [], filter: 'pattern' };
+  const selection = { filter: 'pattern' };
   expect((await run([failing, found, empty], selection)).lines.at(-1)).toBe('2 passed, 0 failed');
   expect(await run([failing, empty], selection)).toMatchObject({ code: 1 });
 });
 
 test('a missing optional tool skips the stage, or fails it if skipping is forbidden', async () => {
-  const stage: Stage = { ...passing, needs: 'clippy' };
+  const stage: Stage = { ...passing, needs: ['clippy'] };
   vi.stubEnv('PATH', '/nonexistent');
   vi.stubEnv('MILLRACE_NO_SKIP', '');
   vi.stubEnv('MILLRACE_MAY_SKIP', '');
@@ -95,5 +139,5 @@ test('a stage that needs a missing tool for only some tests runs, and reports th
   vi.stubEnv('MILLRACE_NO_SKIP', '');
   const { code, lines } = await run([{ ...passing, partlyNeeds: 'clippy' }]);
   expect([code, lines.at(-1)]).toEqual([0, '1 passed, 0 failed, 1 skipped']);
-  expect(lines).toContainEqual(expect.stringMatching(/^passing \(part\) +skipped: clippy is missing/));
+  expect(lines).toContainEqual(expect.stringMatching(/^skipped passing \(part\): clippy is missing/));
 });

@@ -1,9 +1,12 @@
 import { type ChildProcess, spawn } from 'node:child_process';
+import type { Readable } from 'node:stream';
+import { text } from 'node:stream/consumers';
 import { stripVTControlCharacters } from 'node:util';
 import { root } from '#paths';
 import type { ProcessResult } from './tally.js';
 
 const lineEveryMs = 15_000;
+const interrupts = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 const outputSizeMax = 4 << 20;
 
 // Disable colour, because escape codes would break the patterns that parse the output.
@@ -14,27 +17,41 @@ interface SpawnOptions {
   readonly name: string;
   readonly secondsMax: number;
   readonly env?: Readonly<Record<string, string>> | undefined;
-  /** Whether to stream the output instead of keeping it to show on failure. */
-  readonly isLive: boolean;
+  /** What to print while the command runs: its output, or a line now and then. By default, nothing. */
+  readonly shows?: 'output' | 'progress';
 }
 
+export interface Cost {
+  readonly seconds: number;
+  /** The CPU time of the command and its descendants. It lacks a process whose parent exited without waiting for it. */
+  readonly cpuSeconds: number;
+}
+
+/** Runs its arguments, and then writes their CPU time to descriptor 3. Node has no call that returns that of a child. */
+const timingScript = '"$@" 3>&-; status=$?; times >&3; exit $status';
+
 /** Runs a command until it exits or reaches its time limit, so that a hung test cannot hang the run. */
-export async function spawnStage(command: readonly [string, ...string[]], options: SpawnOptions): Promise<ProcessResult> {
-  const [file, ...args] = command;
+export async function spawnStage(command: readonly [string, ...string[]], options: SpawnOptions): Promise<ProcessResult & Cost> {
+  const startedMs = performance.now();
   // Use a separate process group, so that killing it also kills its children.
-  const child = spawn(file, args, {
+  const child = spawn('/bin/sh', ['-c', timingScript, 'sh', ...command], {
     cwd: root,
     env: { ...plain, ...options.env },
-    stdio: ['ignore', 'pipe', 'pipe'],
+    stdio: ['ignore', 'pipe', 'pipe', 'pipe'],
     detached: true,
   });
-  const output = collectOutput(child, options.isLive);
+  const output = collectOutput(child, options.shows === 'output');
+  const times = text(child.stdio[3] as Readable);
+  // A process that a test has left behind would slow the later stages.
+  child.on('exit', () => killGroup(child));
   const stopWatching = supervise(child, options);
   try {
     const exitCode = await exitCodeOf(child);
-    return { exitCode, output: output() };
-  } catch (error) {
-    return { exitCode: 127, output: `${output()}${String(error)}\n` };
+    const parts = [...(await times).matchAll(/(\d+)m([\d.]+)/g)].map(
+      ([, minutes, seconds]) => 60 * Number(minutes) + Number(seconds),
+    );
+    const cpuSeconds = parts.reduce((sum, part) => sum + part, 0);
+    return { exitCode, output: output(), seconds: (performance.now() - startedMs) / 1000, cpuSeconds };
   } finally {
     stopWatching();
   }
@@ -59,10 +76,10 @@ function exitCodeOf(child: ChildProcess): Promise<number> {
   });
 }
 
-function supervise(child: ChildProcess, { name, secondsMax, isLive }: SpawnOptions): () => void {
+function supervise(child: ChildProcess, { name, secondsMax, shows }: SpawnOptions): () => void {
   const startedMs = performance.now();
   const progress = setInterval(() => {
-    if (!isLive) console.log(`  … ${name}, ${Math.round((performance.now() - startedMs) / 1000)} s`);
+    if (shows === 'progress') console.log(`  … ${name}, ${Math.round((performance.now() - startedMs) / 1000)} s`);
   }, lineEveryMs);
   const limit = setTimeout(() => {
     console.log(`  ${name} exceeded ${secondsMax} s and was killed`);
@@ -71,19 +88,20 @@ function supervise(child: ChildProcess, { name, secondsMax, isLive }: SpawnOptio
   // Several stages may be running. Only the first signal handler gets to run, but every exit handler does.
   const interrupt = () => process.exit(130);
   const kill = () => killGroup(child);
-  process.on('exit', kill);
-  process.on('SIGINT', interrupt);
-  process.on('SIGTERM', interrupt);
+  process.setMaxListeners(0).on('exit', kill);
+  for (const signal of interrupts) process.on(signal, interrupt);
   return () => {
     clearInterval(progress);
     clearTimeout(limit);
     process.off('exit', kill);
-    process.off('SIGINT', interrupt);
-    process.off('SIGTERM', interrupt);
+    for (const signal of interrupts) process.off(signal, interrupt);
   };
 }
 
 function killGroup(child: ChildProcess): void {
-  if (child.pid === undefined || child.exitCode !== null) return;
-  process.kill(-child.pid, 'SIGKILL');
+  try {
+    if (child.pid !== undefined) process.kill(-child.pid, 'SIGKILL');
+  } catch {
+    // The group has no processes left.
+  }
 }

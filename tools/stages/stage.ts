@@ -10,13 +10,15 @@ export interface Stage {
   /** Returns the arguments to add for `--filter PATTERN`. A stage without this does not run when a filter is given. */
   readonly filter?: (pattern: string) => readonly string[];
   /**
-   * Background stages run one after another, at the same time as the other stages. This suits a stage that mostly waits or
-   * uses only one core.
+   * The test files or scripts that the stage runs. Its result stands until the product changes, or one of these files, or a file that they
+   * name (fingerprints.ts). Without this list, any change in the repository counts.
    */
-  readonly isBackground?: boolean;
-  /** The stage, and those after it, start only when all earlier stages have ended, also those in the background. */
-  readonly isBarrier?: boolean;
-  readonly needs?: OptionalTool;
+  readonly inputs?: readonly string[];
+  /** Stages with the same lane run one at a time, in order, because they share something such as Cargo's build directory. */
+  readonly lane?: string;
+  /** The stage runs at the end, with no other beside it. */
+  readonly runsAlone?: boolean;
+  readonly needs?: readonly OptionalTool[];
   /** Without this tool, the stage runs but leaves out some of its tests. That is reported like a skipped stage. */
   readonly partlyNeeds?: OptionalTool;
   readonly secondsMax?: number;

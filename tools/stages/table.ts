@@ -1,27 +1,28 @@
-import { type Campaign, campaigns } from './campaigns.js';
+// The stages of each npm script. Stages start in the order of their list, so the slowest come first.
+//
+// Short test files share a stage and its process, because importing the sources takes longer than most of their tests. Every other file has
+// a stage of its own, named after its path, such as `e2e/cluster/repair.long`.
+
+import { availableParallelism } from 'node:os';
+import { root } from '#paths';
+import { listFiles } from '../tidy/tree.js';
 import type { OptionalTool } from './optional-tools.js';
 import type { Stage } from './stage.js';
-import { byCargo, byExitCode, byMutants, byRuns, byVitest } from './tally.js';
+import { byCargo, byExitCode, byRuns, byVitest } from './tally.js';
 
 const sourceFolders = ['ts', 'packages', 'tools', 'test', 'bench'];
 
 const bin = (name: string) => `node_modules/.bin/${name}`;
-const vitest = (...projects: string[]) => [bin('vitest'), 'run', ...projects.map((name) => `--project=${name}`)] as const;
-const cargo = (subcommand: string, ...args: string[]): readonly [string, ...string[]] => [
+const cargo = (subcommand: string, ...args: string[]): Stage['command'] => [
   'cargo',
   subcommand,
   '--manifest-path',
   'native/Cargo.toml',
   ...args,
 ];
-
-const withoutNode = ['--locked', '--no-default-features', '--features', 'testing'];
-const denyWarnings = ['--all-targets', '--', '-D', 'warnings'];
-
-/** Selects the Rust tests inside a `mod long`, which only `npm run test:all` runs. */
-const longRustTests = '::long::';
-
-const inBackground = (stage: Stage): Stage => ({ ...stage, isBackground: true });
+const withEnv =
+  (env: Readonly<Record<string, string>>) =>
+  (stage: Stage): Stage => ({ ...stage, env: { ...stage.env, ...env } });
 
 /** Checks that take seconds and use one core. */
 const quickChecks: readonly Stage[] = [
@@ -41,7 +42,7 @@ const quickChecks: readonly Stage[] = [
   },
   { name: 'tidy', command: [process.execPath, 'dist/tools/tidy.js'], count: byExitCode },
   { name: 'licenses', command: [process.execPath, 'dist/tools/licenses.js'], count: byExitCode },
-  { name: 'addon-types', command: [process.execPath, 'tools/check-addon-types.mjs'], count: byExitCode },
+  { name: 'addon-types', command: [process.execPath, 'tools/check-addon-types.mjs'], count: byExitCode, lane: 'cargo' },
   { name: 'mutant-table', command: [process.execPath, 'dist/tools/mutants.js', '--check'], count: byExitCode },
   // The benchmark is a separate crate that no other stage builds. Its lock file must keep up with the core's dependencies.
   {
@@ -54,29 +55,155 @@ const quickChecks: readonly Stage[] = [
     command: ['cargo', 'tree', '--locked', '--quiet', '--manifest-path', 'native/fuzz/Cargo.toml'],
     count: byExitCode,
   },
-  { name: 'rustfmt', command: cargo('fmt', '--check'), count: byExitCode, needs: 'rustfmt' },
+  { name: 'rustfmt', command: cargo('fmt', '--check'), count: byExitCode, needs: ['rustfmt'] },
 ];
 
-/** The stages of `npm run check`. */
-export const checkStages: readonly Stage[] = [
-  ...quickChecks.map(inBackground),
-  { name: 'clippy', command: cargo('clippy', '--locked', ...denyWarnings), count: byExitCode, needs: 'clippy' },
-];
+// Rust
 
-const vitestResults = { count: byVitest, filter: (pattern: string) => ['--passWithNoTests', '-t', pattern] };
+const withoutNode = ['--no-default-features', '--features', 'testing'];
+/** Selects the Rust tests inside a `mod long`. */
+const longRustTests = '::long::';
 
-const rustStage: Stage = {
-  name: 'rust',
-  command: cargo('test', ...withoutNode, '--lib', '--', '--skip', longRustTests),
-  count: byCargo,
+function clippyStage(name: string, ...args: string[]): Stage {
+  return {
+    name,
+    command: cargo('clippy', '--locked', ...args, '--', '-D', 'warnings'),
+    count: byExitCode,
+    needs: ['clippy'],
+    inputs: [],
+    lane: 'cargo',
+  };
+}
+
+function rustStage(name: string, ...args: string[]): Stage {
+  const env = { PROPTEST_RNG_SEED: '1' };
+  return { name, command: cargo('test', '--locked', ...args), count: byCargo, env, inputs: [], lane: 'cargo', secondsMax: 3600 };
+}
+
+const clippy = clippyStage('clippy', '--all-targets');
+const rust: Stage = {
+  ...rustStage('rust', ...withoutNode, '--lib', '--', '--skip', longRustTests),
   filter: (pattern) => [pattern],
-  secondsMax: 1800,
 };
 
-function conformanceStage(name: string, files: readonly string[], needs: OptionalTool): Stage {
-  const paths = files.map((file) => `test/conformance/${file}.test.ts`);
-  return { name, command: [...vitest('conformance'), ...paths], ...vitestResults, needs, secondsMax: 600 };
+const otherRustStages: readonly Stage[] = [
+  rustStage('rust-long', ...withoutNode, '--lib', longRustTests),
+  { ...rustStage('rust-docs', ...withoutNode, '--doc'), count: byExitCode },
+  rustStage('loom', '--no-default-features', '--features', 'loom', '--lib', 'loom'),
+  // The core without the Node binding, and the campaigns' programs.
+  clippyStage('clippy-core', ...withoutNode, '--all-targets'),
+  clippyStage('clippy-simulation', '--features', 'simulation', '--lib'),
+];
+
+// Vitest
+
+const testFiles = listFiles(root).filter((path) => /\.test\.(ts|mjs)$/.test(path));
+const nameOf = (file: string) => file.replace(/^test\/|\.test\.\w+$/g, '');
+const isLong = (file: string) => file.endsWith('.long.test.ts');
+
+/** Returns the files of names such as `tls.long` in a folder of test/. */
+const filesIn = (folder: string, names: string) =>
+  names
+    .trim()
+    .split(/\s+/)
+    .map((name) => `test/${folder}/${name}.test.ts`);
+
+/** The slowest files that are not marked as long. `npm test` leaves them to `--extended`. */
+const slowFiles = [
+  ...filesIn('e2e/cli', 'load readme records'),
+  ...filesIn('e2e/cluster', 'drives peer-tls proxy queues sdk-and-cli sdk-groups sdk-transactions websocket-groups'),
+  ...filesIn(
+    'e2e/node',
+    'backup compaction connect damaged-metadata fast-path-messages fetch-sessions kafka record-validation tiered-storage',
+  ),
+  ...filesIn('e2e/security', 'addresses kafka-matrix web-matrix'),
+  ...filesIn('fault/crash', 'groups/kill'),
+];
+
+/** The tools that test files need, by their paths. */
+const toolsByPath: readonly (readonly [RegExp, OptionalTool])[] = [
+  [/e2e\/(browser\/|node\/tracing\.long)/, 'chromium'],
+  [/e2e\/(cli\/readme|cluster\/sdk-transactions\.long|examples\/)/, 'curl'],
+  [/e2e\/cli\/readme\.long/, 'kcat'],
+  [/e2e\/cluster\/clocks/, 'faketime'],
+  [/fault\/disk\//, 'disks'],
+  [/fault\/disk\/hung\.long/, 'clusterFaults'],
+  [/fault\/network\//, 'tc'],
+];
+
+function vitestStage(name: string, project: string, files: readonly string[], ...needs: OptionalTool[]): Stage {
+  const workers = Math.ceil(availableParallelism() / 4);
+  return {
+    name,
+    command: [bin('vitest'), 'run', `--project=${project}`, `--maxWorkers=${workers}`, ...files],
+    count: byVitest,
+    filter: (pattern) => ['--passWithNoTests', '-t', pattern],
+    inputs: ['vitest.config.ts', 'test/support/setup.ts', ...files],
+    needs: [...needs, ...toolsByPath.filter(([path]) => files.some((file) => path.test(file))).map(([, tool]) => tool)],
+  };
 }
+
+/** A private namespace removes the stage's mounts or network interfaces however it ends. */
+const unshared = (kind: 'mount' | 'net', stage: Stage): Stage => ({
+  ...stage,
+  command: ['unshare', `--${kind}`, ...stage.command],
+});
+
+function shortStage(name: string, project: string, paths: RegExp): Stage {
+  return vitestStage(
+    name,
+    project,
+    testFiles.filter((file) => paths.test(file) && !isLong(file) && !slowFiles.includes(file)),
+  );
+}
+
+function fileStage(file: string): Stage {
+  const stageIn = (project: string) => vitestStage(nameOf(file), project, [file]);
+  // A stalled disk holds up every `sync` on the machine.
+  if (file.startsWith('test/fault/disk/')) return { ...unshared('mount', stageIn('disk-long')), lane: 'disks' };
+  if (isLong(file)) return stageIn('long');
+  return stageIn(/^test\/\w+\/(browser|crash)\//.exec(file)?.[1] ?? 'e2e');
+}
+
+const shortStages: readonly Stage[] = [
+  { ...shortStage('integration', 'integration', /^test\/integration\//), partlyNeeds: 'uwebsockets' },
+  { ...unshared('mount', shortStage('fault/disk/short', 'disk', /^test\/fault\/disk\//)), lane: 'disks' },
+  shortStage('e2e/node/short', 'e2e', /^test\/e2e\/node\/|^examples\//),
+  ...['cluster', 'security', 'cli'].map((name) => shortStage(`e2e/${name}/short`, 'e2e', new RegExp(`^test/e2e/${name}/`))),
+  shortStage('e2e/browser/short', 'browser', /^test\/e2e\/browser\//),
+  unshared('net', shortStage('fault/network', 'network', /^test\/fault\/network\//)),
+  shortStage('fault/crash/short', 'crash', /^test\/fault\/crash\//),
+  shortStage('unit', 'unit', /^(ts|packages|tools|bench|test\/support)\/|^test\/fault\/cluster\/(?!campaign)/),
+];
+
+/** The first run compiles the simulator's addon. */
+const simulation: Stage = { ...shortStage('simulation', 'simulation', /^test\/simulation\//), lane: 'cargo' };
+
+/**
+ * The end-to-end tests of HTTP behaviour again, on uWebSockets.js. All other stages use node:http, as the packages do. The tests in
+ * test/integration/http, and a few others, name both servers themselves.
+ */
+const libraryStages = [
+  ...filesIn('e2e/node', 'node registry-api.long shutdown.long silent-connections tls tls.long tls-principals.long'),
+  ...filesIn('e2e/security', 'addresses admin-client.long administration.long fail-closed.long inflated-requests.long quotas'),
+  ...filesIn('e2e/security', 'visitor-tokens.long web-access web-fuzz.long web-matrix web-matrix.long web-tokens.long'),
+  ...filesIn('e2e/browser', 'console console-login.long other-origin.long'),
+]
+  .map(fileStage)
+  .map(withEnv({ MILLRACE_HTTP_SERVER: 'library' }))
+  .map((stage): Stage => ({ ...stage, name: `uwebsockets/${stage.name}`, needs: [...(stage.needs ?? []), 'uwebsockets'] }));
+
+// Third-party clients and servers
+
+function conformanceStage(name: string, files: readonly string[], ...needs: OptionalTool[]): Stage {
+  const stage = vitestStage(name, 'conformance', filesIn('conformance', files.join(' ')), ...needs);
+  // The first of these stages compiles the Go clients for the others.
+  return needs.includes('go') ? { ...stage, lane: 'go' } : stage;
+}
+
+const everyClient = ['jvm', 'kcat', 'python311', 'go'] as const;
+/** The first stage in this lane installs PostgreSQL 18 for the others. */
+const postgres18Lane = 'postgres-18';
 
 /** The clients in `npm test`: one written from the documentation alone, librdkafka and kafkajs. */
 const mainClients: readonly Stage[] = [
@@ -92,6 +219,8 @@ const extendedClients: readonly Stage[] = [
 ];
 
 const otherClients: readonly Stage[] = [
+  // The first run builds the previous release.
+  { ...conformanceStage('upgrade', ['upgrade'], 'jvm'), lane: 'cargo', secondsMax: 3600 },
   conformanceStage('both-protocols', ['both-protocols'], 'kcat'),
   conformanceStage('java-fetching', ['java-fetching'], 'jvm'),
   conformanceStage('kafka-codec', ['kafka-codec'], 'jvm'),
@@ -105,7 +234,7 @@ const otherClients: readonly Stage[] = [
   conformanceStage('login-librdkafka', ['login-librdkafka'], 'python311'),
   conformanceStage('login-go', ['login-franz-go'], 'go'),
   conformanceStage('login-web', ['login-web'], 'chromium'),
-  conformanceStage('tls', ['tls', 'init'], 'jvmAndKcat'),
+  conformanceStage('tls', ['tls', 'init'], 'jvm', 'kcat'),
   conformanceStage('shell-completion', ['shell-completion'], 'shells'),
   conformanceStage('actionlint', ['actionlint'], 'micromamba'),
   conformanceStage('testssl', ['testssl'], 'testssl'),
@@ -134,34 +263,33 @@ const otherClients: readonly Stage[] = [
   conformanceStage('mirror', ['mirror'], 'jvm'),
   conformanceStage('migration', ['migration'], 'jvm'),
   conformanceStage('kafka-frameworks', ['kafka-streams', 'kafka-connect', 'mirror-maker'], 'jvm'),
-  conformanceStage('postgres-18', ['postgres-generated-columns'], 'micromamba'),
+  { ...conformanceStage('postgres-18', ['postgres-generated-columns'], 'micromamba'), lane: postgres18Lane },
   conformanceStage('postgres-long', ['postgres-server', 'postgres-pipeline', 'postgres-outbox'], 'postgres'),
-  { ...conformanceStage('postgres-kills', ['postgres-kills'], 'postgres'), secondsMax: 1200 },
-  { ...conformanceStage('postgres-migrations', ['postgres-migrations'], 'postgres'), secondsMax: 1200 },
-  { ...conformanceStage('postgres-failover', ['postgres-failover'], 'postgresAndMicromamba'), secondsMax: 1200 },
-  conformanceStage('postgres-example', ['postgres-example'], 'postgresAndChromium'),
-  conformanceStage('debezium', ['debezium'], 'postgresAndJvm'),
-  { ...conformanceStage('s3-sink', ['s3-sink', 's3-sink-pipeline', 'postgres-lake'], 'micromambaAndPython'), secondsMax: 900 },
-  conformanceStage('prometheus', ['prometheus'], 'prometheus'),
+  conformanceStage('postgres-kills', ['postgres-kills'], 'postgres'),
+  conformanceStage('postgres-migrations', ['postgres-migrations'], 'postgres'),
+  { ...conformanceStage('postgres-failover', ['postgres-failover'], 'postgres', 'micromamba'), lane: postgres18Lane },
+  conformanceStage('postgres-example', ['postgres-example'], 'postgres', 'chromium'),
+  conformanceStage('debezium', ['debezium'], 'postgres', 'jvm'),
+  conformanceStage('s3-sink', ['s3-sink', 's3-sink-pipeline'], 'micromamba', 'python311'),
+  conformanceStage('postgres-lake', ['postgres-lake'], 'postgres', 'micromamba', 'python311'),
+  conformanceStage('prometheus', ['prometheus'], 'prometheus', 'postgres'),
   conformanceStage('backup', ['s3-client', 'backup-cli', 'backup-tiered'], 'micromamba'),
-  { ...conformanceStage('backup-cluster', ['backup-cluster'], 'micromamba'), secondsMax: 900 },
-  { ...conformanceStage('backup-secured', ['backup-secured'], 'micromamba'), secondsMax: 900 },
-  conformanceStage('backup-schedule', ['backup-schedule'], 'micromambaAndChromium'),
+  conformanceStage('backup-cluster', ['backup-cluster'], 'micromamba'),
+  conformanceStage('backup-secured', ['backup-secured'], 'micromamba'),
+  conformanceStage('backup-schedule', ['backup-schedule'], 'micromamba', 'chromium'),
   conformanceStage('captures', ['captures'], 'jvm'),
   // The client suite again, on three nodes.
   conformanceStage('cluster-java', ['cluster-java', 'cluster-tools'], 'jvm'),
   conformanceStage('cluster-reassign', ['cluster-reassign'], 'jvm'),
-  conformanceStage('tiered-storage', ['tiered-storage', 'tiered-failover'], 'micromambaAndKcat'),
+  conformanceStage('tiered-storage', ['tiered-storage', 'tiered-failover'], 'micromamba', 'kcat'),
   conformanceStage('cluster-resize', ['cluster-resize'], 'jvm'),
   conformanceStage('cluster-node', ['cluster-node'], 'kcat'),
   conformanceStage('cluster-python', ['cluster-python'], 'python311'),
   conformanceStage('cluster-go', ['cluster-go'], 'go'),
-  conformanceStage('follower-reads', ['follower-reads'], 'everyClient'),
-  // The first run builds the previous release.
-  { ...conformanceStage('upgrade', ['upgrade'], 'jvm'), secondsMax: 2400 },
-  conformanceStage('consumer-protocol', ['consumer-protocol'], 'everyClient'),
+  conformanceStage('follower-reads', ['follower-reads'], ...everyClient),
+  conformanceStage('consumer-protocol', ['consumer-protocol'], ...everyClient),
   conformanceStage('share-groups', ['share-java'], 'jvm'),
-  conformanceStage('mixed-group', ['mixed-group'], 'jvmAndChromium'),
+  conformanceStage('mixed-group', ['mixed-group'], 'jvm', 'chromium'),
   // Transactions and compaction on three nodes, with nodes and clients killed.
   conformanceStage('transactions-java', ['transactions-java', 'transactions-tools'], 'jvm'),
   conformanceStage('transactions-frameworks', ['transactions-frameworks'], 'jvm'),
@@ -170,145 +298,107 @@ const otherClients: readonly Stage[] = [
   conformanceStage('transactions-go', ['transactions-go'], 'go'),
 ];
 
-/** The connectors' tests again, on PostgreSQL 18. One file runs at a time, because the first one installs the server. */
-const onPostgres18: Stage = {
-  name: 'postgres-all-on-18',
-  command: [...vitest('conformance'), '--no-file-parallelism', 'test/conformance/postgres-'],
-  ...vitestResults,
-  env: { MILLRACE_POSTGRES_18: '1' },
-  needs: 'postgresAndMicromamba',
-  secondsMax: 2400,
-};
-
 /** The stages of `npm run conformance`: all third-party clients and Kafka's command-line tools. */
 export const conformanceStages: readonly Stage[] = [...mainClients, ...extendedClients, ...otherClients];
 
-/** The stages of `npm test`, which must finish within 15 minutes on two cores. */
-export const testStages: readonly Stage[] = [
-  ...checkStages,
-  // Mostly waits, so it overlaps with the Rust compiler. A private mount namespace removes its mounts however the stage ends.
-  inBackground({
-    name: 'disk',
-    command: ['unshare', '--mount', ...vitest('disk')],
-    ...vitestResults,
-    needs: 'disks',
-    secondsMax: 300,
-  }),
-  rustStage,
-  {
-    name: 'typescript',
-    command: vitest('unit', 'integration', 'e2e', 'crash'),
-    ...vitestResults,
-    partlyNeeds: 'uwebsockets',
-    secondsMax: 2400,
-  },
-  // Each of the remaining stages leaves much of the machine idle, so these three run beside the third-party clients. The first
-  // compiles the simulator's addon, which shares the release build's dependencies.
-  inBackground({ name: 'simulation', command: vitest('simulation'), ...vitestResults, secondsMax: 1500, isBarrier: true }),
-  inBackground({ name: 'browser', command: vitest('browser'), ...vitestResults, needs: 'chromium', secondsMax: 600 }),
-  inBackground({
-    name: 'network',
-    command: ['unshare', '--net', ...vitest('network')],
-    ...vitestResults,
-    needs: 'tc',
-    secondsMax: 300,
-  }),
-  ...mainClients,
-  // Counts the operations that a node performs for a fixed workload, and fails if any count exceeds its baseline. It runs
-  // alone, because a slowed workload also counts more of what the node's timers allocate.
-  { name: 'counts', command: [process.execPath, 'dist/bench/counts/counts.js'], count: byRuns, secondsMax: 300, isBarrier: true },
-];
+/** The connectors' tests again, on PostgreSQL 18, except those that always use that version. */
+const postgres18Stages = conformanceStages
+  .filter(({ name, lane }) => name.startsWith('postgres') && lane !== postgres18Lane)
+  .map(withEnv({ MILLRACE_POSTGRES_18: '1' }))
+  .map(
+    (stage): Stage => ({
+      ...stage,
+      name: `postgres-18/${stage.name}`,
+      needs: [...(stage.needs ?? []), 'micromamba'],
+      lane: postgres18Lane,
+    }),
+  );
 
-/** The stages of `npm test -- --extended`, which CI runs. */
-export const extendedStages: readonly Stage[] = [
-  ...testStages,
-  { name: 'extended', command: vitest('extended'), ...vitestResults, partlyNeeds: 'uwebsockets', secondsMax: 1200 },
-  ...extendedClients,
-];
+// Whole clusters and packages
 
-/** The test folders of each `long-NAME` stage, by name. The long tests are split up so that `--only` can rerun a part of them. */
-const longFolders: Readonly<Record<string, readonly string[]>> = {
-  ...Object.fromEntries(
-    ['node', 'cluster', 'security', 'cli', 'browser', 'examples'].map((name) => [name, [`test/e2e/${name}/`]]),
-  ),
-  others: ['tools/', 'test/integration/', 'test/fault/crash/'],
-};
+const faultCampaign = 'test/fault/cluster/campaign.mjs';
 
-const longStages = Object.entries(longFolders).map(
-  ([name, folders]): Stage => ({
-    name: `long-${name}`,
-    command: [...vitest('long'), ...folders],
-    ...vitestResults,
-    secondsMax: 2400,
-  }),
-);
-
-const packageTests = (...names: string[]) =>
-  [...vitest('packages'), ...names.map((name) => `test/packages/${name}.test.ts`)] as const;
-
-/** The stages of `npm run test:all`: those of CI, then everything that is slow or needs another Rust build. */
-export const allStages: readonly Stage[] = [
-  ...extendedStages,
-  // The core without the Node binding, and the campaigns' programs.
-  { name: 'clippy-core', command: cargo('clippy', ...withoutNode, ...denyWarnings), count: byExitCode, needs: 'clippy' },
-  {
-    name: 'clippy-simulation',
-    command: cargo('clippy', '--locked', '--features', 'simulation', '--lib', '--', '-D', 'warnings'),
-    count: byExitCode,
-    needs: 'clippy',
-  },
-  {
-    name: 'rust-long',
-    command: cargo('test', ...withoutNode, '--lib', longRustTests),
-    count: byCargo,
-    secondsMax: 3600,
-  },
-  { name: 'rust-docs', command: cargo('test', ...withoutNode, '--doc'), count: byExitCode },
-  {
-    name: 'loom',
-    command: cargo('test', '--locked', '--no-default-features', '--features', 'loom', '--lib', 'loom'),
-    count: byCargo,
-  },
-  ...longStages,
-  {
-    name: 'disk-long',
-    command: ['unshare', '--mount', ...vitest('disk-long')],
-    ...vitestResults,
-    needs: 'disks',
-    secondsMax: 1800,
-  },
-  ...otherClients,
-  onPostgres18,
-  { name: 'cluster-faults', command: vitest('cluster-faults'), ...vitestResults, needs: 'clusterFaults', secondsMax: 1500 },
+const clusterFaultStages: readonly Stage[] = [
+  { ...vitestStage('cluster-faults', 'cluster-faults', filesIn('fault/cluster', 'campaign'), 'clusterFaults'), lane: 'disks' },
   {
     name: 'acceptance',
-    command: [process.execPath, 'test/fault/cluster/campaign.mjs', '--acceptance', '--clients', 'sdk,java', '--rate', '30'],
+    command: [process.execPath, faultCampaign, '--acceptance', '--seed', '1', '--clients', 'sdk,java', '--rate', '30'],
     count: byRuns,
-    needs: 'acceptance',
-    secondsMax: 1200,
+    inputs: [faultCampaign],
+    needs: ['clusterFaults', 'prometheus', 'micromamba'],
+    runsAlone: true,
   },
+];
+
+const packageStages: readonly Stage[] = [
   // These packages are only tested, so they may include whichever Node.js runs the tests.
   {
     name: 'package',
-    command: [process.execPath, 'dist/tools/package.js', '--allow-unsupported-node'],
+    command: [process.execPath, 'dist/tools/package.js', '--allow-unsupported-node'] as const,
     count: byExitCode,
-    secondsMax: 600,
   },
-  {
-    name: 'packages',
-    command: packageTests('connect', 'contents', 'install', 'libraries', 'runbooks'),
-    ...vitestResults,
-    needs: 'debianContainer',
-    secondsMax: 1800,
-  },
+  ...filesIn('packages', 'connect contents install libraries runbooks').map((file) =>
+    vitestStage(nameOf(file), 'packages', [file], 'debianContainer'),
+  ),
   // This test needs the release tarball and Apache Kafka, but no container.
-  { name: 'load', command: packageTests('load'), ...vitestResults, needs: 'jvm', secondsMax: 1200 },
-  ...campaigns.map(sliceOf),
-  // Nearly all of the time goes to the three mutants for which the simulator has to find a seed.
-  { name: 'mutants', command: [process.execPath, 'dist/tools/mutants.js', '--seed', '1'], count: byMutants, secondsMax: 7200 },
+  vitestStage('packages/load', 'packages', filesIn('packages', 'load'), 'jvm'),
+].map((stage) => ({ ...stage, lane: 'packages' }));
+
+/**
+ * Counts the operations that a node performs for a fixed workload, and fails if any count exceeds its baseline. It runs
+ * alone, because a slowed workload also counts more of what the node's timers allocate.
+ */
+const counts: Stage = {
+  name: 'counts',
+  command: [process.execPath, 'dist/bench/counts/counts.js'],
+  count: byRuns,
+  inputs: listFiles(root).filter((path) => path.startsWith('bench/counts/')),
+  runsAlone: true,
+};
+
+// The scripts
+
+/** The stages of `npm run check`. */
+export const checkStages: readonly Stage[] = [clippy, ...quickChecks];
+
+/** The stages of `npm test`. Of these, only `rust` compiles the crate. */
+export const testStages: readonly Stage[] = [rust, ...shortStages, ...mainClients, ...quickChecks, counts];
+
+const longStages = testFiles.filter(isLong).map(fileStage);
+
+/** The stages of `npm test -- --extended`, which CI runs. */
+export const extendedStages: readonly Stage[] = [
+  simulation,
+  clippy,
+  ...testStages,
+  ...extendedClients,
+  ...slowFiles.map(fileStage),
 ];
 
-function sliceOf({ name, sliceSeconds, count }: Campaign): Stage {
-  const options = ['--test-build', '--seed', '1', '--seconds', String(sliceSeconds)];
-  return { name, command: [process.execPath, 'dist/tools/campaign.js', name, ...options], count };
+const everyStage = new Set([
+  ...extendedStages,
+  ...otherRustStages,
+  ...longStages,
+  ...libraryStages,
+  ...otherClients,
+  ...postgres18Stages,
+  ...clusterFaultStages,
+  ...packageStages,
+]);
+
+/** The stages of `npm run test:all`. Randomized tests get four times their runs (test/support/random-runs.ts). */
+export const allStages: readonly Stage[] = [...everyStage].map(
+  withEnv({ RANDOM_TEST_SCALE: process.env['RANDOM_TEST_SCALE'] ?? '4' }),
+);
+
+/** The stages of `npm run seeds`: those whose inputs come from a seed, which is 1 in the other scripts. */
+export function randomizedStages(seed: string): readonly Stage[] {
+  const isRandomized =
+    /^(rust|rust-long|unit|integration|kafka-codec|differential-acls|postgres-lake|postgres-migrations|(?!uwebsockets).*fuzz\.long)$/;
+  return allStages.filter(({ name }) => isRandomized.test(name)).map(withEnv({ TEST_SEED: seed, PROPTEST_RNG_SEED: seed }));
 }
+
+/** The stage of `npm run large-backup`. */
+export const largeBackupStages = filesIn('integration/backup', 'size.long')
+  .map(fileStage)
+  .map(withEnv({ BACKUP_TERABYTES: '200' }));

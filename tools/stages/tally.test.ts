@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { byCargo, byExitCode, byMutants, byRuns, byVitest, totalLine } from './tally.js';
+import { byCargo, byExitCode, byRuns, bySeeds, byVitest, totalLine } from './tally.js';
 
-const counts = (passed: number, failed: number) => ({ passed, failed, skipped: 0 });
+const counts = (passed: number, failed: number) => ({ passed, failed, skipped: 0, flaky: 0 });
 
 test('cargo: sums the results of all binaries and counts ignored tests as failed', () => {
   const output = [
@@ -29,11 +29,11 @@ test('vitest: a file that does not load fails the stage although no test failed'
 test('campaigns: uses the last summary line', () => {
   expect(byRuns({ exitCode: 0, output: '5 run, 0 failed\nmore\n300 run, 0 failed\n' })).toEqual(counts(1, 0));
   expect(byRuns({ exitCode: 1, output: '300 run, 2 failed\n' })).toEqual(counts(0, 2));
-  expect(byMutants({ exitCode: 1, output: '20 killed, 1 survived\n' })).toEqual(counts(20, 1));
+  expect(bySeeds({ exitCode: 1, output: '20 run, 1 failed\n' })).toEqual(counts(20, 1));
 });
 
 test('output without results is a failure regardless of the exit code', () => {
-  for (const count of [byCargo, byVitest, byRuns, byMutants]) {
+  for (const count of [byCargo, byVitest, byRuns, bySeeds]) {
     expect(count({ exitCode: 0, output: '' })).toEqual(counts(0, 1));
   }
   expect(byRuns({ exitCode: 0, output: '0 run, 0 failed\n' })).toEqual(counts(0, 1));
@@ -41,11 +41,11 @@ test('output without results is a failure regardless of the exit code', () => {
 });
 
 test('a non-zero exit code is a failure even after a passing summary', () => {
-  expect(byRuns({ exitCode: 139, output: '300 run, 0 failed\n' })).toEqual(counts(1, 1));
+  expect(byRuns({ exitCode: 139, output: '300 run, 0 failed\n' })).toEqual(counts(0, 1));
   expect(byExitCode({ exitCode: 2, output: 'fine' })).toEqual(counts(0, 1));
 });
 
 test('the total line mentions skips only if there are any', () => {
-  expect(totalLine({ passed: 3, failed: 0, skipped: 0 })).toBe('3 passed, 0 failed');
-  expect(totalLine({ passed: 3, failed: 1, skipped: 2 })).toBe('3 passed, 1 failed, 2 skipped');
+  expect(totalLine({ passed: 3, failed: 0, skipped: 0, flaky: 0 })).toBe('3 passed, 0 failed');
+  expect(totalLine({ passed: 3, failed: 1, skipped: 2, flaky: 0 })).toBe('3 passed, 1 failed, 2 skipped');
 });

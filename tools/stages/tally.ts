@@ -3,6 +3,8 @@ export interface Tally {
   readonly passed: number;
   readonly failed: number;
   readonly skipped: number;
+  /** The stages that failed, and then passed although nothing had changed. */
+  readonly flaky: number;
 }
 
 export interface ProcessResult {
@@ -13,18 +15,21 @@ export interface ProcessResult {
 /** Parses a tool's result. Output without any recognizable result counts as a failure. */
 export type ResultParser = (result: ProcessResult, isFiltered?: boolean) => Tally;
 
-const onePassed: Tally = { passed: 1, failed: 0, skipped: 0 };
-export const oneFailed: Tally = { passed: 0, failed: 1, skipped: 0 };
-export const oneSkipped: Tally = { passed: 0, failed: 0, skipped: 1 };
-export const emptyTally: Tally = { passed: 0, failed: 0, skipped: 0 };
+export const emptyTally: Tally = { passed: 0, failed: 0, skipped: 0, flaky: 0 };
+export const onePassed: Tally = { ...emptyTally, passed: 1 };
+export const oneFailed: Tally = { ...emptyTally, failed: 1 };
+export const oneSkipped: Tally = { ...emptyTally, skipped: 1 };
+export const oneFlaky: Tally = { ...emptyTally, flaky: 1 };
 
 export function add(a: Tally, b: Tally): Tally {
-  return { passed: a.passed + b.passed, failed: a.failed + b.failed, skipped: a.skipped + b.skipped };
+  return { passed: a.passed + b.passed, failed: a.failed + b.failed, skipped: a.skipped + b.skipped, flaky: a.flaky + b.flaky };
 }
 
-/** Formats the machine-readable total that is printed as the last line. */
-export function totalLine({ passed, failed, skipped }: Tally): string {
-  return `${passed} passed, ${failed} failed${skipped > 0 ? `, ${skipped} skipped` : ''}`;
+export const isGreen = ({ failed, flaky }: Tally): boolean => failed + flaky === 0;
+
+/** Formats the machine-readable total that is printed as the last line. Campaigns have their own words for the first two counts. */
+export function totalLine({ passed, failed, skipped, flaky }: Tally, good = 'passed', bad = 'failed'): string {
+  return `${passed} ${good}, ${failed} ${bad}${flaky > 0 ? `, ${flaky} flaky` : ''}${skipped > 0 ? `, ${skipped} skipped` : ''}`;
 }
 
 /** Counts the whole stage as one check. */
@@ -52,25 +57,20 @@ export const byVitest: ResultParser = ({ exitCode, output }, isFiltered = false)
   return unlessSilent(exitCode, tally(countOf('passed'), countOf('failed') + switchedOff + countOf('todo')));
 };
 
-/** Parses "N run, N failed", the last line of sim and fuzz. A passing run counts as one test, however many seeds it ran. */
-export const byRuns: ResultParser = ({ exitCode, output }) => {
-  const { good, bad } = lastPair(output, /^(\d+) run, (\d+) failed$/gm);
-  return unlessSilent(exitCode, tally(good > 0 && bad === 0 ? 1 : 0, bad));
+/** Parses "N run, N failed", the last line of a campaign's program. */
+export const bySeeds: ResultParser = ({ exitCode, output }) => {
+  const last = [...output.matchAll(/^(\d+) run, (\d+) failed$/gm)].at(-1);
+  return unlessSilent(exitCode, tally(Number(last?.[1] ?? 0), Number(last?.[2] ?? 0)));
 };
 
-/** Parses "N killed, N survived". Each mutant counts as one test. */
-export const byMutants: ResultParser = ({ exitCode, output }) => {
-  const { good, bad } = lastPair(output, /^(\d+) killed, (\d+) survived$/gm);
-  return unlessSilent(exitCode, tally(good, bad));
+/** Like `bySeeds`, but a passing program counts as one test, however many seeds it ran. */
+export const byRuns: ResultParser = (result) => {
+  const { failed } = bySeeds(result);
+  return failed === 0 ? onePassed : tally(0, failed);
 };
-
-export function lastPair(output: string, line: RegExp): { good: number; bad: number } {
-  const last = [...output.matchAll(line)].at(-1);
-  return { good: Number(last?.[1] ?? 0), bad: Number(last?.[2] ?? 0) };
-}
 
 function tally(passed: number, failed: number): Tally {
-  return { passed, failed, skipped: 0 };
+  return { ...emptyTally, passed, failed };
 }
 
 function unlessSilent(exitCode: number, found: Tally): Tally {

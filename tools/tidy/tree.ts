@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 
 /** The repository as a map from path to file content. Tests build one by hand to plant a violation. */
@@ -15,12 +15,20 @@ export type Rule = (tree: Tree) => Iterable<Finding>;
 
 export const isText = /\.(tsx?|css|html|mjs|js|json|rs|c|toml|md|sh|yml|yaml|proto|txt)$|(^|\/)(run|LICENSE|Dockerfile)$/;
 
-/** Reads the text files that git would commit: tracked and new files, but not ignored ones. */
-export function readTree(root: string): Tree {
+/** Lists the files that git would commit: tracked and new files, but not ignored ones. */
+export function listFiles(root: string): string[] {
   const options = { cwd: root, encoding: 'utf8', maxBuffer: 64 << 20 } as const;
   const names = execFileSync('git', ['ls-files', '--cached', '--others', '--exclude-standard', '-z'], options).split('\0');
-  const paths = names.filter((name) => isText.test(name) && existsSync(join(root, name)));
-  return new Map(paths.sort().map((path) => [path, readFileSync(join(root, path), 'utf8')]));
+  return names.filter((name) => statSync(join(root, name), { throwIfNoEntry: false })?.isFile()).sort();
+}
+
+/** Reads the text files among them. */
+export function readTree(root: string): Tree {
+  return new Map(
+    listFiles(root)
+      .filter((path) => isText.test(path))
+      .map((path) => [path, readFileSync(join(root, path), 'utf8')]),
+  );
 }
 
 export interface Search {

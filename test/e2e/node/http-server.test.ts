@@ -14,7 +14,7 @@ afterEach(() => {
 
 test('without uWebSockets.js, a node serves REST, the console and the SDK, and logs the reason once', async () => {
   breakLibrary();
-  const node = await startNode(await newDirectory(), ['--shards', '2']);
+  const node = await startNode(await newDirectory(), ['--shards', '2', '--http-server', 'auto']);
   expect((await fetch(`${node.url}/readyz`)).status).toBe(200);
   expect(await (await fetch(`${node.url}/`)).text()).toContain('<title>');
   const body = JSON.stringify({ records: [{ value: 'by REST' }] });

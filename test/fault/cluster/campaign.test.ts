@@ -7,13 +7,13 @@ removeDirectoriesAfterwards();
 
 async function runCampaign(...options: string[]) {
   const program = fileURLToPath(new URL('campaign.mjs', import.meta.url));
-  const args = [program, '--directory', await newDirectory(), ...options];
+  const args = [program, '--seed', '1', '--directory', await newDirectory(), ...options];
   const { status, stdout, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8', timeout: 500_000 });
   return { status, output: stdout + stderr };
 }
 
 test('anomalies 1 to 7, 10 to 14: three nodes under load survive a minute of kills and network faults', async () => {
-  const { status, output } = await runCampaign('--seed', '1', '--seconds', '60', '--faults', 'process,network');
+  const { status, output } = await runCampaign('--seconds', '60', '--faults', 'process,network');
   expect(status, output).toBe(0);
   expect(output).toMatch(/^records: [1-9]\d{3,} acknowledged, [1-9]\d{3,} read, [1-9]\d+ offsets committed$/m);
   expect(output).toMatch(/^transactions: [1-9]\d+ committed, [1-9]\d+ aborted, [1-9]\d* abandoned/m);

@@ -149,7 +149,7 @@ describe('node:http', () => {
     ['requests without a Host header', 'GET / HTTP/1.1\r\n\r\n'],
     ['requests with an unknown Expect header', 'GET / HTTP/1.1\r\nhost:\r\nexpect:x\r\n\r\n'],
   ])('stops parsing a flood of pipelined %s', async (_, pipelined) => {
-    const socket = connectRaw((await startOn('node-http')).port);
+    const socket = connectRaw((await startOn('native')).port);
     socket.write(`${get}\r\n`);
     await once(socket, 'data');
     const onParsed = vi.fn();
@@ -162,7 +162,7 @@ describe('node:http', () => {
   });
 
   test('receives large bodies intact, one after another on one connection', async () => {
-    const server = await startOn('node-http');
+    const server = await startOn('native');
     server.cluster.add('t', 1);
     const headers = { 'content-type': 'application/octet-stream' };
     for (const offset of [0, 1, 2]) {
@@ -174,7 +174,7 @@ describe('node:http', () => {
   });
 
   test('closes a connection that keeps sending the head of its second request', async () => {
-    const socket = connectRaw((await startOn('node-http')).port);
+    const socket = connectRaw((await startOn('native')).port);
     socket.write(`${get}\r\n`);
     await once(socket, 'data');
     socket.write(`${get}x: `);

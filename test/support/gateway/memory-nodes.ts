@@ -117,7 +117,7 @@ export class MemoryNodes {
   readonly #clients: Client[] = [];
 
   /** `leaders` has the first leader of each partition. */
-  static async start(leaders: readonly number[], settings: Partial<GatewaySettings> = {}, transport: Transport = 'node-http') {
+  static async start(leaders: readonly number[], settings: Partial<GatewaySettings> = {}, transport: Transport = 'native') {
     const nodes = new MemoryNodes(settings, transport);
     const registered = await Promise.all(nodes.all.map((node) => node.start()));
     for (const { cluster } of nodes.all) {

@@ -194,7 +194,7 @@ export class TestGateway {
         recordWork,
         connectionLimiter,
         ...(this.#sockets === undefined ? {} : { webSockets: this.#sockets }),
-        library: transport === 'node-http' ? undefined : library,
+        library: transport === 'native' ? undefined : library,
         metrics: new MetricsRegistry(),
         onFault: (error) => void this.faults.push(error),
         node: {

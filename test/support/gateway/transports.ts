@@ -9,17 +9,17 @@ if (!loaded.ok) console.warn(`Leaving out the tests that need uWebSockets.js, wh
 export const library = loaded.ok ? loaded.value : undefined;
 
 /**
- * - `native`: the default. Native sockets for WebSockets; uWebSockets.js for HTTP where it loads, and node:http elsewhere.
- * - `node-http`: native sockets for WebSockets, and node:http for HTTP.
+ * - `native`: native sockets for WebSockets, and node:http for HTTP, as in the packages. This is the default.
+ * - `library-http`: native sockets for WebSockets, and uWebSockets.js for HTTP, as in a clone.
  * - `library`: uWebSockets.js for both.
  */
-export type Transport = 'native' | 'node-http' | 'library';
+export type Transport = 'native' | 'library-http' | 'library';
 
 /** One transport for each WebSocket implementation. */
 export const webSocketTransports: readonly Transport[] = loaded.ok ? ['native', 'library'] : ['native'];
 
 /** One transport for each HTTP server behind the native listener. */
-export const relayedTransports: readonly Transport[] = loaded.ok ? ['native', 'node-http'] : ['node-http'];
+export const relayedTransports: readonly Transport[] = loaded.ok ? ['native', 'library-http'] : ['native'];
 
 /** Every way of serving HTTP. */
 export const httpTransports: readonly Transport[] = loaded.ok ? [...relayedTransports, 'library'] : relayedTransports;

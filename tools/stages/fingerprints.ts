@@ -1,0 +1,73 @@
+// Decides whether a recorded result still stands. A stage's fingerprint is a hash of its command, the product, and the stage's own files.
+//
+// The own files are the stage's inputs, and every file or folder that they name in a string, directly or through other modules. That finds
+// imports, and also the worker scripts, Java sources and documents that a test opens by path. A string that only looks like a path costs a
+// needless run. A path that is assembled from several strings can be missed, which is why all fixtures count as the product.
+
+import { createHash } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { listFiles } from '../tidy/tree.js';
+import type { Stage } from './stage.js';
+
+const testFile = /\.test\.(ts|mjs)$/;
+const module = /\.(tsx?|m?js)$/;
+const productPath =
+  /^(ts|packages|native|proto|hardware-profiles|packaging|test\/fixtures|tools\/(bootstrap|release|local-cluster|examples))\/|^package(-lock)?\.json$|^tools\/(cluster|example|package)\.ts$/;
+/** Matches a string that may be a path. Of a template, it matches the folder before the first placeholder. */
+const pathLiteral = /['"`]([\w./-]+)(?:(?=['"`])|\/[\w.-]*\$\{)/g;
+/** Strings that are much more often the name of a topic or a command than that of a folder. */
+const commonWords = ['test', 'tools', 'bench', 'config'];
+
+const isProduct = (path: string) => productPath.test(path) && !testFile.test(path) && !/\.md$|\/usage\.mjs$/.test(path);
+const hashOf = (content: string | Buffer) => createHash('sha256').update(content).digest('hex');
+
+/** The repository's files as they were when this was created. */
+export class Fingerprints {
+  readonly #hashes = new Map<string, string>();
+  /** The files that each path stands for: the file itself, or those in the folder apart from tests. It has none of the product. */
+  readonly #filesByPath = new Map<string, string[]>();
+  /** The paths that each module names. Most of them do not exist. */
+  readonly #namedPaths = new Map<string, readonly string[]>();
+  readonly #product: string;
+
+  constructor(root: string) {
+    const files = listFiles(root);
+    for (const file of files) {
+      const content = readFileSync(join(root, file));
+      this.#hashes.set(file, hashOf(content));
+      if (isProduct(file)) continue;
+      if (module.test(file)) this.#namedPaths.set(file, pathsIn(file, String(content)));
+      for (let path = file; path !== '.' && !testFile.test(file); path = dirname(path))
+        this.#filesByPath.set(path, [...(this.#filesByPath.get(path) ?? []), file]);
+    }
+    this.#product = this.#hashOfFiles(files.filter(isProduct));
+  }
+
+  of({ command, env, inputs }: Pick<Stage, 'command' | 'env' | 'inputs'>): string {
+    const own = inputs === undefined ? [...this.#hashes.keys()] : this.ownFilesOf(inputs);
+    return hashOf(JSON.stringify([process.version, command, env, this.#product, this.#hashOfFiles(own)]));
+  }
+
+  ownFilesOf(inputs: readonly string[]): string[] {
+    const files = new Set(inputs);
+    // The loop also visits the files that it adds. The configuration names folders only to find the tests in them.
+    for (const file of files)
+      for (const path of file === 'vitest.config.ts' ? [] : (this.#namedPaths.get(file) ?? []))
+        for (const named of this.#filesByPath.get(path) ?? []) files.add(named);
+    return [...files].sort();
+  }
+
+  #hashOfFiles(files: readonly string[]): string {
+    return hashOf(files.map((file) => `${file} ${this.#hashes.get(file)}`).join('\n'));
+  }
+}
+
+/** Resolves each string against the module's folder and against the root. A compiled file stands for its source. */
+function pathsIn(file: string, text: string): string[] {
+  const paths = [...text.matchAll(pathLiteral)]
+    .flatMap(([, literal = '']) => [join(dirname(file), literal), literal.replace(/^(\.\.\/)+/, '')])
+    .map((path) => path.replace(/^dist\/|\/$/g, ''))
+    .filter((path) => !commonWords.includes(path) && !file.startsWith(`${path}/`));
+  return [...new Set(paths.flatMap((path) => [path, path.replace(/\.js$/, '.ts')]))];
+}
