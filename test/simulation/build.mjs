@@ -55,7 +55,7 @@ export async function buildAddon() {
 export async function buildBundle(edits) {
   const outfile = join(output, `${randomUUID()}.js`);
   await build({
-    entryPoints: [join(runtime, '../main.ts')],
+    entryPoints: [fileURLToPath(new URL('main.ts', import.meta.url))],
     outfile,
     bundle: true,
     conditions: [sourceCondition],
