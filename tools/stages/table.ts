@@ -88,7 +88,8 @@ const rust: Stage = {
 
 const otherRustStages: readonly Stage[] = [
   rustStage('rust-long', ...withoutNode, '--lib', longRustTests),
-  { ...rustStage('rust-docs', ...withoutNode, '--doc'), count: byExitCode },
+  // The few examples in comments need no optimized crate.
+  rustStage('rust-docs', '--no-default-features', '--doc', '--config', 'profile.dev.package.millrace-native.opt-level=0'),
   rustStage('loom', '--no-default-features', '--features', 'loom', '--lib', 'loom'),
   // The core without the Node binding, and the campaigns' programs.
   clippyStage('clippy-core', ...withoutNode, '--all-targets'),
