@@ -319,8 +319,9 @@ const postgres18Stages = conformanceStages
 
 const faultCampaign = 'test/fault/cluster/campaign.mjs';
 
+/** These run alone, because their load has a fixed rate that takes more than a core, and a client that falls behind counts as stuck. */
 const clusterFaultStages: readonly Stage[] = [
-  { ...vitestStage('cluster-faults', 'cluster-faults', filesIn('fault/cluster', 'campaign'), 'clusterFaults'), lane: 'disks' },
+  { ...vitestStage('cluster-faults', 'cluster-faults', filesIn('fault/cluster', 'campaign'), 'clusterFaults'), runsAlone: true },
   {
     name: 'acceptance',
     command: [process.execPath, faultCampaign, '--acceptance', '--seed', '1', '--clients', 'sdk,java', '--rate', '30'],

@@ -1,13 +1,19 @@
 import { spawnSync } from 'node:child_process';
+import { renameSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { expect, test } from 'vitest';
+import { expect, onTestFailed, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 
 removeDirectoriesAfterwards();
 
 async function runCampaign(...options: string[]) {
   const program = fileURLToPath(new URL('campaign.mjs', import.meta.url));
-  const args = [program, '--seed', '1', '--directory', await newDirectory(), ...options];
+  const directory = await newDirectory();
+  onTestFailed(() => {
+    renameSync(directory, `${directory}-failed`);
+    console.error(`the logs and the data were moved to ${directory}-failed`);
+  });
+  const args = [program, '--seed', '1', '--directory', directory, ...options];
   const { status, stdout, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8', timeout: 500_000 });
   return { status, output: stdout + stderr };
 }
