@@ -133,11 +133,13 @@ export class Run {
     let isComplete = false;
     while (!isComplete) {
       await sleep(systemClock, sampleMs - ((this.#nowUs() / 1000) % sampleMs), this.#signal);
-      if (this.#signal.aborted || this.#failure !== undefined) await this.#threads.all((generator) => generator.stopWriting());
+      // The signal is read once. If the run ended with producers still writing, their newest records would count as unexpected.
+      const isInterrupted = this.#signal.aborted;
+      if (isInterrupted || this.#failure !== undefined) await this.#threads.all((generator) => generator.stopWriting());
       const before = this.#counts;
       const wasWriting = isWriting;
       isWriting = await this.#sample(wasWriting, onProgress);
-      if (this.#signal.aborted) break;
+      if (isInterrupted) break;
       const { sent, acknowledged, delivered } = this.#counts;
       const hasBacklog = subscriptions > 0 && acknowledged * recordSize >= backlogSize;
       if (wasWriting || acknowledged !== before.acknowledged || delivered !== before.delivered) progressUs = this.#sampledUs;
