@@ -2,6 +2,27 @@ import { createHash, X509Certificate } from 'node:crypto';
 import { type Browser, chromium } from 'playwright-core';
 import { chromiumPath } from '../../../tools/stages/chromium.js';
 
+const disabledFeatures = [
+  // Chromium renders parts of its toolbar as web pages, even when headless. That takes a second of CPU for each window.
+  ...[
+    'WebUIOmniboxPopup',
+    'WebUIOmniboxAimPopup',
+    'WebUIOmniboxFullPopup',
+    'PreloadTopChromeWebUI',
+    'InitialWebUI',
+    'WebUIReloadButton',
+  ],
+  // This list replaces Playwright's own, which has these.
+  ...[
+    'AvoidUnnecessaryBeforeUnloadCheckSync',
+    'DestroyProfileOnBrowserClose',
+    'HttpsUpgrades',
+    'HttpsFirstBalancedModeAutoEnable',
+  ],
+  ...['LensOverlay', 'MediaRouter', 'PaintHolding', 'ThirdPartyStoragePartitioning', 'AvoidCorsURLLoaderRestartOnRedirect'],
+  ...['OptimizationHints', 'NetworkTimeServiceQuerying', 'AimEnabled', 'PreconnectToSearch'],
+];
+
 /** Run headless, with all of Chromium's background network traffic disabled. */
 const flags = [
   '--headless',
@@ -12,6 +33,7 @@ const flags = [
   '--disable-background-networking',
   '--disable-component-update',
   '--disable-sync',
+  `--disable-features=${disabledFeatures.join(',')}`,
 ];
 
 export function launch(moreFlags: readonly string[] = []): Promise<Browser> {

@@ -86,6 +86,29 @@ async function replicaSize(nodeId: number, topic: string): Promise<number | unde
   return results[0]?.topics[0]?.partitions[0]?.partitionSize;
 }
 
+// This comes first, because later tests do make the follower read its segments.
+test.each(['fsync', 'buffered'])(
+  'a follower pushes new records of a %s topic without reading its segments',
+  async (durability) => {
+    const topicId = await createTopic(durability, { durability });
+    const subscriber = await subscribe(2, durability, 'read_committed');
+    await untilServedByFollower(true);
+    const sizeOf = async (name: string) =>
+      totalOf(`millrace_shard_${name}_bytes_total`, await currentMetricsOf(cluster.processes.node(2).url));
+    const appendedBefore = await sizeOf('appended');
+    // The larger ones are pushed by TypeScript, and together they wrap around the follower ring.
+    const values = Array.from({ length: 100 }, (_, index) => String(index).padEnd(index % 10 === 0 ? 300_000 : 0));
+    for (const [index, value] of values.entries()) {
+      await write(topicId, value);
+      await expect.poll(() => subscriber.values.length, { interval: 1, timeout: 30_000 }).toBe(index + 1);
+    }
+    expect(subscriber.values).toEqual(values);
+    // A shard publishes its counters only every few seconds.
+    await eventually(async () => expect(await sizeOf('appended')).toBeGreaterThan(appendedBefore + values.join('').length));
+    expect(await sizeOf('read_copied')).toBe(0);
+  },
+);
+
 test('the leader sends a consumer to the follower in its rack, and serves all other consumers itself', async () => {
   const topicId = await createTopic('racks');
   await write(topicId, 'a');
@@ -125,26 +148,6 @@ test("subscribers are served from their node's follower, and one that starts at 
   await untilValues(late, ['b']);
   expect((await proxiedSize()) - before).toBeLessThan(large.length / 10);
 });
-
-test.each(['fsync', 'buffered'])(
-  'a follower pushes new records of a %s topic without reading its segments',
-  async (durability) => {
-    const topicId = await createTopic(durability, { durability });
-    const subscriber = await subscribe(2, durability, 'read_committed');
-    await untilServedByFollower(true);
-    const readSize = async () =>
-      totalOf('millrace_shard_read_copied_bytes_total', await currentMetricsOf(cluster.processes.node(2).url));
-    const before = await readSize();
-    // The larger ones are pushed by TypeScript, and together they wrap around the follower ring.
-    const values = Array.from({ length: 100 }, (_, index) => String(index).padEnd(index % 10 === 0 ? 300_000 : 0));
-    for (const [index, value] of values.entries()) {
-      await write(topicId, value);
-      await expect.poll(() => subscriber.values.length, { interval: 1, timeout: 30_000 }).toBe(index + 1);
-    }
-    expect(subscriber.values).toEqual(values);
-    expect(await readSize()).toBe(before);
-  },
-);
 
 test('a follower holds back an open transaction, and lists or drops an aborted one', async () => {
   const topic = 'transactions';
