@@ -23,7 +23,7 @@ interface SpawnOptions {
 
 export interface Cost {
   readonly seconds: number;
-  /** The CPU time of the command and its descendants. It lacks a process whose parent exited without waiting for it. */
+  /** The CPU time of the command and its descendants. It lacks a process whose parent exited without waiting for it, such as Chromium's renderers. */
   readonly cpuSeconds: number;
 }
 

@@ -368,6 +368,13 @@ export const testStages: readonly Stage[] = [rust, ...shortStages, ...mainClient
 
 const longStages = testFiles.filter(isLong).map(fileStage);
 
+/** The long tests that CI runs: cheap ones that cover the data path and HTTP. */
+const longFilesInCi = [
+  ...filesIn('e2e/node', 'deletion.long fast-path-messages.long filters.long http-server.long imports.long link.long'),
+  ...filesIn('e2e/node', 'record-validation.long registry-api.long sealed-segments.long serializers.long'),
+  ...filesIn('e2e/cluster', 'sdk-filters.long serializers.long'),
+];
+
 /** The stages of `npm test -- --extended`, which CI runs. */
 export const extendedStages: readonly Stage[] = [
   simulation,
@@ -375,6 +382,8 @@ export const extendedStages: readonly Stage[] = [
   ...testStages,
   ...extendedClients,
   ...slowFiles.map(fileStage),
+  ...longStages.filter(({ name }) => longFilesInCi.map(nameOf).includes(name)),
+  ...libraryStages.filter(({ name }) => !name.endsWith('.long')),
 ];
 
 const everyStage = new Set([
