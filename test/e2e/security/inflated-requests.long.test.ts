@@ -142,9 +142,10 @@ function testInflatedRequests({ elementsMax, isComplete }: Campaign): void {
     return problems;
   }
 
-  const cases = (['kafka', 'websocket', 'http'] as const).flatMap((protocol) =>
-    clientNames.map((client) => [protocol, client] as const),
-  );
+  // The run on uWebSockets.js repeats only the requests that it serves.
+  const protocols =
+    process.env['MILLRACE_HTTP_SERVER'] === 'library' ? (['http'] as const) : (['kafka', 'websocket', 'http'] as const);
+  const cases = protocols.flatMap((protocol) => clientNames.map((client) => [protocol, client] as const));
   test.each(cases)(
     'no inflated %s request of %s costs more than the limits allow',
     { timeout: 900_000 },
