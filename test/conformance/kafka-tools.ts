@@ -72,7 +72,7 @@ export async function spawnKafkaTool(
 }
 
 /**
- * Returns an archive of the classes that Kafka's admin client loads, which halves the time that a tool takes to start. It comes from a call
+ * Returns an archive of the classes that Kafka's admin client loads, which saves each call about a fifth of its CPU. It comes from a call
  * that finds no broker. A JVM ignores the archive of another version.
  */
 async function classArchiveOf(jars: string): Promise<string> {
