@@ -63,7 +63,7 @@ export class Fingerprints {
   }
 }
 
-/** Resolves each string against the module's folder and against the root. A compiled file stands for its source. */
+/** Returns the repository paths that a module's string literals may refer to. A path in dist/ is mapped to its source file. */
 function pathsIn(file: string, text: string): string[] {
   const paths = [...text.matchAll(pathLiteral)]
     .flatMap(([, literal = '']) => [join(dirname(file), literal), literal.replace(/^(\.\.\/)+/, '')])

@@ -3,7 +3,7 @@ export interface Tally {
   readonly passed: number;
   readonly failed: number;
   readonly skipped: number;
-  /** The stages that failed, and then passed although nothing had changed. */
+  /** The number of stages that failed, and then passed although nothing had changed. */
   readonly flaky: number;
 }
 

@@ -19,7 +19,7 @@ export class TaskObservations {
   readonly log: string[] = [];
   readonly gauges = new Map<string, number>();
   heartbeatCount = 0;
-  /** What a source has passed to `starting`, until its next heartbeat. */
+  /** The activity that a source last reported with `context.starting()`. A heartbeat clears it. */
   starting: string | undefined;
 }
 

@@ -77,7 +77,7 @@ interface FieldFormat {
   readonly placeholderJson: string;
 }
 
-/** Values that their schemas cannot express, such as a decimal that is NaN. `text` is in PostgreSQL's format. */
+/** Column values that do not fit their Connect schema, such as a decimal NaN. `text` is the value as PostgreSQL sent it. */
 export type Unconverted = { readonly field: string; readonly text: string; readonly problem: string }[];
 
 type Context = Pick<ConnectorContext<SourceConfig>, 'config' | 'log'>;
@@ -135,7 +135,7 @@ export class TableFormat {
     return this.#json(this.#keyFields, row, unconverted);
   }
 
-  /** Adds the values that the row cannot express to `unconverted`. Without it, or if the settings say so, they only cause a warning. */
+  /** Returns a row as JSON. A value that does not fit is added to `unconverted`, or only logged if that is undefined or the mode is `warn`. */
   rowJson(row: Row | undefined, unconverted: Unconverted | undefined): string {
     const isTolerant = this.#context.config['event.converting.failure.handling.mode'] === 'warn';
     return row === undefined ? 'null' : this.#json(this.#valueFields, row, isTolerant ? undefined : unconverted);
