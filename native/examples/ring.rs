@@ -39,7 +39,7 @@ fn put(writer: &mut RingWriter, bell: &Doorbell, payload: &[u8], request_id: u64
     loop {
         match writer.claim(payload.len()) {
             Ok(claim) => {
-                claim.payload().write(0, payload);
+                claim.write(payload);
                 writer.publish(claim, 0, 0, request_id);
                 return;
             }

@@ -1,6 +1,6 @@
 //! Millrace's native core: storage, networking and all other code that moves bytes. docs/ARCHITECTURE.md follows an append
 //! through these modules.
-// Only `io`, `ring` and `binding` may contain unsafe code. Each of them enables it locally.
+// Only `io`, `ring` and `binding` may contain unsafe code. Elsewhere, a few statements write to a `SharedSlice`.
 
 // The loom models of the rings (ring/loom.rs) build only `ring` and its dependencies. Otherwise compiling would take longer
 // than running them.

@@ -3,12 +3,15 @@ import { matchingLines, type Rule } from './tree.js';
 
 const rust = /^native\/(src|build\.rs)/;
 
+/** These files change batches or frames in place, through `SharedSlice::write` or `modify`. */
+const inPlaceWriters = 'net/(input|mod)|replication/inbox|storage/(append|inspect/overlay|journal/windows|read/follower)';
+
 export const unsafeCode: Rule = (tree) =>
   matchingLines(tree, {
     in: rust,
-    notIn: /^native\/src\/(io|ring|binding)(\/|\.rs$)/,
+    notIn: new RegExp(`^native/src/((io|ring|binding)/|(${inPlaceWriters})\\.rs$)`),
     pattern: /(allow|expect)\(.*\bunsafe_code\b/,
-    text: 'unsafe code is allowed only in io, ring and binding',
+    text: 'unsafe code is allowed only in io, ring and binding, and in the files that tools/tidy/rust-rules.ts lists',
   });
 
 export const systemCalls: Rule = (tree) =>

@@ -168,7 +168,7 @@ impl BindingRingWriter {
     pub fn put(&mut self, target: u32, flags: u32, request_id: BigInt, payload: &[u8]) -> Option<&'static str> {
         guarded(|| match self.writer.claim(payload.len()) {
             Ok(claim) => {
-                claim.payload().write(0, payload);
+                claim.write(payload);
                 self.writer.publish(claim, target, flags, request_id.get_u64().1);
                 None
             }

@@ -571,8 +571,8 @@ impl BindingStore {
             if size > target.size() {
                 return None;
             }
-            // SAFETY: the slice is used only during this call.
-            unsafe { target.slice() }.write(0, self.reads.remove(&key)?.bytes());
+            // SAFETY: the slice is used only during this call, and JavaScript has reserved its memory for the result.
+            unsafe { target.slice().write(0, self.reads.remove(&key)?.bytes()) };
             self.read_copied_size += size as u64;
             Some(size as u32)
         })

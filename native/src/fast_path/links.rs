@@ -97,14 +97,14 @@ impl Links {
     pub(super) fn publish(
         &mut self,
         key: PartitionKey,
-        claim: Claim,
+        mut claim: Claim,
         batch: Masked,
         acks: Acks,
         request_id: u64,
         wakeup: Wakeup,
     ) {
         self.has_local_batches |= key.shard == self.local_shard;
-        claim.payload().modify(|slot| copy_to_cold(batch, slot));
+        claim.fill(|slot| copy_to_cold(batch, slot));
         let (link, flags) = (self.to(key.shard), if acks == Acks::Leader { FLAG_ACKS_LEADER } else { 0 });
         let is_asleep = link.ring.publish(claim, key.handle, flags, request_id);
         if is_asleep {

@@ -33,7 +33,16 @@ use std::sync::Arc;
 /// bytes[4000];
 /// ```
 ///
-/// The type does not make access exclusive, because slices overlap and the kernel and JavaScript share the memory. Ring pins and
+/// Slices overlap, so changing the bytes through one is unsafe:
+///
+/// ```compile_fail,E0133
+/// # use millrace_native::io::AlignedBuffer;
+/// let slice = AlignedBuffer::new(4096).io_slice(0, 4096);
+/// let borrowed = slice.bytes();
+/// slice.write(0, &[1]);
+/// ```
+///
+/// The type does not make access exclusive, because the kernel and JavaScript share the memory. Ring pins and
 /// leases keep bytes from being overwritten while they are in use (durability.md rules 7, 17 and 21).
 #[derive(Clone, Debug)]
 pub struct SharedSlice {
@@ -114,15 +123,21 @@ impl SharedSlice {
     }
 
     /// Overwrites bytes in place, for example to set a batch's base offset and leader epoch or to store the result of a read.
-    pub fn write(&self, at: usize, bytes: &[u8]) {
+    ///
+    /// # Safety
+    /// No reference to the overwritten bytes may exist, through any slice or buffer, and no other thread may use them.
+    pub unsafe fn write(&self, at: usize, bytes: &[u8]) {
         self.assert_contains(at, bytes.len());
-        // SAFETY: as in `bytes`. The source and the target may overlap.
+        // SAFETY: the range is valid as in `bytes`, and the caller guarantees exclusive access.
         unsafe { std::ptr::copy(bytes.as_ptr(), self.pointer().add(at), bytes.len()) }
     }
 
-    /// Passes the bytes to a closure that modifies them in place. The closure must not read them through any other reference.
-    pub fn modify(&self, modify: impl FnOnce(&mut [u8])) {
-        // SAFETY: as in `bytes`. The reference does not escape this call.
+    /// Passes the bytes to a closure that modifies them in place.
+    ///
+    /// # Safety
+    /// As for `write`, until the closure returns.
+    pub unsafe fn modify(&self, modify: impl FnOnce(&mut [u8])) {
+        // SAFETY: as in `write`. The reference does not escape this call.
         modify(unsafe { std::slice::from_raw_parts_mut(self.pointer(), self.size()) });
     }
 

@@ -295,7 +295,11 @@ impl Receiver {
         let target = self.pool.slice(buffer_id);
         let Some(old) = connection.cursor else { return self.assign_buffer(connection, buffer_id, usize::MAX) };
         let moved = self.pool.slice(old.buffer_id).sub_slice(old.start, old.end - old.start);
-        target.write(0, moved.bytes());
+        // SAFETY: the new buffer holds no frame yet, so nothing refers to it.
+        #[expect(unsafe_code)]
+        unsafe {
+            target.write(0, moved.bytes());
+        }
         env.counters.moved_size += moved.size() as u64;
         connection.partial_since_ms = connection.partial_since_ms.map(|_| now_ms);
         connection.cursor = Some(RecvCursor { buffer_id, start: 0, end: moved.size(), base: 0, until: target.size() });

@@ -587,7 +587,12 @@ impl<S: Sockets> Net<S> {
     pub fn unmasked(&self, mut event: NetEvent) -> NetEvent {
         if let NetEvent::Frame { buffer_id, position, size, mask, .. } = &mut event {
             let (_, start) = self.pool().address(*buffer_id);
-            self.pool().slice(*buffer_id).sub_slice(*position - start, *size).modify(|bytes| std::mem::take(mask).toggle(bytes));
+            let frame = self.pool().slice(*buffer_id).sub_slice(*position - start, *size);
+            // SAFETY: the fast path has given this frame up, and JavaScript has not seen it yet.
+            #[expect(unsafe_code)]
+            unsafe {
+                frame.modify(|bytes| std::mem::take(mask).toggle(bytes));
+            }
         }
         event
     }

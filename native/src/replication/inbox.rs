@@ -73,7 +73,11 @@ impl Inbox {
         let size = known_size.unwrap_or(0).max(CONTROL_SIZE_MAX);
         let (buffer, start) = memory.space(size)?;
         let carried = std::mem::take(&mut self.carried);
-        buffer.io_slice(start, carried.len()).write(0, &carried);
+        // SAFETY: the bytes from `start` on are unclaimed, so no frame or batch refers to them.
+        #[expect(unsafe_code)]
+        unsafe {
+            buffer.io_slice(start, carried.len()).write(0, &carried);
+        }
         Some(Target { buffer, start, filled: start + carried.len(), end: start + size })
     }
 

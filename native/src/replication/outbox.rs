@@ -110,19 +110,18 @@ impl ByteQueue {
         self.buffer.as_ref().map_or(SharedSlice::EMPTY, |buffer| buffer.io_slice(self.start, self.size()))
     }
 
-    /// Returns a buffer with space for `size` more bytes at `end`.
-    fn reserve(&mut self, size: usize) -> &AlignedBuffer {
+    /// Returns the `size` bytes after the end of the queue.
+    fn reserve(&mut self, size: usize) -> &mut [u8] {
         if self.buffer.as_ref().is_none_or(|buffer| buffer.size() - self.end < size) {
-            let larger = AlignedBuffer::new(2 * self.size() + size);
-            larger.io_slice(0, self.size()).write(0, self.slice().bytes());
+            let mut larger = AlignedBuffer::new(2 * self.size() + size);
+            larger.bytes_mut()[..self.size()].copy_from_slice(self.slice().bytes());
             *self = Self { buffer: Some(larger), start: 0, end: self.size() };
         }
-        self.buffer.as_ref().expect("the buffer was just allocated")
+        &mut self.buffer.as_mut().expect("the buffer was just allocated").bytes_mut()[self.end..][..size]
     }
 
     fn push(&mut self, bytes: &[u8]) {
-        let buffer = self.reserve(bytes.len());
-        buffer.io_slice(0, buffer.size()).write(self.end, bytes);
+        self.reserve(bytes.len()).copy_from_slice(bytes);
         self.end += bytes.len();
     }
 

@@ -38,8 +38,19 @@ pub struct Claim {
 
 impl Claim {
     #[must_use]
-    pub fn payload(&self) -> &SharedSlice {
-        &self.payload
+    pub fn size(&self) -> usize {
+        self.payload.size()
+    }
+
+    /// Copies `bytes` to the start of the slot.
+    pub fn write(&self, bytes: &[u8]) {
+        // SAFETY: the ring gives a claimed slot to no reader, and a claim lends its bytes only through `fill`, which is exclusive.
+        unsafe { self.payload.write(0, bytes) }
+    }
+
+    pub fn fill(&mut self, fill: impl FnOnce(&mut [u8])) {
+        // SAFETY: as in `write`.
+        unsafe { self.payload.modify(fill) }
     }
 
     /// Position of the slot header.

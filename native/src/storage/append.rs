@@ -554,12 +554,15 @@ fn plan(
 }
 
 /// Writes the base offset and leader epoch, which the CRC does not cover. If `append_time` is set, also writes it and a new CRC.
+#[expect(unsafe_code)]
 fn stamp(slice: &SharedSlice, plan: &Plan, append_time: Option<i64>) -> BatchHeader {
     let assigned = stamp_assigned(plan.base.signed(), plan.header.size, plan.leader_epoch);
-    slice.write(assigned.at, &assigned.bytes);
+    // SAFETY: validation has ended, and no reader or write knows of a batch before it has been stamped.
+    unsafe { slice.write(assigned.at, &assigned.bytes) };
     if let Some(wall_ms) = append_time {
         let timed = stamp_log_append_time(slice.bytes(), wall_ms);
-        slice.write(timed.at, &timed.bytes);
+        // SAFETY: as above.
+        unsafe { slice.write(timed.at, &timed.bytes) };
     }
     BatchHeader::parse(slice.bytes()).expect("the batch was validated before it was stamped")
 }

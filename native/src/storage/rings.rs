@@ -153,7 +153,7 @@ impl Rings {
     pub fn copy_for_consumers(&mut self, partition: u32, offsets: Range<Offset>, batch: &SharedSlice) -> Option<HotBatch> {
         let (index, writer) = self.follower_ring.as_mut()?;
         let claim = writer.claim(batch.size()).inspect_err(|_| writer.stop_waiting()).ok()?;
-        claim.payload().write(0, batch.bytes());
+        claim.write(batch.bytes());
         writer.publish(claim, partition, 0, 0);
         let ring = &mut self.rings[*index as usize];
         let slot = ring.reader.next().expect("a slot was just published");

@@ -178,7 +178,7 @@ impl Fixture {
     /// Puts a batch into the ring that JavaScript would write to.
     pub fn publish(&mut self, handle: u32, flags: u32, batch: &[u8]) {
         let claim = self.instance.ring.claim(batch.len()).expect("free space in the ring");
-        claim.payload().write(0, batch);
+        claim.write(batch);
         self.instance.ring.publish(claim, handle, flags, 0);
     }
 

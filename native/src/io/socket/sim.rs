@@ -32,7 +32,10 @@ impl Input {
             0 if self.has_ended => Ok(0),
             0 => Err(IoError::WOULD_BLOCK),
             size => {
-                target.write(0, &self.bytes.make_contiguous()[..size]);
+                // SAFETY: the target of a receive belongs to that receive until it returns.
+                unsafe {
+                    target.write(0, &self.bytes.make_contiguous()[..size]);
+                }
                 self.bytes.drain(..size);
                 Ok(size)
             }

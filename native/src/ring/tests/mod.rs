@@ -10,7 +10,7 @@ const CAPACITY: usize = 64 << 10;
 
 /// Fills a claim with a pattern derived from the request id, so that reading the wrong slot is detected.
 fn fill(claim: &Claim, request_id: u64) {
-    claim.payload().write(0, &pattern(claim.payload().size(), request_id));
+    claim.write(&pattern(claim.size(), request_id));
 }
 
 fn pattern(size: usize, request_id: u64) -> Vec<u8> {

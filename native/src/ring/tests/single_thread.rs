@@ -131,7 +131,7 @@ fn rejects_a_payload_larger_than_a_quarter_of_the_ring() {
     let (mut writer, _reader) = ring();
     assert_eq!(writer.claim(CAPACITY / 4 + 1).unwrap_err(), ClaimError::TooLarge);
     let claim = writer.claim(CAPACITY / 4).unwrap();
-    assert_eq!(claim.payload().size(), CAPACITY / 4);
+    assert_eq!(claim.size(), CAPACITY / 4);
     writer.abort(claim);
 }
 
@@ -384,7 +384,10 @@ fn panics_when_freeing_unread_slots() {
 fn panics_on_an_unknown_slot_state() {
     let (mut writer, mut reader) = ring();
     put(&mut writer, 10, 1);
-    reader.slice_at(4, 4).write(0, &[9]);
+    // SAFETY: the test has one thread, and has not borrowed the slot.
+    unsafe {
+        reader.slice_at(4, 4).write(0, &[9]);
+    }
     reader.next();
 }
 
@@ -393,6 +396,9 @@ fn panics_on_an_unknown_slot_state() {
 fn panics_on_a_slot_that_crosses_the_tail() {
     let (mut writer, mut reader) = ring();
     put(&mut writer, 10, 1);
-    reader.slice_at(0, 4).write(0, &[33]);
+    // SAFETY: the test has one thread, and has not borrowed the slot.
+    unsafe {
+        reader.slice_at(0, 4).write(0, &[33]);
+    }
     reader.next();
 }

@@ -162,7 +162,11 @@ impl<'io> Overlay<'io> {
         for (number, page) in file.pages.range(position / PAGE_SIZE as u64..end.div_ceil(PAGE_SIZE as u64)) {
             let start = number * PAGE_SIZE as u64;
             let (from, to) = (start.max(position), (start + PAGE_SIZE as u64).min(end));
-            target.write((from - position) as usize, &page[(from - start) as usize..(to - start) as usize]);
+            // SAFETY: the target of a read belongs to that read until it completes.
+            #[expect(unsafe_code)]
+            unsafe {
+                target.write((from - position) as usize, &page[(from - start) as usize..(to - start) as usize]);
+            }
         }
         Ok(size as u64)
     }
@@ -174,7 +178,11 @@ impl<'io> Overlay<'io> {
             Some(below) if size > 0 => Blocking::new(self.below).read(below, position, target.sub_slice(0, size))?,
             _ => 0,
         };
-        target.write(count, &vec![0; target.size() - count]);
+        // SAFETY: the target of a read belongs to that read until it completes.
+        #[expect(unsafe_code)]
+        unsafe {
+            target.write(count, &vec![0; target.size() - count]);
+        }
         Ok(())
     }
 

@@ -143,10 +143,12 @@ impl Windows {
             return Ok(window);
         }
         let begin = last.index_of(position);
-        window
-            .buffer
-            .io_slice(headroom_before(from) as usize - missing, missing)
-            .write(0, &last.buffer.bytes()[begin..begin + missing]);
+        let headroom = window.buffer.io_slice(headroom_before(from) as usize - missing, missing);
+        // SAFETY: the window's read has completed, and its bytes have not been handed out yet.
+        #[expect(unsafe_code)]
+        unsafe {
+            headroom.write(0, &last.buffer.bytes()[begin..begin + missing]);
+        }
         let unreadable = last.unreadable.range(position..).copied().chain(window.unreadable).collect();
         Ok(Window { unreadable, ..window })
     }

@@ -60,7 +60,11 @@ pub fn copy_received(state: &Partition, read: &FileRead, buffers: &ReadBuffers) 
     }
     let (buffer, mut at) = (buffers.take(size), 0);
     for StoredBatch { slice, .. } in batches {
-        buffer.io_slice(0, size).write(at, slice.bytes());
+        // SAFETY: the pool hands out only buffers that nothing else uses.
+        #[expect(unsafe_code)]
+        unsafe {
+            buffer.io_slice(0, size).write(at, slice.bytes());
+        }
         at += slice.size();
     }
     Some(ReadBytes { buffer, size, next, required_size: 0, at: FilePosition::START, generation: state.generation() })

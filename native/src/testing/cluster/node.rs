@@ -171,7 +171,7 @@ impl Node {
         }
         let Some((shard, handle)) = self.shard_for(partition) else { return false };
         let Ok(claim) = shard.ring.claim(batch.len()) else { return false };
-        claim.payload().write(0, batch);
+        claim.write(batch);
         shard.ring.publish(claim, handle, if acks == Acks::Leader { FLAG_ACKS_LEADER } else { 0 }, request_id.0);
         true
     }

@@ -166,7 +166,7 @@ impl<'a> Run<'a> {
         let (handle, request_id) = (self.handles[at], self.next_request_id);
         match self.shard.ring.claim(bytes.len()) {
             Ok(claim) => {
-                claim.payload().write(0, &bytes);
+                claim.write(&bytes);
                 self.shard.ring.publish(claim, handle, 0, request_id);
             }
             Err(ClaimError::TooLarge) => {

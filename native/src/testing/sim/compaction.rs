@@ -182,7 +182,7 @@ impl Scenario {
         };
         let (_, flags) = prepare(&mut shard.store, 0, &batch);
         let Ok(claim) = shard.ring.claim(batch.len()) else { return self.settle(shard) };
-        claim.payload().write(0, &batch);
+        claim.write(&batch);
         shard.ring.publish(claim, 0, flags, REQUEST.0);
         // The journal write stays in flight. A marker that ends no transaction may be acknowledged without being appended.
         let (base, leader_epoch) = (log_of(shard)?.end(), log_of(shard)?.leader_epoch());

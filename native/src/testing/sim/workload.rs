@@ -339,7 +339,7 @@ impl Workload {
         let (origin, flags) = transactions::prepare(&mut shard.store, handle, bytes);
         match shard.ring.claim(bytes.len()) {
             Ok(claim) => {
-                claim.payload().write(0, bytes);
+                claim.write(bytes);
                 shard.ring.publish(claim, handle, flags, request_id);
             }
             Err(ClaimError::TooLarge) => {
@@ -375,7 +375,7 @@ impl Workload {
         let request_id = self.register_request(Request::Resend { id, content });
         match shard.ring.claim(bytes.len()) {
             Ok(claim) => {
-                claim.payload().write(0, &bytes);
+                claim.write(&bytes);
                 shard.ring.publish(claim, handle, 0, request_id);
             }
             Err(_) => drop(self.pending.remove(&request_id)),

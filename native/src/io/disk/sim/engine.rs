@@ -443,7 +443,10 @@ impl Engine {
         if fault == Some(Fault::BitFlip) && count > 0 {
             flip_any_bit(&mut bytes[..count], &mut self.random);
         }
-        target.write(0, &bytes[..count]);
+        // SAFETY: the target of a read belongs to that read until it completes.
+        unsafe {
+            target.write(0, &bytes[..count]);
+        }
         Ok(count as u64)
     }
 

@@ -548,7 +548,10 @@ fn changing_the_memory_of_a_write_in_flight_panics() {
     let file = open(&mut io, "/d/f", OpenMode::Write);
     let buffer = AlignedBuffer::new(4096);
     io.submit(1, Op::Write { file, position: 0, slices: vec![buffer.io_slice(0, 4096)], durable: None });
-    buffer.io_slice(100, 1).write(0, &[1]);
+    // SAFETY: the simulated disk runs on this thread, and holds no reference between calls.
+    unsafe {
+        buffer.io_slice(100, 1).write(0, &[1]);
+    }
     io.wait(&mut Vec::new());
 }
 

@@ -225,7 +225,10 @@ impl TlsSession {
                 break;
             }
             let taken = bytes.len().min(target.size() - count);
-            target.write(count, &bytes[..taken]);
+            // SAFETY: the target of a receive belongs to that receive until it returns.
+            unsafe {
+                target.write(count, &bytes[..taken]);
+            }
             reader.consume(taken);
             count += taken;
         }

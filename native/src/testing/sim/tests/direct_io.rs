@@ -39,7 +39,7 @@ fn append(harness: &Harness, shard: &mut RunningShard, contents: std::ops::Range
     for content in contents {
         let batch = batch_of(content, BATCH - 100);
         let claim = shard.ring.claim(batch.len()).expect("room");
-        claim.payload().write(0, &batch);
+        claim.write(&batch);
         shard.ring.publish(claim, handle, 0, 100);
         tick_until(harness, shard, |event| matches!(event, Event::Appended { .. }));
         if content % 20 == 19 {

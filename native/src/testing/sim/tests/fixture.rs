@@ -176,7 +176,7 @@ impl Fixture {
         let shard = self.shard();
         match shard.ring.claim(bytes.len()) {
             Ok(claim) => {
-                claim.payload().write(0, bytes);
+                claim.write(bytes);
                 shard.ring.publish(claim, handle, flags_of(origin), request_id);
             }
             Err(ClaimError::TooLarge) => {

@@ -104,7 +104,7 @@ impl ShardPair {
         let running = &mut self.node().shards[shard];
         let handle = running.store.handle(&partition_id()).expect("the shard hosts the partition");
         let claim = running.ring.claim(bytes.len()).expect("free space in the ring");
-        claim.payload().write(0, &bytes);
+        claim.write(&bytes);
         running.ring.publish(claim, handle, 0, request_id);
         self.await_response(shard, request_id)
     }
@@ -259,7 +259,7 @@ fn nothing_is_appended_before_the_adoption_is_durable() {
     let bytes = batch_of(7, 100);
     let running = &mut pair.node().shards[NEW];
     let claim = running.ring.claim(bytes.len()).expect("room");
-    claim.payload().write(0, &bytes);
+    claim.write(&bytes);
     running.ring.publish(claim, handle, 0, 99);
     let commits = running.store.journal_counters().writes;
     running.store.read_all_rings();
@@ -290,7 +290,7 @@ fn appends_to_a_partition_being_released_are_rejected() {
         let bytes = batch_of(content, 100);
         let running = &mut pair.node().shards[OLD];
         let claim = running.ring.claim(bytes.len()).expect("room");
-        claim.payload().write(0, &bytes);
+        claim.write(&bytes);
         running.ring.publish(claim, handle, 0, request_id);
     }
     assert!(matches!(pair.await_response(OLD, 91), Response::Rejected(AppendError::UnknownPartition)));

@@ -229,7 +229,7 @@ fn ring_memory_under_a_lease_is_not_overwritten() {
         let bytes = batch_of(content, 4000);
         let Ok(claim) = writer.claim(bytes.len()) else { break };
         let position = claim.position();
-        claim.payload().write(0, &bytes);
+        claim.write(&bytes);
         let request_id = fixture.register_append(id(1), &bytes);
         writer.publish(claim, handle, 0, request_id);
         fixture.run_until_idle();

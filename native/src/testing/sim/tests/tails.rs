@@ -89,7 +89,7 @@ fn batches_evicted_from_their_ring_are_untracked_even_behind_an_older_batch_in_a
     let batch = batch_of(0, 100);
     let (request_id, handle) = (fixture.register_append(id(1), &batch), fixture.handle(id(1)));
     let claim = idle_writer.claim(batch.len()).expect("room");
-    claim.payload().write(0, &batch);
+    claim.write(&batch);
     idle_writer.publish(claim, handle, 0, request_id);
     fixture.await_response(request_id);
     fixture.append_each(id(1), 1..500, 1000);

@@ -265,7 +265,7 @@ fn outpace_the_disk(seed: u64) {
             let now = fixture.harness.now();
             fixture.store().wait(now);
         };
-        claim.payload().write(0, &batch);
+        claim.write(&batch);
         small.publish(claim, handle, 0, request_id);
         // This is the doorbell's tick. All other ticks come from I/O completions.
         fixture.tick();

@@ -89,7 +89,7 @@ impl Fixture {
     fn append_batch(&mut self, batch: &[u8]) {
         let handle = self.handle;
         let claim = self.shard().ring.claim(batch.len()).expect("room");
-        claim.payload().write(0, batch);
+        claim.write(batch);
         self.shard().ring.publish(claim, handle, 0, 100);
         self.await_event(|event| matches!(event, Event::Appended { .. }));
     }
