@@ -9,6 +9,7 @@ import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Isolation, Offset } from '@millrace/protocol/offset';
 import type { ProduceRules, SchemaIdRule, SchemaUse, TopicCompression } from '@millrace/protocol/produce-rules';
+import type { KeySet } from '@millrace/protocol/record-filter';
 import type { ProducerIdentity, TransactionMarker } from '@millrace/protocol/records/marker';
 import type { TopicConfigs, TopicDefaults } from '@millrace/protocol/topic-config';
 import type { ClusterNode } from './cluster.js';
@@ -183,11 +184,18 @@ export type CopyInto = (target: Uint8Array, at: number, source: Uint8Array) => v
 /** The records that a search has found in a batch, in order, or an error if the records cannot be decoded. */
 type FoundRecords<T> = Result<readonly T[], { readonly message: string }>;
 
-/** A record that breaks a rule of its topic. */
+/** A record that breaks a rule of its topic or of the client's token. */
 export interface InvalidRecord {
   readonly index: number;
-  /** The timestamp that is out of range. Absent if the record lacks a key. */
-  readonly timestamp?: number;
+  readonly violation: 'missing-key' | 'timestamp' | 'key-not-allowed' | 'too-large';
+  readonly timestamp: number;
+  /** The start of a key that is not allowed, with one character per byte. Absent if the key is null. */
+  readonly key?: string;
+}
+
+/** What a key-limited token may write to one topic. */
+export interface KeyLimit extends KeySet {
+  readonly recordSizeMax: number;
 }
 
 /** Operations that decode the records of a whole batch. */
@@ -197,11 +205,12 @@ export interface RecordProcessor {
    * Returns `undefined` as soon as the size exceeds `sizeMax`, or the number of records and headers exceeds `elementsMax`.
    */
   scanCost(batch: Uint8Array, sizeMax: number, elementsMax: number): number | undefined;
-  /**
-   * Lists the records that lack a required key or whose timestamp is out of range. A record without a timestamp is never out of
-   * range. This search and the next two stop once they have more than `countMax` results.
-   */
-  findInvalid(batch: Uint8Array, needsKeys: boolean, minMs: number, maxMs: number, countMax: number): FoundRecords<InvalidRecord>;
+  /** Returns the header's largest timestamp if that is too far ahead, and otherwise whether `findInvalid` must follow. */
+  checkHeader(batch: Uint8Array, rules: ProduceRules, nowMs: number): number | boolean;
+  /** Lists the first record that the limit does not allow, if there is one. */
+  findForbidden(batch: Uint8Array, limit: KeyLimit): FoundRecords<InvalidRecord>;
+  /** Lists the records that break a rule. This search and the next two stop once they have more than `countMax` results. */
+  findInvalid(batch: Uint8Array, rules: ProduceRules, nowMs: number, countMax: number): FoundRecords<InvalidRecord>;
   /** Lists the first use of each schema ID, skipping null keys and values. */
   findSchemaUses(batch: Uint8Array, rule: SchemaIdRule, countMax: number): FoundRecords<SchemaUse>;
   /** Lists each record that has the same schema ID as one of `wanted`, once. */

@@ -8,17 +8,14 @@ export function crc32c(bytes: Uint8Array): number {
   return loadAddon().crc32c(bytes);
 }
 
-const noRecords = ok([]);
-
 export const recordWork: RecordProcessor = {
   scanCost: (batch, sizeMax, elementsMax) => {
     const cost = loadAddon().scanCost(batch, sizeMax, elementsMax);
     return cost < 0 ? undefined : cost;
   },
-  findInvalid: (batch, needsKeys, minMs, maxMs, countMax) => {
-    const found = loadAddon().findInvalidRecords(batch, needsKeys, minMs, maxMs, countMax);
-    return found === null ? noRecords : resultOf(found);
-  },
+  checkHeader: (batch, rules, nowMs) => loadAddon().checkBatchHeader(batch, rules, nowMs),
+  findForbidden: (batch, limit) => resultOf(loadAddon().findForbiddenRecord(batch, limit)),
+  findInvalid: (batch, rules, nowMs, countMax) => resultOf(loadAddon().findInvalidRecords(batch, rules, nowMs, countMax)),
   findSchemaUses: (batch, { ofKeys, ofValues }, countMax) =>
     resultOf(loadAddon().findSchemaUses(batch, ofKeys, ofValues, countMax)),
   findWithSchemaIds: (batch, wanted, countMax) => resultOf(loadAddon().findRecordsWithSchemaIds(batch, wanted, countMax)),

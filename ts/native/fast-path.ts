@@ -7,6 +7,7 @@ import type {
   DelegatedFeed,
   FastPathCounters,
   FeedProgress,
+  KeyLimit,
   SessionFetch,
   TopicPolicy,
 } from './generated/addon.js';
@@ -117,6 +118,11 @@ export class FastPath {
 
   grant({ protocol, number }: FastPathConnection, access: 'read' | 'write', topicIds: readonly string[]): void {
     this.#native.grant(protocol === 'websocket', number, access === 'write', topicIds);
+  }
+
+  /** Allows writes within the limit: without a producer ID, with this one, or with one from an earlier call. */
+  grantKeys({ protocol, number }: FastPathConnection, topicId: string, limit: KeyLimit, producerId: number | undefined): void {
+    this.#native.grantKeys(protocol === 'websocket', number, topicId, limit, producerId);
   }
 
   /** The next tick of the Kafka sockets ends the connection's fetches, without records. */

@@ -3,10 +3,12 @@
 use super::failure::{BindingFailure, FailureCode};
 use super::guarded;
 use super::shared_memory::SharedMemory;
-use crate::protocol::records::batch::NO_TIMESTAMP;
+use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::compression::{decompress, Compression, Decompressor};
 use crate::protocol::records::decode::{split_payload, RecordError};
+use crate::protocol::records::key_set::{KeySet, KEY_SIZE_MAX};
 use crate::protocol::records::recompress::recompress;
+use crate::protocol::records::rules::{KeyLimit, TopicRules, Violation};
 use crate::protocol::records::scan::{RecordScanner, RecordSummary, DECOMPRESSED_SIZE_MAX};
 use crate::protocol::records::schema_ids::{records_with_ids, schema_uses, SchemaId, SchemaUse};
 use napi::bindgen_prelude::{AsyncTask, Either, Uint8Array};
@@ -105,37 +107,102 @@ pub fn scan_cost(batch: &[u8], size_max: u32, elements_max: u32) -> f64 {
     })
 }
 
-/// A record that breaks a rule of its topic.
+/// A record that breaks a rule of its topic or of the client's token.
 #[napi(object)]
 pub struct InvalidRecord {
     pub index: i32,
-    /// The timestamp that is out of range. Absent if the record lacks a key, which takes precedence as in Kafka.
-    pub timestamp: Option<i64>,
+    #[napi(ts_type = "'missing-key' | 'timestamp' | 'key-not-allowed' | 'too-large'")]
+    pub violation: String,
+    pub timestamp: i64,
+    /// The start of a key that is not allowed, with one character per byte. Absent if the key is null.
+    pub key: Option<String>,
 }
 
-/// Lists the records that lack a required key or whose timestamp is outside the inclusive range. A record without a timestamp
-/// is never out of range. Stops once it has more than `count_max`, and returns null if all records are valid.
+/// Infinity means no limit.
+#[napi(object, js_name = "TopicRules")]
+pub struct BindingTopicRules {
+    pub needs_keys: bool,
+    pub timestamp_before_max_ms: f64,
+    pub timestamp_after_max_ms: f64,
+}
+
+impl From<BindingTopicRules> for TopicRules {
+    fn from(rules: BindingTopicRules) -> Self {
+        // The casts saturate, so infinity becomes `i64::MAX`.
+        Self {
+            needs_keys: rules.needs_keys,
+            timestamp_before_max_ms: rules.timestamp_before_max_ms as i64,
+            timestamp_after_max_ms: rules.timestamp_after_max_ms as i64,
+        }
+    }
+}
+
+/// The keys and prefixes have one character per byte.
+#[napi(object, js_name = "KeyLimit")]
+pub struct BindingKeyLimit {
+    pub keys: Vec<String>,
+    pub prefixes: Vec<String>,
+    pub record_size_max: u32,
+}
+
+impl From<BindingKeyLimit> for KeyLimit {
+    fn from(BindingKeyLimit { keys, prefixes, record_size_max }: BindingKeyLimit) -> Self {
+        let bytes_of = |list: Vec<String>| list.iter().map(|text| text.chars().map(|each| each as u8).collect()).collect();
+        Self { keys: KeySet::new(bytes_of(keys), bytes_of(prefixes)), record_size_max: record_size_max as usize }
+    }
+}
+
+/// Applies the topic's rules to a batch's header. Returns its largest timestamp if that is too far ahead, and otherwise whether
+/// the records must be checked too. A malformed header is left for the store to reject.
+#[napi]
+pub fn check_batch_header(batch: &[u8], rules: BindingTopicRules, now_ms: i64) -> Either<i64, bool> {
+    let rules = TopicRules::from(rules);
+    guarded(|| match BatchHeader::parse(batch) {
+        Ok(header) if !rules.accepts_header(&header, now_ms) => Either::A(header.max_timestamp),
+        _ => Either::B(rules.must_read_records()),
+    })
+}
+
+/// Lists the records that break a rule of the topic. Stops once it has more than `count_max`.
 #[napi]
 pub fn find_invalid_records(
     batch: &[u8],
-    needs_keys: bool,
-    timestamp_min: f64,
-    timestamp_max: f64,
+    rules: BindingTopicRules,
+    now_ms: i64,
     count_max: u32,
-) -> Option<Either<Vec<InvalidRecord>, BindingFailure>> {
-    let allowed = timestamp_min as i64..=timestamp_max as i64;
+) -> Either<Vec<InvalidRecord>, BindingFailure> {
+    let rules = TopicRules::from(rules);
+    guarded(|| find_violations(batch, count_max as usize, |record, _| rules.check(record, now_ms)))
+}
+
+/// Lists the first record that the limit does not allow, if there is one.
+#[napi]
+pub fn find_forbidden_record(batch: &[u8], limit: BindingKeyLimit) -> Either<Vec<InvalidRecord>, BindingFailure> {
+    let limit = KeyLimit::from(limit);
+    guarded(|| find_violations(batch, 0, |record, key| limit.check(record, key)))
+}
+
+fn find_violations(
+    batch: &[u8],
+    count_max: usize,
+    check: impl Fn(&RecordSummary, &[u8]) -> Option<Violation>,
+) -> Either<Vec<InvalidRecord>, BindingFailure> {
     let mut invalid = Vec::new();
-    let collect_until_full = |&RecordSummary { index, timestamp, has_key, .. }: &RecordSummary| {
-        if needs_keys && !has_key {
-            invalid.push(InvalidRecord { index, timestamp: None });
-        } else if timestamp != NO_TIMESTAMP && !allowed.contains(&timestamp) {
-            invalid.push(InvalidRecord { index, timestamp: Some(timestamp) });
-        }
-        invalid.len() > count_max as usize
+    let collect_until_full = |record: &RecordSummary, key: &[u8]| {
+        let text = || key.iter().take(KEY_SIZE_MAX).copied().map(char::from).collect();
+        let (violation, key) = match check(record, key) {
+            None => return false,
+            Some(Violation::MissingKey) => ("missing-key", None),
+            Some(Violation::TimestampOutOfRange) => ("timestamp", None),
+            Some(Violation::KeyNotAllowed) => ("key-not-allowed", record.has_key.then(text)),
+            Some(Violation::RecordTooLarge) => ("too-large", None),
+        };
+        invalid.push(InvalidRecord { index: record.index, violation: violation.to_owned(), timestamp: record.timestamp, key });
+        invalid.len() > count_max
     };
-    match guarded(|| RecordScanner::new(batch, DECOMPRESSED_SIZE_MAX)?.find(collect_until_full)) {
-        Ok(_) => (!invalid.is_empty()).then_some(Either::A(invalid)),
-        Err(error) => Some(Either::B(unreadable(error))),
+    match RecordScanner::new(batch, DECOMPRESSED_SIZE_MAX).and_then(|mut scanner| scanner.find_with_key(collect_until_full)) {
+        Ok(_) => Either::A(invalid),
+        Err(error) => Either::B(unreadable(error)),
     }
 }
 

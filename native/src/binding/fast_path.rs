@@ -9,6 +9,7 @@
 //! None of this runs while JavaScript is inside a call into the network layer or the store.
 
 use super::clocks::Clocks;
+use super::codec::{BindingKeyLimit, BindingTopicRules};
 use super::event_abi::{exact, index_of, rejection, REJECTION_CODES};
 use super::guarded;
 use super::net::ThreadNet;
@@ -212,8 +213,7 @@ pub struct BindingTopicPolicy {
 #[napi(object, js_name = "ProducePolicy")]
 pub struct BindingProducePolicy {
     pub batch_size_max: f64,
-    /// How far timestamps may be ahead of the broker's clock. Infinity disables the check.
-    pub timestamp_after_max_ms: f64,
+    pub rules: BindingTopicRules,
     pub is_log_append_time: bool,
     pub is_replicated: bool,
     /// Whether an acknowledgement waits for a journal write.
@@ -399,6 +399,23 @@ impl BindingFastPath {
         });
     }
 
+    /// Lets a connection write records within the limit, and adds the producer ID to those that it may use for the topic.
+    #[napi]
+    pub fn grant_keys(
+        &mut self,
+        is_web_socket: bool,
+        connection: f64,
+        topic: String,
+        limit: BindingKeyLimit,
+        producer_id: Option<i64>,
+    ) {
+        guarded(|| {
+            let Some(topic) = TopicId::from_hex(&topic) else { return };
+            let mut fast_path = self.driver.fast_path.borrow_mut();
+            fast_path.grant_keys(protocol_of(is_web_socket), connection as u64, topic, limit.into(), producer_id);
+        });
+    }
+
     /// Revokes one connection's grants. The next tick responds to its fetches.
     #[napi]
     pub fn revoke_grants(&mut self, is_web_socket: bool, connection: f64) {
@@ -573,14 +590,13 @@ fn link_to(rings: &[SharedMemory], own: usize, doorbell: u32) -> Result<Link, St
 }
 
 fn policy_of(id: TopicId, policy: BindingTopicPolicy) -> TopicPolicy {
-    let produce = policy.produce.map(|rules| ProducePolicy {
-        batch_size_max: rules.batch_size_max as usize,
-        // The cast saturates, so infinity becomes `i64::MAX`.
-        timestamp_after_max_ms: rules.timestamp_after_max_ms as i64,
-        is_log_append_time: rules.is_log_append_time,
-        is_replicated: rules.is_replicated,
-        is_synced: rules.is_synced,
-        compression: rules.compression.map(|id| id as u8),
+    let produce = policy.produce.map(|produce| ProducePolicy {
+        batch_size_max: produce.batch_size_max as usize,
+        rules: produce.rules.into(),
+        is_log_append_time: produce.is_log_append_time,
+        is_replicated: produce.is_replicated,
+        is_synced: produce.is_synced,
+        compression: produce.compression.map(|id| id as u8),
     });
     let routes = policy.partitions.as_chunks().0.iter();
     let partitions = routes.map(|[shard, handle, leader_epoch]| {

@@ -12,13 +12,19 @@
 //! ts/gateway/websocket/connection.ts).
 
 use crate::net::{ConnectionNumber, NetEvent};
+use crate::protocol::records::rules::KeyLimit;
 use crate::storage::types::TopicId;
-use rustc_hash::{FxHashMap, FxHashSet};
+use rustc_hash::FxHashMap;
+use std::rc::Rc;
 
 /// A connection with this many grants loses them all, which also removes those for deleted topics.
 const PER_CONNECTION_MAX: usize = 8192;
 /// Beyond this many grants in one table, which take about 10 MiB, further ones are not stored.
 const TOTAL_MAX: usize = 1 << 18;
+/// A key-limited grant counts as one more grant for each so many bytes of its memory.
+const GRANT_SIZE: usize = 40;
+/// A key-limited grant keeps this many of the latest producer IDs.
+const PRODUCERS_MAX: usize = 8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Access {
@@ -33,14 +39,45 @@ pub enum Protocol {
     WebSocket,
 }
 
-/// Topic IDs are random and come from the controller, so a client cannot cause collisions. A recreated topic has a new ID.
-type Held = FxHashSet<(TopicId, Access)>;
+#[derive(Clone)]
+pub enum Grant {
+    WholeTopic,
+    Keys(Rc<KeyGrant>),
+}
+
+/// The write access of a key-limited token.
+pub struct KeyGrant {
+    pub limit: KeyLimit,
+    /// The producer IDs that TypeScript has verified as the token's own. With any other, a batch could fence another client.
+    pub producer_ids: Vec<i64>,
+}
+
+impl Grant {
+    /// How many grants this one counts as.
+    fn weight(&self) -> usize {
+        match self {
+            Self::WholeTopic => 1,
+            Self::Keys(grant) => {
+                1 + (size_of::<(KeyGrant, [i64; PRODUCERS_MAX])>() + grant.limit.keys.memory_size()) / GRANT_SIZE
+            }
+        }
+    }
+}
+
+/// One connection's grants.
+#[derive(Default)]
+struct Held {
+    /// Topic IDs are random and come from the controller, so a client cannot cause collisions. A recreated topic has a new ID.
+    by_topic: FxHashMap<(TopicId, Access), Grant>,
+    weight: usize,
+}
 
 #[derive(Default)]
 pub struct Grants {
     is_required: bool,
     /// Has an entry for each open connection, if grants are required.
     by_connection: FxHashMap<ConnectionNumber, Held>,
+    /// The sum of the weights.
     count: usize,
 }
 
@@ -54,8 +91,17 @@ impl Grants {
     }
 
     #[must_use]
+    pub fn get(&self, connection: ConnectionNumber, topic: TopicId, access: Access) -> Option<&Grant> {
+        if !self.is_required {
+            return Some(&Grant::WholeTopic);
+        }
+        self.by_connection.get(&connection)?.by_topic.get(&(topic, access))
+    }
+
+    /// Whether the connection has this access to every record of the topic.
+    #[must_use]
     pub fn allows(&self, connection: ConnectionNumber, topic: TopicId, access: Access) -> bool {
-        !self.is_required || self.by_connection.get(&connection).is_some_and(|held| held.contains(&(topic, access)))
+        matches!(self.get(connection, topic, access), Some(Grant::WholeTopic))
     }
 
     /// Follows connections as they open and close.
@@ -72,23 +118,47 @@ impl Grants {
     }
 
     fn close(&mut self, connection: ConnectionNumber) {
-        self.count -= self.by_connection.remove(&connection).map_or(0, |held| held.len());
+        self.count -= self.by_connection.remove(&connection).map_or(0, |held| held.weight);
+    }
+
+    pub(super) fn insert(&mut self, connection: ConnectionNumber, topic: TopicId, access: Access) {
+        self.replace(connection, (topic, access), Grant::WholeTopic);
+    }
+
+    /// Allows writes within the limit: without a producer ID, with this one, or with one from an earlier call.
+    pub(super) fn insert_keys(
+        &mut self,
+        connection: ConnectionNumber,
+        topic: TopicId,
+        limit: KeyLimit,
+        producer_id: Option<i64>,
+    ) {
+        let earlier = match self.get(connection, topic, Access::Write) {
+            Some(Grant::Keys(grant)) => &grant.producer_ids[..],
+            _ => &[],
+        };
+        let others = earlier.iter().copied().filter(|other| Some(*other) != producer_id);
+        let producer_ids = producer_id.into_iter().chain(others).take(PRODUCERS_MAX).collect();
+        self.replace(connection, (topic, Access::Write), Grant::Keys(Rc::new(KeyGrant { limit, producer_ids })));
     }
 
     /// Ignores a connection that has closed, which TypeScript may not know yet.
-    pub(super) fn insert(&mut self, connection: ConnectionNumber, topic: TopicId, access: Access) {
-        let Some(held) = self.by_connection.get_mut(&connection).filter(|held| !held.contains(&(topic, access))) else { return };
-        if held.len() >= PER_CONNECTION_MAX {
-            self.count -= std::mem::take(held).len();
+    fn replace(&mut self, connection: ConnectionNumber, key: (TopicId, Access), grant: Grant) {
+        let Some(held) = self.by_connection.get_mut(&connection) else { return };
+        let (others, weight) = (self.count - held.weight, grant.weight());
+        held.weight -= held.by_topic.remove(&key).map_or(0, |replaced| replaced.weight());
+        if held.weight + weight > PER_CONNECTION_MAX {
+            *held = Held::default();
         }
-        if self.count < TOTAL_MAX {
-            held.insert((topic, access));
-            self.count += 1;
+        if others + held.weight + weight <= TOTAL_MAX {
+            held.by_topic.insert(key, grant);
+            held.weight += weight;
         }
+        self.count = others + held.weight;
     }
 
     pub(super) fn revoke(&mut self, connection: ConnectionNumber) {
-        self.count -= self.by_connection.get_mut(&connection).map_or(0, |held| std::mem::take(held).len());
+        self.count -= self.by_connection.get_mut(&connection).map_or(0, |held| std::mem::take(held).weight);
     }
 
     pub(super) fn revoke_all(&mut self) {

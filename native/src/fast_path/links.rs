@@ -6,8 +6,7 @@ use super::tails::{PartitionKey, PublishedTail, ShardTails};
 use crate::io::prefetch;
 use crate::protocol::records::masked::Masked;
 use crate::ring::{Claim, LeaseHolder, RingWriter};
-use crate::storage::types::Acks;
-use crate::storage::{HotSlice, FLAG_ACKS_LEADER};
+use crate::storage::HotSlice;
 use std::sync::Arc;
 
 /// How soon a sleeping shard has to read the batches in a ring, in ascending order of urgency.
@@ -99,13 +98,13 @@ impl Links {
         key: PartitionKey,
         mut claim: Claim,
         batch: Masked,
-        acks: Acks,
+        flags: u32,
         request_id: u64,
         wakeup: Wakeup,
     ) {
         self.has_local_batches |= key.shard == self.local_shard;
         claim.fill(|slot| copy_to_cold(batch, slot));
-        let (link, flags) = (self.to(key.shard), if acks == Acks::Leader { FLAG_ACKS_LEADER } else { 0 });
+        let link = self.to(key.shard);
         let is_asleep = link.ring.publish(claim, key.handle, flags, request_id);
         if is_asleep {
             link.wakeup = link.wakeup.max(wakeup);

@@ -388,8 +388,8 @@ impl Messages {
             let name = bytes.slice(entry.topic.clone()).copy_to(name_buffer.get_mut(..entry.topic.len())?);
             let policy = env.routing.topic(name, &TopicName::Text(0..name.len()))?;
             let route = policy.partition(i32::try_from(entry.partition).ok()?)?;
-            let rules = policy.produce.filter(|_| self.permissions.grants.allows(connection, policy.id, Access::Write))?;
-            entry_of(route, rules, bytes.slice(entry.batch.clone()), env.now)
+            let grant = self.permissions.grants.get(connection, policy.id, Access::Write)?;
+            entry_of(route, policy.produce?, grant, bytes.slice(entry.batch.clone()), env.now)
         });
         let entries: Vec<Entry> = entries.collect::<Option<_>>()?;
         are_distinct(entries.iter().map(Entry::key)).then_some(entries)

@@ -38,6 +38,7 @@ mod messages;
 mod pending_ops;
 mod produce;
 mod read_memory;
+mod record_checks;
 mod rejection;
 mod response;
 pub mod routing;
@@ -59,6 +60,7 @@ pub use tails::PartitionKey;
 use crate::io::socket::Sockets;
 use crate::latency_histogram::LatencyHistogram;
 use crate::net::{ConnectionNumber, Net};
+use crate::protocol::records::rules::KeyLimit;
 use crate::storage::types::TopicId;
 use crate::storage::{Now, ReadError, Store};
 use allowances::Allowances;
@@ -68,6 +70,7 @@ use feeds::Feed;
 use grants::Grants;
 use mailbox::Message;
 use pending_ops::is_websocket_op;
+use record_checks::RecordChecks;
 use routing::RoutingTable;
 use store_events::LocalShard;
 
@@ -127,6 +130,7 @@ pub struct FastPathCounters {
 pub struct Environment {
     pub routing: RoutingTable,
     links: Links,
+    record_checks: RecordChecks,
     /// Memory budget for the state of in-flight requests.
     request_budget: Budget,
     now: Now,
@@ -175,6 +179,7 @@ impl FastPath {
             env: Environment {
                 routing: RoutingTable::default(),
                 links,
+                record_checks: RecordChecks::default(),
                 request_budget: Budget::new(settings.request_size_max),
                 now: Now::default(),
                 now_us: 0,
@@ -214,6 +219,7 @@ impl FastPath {
                 break;
             }
         }
+        self.env.record_checks.end_run();
         if store.has_journal_write_in_flight() {
             self.env.links.local_mailbox().set_awaits_journal();
         }
@@ -275,6 +281,18 @@ impl FastPath {
 
     pub fn grant(&mut self, protocol: Protocol, connection: ConnectionNumber, topic: TopicId, access: Access) {
         self.permissions(protocol).grants.insert(connection, topic, access);
+    }
+
+    /// See `Grants::insert_keys`.
+    pub fn grant_keys(
+        &mut self,
+        protocol: Protocol,
+        connection: ConnectionNumber,
+        topic: TopicId,
+        limit: KeyLimit,
+        producer_id: Option<i64>,
+    ) {
+        self.permissions(protocol).grants.insert_keys(connection, topic, limit, producer_id);
     }
 
     /// Revokes one connection's grants. The next `FastPath::run` responds to its waiting Kafka fetches.

@@ -2,7 +2,7 @@
 
 use super::budget::Reservation;
 use super::client::{Client, Clients, Request};
-use super::grants::Access;
+use super::grants::{Access, Grant};
 use super::links::Wakeup;
 use super::mailbox::AppendResult;
 use super::pending_ops::{PendingOp, PendingOps};
@@ -17,7 +17,7 @@ use crate::protocol::records::masked::Masked;
 use crate::ring::Claim;
 use crate::storage::log::partition::Ack;
 use crate::storage::types::Acks;
-use crate::storage::Now;
+use crate::storage::{Now, FLAG_ACKS_LEADER, FLAG_VALID_RECORDS};
 use rustc_hash::{FxBuildHasher, FxHashSet};
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -51,9 +51,8 @@ pub struct Produce {
 pub struct Entry {
     shard: u32,
     handle: u32,
-    is_log_append_time: bool,
-    is_replicated: bool,
-    is_synced: bool,
+    policy: ProducePolicy,
+    grant: Grant,
     pub outcome: Option<Outcome>,
     pub log_start: u64,
 }
@@ -61,6 +60,10 @@ pub struct Entry {
 impl Entry {
     pub(super) fn key(&self) -> PartitionKey {
         PartitionKey { shard: self.shard, handle: self.handle }
+    }
+
+    fn must_read_records(&self) -> bool {
+        self.policy.rules.must_read_records() || matches!(self.grant, Grant::Keys(_))
     }
 
     /// Records the batch's append result. Returns false if the batch had already timed out.
@@ -83,7 +86,7 @@ impl Entry {
 
     /// The log append time to report, or -1 if the topic keeps the producer's timestamps.
     pub fn reported_timestamp(&self, ack: &Ack) -> i64 {
-        if self.is_log_append_time {
+        if self.policy.is_log_append_time {
             ack.timestamp
         } else {
             -1
@@ -120,13 +123,18 @@ impl Environment {
         is_pipelined: bool,
         mut register: impl FnMut(usize) -> u64,
     ) -> Option<()> {
+        for (batch, entry) in batches.clone().zip(entries).filter(|(_, entry)| entry.must_read_records()) {
+            self.record_checks.accepts(&batch.to_bytes(), entry.policy.rules, &entry.grant, self.now.wall_ms).then_some(())?;
+        }
         let claims = self.claim_all(entries, batches.clone().map(Masked::size))?;
         for (index, ((batch, claim), entry)) in batches.zip(claims).zip(entries).enumerate() {
             let request_id = register(index);
             // A replicated batch goes to the followers at once, while its journal write is still waiting.
-            let may_wait = is_pipelined && entry.is_synced && !entry.is_replicated;
+            let may_wait = is_pipelined && entry.policy.is_synced && !entry.policy.is_replicated;
             let wakeup = if may_wait { Wakeup::AfterJournalWrite } else { Wakeup::Now };
-            self.links.publish(entry.key(), claim, batch, acks, request_id, wakeup);
+            let flags =
+                u32::from(acks == Acks::Leader) * FLAG_ACKS_LEADER + u32::from(entry.must_read_records()) * FLAG_VALID_RECORDS;
+            self.links.publish(entry.key(), claim, batch, flags, request_id, wakeup);
             self.counters.copied_size += batch.size() as u64;
         }
         Some(())
@@ -204,7 +212,7 @@ impl Produces {
         let mut outline = Vec::with_capacity(outline_size);
         request.write_outline(frame, &mut outline);
         let timeout_ms = request.timeout_ms.max(0) as u64;
-        let waits_for_followers = request.acks == -1 && entries.iter().any(|entry| entry.is_replicated);
+        let waits_for_followers = request.acks == -1 && entries.iter().any(|entry| entry.policy.is_replicated);
         let timeout_min_ms = if waits_for_followers && timeout_ms > 0 { 0 } else { self.timeout_min_ms };
         let produce = Produce {
             outline,
@@ -253,10 +261,16 @@ impl Produces {
         let mut entries = Vec::with_capacity(request.partitions.len());
         for topic in &request.topics {
             let policy = env.routing.topic(frame, &topic.name)?;
-            let rules = policy.produce.filter(|_| permissions.grants.allows(number, policy.id, Access::Write))?;
+            let grant = permissions.grants.get(number, policy.id, Access::Write)?;
             for partition in &request.partitions[topic.partitions.clone()] {
                 let route = policy.partition(partition.index)?;
-                entries.push(entry_of(route, rules, Masked::unmasked(&frame[partition.records.clone()?]), env.now)?);
+                entries.push(entry_of(
+                    route,
+                    policy.produce?,
+                    grant,
+                    Masked::unmasked(&frame[partition.records.clone()?]),
+                    env.now,
+                )?);
             }
         }
         are_distinct(entries.iter().map(Entry::key)).then_some(entries)
@@ -321,17 +335,9 @@ fn outline_size(frame: &[u8], request: &ProduceRequest) -> usize {
 }
 
 /// Returns `None` if the batch needs slow-path validation.
-pub(super) fn entry_of(route: PartitionRoute, rules: ProducePolicy, batch: Masked, now: Now) -> Option<Entry> {
-    let entry = Entry {
-        shard: route.shard,
-        handle: route.handle,
-        is_log_append_time: rules.is_log_append_time,
-        is_replicated: rules.is_replicated,
-        is_synced: rules.is_synced,
-        outcome: None,
-        log_start: 0,
-    };
-    rules.accepts(batch, now).then_some(entry)
+pub(super) fn entry_of(route: PartitionRoute, policy: ProducePolicy, grant: &Grant, batch: Masked, now: Now) -> Option<Entry> {
+    let entry = Entry { shard: route.shard, handle: route.handle, policy, grant: grant.clone(), outcome: None, log_start: 0 };
+    policy.accepts(batch, now).then_some(entry)
 }
 
 /// Whether a request names each partition only once. Most requests have only one or a few.

@@ -2,8 +2,9 @@
 //! append without slow-path validation. Anything without a policy goes to TypeScript.
 
 use crate::protocol::kafka::TopicName;
-use crate::protocol::records::batch::{BatchHeader, HEADER_SIZE, NO_TIMESTAMP};
+use crate::protocol::records::batch::{BatchHeader, HEADER_SIZE};
 use crate::protocol::records::masked::Masked;
+use crate::protocol::records::rules::TopicRules;
 use crate::storage::types::TopicId;
 use crate::storage::Now;
 use std::collections::HashMap;
@@ -24,8 +25,7 @@ pub struct TopicPolicy {
 #[derive(Clone, Copy, Debug)]
 pub struct ProducePolicy {
     pub batch_size_max: usize,
-    /// How far a batch's timestamps may be ahead of the broker's clock.
-    pub timestamp_after_max_ms: i64,
+    pub rules: TopicRules,
     pub is_log_append_time: bool,
     /// Whether the topic has more than one replica, so that acks=all waits for other nodes.
     pub is_replicated: bool,
@@ -85,7 +85,7 @@ impl TopicPolicy {
 }
 
 impl ProducePolicy {
-    /// Whether the batch may be appended without slow-path validation.
+    /// Whether the batch's size and header allow it on the fast path.
     #[must_use]
     pub fn accepts(&self, batch: Masked, now: Now) -> bool {
         if batch.size() > self.batch_size_max {
@@ -99,7 +99,7 @@ impl ProducePolicy {
         if self.compression.is_some_and(|wanted| wanted != header.attributes.compression_id()) {
             return false;
         }
-        header.max_timestamp == NO_TIMESTAMP || header.max_timestamp.saturating_sub(now.wall_ms) <= self.timestamp_after_max_ms
+        self.rules.accepts_header(&header, now.wall_ms)
     }
 }
 
@@ -150,7 +150,7 @@ mod tests {
         let (batch, batch_size_max) = (Masked::unmasked(&batch), batch.len());
         let policy = |after| ProducePolicy {
             batch_size_max,
-            timestamp_after_max_ms: after,
+            rules: TopicRules { timestamp_after_max_ms: after, ..TopicRules::NONE },
             is_log_append_time: false,
             is_replicated: false,
             is_synced: true,
@@ -169,7 +169,7 @@ mod tests {
     fn transactional_batches_take_the_slow_path() {
         let policy = ProducePolicy {
             batch_size_max: usize::MAX,
-            timestamp_after_max_ms: i64::MAX,
+            rules: TopicRules::NONE,
             is_log_append_time: false,
             is_replicated: false,
             is_synced: true,

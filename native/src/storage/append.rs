@@ -62,6 +62,8 @@ const FLAG_STRICT_MARKER: u32 = 3;
 pub const FLAG_ACKS_LEADER: u32 = 4;
 /// The slot flag of an import. See `import::split_payload`.
 pub const FLAG_IMPORT: u32 = 8;
+/// The slot flag for `PendingAppend::has_valid_records`.
+pub const FLAG_VALID_RECORDS: u32 = 16;
 
 enum Decision {
     Appended,
@@ -201,10 +203,8 @@ impl AppendPath {
                 _ => (AppendOrigin::Leader, slot.payload),
             };
             let acks = if slot.flags & FLAG_ACKS_LEADER == 0 { Acks::All } else { Acks::Leader };
-            group.push((
-                slot.target,
-                PendingAppend { request_id: RequestId(slot.request_id), slice, memory, origin, acks, since_ms },
-            ));
+            let (request_id, has_valid_records) = (RequestId(slot.request_id), slot.flags & FLAG_VALID_RECORDS != 0);
+            group.push((slot.target, PendingAppend { request_id, slice, memory, origin, acks, since_ms, has_valid_records }));
         }
         let count = group.len();
         if group.windows(2).any(|pair| pair[0].0 != pair[1].0) {
@@ -483,7 +483,7 @@ fn plan(
         Err(error) => return rejected(AppendError::Batch(error)),
     };
     // As in Kafka, this precedes the sequence check, so an invalid batch is never acknowledged as a duplicate.
-    if append.origin == AppendOrigin::Leader && state.config().validates_records {
+    if append.origin == AppendOrigin::Leader && state.config().validates_records && !append.has_valid_records {
         match validate_records(&header, append.slice.bytes()) {
             Verdict::Valid => {}
             Verdict::Invalid(error) => return rejected(AppendError::Records(error)),

@@ -54,7 +54,7 @@ pub mod topics;
 pub mod types;
 mod writeback;
 
-pub use append::{FLAG_ACKS_LEADER, FLAG_IMPORT};
+pub use append::{FLAG_ACKS_LEADER, FLAG_IMPORT, FLAG_VALID_RECORDS};
 pub use config::StoreConfig;
 pub use event::{AppendError, Event, OfflineCause, ReadBytes, ReadError, StoreError, TimestampMatch};
 pub use handover::{Handover, HandoverStep};

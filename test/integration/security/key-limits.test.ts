@@ -13,8 +13,10 @@ import { AclAuthorizer } from '../../../ts/gateway/authorization/acl-authorizer.
 import { keyCheckOf } from '../../../ts/gateway/authorization/key-limited-writes.js';
 import { RequestScheduler, type SchedulerPorts, senderOf } from '../../../ts/gateway/requests/scheduler.js';
 import { defaultSettings } from '../../../ts/gateway/settings.js';
+import { noGrants } from '../../../ts/gateway/sockets/fast-path-grants.js';
 import { noAuditLog } from '../../../ts/model/security/audit.js';
 import { revocationKey, revocationsMax } from '../../../ts/model/security/tables.js';
+import { recordWork } from '../../../ts/native/codec.js';
 import { admin, client, errorIn, LoginFixture, origin, valueIn } from './login-fixture.js';
 
 const browser = { ...client, protocol: 'websocket' } as const;
@@ -209,10 +211,11 @@ test("a key-limited token cannot write a record that is too large for the backen
   const check = (size: number) => {
     const writer = new BatchWriter();
     writer.append(0, Buffer.from('ann'), Buffer.alloc(size));
-    const [records, batch] = [writer.records(), writer.finish()];
+    const batch = writer.finish();
     stampBatch(batch, crc32c);
     const header = BatchHeader.parse(batch);
-    return header.ok ? keyCheckOf({} as never, access, 'carts')?.(header.value, records)?.error : expect.fail();
+    const ports = { produce: { recordWork }, routing: { view: { topic: () => undefined } } };
+    return header.ok ? keyCheckOf(ports as never, access, 'carts', noGrants)?.(header.value, batch)?.error : expect.fail();
   };
   expect([filterLimits.recordSizeMax - 20, filterLimits.recordSizeMax].map(check)).toEqual([undefined, 'batch-too-large']);
 });

@@ -3,6 +3,7 @@ import { type ProduceRules, produceRulesOf } from '@millrace/protocol/produce-ru
 import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { layout } from '@millrace/protocol/records/header';
+import { longMax } from '@millrace/protocol/topic-config';
 import { expect, test } from 'vitest';
 import { ExpansionBudget, RecordErrorBudget, validateRecords } from '../../../ts/gateway/operations/topic-record-rules.js';
 import { recordWork } from '../../../ts/native/codec.js';
@@ -62,6 +63,38 @@ test('rejects a record that is too old, wherever it is in the batch', () => {
   });
 });
 
+const nearFuture = produceRulesOf({ 'message.timestamp.after.max.ms': '2000' }, {});
+const ahead = (timestamp: number) =>
+  `timestamp ${timestamp} is ${timestamp - now} ms ahead of the clock, and message.timestamp.after.max.ms is 2000`;
+
+test.each([[[0]], [[now + 2000]], [[now + 2000, now]], [[-1]], [[-1, now]]])('accepts timestamps %j', (timestamps) => {
+  expect(errorOf(batchAt(...timestamps), nearFuture)).toBeUndefined();
+});
+
+test('rejects a timestamp too far in the future, also if only the header has it', () => {
+  const error = 'invalid-timestamp';
+  expect(errorOf(batchAt(now, now + 2001, now), nearFuture)).toEqual({
+    error,
+    message: `record 1: ${ahead(now + 2001)}`,
+    recordIndex: 1,
+  });
+  const batch = batchAt(now);
+  new DataView(batch.buffer).setBigInt64(layout.maxTimestamp, 2n ** 45n);
+  // Until its CRC is valid again, the batch is left for the log to reject as corrupt.
+  expect(errorOf(batch, nearFuture)).toBeUndefined();
+  expect(errorOf(seal(batch), nearFuture)).toEqual({ error, message: ahead(2 ** 45) });
+  expect(errorOf(batch.subarray(0, 60), nearFuture)).toBeUndefined();
+});
+
+test('allows one hour ahead by default, as Kafka does, and any time with LogAppendTime or without a limit', () => {
+  const defaults = produceRulesOf({}, {});
+  expect(errorOf(batchAt(now + 3_600_000), defaults)).toBeUndefined();
+  expect(errorOf(batchAt(now + 3_600_001), defaults)).toMatchObject({ error: 'invalid-timestamp' });
+  const stamped = produceRulesOf({ 'message.timestamp.type': 'LogAppendTime', 'message.timestamp.after.max.ms': '0' }, {});
+  const unlimited = produceRulesOf({ 'message.timestamp.after.max.ms': String(longMax) }, {});
+  for (const rules of [stamped, unlimited]) expect(errorOf(batchAt(0, 2 ** 45), rules)).toBeUndefined();
+});
+
 test('rejects unreadable records with the reason', () => {
   const batch = batchOf(key);
   batch[layout.headerSize] = 0x7e;
@@ -83,7 +116,9 @@ test('does not read records for topics that need no validation', () => {
     throw new Error('records were read');
   };
   const work = {
+    checkHeader: recordWork.checkHeader,
     scanCost: mustNotBeCalled,
+    findForbidden: mustNotBeCalled,
     findInvalid: mustNotBeCalled,
     findWithSchemaIds: mustNotBeCalled,
     findSchemaUses: mustNotBeCalled,

@@ -10,19 +10,20 @@
 import { createHmac } from 'node:crypto';
 import { failed, ok } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
-import { type ByteString, byteString, filterLimits, hasKey, type KeySet } from '@millrace/protocol/record-filter';
+import { type ByteString, byteString, filterLimits, hasKey } from '@millrace/protocol/record-filter';
 import type { BatchHeader } from '@millrace/protocol/records/header';
-import { absent, RecordScan } from '@millrace/protocol/records/scan';
 import { isKeyLimited, type Principal } from '@millrace/protocol/security/principal';
 import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
-import type { SecurityView } from '../../model/security/tables.js';
+import type { ClusterView, KeyLimit, RecordProcessor } from '../../model/ports.js';
 import { secretNames } from '../../model/security/users.js';
 import type { KeyCheck } from '../operations/topic-record-rules.js';
+import type { ConnectionGrants } from '../sockets/fast-path-grants.js';
 import type { Access } from './access.js';
 
 interface Ports {
   readonly commands: Pick<ClusterCommands, 'allocateProducer' | 'createTokenKey'>;
-  readonly routing: { readonly view: { readonly security: SecurityView } };
+  readonly routing: { readonly view: Pick<ClusterView, 'security' | 'topic'> };
+  readonly produce: { readonly recordWork: RecordProcessor };
 }
 
 /** The voucher key signs producer IDs, because it is never replaced, so the IDs stay valid. */
@@ -62,28 +63,34 @@ export async function allocateProducerFor(ports: Ports, principal: Principal): R
   return ok({ ...allocated.value, producerId: signedId(secret, principal, allocated.value.producerId) });
 }
 
-/** Every path that `actions.produceKeys` has allowed must apply this to its batches. `undefined` if any key may be written. */
-export function keyCheckOf(ports: Ports, access: Access, topic: string): KeyCheck | undefined {
+/**
+ * Every path that `actions.produceKeys` has allowed must apply this to its batches. `undefined` if any key may be written.
+ * Once a batch has passed, the fast path checks the connection's later ones.
+ */
+export function keyCheckOf(ports: Ports, access: Access, topic: string, grants: ConnectionGrants): KeyCheck | undefined {
   const allowed = access.writableKeys(topic);
   if (allowed === undefined) return undefined;
-  return (header, records) => checkKeys(access, topic, allowed, header, records) ?? checkProducer(ports, access, header);
+  const limit = { ...allowed, recordSizeMax: filterLimits.recordSizeMax };
+  return (header, batch) => {
+    const failure = checkKeys(ports, access, topic, limit, batch) ?? checkProducer(ports, access, header);
+    const route = ports.routing.view.topic(topic);
+    // The producer ID of a transactional batch has not been verified yet.
+    if (failure === undefined && route !== undefined && !header.isTransactional)
+      grants.offerKeys(access.requester.principal, route, limit, header.hasProducer ? Number(header.producerId) : undefined);
+    return failure;
+  };
 }
 
-function checkKeys(
-  access: Access,
-  topic: string,
-  allowed: KeySet,
-  header: BatchHeader,
-  records: Uint8Array,
-): Failure | undefined {
-  const scan = new RecordScan(header, records);
-  const bytes = Buffer.from(records.buffer, records.byteOffset, records.length);
-  for (let recordIndex = 0; scan.next(); recordIndex++) {
-    const key = scan.keyEnd === absent ? null : (bytes.toString('latin1', scan.keyFrom, scan.keyEnd) as ByteString);
-    if (!hasKey(allowed, key)) return { ...access.denyKey('write', topic, key), recordIndex };
-    if (scan.recordEnd - scan.bodyFrom > filterLimits.recordSizeMax) return { ...recordTooLarge, recordIndex };
-  }
-  return scan.problem && { error: 'invalid-batch', message: `the records cannot be read: ${scan.problem}` };
+function checkKeys({ produce }: Ports, access: Access, topic: string, limit: KeyLimit, batch: Uint8Array): Failure | undefined {
+  const found = produce.recordWork.findForbidden(batch, limit);
+  if (!found.ok) return { error: 'invalid-batch', message: `the records cannot be read: ${found.error.message}` };
+  const [record] = found.value;
+  if (record === undefined) return undefined;
+  const key = (record.key ?? null) as ByteString | null;
+  return {
+    ...(record.violation === 'too-large' ? recordTooLarge : access.denyKey('write', topic, key)),
+    recordIndex: record.index,
+  };
 }
 
 /** The coordinator verifies that a transactional batch has the producer ID of the request's transactional ID. */

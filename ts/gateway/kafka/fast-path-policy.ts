@@ -20,18 +20,17 @@ export function topicPolicyOf(
 }
 
 /**
- * Returns `undefined` if produce requests must take the slow path, because their batches need record-level validation or
+ * Returns `undefined` if produce requests must take the slow path, because their batches need the schema registry or
  * will be rejected.
  */
 function producePolicyOf(topic: TopicRoute, nodeMax: number): ProducePolicy | undefined {
   const { name, batchSizeMax, isLogAppendTime, rules, partitions } = topic;
   if (partitions.some(({ produceRejection, leaderEpoch }) => produceRejection !== undefined || isReadOnlyEpoch(leaderEpoch)))
     return undefined;
-  const { needsKeys, timestampBeforeMaxMs, timestampAfterMaxMs, compression } = rules;
-  const inspectsRecords = needsKeys || rules.schemaIds !== undefined || timestampBeforeMaxMs !== Number.POSITIVE_INFINITY;
-  if (inspectsRecords || isInternalTopic(name)) return undefined;
+  const { schemaIds, compression } = rules;
+  if (schemaIds !== undefined || isInternalTopic(name)) return undefined;
   const isReplicated = partitions.some(({ replicas }) => replicas.length > 1);
   const isSynced = topic.durability === 'fsync';
-  const policy = { batchSizeMax: Math.min(batchSizeMax, nodeMax), timestampAfterMaxMs, isLogAppendTime, isReplicated, isSynced };
+  const policy = { batchSizeMax: Math.min(batchSizeMax, nodeMax), rules, isLogAppendTime, isReplicated, isSynced };
   return compression === undefined ? policy : { ...policy, compression: compression.id };
 }

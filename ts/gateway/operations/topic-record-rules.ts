@@ -1,13 +1,11 @@
-import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure, RecordError } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { ProduceRules } from '@millrace/protocol/produce-rules';
-import { BatchHeader, compressionIdOf, recordsOf } from '@millrace/protocol/records/header';
+import { BatchHeader, compressionIdOf } from '@millrace/protocol/records/header';
 import type { ImportContext, InvalidRecord, RecordProcessor, SystemClock, TopicRoute } from '../../model/ports.js';
 import { isReadOnlyEpoch } from '../../model/read-only.js';
 import type { RoutedPartition } from '../routing.js';
 import { isIntact } from './intact-batch.js';
-import { describeFutureTimestamp, validateTimestamp } from './timestamps.js';
 
 // Decides whether a partition takes producers' batches or imports. The store enforces the same, but cannot explain it.
 
@@ -33,18 +31,18 @@ export function checkImportable(
   };
 }
 
-// Record-level validation on the produce path. Only topics whose configs require it, and tokens that are limited to keys, pay the
-// cost. The batch is never modified.
+// The rules about records are in native/src/protocol/records/rules.rs. This code applies them to the batches that TypeScript
+// appends, limits what that may cost, and words the errors.
 
 /**
- * A batch may decompress to this multiple of its size without counting against the budget. The store's `FREE_RATIO` is the same.
+ * A batch may decompress to this multiple of its size without counting against the budget. Rust's `FREE_RATIO` is the same.
  */
 const freeRatio = 16;
 const batchExpansionMin = 1 << 20;
 const requestExpansionMax = 8 << 20;
 
-/** Returns an error unless the client may write every record of a batch. `records` are decompressed. */
-export type KeyCheck = (header: BatchHeader, records: Uint8Array) => Failure | undefined;
+/** Returns an error unless the client may write every record of a batch. */
+export type KeyCheck = (header: BatchHeader, batch: Uint8Array) => Failure | undefined;
 
 /**
  * Limits what the batches of one produce request may expand to, on topics whose rules make the gateway decompress them.
@@ -56,42 +54,31 @@ export class ExpansionBudget {
   /** Returns an error if the batch's records must not be read. */
   admit(batch: Uint8Array, topic: TopicRoute, work: RecordProcessor): Failure | undefined {
     if (compressionIdOf(batch) === 0) return undefined;
-    const cost = this.#charge(batch, topic, work, batch.length * freeRatio);
-    return cost.ok ? undefined : cost.error;
+    return this.#charge(batch, topic, work, batch.length * freeRatio);
   }
 
   /**
-   * Applies a key check. JavaScript reads the records, so all of their cost counts against the budget. Unlike the other rules,
+   * Applies a key check. The client is not trusted, so all of the cost counts against the budget. Unlike the other rules,
    * this rejects an unreadable batch itself, because the log might accept it.
    */
   checkKeys(batch: Uint8Array, topic: TopicRoute, work: RecordProcessor, check: KeyCheck): Failure | undefined {
     const header = BatchHeader.parse(batch);
     if (!header.ok || header.value.size !== batch.length) return unreadableBatch;
-    const cost = this.#charge(batch, topic, work, 0);
-    if (!cost.ok) return cost.error;
-    if (compressionIdOf(batch) === 0) return check(header.value, recordsOf(batch, header.value));
-    // The cost includes the decompressed size.
-    const records = work.decompressInto(batch, Buffer.allocUnsafe(cost.value));
-    return records.ok && records.value !== undefined ? check(header.value, records.value) : unreadableBatch;
+    return this.#charge(batch, topic, work, 0) ?? check(header.value, batch);
   }
 
-  /** Returns the cost of reading the batch's records, and charges what exceeds `freeCost`. */
-  #charge(
-    batch: Uint8Array,
-    { name, batchSizeMax }: TopicRoute,
-    work: RecordProcessor,
-    freeCost: number,
-  ): Result<number, Failure> {
-    if (this.#spent >= requestExpansionMax) return failed(requestExpandsTooMuch);
+  /** Charges the cost of reading the batch's records, as far as it exceeds `freeCost`. */
+  #charge(batch: Uint8Array, { name, batchSizeMax }: TopicRoute, work: RecordProcessor, freeCost: number): Failure | undefined {
+    if (this.#spent >= requestExpansionMax) return requestExpandsTooMuch;
     const uncompressedSizeMax = Math.max(batchSizeMax, batchExpansionMin);
     const sizeMax = Math.min(batch.length * freeRatio + uncompressedSizeMax, 64 << 20);
     // Allow as many records and headers as would fit in an uncompressed batch, where a header takes at least two bytes.
     const elementsMax = Math.floor(uncompressedSizeMax / 2);
     const cost = work.scanCost(batch, sizeMax, elementsMax);
     this.#spent += cost === undefined ? requestExpansionMax : Math.max(0, cost - freeCost);
-    if (cost !== undefined) return ok(cost);
+    if (cost !== undefined) return undefined;
     const message = `a batch of ${batch.length} bytes for ${name} may decompress to at most ${sizeMax} bytes, and hold at most ${elementsMax} records and headers; send smaller batches, or raise max.message.bytes`;
-    return failed({ error: 'batch-too-large', message });
+    return { error: 'batch-too-large', message };
   }
 }
 
@@ -138,41 +125,51 @@ interface ValidationPorts {
 export function validateRecords(
   batch: Uint8Array,
   topic: TopicRoute,
-  ports: ValidationPorts,
+  { clock, recordWork }: ValidationPorts,
   expansion: ExpansionBudget,
   recordErrors: RecordErrorBudget,
 ): Failure | undefined {
-  const { needsKeys, timestampBeforeMaxMs, schemaIds, compression } = topic.rules;
-  // The header shows whether a timestamp is too far ahead. The records are then read only to name the invalid ones.
-  const headerFailure = validateTimestamp(batch, topic.rules, ports.clock);
-  const searches = headerFailure !== undefined || needsKeys || timestampBeforeMaxMs !== Number.POSITIVE_INFINITY;
+  const { rules } = topic;
+  const { schemaIds, compression } = rules;
+  const nowMs = clock.rawWallMs();
+  // If the header's timestamp is too far ahead, the records are read only to name the invalid ones.
+  const verdict = recordWork.checkHeader(batch, rules, nowMs);
+  const headerFailure: Failure | undefined =
+    typeof verdict === 'number' && isIntact(batch)
+      ? { error: 'invalid-timestamp', message: describeFuture(verdict, rules, nowMs) }
+      : undefined;
+  const searches = verdict !== false;
   const recompresses = compression !== undefined && compression.id !== compressionIdOf(batch);
   if (!searches && schemaIds === undefined && !recompresses) return undefined;
-  const tooExpensive = expansion.admit(batch, topic, ports.recordWork);
+  const tooExpensive = expansion.admit(batch, topic, recordWork);
   if (tooExpensive !== undefined || !searches) return headerFailure ?? tooExpensive;
-  return searchRecords(batch, topic.rules, ports, recordErrors) ?? headerFailure;
+  return searchRecords(batch, rules, nowMs, recordWork, recordErrors) ?? headerFailure;
 }
 
 function searchRecords(
   batch: Uint8Array,
-  { needsKeys, timestampBeforeMaxMs: beforeMs, timestampAfterMaxMs: afterMs }: ProduceRules,
-  { clock, recordWork }: ValidationPorts,
+  rules: ProduceRules,
+  nowMs: number,
+  recordWork: RecordProcessor,
   recordErrors: RecordErrorBudget,
 ): Failure | undefined {
-  const nowMs = clock.rawWallMs();
-  const found = recordWork.findInvalid(batch, needsKeys, nowMs - beforeMs, nowMs + afterMs, recordErrors.left);
+  const found = recordWork.findInvalid(batch, rules, nowMs, recordErrors.left);
   if ((found.ok && found.value.length === 0) || !isIntact(batch)) return undefined;
   if (!found.ok) return { error: 'invalid-batch', message: `the records cannot be read: ${found.error.message}` };
-  const describe = ({ index, timestamp }: InvalidRecord): string => {
-    if (timestamp === undefined)
+  const describe = ({ index, violation, timestamp }: InvalidRecord): string => {
+    if (violation === 'missing-key')
       return `record ${index} has no key: a compacted topic cannot accept records without a key (cleanup.policy)`;
-    if (timestamp > nowMs) return `record ${index}: ${describeFutureTimestamp(timestamp, timestamp - nowMs, afterMs)}`;
-    return `record ${index} has a timestamp older than message.timestamp.before.max.ms (${beforeMs}) allows`;
+    if (timestamp > nowMs) return `record ${index}: ${describeFuture(timestamp, rules, nowMs)}`;
+    return `record ${index} has a timestamp older than message.timestamp.before.max.ms (${rules.timestampBeforeMaxMs}) allows`;
   };
   // As in Kafka, one invalid timestamp decides the error code of the whole batch.
-  const error = found.value.some(({ timestamp }) => timestamp !== undefined) ? 'invalid-timestamp' : 'invalid-batch';
+  const error = found.value.some(({ violation }) => violation === 'timestamp') ? 'invalid-timestamp' : 'invalid-batch';
   return recordErrors.reject(
     error,
     found.value.map((record) => ({ index: record.index, message: describe(record) })),
   );
+}
+
+function describeFuture(timestamp: number, { timestampAfterMaxMs }: ProduceRules, nowMs: number): string {
+  return `timestamp ${timestamp} is ${timestamp - nowMs} ms ahead of the clock, and message.timestamp.after.max.ms is ${timestampAfterMaxMs}`;
 }

@@ -1,6 +1,6 @@
 import { actions } from '@millrace/protocol/security/actions';
 import type { Principal } from '@millrace/protocol/security/principal';
-import type { TopicRoute } from '../../model/ports.js';
+import type { KeyLimit, TopicRoute } from '../../model/ports.js';
 import type { Authorizer } from '../../model/security/authorizer.js';
 import type { FastPath, FastPathConnection } from '../../native/fast-path.js';
 
@@ -11,12 +11,14 @@ export type GrantedTopic = Pick<TopicRoute, 'name' | 'topicId'>;
 export interface ConnectionGrants {
   /** Call after a produce or fetch on the slow path. Grants those of the topics that the current principal may use. */
   offer(access: TopicAccess, topics: Iterable<GrantedTopic>): void;
+  /** Call after a batch of a key-limited token has passed its checks. `producerId` must belong to `principal`. */
+  offerKeys(principal: Principal, topic: GrantedTopic, limit: KeyLimit, producerId: number | undefined): void;
   /** Call whenever the connection's principal changes or its session ends. */
   revoke(): void;
 }
 
 /** For a connection without a fast path, or with security off. */
-export const noGrants: ConnectionGrants = { offer: () => undefined, revoke: () => undefined };
+export const noGrants: ConnectionGrants = { offer: () => undefined, offerKeys: () => undefined, revoke: () => undefined };
 
 /**
  * Issues the grants that the fast path spends (native/src/fast_path/grants.rs), for both protocols of one thread. A change of
@@ -45,6 +47,10 @@ export class FastPathGrants {
     if (!this.#authorizer.isEnforced) return noGrants;
     return {
       offer: (access, topics) => this.#offer(connection, principalOf(), access, topics),
+      offerKeys: (principal, { name, topicId }, limit, producerId) => {
+        if (principal === principalOf() && this.#authorizer.allows(principal, actions.produceKeys(name)))
+          this.#fastPath.grantKeys(connection, topicId, limit, producerId);
+      },
       revoke: () => {
         this.#fastPath.revokeGrants(connection);
         this.#wake();

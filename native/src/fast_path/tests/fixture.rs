@@ -10,6 +10,7 @@ use crate::io::socket::sim::{SimPeer, SimSockets};
 use crate::io::AlignedBuffer;
 use crate::latency_histogram::LatencyHistogram;
 use crate::net::{ChannelNumber, ConnectionNumber, Net, NetEvent, NetSettings, RecvBufferId};
+use crate::protocol::records::rules::TopicRules;
 use crate::ring::OwnedRing;
 use crate::storage::log::config::LogConfig;
 use crate::storage::types::{PartitionId, RequestId, TopicId};
@@ -154,7 +155,7 @@ impl Fixture {
         let partitions = self.handles.iter().map(|handle| Some(PartitionRoute { shard: 0, handle: *handle, leader_epoch }));
         let produce = ProducePolicy {
             batch_size_max: 1 << 20,
-            timestamp_after_max_ms: i64::MAX,
+            rules: TopicRules::NONE,
             is_log_append_time: false,
             is_replicated: false,
             is_synced: true,

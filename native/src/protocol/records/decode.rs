@@ -219,6 +219,11 @@ pub(super) trait Input {
     fn varlong(&mut self) -> Option<i64>;
     fn bytes(&mut self, size: usize) -> Option<Self::Bytes>;
     fn remaining(&self) -> usize;
+
+    #[inline]
+    fn key(&mut self, size: usize) -> Option<Self::Bytes> {
+        self.bytes(size)
+    }
 }
 
 impl<'bytes> Input for &'bytes [u8] {
@@ -284,7 +289,7 @@ impl RecordParser {
         self.complete(body.bytes(1))?;
         let (timestamp_delta, delta) = (self.complete(body.varlong())?, self.complete(body.varint())?);
         let timestamp = self.timestamp(timestamp_delta)?;
-        let (key, value) = (self.nullable(body)?, self.nullable(body)?);
+        let (key, value) = (self.nullable(body, I::key)?, self.nullable(body, I::bytes)?);
         let headers_count = self.length(body)?;
         if headers_count >= self.elements_max - self.elements_count {
             return Err(RecordError::TooManyElements);
@@ -293,7 +298,7 @@ impl RecordParser {
         for _ in 0..headers_count {
             self.elements_count += 1;
             let name_size = self.length(body)?;
-            on_header(self.complete(body.bytes(name_size))?, self.nullable(body)?);
+            on_header(self.complete(body.bytes(name_size))?, self.nullable(body, I::bytes)?);
         }
         let count = body.remaining();
         if count > 0 {
@@ -317,10 +322,14 @@ impl RecordParser {
     }
 
     #[inline]
-    fn nullable<I: Input>(&self, input: &mut I) -> Result<Option<I::Bytes>, RecordError> {
+    fn nullable<I: Input>(
+        &self,
+        input: &mut I,
+        read: impl FnOnce(&mut I, usize) -> Option<I::Bytes>,
+    ) -> Result<Option<I::Bytes>, RecordError> {
         match self.complete(input.varint())? {
             -1 => Ok(None),
-            size => self.complete(input.bytes(self.non_negative(size)?)).map(Some),
+            size => self.complete(read(input, self.non_negative(size)?)).map(Some),
         }
     }
 

@@ -1,6 +1,7 @@
 //! Reads bytes that carry a WebSocket mask (RFC 6455) without unmasking them in place. A caller that copies the bytes anyway
 //! can unmask and copy in one pass.
 
+use std::borrow::Cow;
 use std::ops::Range;
 
 /// A four-byte masking key, repeated over the payload and XORed with it.
@@ -63,6 +64,16 @@ impl<'bytes> Masked<'bytes> {
     #[must_use]
     pub fn slice(self, part: Range<usize>) -> Self {
         Self { mask: self.mask.advanced_by(part.start), bytes: &self.bytes[part] }
+    }
+
+    /// The unmasked bytes, which are copied only if they have a mask.
+    #[must_use]
+    pub fn to_bytes(self) -> Cow<'bytes, [u8]> {
+        let mut bytes = Cow::Borrowed(self.bytes);
+        if self.mask != Mask::NONE {
+            self.mask.toggle(bytes.to_mut());
+        }
+        bytes
     }
 
     /// Copies and unmasks as many leading bytes as fit in `buffer`, and returns the filled part.

@@ -8,10 +8,12 @@ pub mod crc32c;
 pub mod decode;
 #[cfg(test)]
 mod golden;
+pub mod key_set;
 pub mod marker;
 pub mod masked;
 pub mod recompress;
 pub mod rewrite;
+pub mod rules;
 pub mod scan;
 pub mod schema_ids;
 pub mod sealed;

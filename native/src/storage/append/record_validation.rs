@@ -16,7 +16,7 @@
 use crate::protocol::records::batch::{BatchHeader, HEADER_SIZE};
 use crate::protocol::records::compression::{check_java_compatible, Compression};
 use crate::protocol::records::decode::{split_payload, RecordError};
-use crate::protocol::records::scan::{RecordScanner, DECOMPRESSED_SIZE_MAX, INLINE_SIZE_MAX};
+use crate::protocol::records::scan::{RecordScanner, DECOMPRESSED_SIZE_MAX, FREE_RATIO, INLINE_SIZE_MAX};
 use crate::storage::environment::Environment;
 use crate::storage::partitions::Partitions;
 use crate::storage::TaskResult;
@@ -24,7 +24,6 @@ use rustc_hash::FxHashSet;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-const FREE_RATIO: usize = 16;
 const BUDGET_PER_TICK: i64 = 1 << 20;
 /// After the other thread has validated a decompression bomb, the batches that wait for it count as bombs for this long.
 const SUSPICION_MS: u64 = 10_000;

@@ -226,7 +226,8 @@ impl Store {
         acks: Acks,
     ) {
         let since_ms = self.env.now.monotonic_ms;
-        let append = PendingAppend { request_id, slice, memory: BatchMemory::Owned, origin, acks, since_ms };
+        let append =
+            PendingAppend { request_id, slice, memory: BatchMemory::Owned, origin, acks, since_ms, has_valid_records: false };
         self.with_appends(|appends, cx| appends.offer(cx, partition, append));
     }
 

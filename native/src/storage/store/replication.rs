@@ -136,6 +136,7 @@ impl Store {
             origin: AppendOrigin::Follower { leader_epoch, expected_end },
             acks: Acks::None,
             since_ms: self.env.now.monotonic_ms,
+            has_valid_records: false,
         };
         self.with_appends(|appends, cx| appends.offer(cx, partition, append));
     }

@@ -6,6 +6,7 @@ use super::{seed, Seed};
 use crate::protocol::records::build::{BatchBuilder, NewRecord};
 use crate::protocol::records::compression::{decompress, Compression};
 use crate::protocol::records::decode::{Record, Records};
+use crate::protocol::records::key_set::KEY_SIZE_MAX;
 use crate::protocol::records::scan::RecordScanner;
 
 /// Small enough that a campaign does not waste its time on decompression bombs, but large enough to encounter them.
@@ -32,7 +33,18 @@ fn read(batch: &[u8]) {
     assert_eq!(records.len(), opened.header().records_count as usize);
     assert!(records.windows(2).all(|pair| pair[0].offset < pair[1].offset));
     assert!(records.last().is_none_or(|last| last.offset <= opened.header().last_offset()));
+    check_keys(batch, &records);
     check_round_trip(opened.header().base_offset, &records);
+}
+
+/// A key limit must be applied to the keys that consumers will read.
+fn check_keys(batch: &[u8], records: &[Record<'_>]) {
+    let differing = RecordScanner::new(batch, SIZE_MAX).expect("the batch is valid").find_with_key(|record, key| {
+        let decoded = records[record.index as usize].key;
+        let is_same = decoded.unwrap_or_default().iter().take(KEY_SIZE_MAX + 1).eq(key.iter().take(KEY_SIZE_MAX + 1));
+        !is_same || record.has_key != decoded.is_some()
+    });
+    assert_eq!(differing, Ok(None));
 }
 
 fn check_round_trip(base_offset: i64, records: &[Record<'_>]) {

@@ -146,7 +146,7 @@ function isZstd(batch: Uint8Array | null): boolean {
 
 /** Builds the entries for the produce operation, and a function that maps its results back to the request's partitions. */
 function* planOf(
-  { operations, sequenceGuard, access }: RequestContext,
+  { operations, sequenceGuard, access, grants }: RequestContext,
   { topicData, transactionalId }: Request,
   version: number,
 ) {
@@ -176,7 +176,7 @@ function* planOf(
         return reject(topic.error);
       });
     }
-    const keyCheck = keyCheckOf(operations, access, topic.value);
+    const keyCheck = keyCheckOf(operations, access, topic.value, grants);
     return mapStepwise(partitionData, ({ index, records }) => {
       if (!isFirst(topic.value, index)) return reject(duplicatePartition);
       if (version < zstdSince && isZstd(records)) return reject(zstdUnsupported);

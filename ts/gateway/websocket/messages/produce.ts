@@ -69,7 +69,7 @@ function authorize(
     );
   const denials = entries.map(({ topic }) => byTopic.get(topic));
   for (const denial of denials) if (denial !== undefined) operations.produce.count.rejected(denial.error);
-  const keyChecks = new Map(topics.map((topic) => [topic, keyCheckOf(operations, access, topic)]));
+  const keyChecks = new Map(topics.map((topic) => [topic, keyCheckOf(operations, access, topic, grants)]));
   const allowed = entries.filter((_, index) => denials[index] === undefined);
   return {
     entries: allowed.map(({ topic, partition, batch }) => ({ topic, partition, batch, keyCheck: keyChecks.get(topic) })),

@@ -47,6 +47,8 @@ pub struct PendingAppend {
     pub origin: AppendOrigin,
     pub acks: Acks,
     pub since_ms: u64,
+    /// The fast path has decoded all records to apply a rule, so only the header and the CRC remain to be checked.
+    pub has_valid_records: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

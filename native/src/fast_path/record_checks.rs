@@ -1,0 +1,49 @@
+//! Applies a topic's rules and a token's key limit to the records of a batch, on the thread that has received it.
+//!
+//! This decodes all records, so the store does not decode them again. A batch that breaks a rule goes to TypeScript, which
+//! words the error. So does one that is expensive to decompress, because TypeScript charges its time to the client.
+
+use super::grants::Grant;
+use crate::protocol::records::compression::{check_java_compatible, Compression};
+use crate::protocol::records::decode::split_payload;
+use crate::protocol::records::rules::TopicRules;
+use crate::protocol::records::scan::{RecordScanner, FREE_RATIO, INLINE_SIZE_MAX};
+
+/// The cost of the compressed batches that one run of the fast path may check. See `RecordScanner::cost`.
+const COST_PER_RUN: usize = 4 << 20;
+/// Any batch may expand to this size, because a single small record can compress far better than `FREE_RATIO`.
+const FREE_SIZE: usize = 16 << 10;
+
+#[derive(Default)]
+pub struct RecordChecks {
+    cost: usize,
+}
+
+impl RecordChecks {
+    pub fn end_run(&mut self) {
+        self.cost = 0;
+    }
+
+    /// Whether all records are known to be well-formed and allowed. The store checks the header and the CRC.
+    pub fn accepts(&mut self, batch: &[u8], rules: TopicRules, grant: &Grant, now_ms: i64) -> bool {
+        let Ok((header, compression, payload)) = split_payload(batch) else { return false };
+        let limit = match grant {
+            Grant::WholeTopic => None,
+            Grant::Keys(grant) if header.has_producer() && !grant.producer_ids.contains(&header.producer_id) => return false,
+            Grant::Keys(grant) => Some(&grant.limit),
+        };
+        let scanner = match compression {
+            Compression::None => RecordScanner::new(batch, 0),
+            _ if self.cost >= COST_PER_RUN || batch.len() > INLINE_SIZE_MAX => return false,
+            _ if check_java_compatible(compression, payload).is_err() => return false,
+            _ => RecordScanner::inline(batch, (batch.len() * FREE_RATIO).clamp(FREE_SIZE, INLINE_SIZE_MAX)),
+        };
+        let Ok(mut scanner) = scanner else { return false };
+        let invalid =
+            scanner.find_with_key(|record, key| rules.check(record, now_ms).or_else(|| limit?.check(record, key)).is_some());
+        if compression != Compression::None {
+            self.cost += batch.len() + scanner.cost();
+        }
+        invalid == Ok(None)
+    }
+}
