@@ -71,3 +71,10 @@ export async function retry<T>(
     }
   }
 }
+
+const resolved = Promise.resolve();
+
+/** Like `queueMicrotask`, for code that runs per record. Node's version creates an async resource, which takes about 25 calls. */
+export function inMicrotask(callback: () => void): void {
+  void resolved.then(callback);
+}

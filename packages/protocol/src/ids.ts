@@ -7,9 +7,19 @@ export function isTopicId(value: string): value is TopicId {
   return pattern.test(value);
 }
 
+/** The latest conversion. The SDK needs the ID of each push several times, and most pushes repeat it. */
+const latest = { bytes: new Uint8Array(16), id: '0'.repeat(32) };
+
 export function topicIdOf(bytes: Uint8Array): TopicId | undefined {
   if (bytes.length !== 16) return undefined;
-  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('') as TopicId;
+  let sameCount = 0;
+  while (sameCount < 16 && bytes[sameCount] === latest.bytes[sameCount]) sameCount++;
+  if (sameCount < 16) {
+    latest.bytes.set(bytes);
+    latest.id = '';
+    for (const byte of bytes) latest.id += byte.toString(16).padStart(2, '0');
+  }
+  return latest.id as TopicId;
 }
 
 export function topicIdBytes(id: TopicId): Uint8Array {

@@ -22,11 +22,7 @@ function makeTables(): Uint32Array {
   return result;
 }
 
-function entry(table: number, byte: number): number {
-  // The index is always in range: there are eight tables of 256 entries.
-  return tables[(table << 8) | (byte & 0xff)] as number;
-}
-
+/** The lookups are written out, because a helper would be called once per byte until V8 has compiled this function. */
 export function crc32c(bytes: Uint8Array): number {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const stridesEnd = bytes.length - (bytes.length % stride);
@@ -35,9 +31,11 @@ export function crc32c(bytes: Uint8Array): number {
   for (; at < stridesEnd; at += stride) {
     const low = crc ^ view.getInt32(at, true);
     const high = view.getInt32(at + 4, true);
-    crc = entry(7, low) ^ entry(6, low >>> 8) ^ entry(5, low >>> 16) ^ entry(4, low >>> 24);
-    crc ^= entry(3, high) ^ entry(2, high >>> 8) ^ entry(1, high >>> 16) ^ entry(0, high >>> 24);
+    crc = (tables[0x700 | (low & 0xff)] as number) ^ (tables[0x600 | ((low >>> 8) & 0xff)] as number);
+    crc ^= (tables[0x500 | ((low >>> 16) & 0xff)] as number) ^ (tables[0x400 | (low >>> 24)] as number);
+    crc ^= (tables[0x300 | (high & 0xff)] as number) ^ (tables[0x200 | ((high >>> 8) & 0xff)] as number);
+    crc ^= (tables[0x100 | ((high >>> 16) & 0xff)] as number) ^ (tables[high >>> 24] as number);
   }
-  for (; at < bytes.length; at++) crc = (crc >>> 8) ^ entry(0, crc ^ view.getUint8(at));
+  for (; at < bytes.length; at++) crc = (crc >>> 8) ^ (tables[(crc ^ view.getUint8(at)) & 0xff] as number);
   return ~crc >>> 0;
 }

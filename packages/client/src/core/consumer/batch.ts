@@ -157,6 +157,7 @@ export class StoredRecords {
 
   /** Lets the deserializers load what these records need. */
   async prepare(deserializers: Deserializers, signal: AbortSignal | undefined): Promise<void> {
+    if (deserializers.key.prepare === undefined && deserializers.value.prepare === undefined) return;
     const records = this.deserialized(deserializersOf({})) as Iterable<ConsumerRecord>;
     for (const part of ['key', 'value'] as const) {
       const preparing = deserializers[part].prepare?.(records, part, signal);

@@ -1,4 +1,4 @@
-import { backoffMs } from '@millrace/common/async';
+import { backoffMs, inMicrotask } from '@millrace/common/async';
 import { acks, durabilities } from '@millrace/protocol/proto/enums';
 import type { ProduceResponse } from '@millrace/protocol/proto/generated/messages';
 import type { Connection } from '../connection/connection.js';
@@ -80,7 +80,7 @@ export class ProduceDispatcher {
     if (queue !== undefined) this.#updateMembership(queue);
     if (this.#isDrainScheduled) return;
     this.#isDrainScheduled = true;
-    queueMicrotask(() => {
+    inMicrotask(() => {
       this.#isDrainScheduled = false;
       this.#drain();
     });

@@ -1,3 +1,4 @@
+import { inMicrotask } from '@millrace/common/async';
 import type { Clock } from '@millrace/common/clock';
 import type { PartitionQueue } from './partition-queue.js';
 
@@ -31,7 +32,7 @@ export class Linger {
       this.#armTimer();
       return;
     }
-    if (this.#soon.size === 0) queueMicrotask(() => this.#closeSoon());
+    if (this.#soon.size === 0) inMicrotask(() => this.#closeSoon());
     this.#soon.add(queue);
   }
 
