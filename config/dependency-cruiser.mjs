@@ -50,14 +50,14 @@ const may = {
 /** Files and subfolders that may import more than their parent folder. */
 const exceptions = [
   { from: 'ts/cli/(commands/connect|connect/)', also: [connect] },
-  { from: 'ts/gateway/(kafka|sockets|websocket/native)/', also: ['ts/native'] },
+  { from: 'ts/gateway/(kafka|sockets|websocket/native)/', also: [rpc, 'ts/native'] },
   { from: 'ts/broker/services/', also: [client, 'ts/services'] },
   { from: 'ts/broker/record-worker\\.', also: [`${client}/src/registry`] },
   { from: 'ts/services/backup/restore/groups\\.', also: coordinators },
   { from: 'ts/cli/(commands/backup\\.|backup/)', also: ['ts/services/backup'] },
   { from: 'ts/coordinator/log/clock-jumps\\.', also: ['ts/coordinator/groups/machine'] },
   { from: 'ts/gateway/http/admin/', also: [rpc] },
-  { from: 'ts/gateway/proxy/', also: [rpc, peer] },
+  { from: 'ts/gateway/proxy/', also: [rpc, peer, 'ts/native'] },
   { from: 'ts/cli/(commands/load\\.|load/)', also: ['ts/load', rpc] },
   { from: 'ts/cli/run\\.', also: ['ts/broker(?=/version\\.ts$)'] },
   { from: 'ts/cli/commands/(start|cluster-recover)\\.', also: ['ts/broker'] },

@@ -51,7 +51,7 @@ const mayUse: Readonly<Record<string, readonly string[]>> = {
   storage: ['fatal', 'io', 'latency_histogram', 'protocol::records', 'ring'],
   consensus: ['io', 'storage::journal', 'storage::types'],
   'storage::topics': ['consensus', 'io', 'storage'],
-  fast_path: ['io', 'latency_histogram', 'net', 'protocol', 'ring', 'storage'],
+  fast_path: ['io', 'latency_histogram', 'net', 'protocol', 'replication', 'ring', 'storage'],
   replication: ['io', 'protocol::records', 'storage'],
   compaction: ['io', 'protocol::records', 'storage'],
   binding: [

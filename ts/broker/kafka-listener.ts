@@ -49,7 +49,11 @@ export class KafkaListener {
   }
 
   /** Opens the fast path between these sockets and the shards. This thread's shard has the gateway's number. */
-  openFastPath({ shard, store }: ShardSubsystem, { gateway, links, hotRings }: GatewayWiring, settings: GatewaySettings): void {
+  openFastPath(
+    { shard, store, replication }: ShardSubsystem,
+    { gateway, links, hotRings }: GatewayWiring,
+    settings: GatewaySettings,
+  ): void {
     const rings = hotRings.map((ofShard) => ofShard.map(ringBytes));
     const fastPath = this.net.openFastPath(store, rings, {
       shard: gateway,
@@ -63,9 +67,14 @@ export class KafkaListener {
       produceTimeoutMsMin,
       readErrorCodes: readFailures.map((error) => errorRow(error).kafka),
       bounds: latencyBounds,
+      forwardedMax: { countMax: settings.waitingCallsMax, sizeMax: settings.waitingSizeMax },
     });
     this.#watches.push(...fastPath.watch(() => this.#loop.wake()));
-    this.#fastPath = { fastPath, failureOf: (reason) => shard.failureOf(reason) };
+    this.#fastPath = {
+      fastPath,
+      failureOf: (reason) => shard.failureOf(reason),
+      dialLink: (leader, onLinked) => replication.dialLink(leader, onLinked),
+    };
   }
 
   get fastPath(): FastPathSockets | undefined {

@@ -65,7 +65,7 @@ import { QuotaEnforcer } from './quotas/quota-enforcer.js';
 import { nodeQueue } from './requests/queue.js';
 import { RequestScheduler } from './requests/scheduler.js';
 import { Routing } from './routing.js';
-import type { GatewaySettings } from './settings.js';
+import { directMax, type GatewaySettings, membersDrainMs, sendBudgetSettings, sessionLimitsOf } from './settings.js';
 import { ShardCalls } from './shard-calls.js';
 import { DeadLetterWriter } from './share/dead-letters.js';
 import { QueueEvents } from './share/queue-events.js';
@@ -128,11 +128,6 @@ export interface GatewayPorts extends Pick<ProxyClientPorts, 'gateway' | 'shardO
 }
 
 const sweepMs = 1_000;
-/**
- * How long a drain waits for group members to leave and for audit events to be stored. The partitions of the other members are
- * held until their session timeout.
- */
-const membersDrainMs = 1_000;
 /** Maximum bytes of batches in one Kafka Fetch response. */
 export const fetchResponseSizeMax = 8 << 20;
 const frameHeaderMax = 256;
@@ -141,11 +136,6 @@ const frameHeaderMax = 256;
  * before the connection closes.
  */
 export const receivedSizeMax = (messageSizeMax: number) => messageSizeMax + 1024 * 1024;
-/**
- * With up to this many live subscribers, a partition's pushes are sent to each one directly instead of being published to a
- * channel.
- */
-const directMax = 2;
 
 /**
  * Entry point of the gateway subsystem, which serves Kafka, WebSocket and HTTP clients. Creates and connects all of its
@@ -202,7 +192,20 @@ export class Gateway implements Deadline {
     this.#shards = ports.shards.map((shard) => new ShardCalls(shard, calls));
     const routing = new Routing(ports.cluster, this.#shards);
     const { gateway, shardOf, cluster, commands, clock, copy, log } = ports;
-    const proxy = { clock, copy, log, deadlines: this.#deadlines, count: this.#metrics.proxy, timeouts: settings.timeouts };
+    const forwarding = ports.kafka?.fastPath && {
+      ...ports.kafka.fastPath,
+      native: ports.kafka.fastPath.fastPath.forwarding,
+      wake: ports.kafka.wake,
+    };
+    const proxy = {
+      clock,
+      copy,
+      log,
+      forwarding,
+      deadlines: this.#deadlines,
+      count: this.#metrics.proxy,
+      timeouts: settings.timeouts,
+    };
     this.#proxyClient = new ProxyClient(settings, {
       ...proxy,
       gateway,
@@ -583,7 +586,11 @@ export class Gateway implements Deadline {
     const countRejected = this.#metrics.produce.rejected;
     const { authorizer, quotaEnforcer, followerReads } = operations;
     const fastPathPorts = { cluster, followerReads, authorizer, quotaEnforcer, wake: kafka.wake, batchSizeMax, countRejected };
-    const fastPath = kafka.fastPath && new KafkaFastPath({ ...kafka.fastPath, ...fastPathPorts });
+    const onForwardingEvents = () => {
+      this.#proxyClient.handleLinkEvents();
+      this.#proxyServer.handleLinkEvents();
+    };
+    const fastPath = kafka.fastPath && new KafkaFastPath({ ...kafka.fastPath, ...fastPathPorts, onForwardingEvents });
     return new KafkaServer({
       ...kafka,
       fastPath,
@@ -688,12 +695,4 @@ export class Gateway implements Deadline {
     this.#metrics.http(reply.status);
     return reply;
   }
-}
-
-function sessionLimitsOf({ limits, login, authorization }: GatewaySettings): Operations['limits'] {
-  return authorization === undefined ? limits : { ...limits, helloMsMax: login.timeoutMs, helloSizeMax: login.requestSizeMax };
-}
-
-function sendBudgetSettings({ unsentSizeMax, stallMsMin, unreadSizeMax }: GatewaySettings) {
-  return { sizeMax: unsentSizeMax, roundSizeMax: 64 * 1024, stallMsMin, unreadSizeMax };
 }

@@ -72,7 +72,7 @@ export class GatewayMetrics implements ConnectionCounts {
   readonly deadLetterFailures: Counter;
   readonly exceptions: Counter;
   /** Bytes of fast-path messages already added to the `received` counter. */
-  #messagesSize = 0;
+  #lastFastPath: FastPathCounters | undefined;
 
   constructor(metricsBuffer: MetricsBuffer) {
     const writer = new MetricsWriter(metricsBuffer);
@@ -195,12 +195,18 @@ export class GatewayMetrics implements ConnectionCounts {
   }
 
   /** Adds the fast path's counters. `times` covers the period since the previous call; the other values are running totals. */
-  fastPath({ requests, messages, messagesSize, times }: FastPathCounters): void {
+  fastPath(counters: FastPathCounters): void {
+    const { requests, messages, times } = counters;
+    const increaseOf = (name: Exclude<keyof FastPathCounters, 'times'>) => counters[name] - (this.#lastFastPath?.[name] ?? 0);
+    this.#writer.counter('proxyRequests', proxyRoles.indexOf('sent')).add(increaseOf('forwarded'));
+    this.#writer.counter('proxyRequests', proxyRoles.indexOf('served')).add(increaseOf('served'));
+    this.proxy.bytes('sent', increaseOf('forwardedSize'));
+    this.proxy.bytes('received', increaseOf('servedSize'));
     const messagesCounter = this.#writer.counter('fastPathRequests');
     this.#requests[requestIndex.get('produce') ?? 0]?.add(Math.max(0, messages - messagesCounter.value));
     raiseTo(messagesCounter, messages);
-    this.#received.add(messagesSize - this.#messagesSize);
-    this.#messagesSize = messagesSize;
+    this.#received.add(increaseOf('messagesSize'));
+    this.#lastFastPath = counters;
     const counter = this.#writer.counter('kafkaFastPathRequests');
     this.#writer.counter('kafkaRequests').add(Math.max(0, requests - counter.value));
     raiseTo(counter, requests);

@@ -181,3 +181,23 @@ export const defaultSettings: GatewaySettings = {
   restRecordsMax: 1_000,
   unreadSizeMax: 4 * mebibyte,
 };
+
+/**
+ * How long a drain waits for group members to leave and for audit events to be stored. The partitions of the other members are
+ * held until their session timeout.
+ */
+export const membersDrainMs = 1_000;
+
+/**
+ * With up to this many live subscribers, a partition's pushes are sent to each one directly instead of being published to a
+ * channel.
+ */
+export const directMax = 2;
+
+export function sessionLimitsOf({ limits, login, authorization }: GatewaySettings) {
+  return authorization === undefined ? limits : { ...limits, helloMsMax: login.timeoutMs, helloSizeMax: login.requestSizeMax };
+}
+
+export function sendBudgetSettings({ unsentSizeMax, stallMsMin, unreadSizeMax }: GatewaySettings) {
+  return { sizeMax: unsentSizeMax, roundSizeMax: 64 * 1024, stallMsMin, unreadSizeMax };
+}

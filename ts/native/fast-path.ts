@@ -2,6 +2,7 @@ import { assert } from '@millrace/common/assert';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type {
   BindingFastPath,
+  BindingMessageRejection,
   BindingRejection,
   BindingWakeup,
   DelegatedFeed,
@@ -11,42 +12,33 @@ import type {
   SessionFetch,
   TopicPolicy,
 } from './generated/addon.js';
-import { decodeRejectionReason, type RejectionReason } from './log-events.js';
 import { wakeupOrThrow } from './wakeup.js';
 
-export type { FastPathCounters, MessageLimits, ProducePolicy, SessionFetch, TopicPolicy } from './generated/addon.js';
+export type {
+  BindingRejection as FastPathRejection,
+  FastPathCounters,
+  ForwardedEvent,
+  ForwarderEvent,
+  MessageLimits,
+  Outcome,
+  ProducePolicy,
+  SessionFetch,
+  TopicPolicy,
+} from './generated/addon.js';
 
-/** The outcome of one batch of a request. */
-export type FastPathOutcome =
-  | {
-      readonly kind: 'stored';
-      readonly base: number;
-      readonly logStart: number;
-      /** The log append time, or -1 if the batch keeps the producer's timestamps. */
-      readonly timestampMs: number;
-      readonly leaderEpoch: number;
-      readonly isBuffered: boolean;
-      readonly isDuplicate: boolean;
-    }
-  | { readonly kind: 'rejected'; readonly reason: RejectionReason }
-  | { readonly kind: 'timed-out' };
-
-/** A request with a batch that was not stored, or may not have been. Supply its response through `respondToRejected`. */
-export interface FastPathRejection {
-  readonly connection: number;
-  readonly request: number;
-  /** The request's frame without its records. */
-  readonly outline: Uint8Array;
-  /** One outcome per partition, in request order. */
-  readonly outcomes: readonly FastPathOutcome[];
-}
-
-/** A WebSocket message with a batch that was not stored, or may not have been. */
-export interface MessageRejection {
-  readonly connection: number;
-  readonly requestId: number;
-  readonly outcomes: readonly FastPathOutcome[];
-}
+/** The calls that forward batches between nodes. native/src/binding/forwarding.rs describes them. */
+export type NativeForwarding = Pick<
+  BindingFastPath,
+  | 'openForwarding'
+  | 'forward'
+  | 'removeRemoteRoutes'
+  | 'abandonForwarded'
+  | 'takeForwarderEvents'
+  | 'takeForwardedEvents'
+  | 'respondToForwarded'
+  | 'isLinkOpen'
+  | 'hasForwardedWrites'
+>;
 
 /** A connection's messages in flight on the fast path, which JavaScript has not seen. */
 export interface MessagesInFlight {
@@ -62,9 +54,6 @@ export interface FastPathConnection {
   readonly number: number;
 }
 
-const outcomeWords = 6;
-const flagBits = { buffered: 1, duplicate: 2 };
-
 /**
  * Controls the native fast path (native/src/fast_path), which serves requests between one thread's sockets and the stores of
  * all threads without JavaScript. It follows the per-topic policies installed here.
@@ -76,6 +65,10 @@ export class FastPath {
 
   constructor(native: BindingFastPath) {
     this.#native = native;
+  }
+
+  get forwarding(): NativeForwarding {
+    return this.#native;
   }
 
   /** Gives `Net.joinFastPath` access to the native object. */
@@ -154,20 +147,18 @@ export class FastPath {
     this.#native.forceSlowPath(connection);
   }
 
-  takeRejection(): FastPathRejection | undefined {
-    const taken = this.#native.takeRejection();
-    return taken === null ? undefined : decodeRejection(taken);
+  takeRejection(): BindingRejection | undefined {
+    return this.#native.takeRejection() ?? undefined;
   }
 
   /** Supplies the complete response frame for a rejected request. */
-  respondToRejected({ connection, request }: FastPathRejection, response: Uint8Array): void {
+  respondToRejected({ connection, request }: BindingRejection, response: Uint8Array): void {
     this.#native.respondToRejected(connection, request, response);
   }
 
   /** Returns the next rejected WebSocket message. The caller must respond to it. */
-  takeMessageRejection(): MessageRejection | undefined {
-    const taken = this.#native.takeMessageRejection();
-    return taken === null ? undefined : { ...taken, outcomes: decodeOutcomes(taken.outcomes) };
+  takeMessageRejection(): BindingMessageRejection | undefined {
+    return this.#native.takeMessageRejection() ?? undefined;
   }
 
   /** Returns undefined if the connection has no messages in flight on the fast path. */
@@ -228,24 +219,4 @@ export class FastPath {
   watch(callback: () => void): readonly BindingWakeup[] {
     return [wakeupOrThrow(this.#native.watch(callback)), wakeupOrThrow(this.#native.watchMailbox(callback))];
   }
-}
-
-function decodeRejection({ connection, request, outline, outcomes }: BindingRejection): FastPathRejection {
-  return { connection, request, outline, outcomes: decodeOutcomes(outcomes) };
-}
-
-function decodeOutcomes(words: readonly number[]): readonly FastPathOutcome[] {
-  const count = words.length / outcomeWords;
-  return Array.from({ length: count }, (_, index) => outcomeAt(words, index * outcomeWords));
-}
-
-function outcomeAt(words: readonly number[], at: number): FastPathOutcome {
-  const [kind, logStart = 0, first = 0, second = 0, leaderEpoch = 0, flags = 0] = words.slice(at, at + outcomeWords);
-  if (kind === 1) {
-    const isBuffered = (flags & flagBits.buffered) !== 0;
-    const isDuplicate = (flags & flagBits.duplicate) !== 0;
-    return { kind: 'stored', base: first, logStart, timestampMs: second, leaderEpoch, isBuffered, isDuplicate };
-  }
-  if (kind === 3) return { kind: 'timed-out' };
-  return { kind: 'rejected', reason: decodeRejectionReason(words, at + 2) };
 }

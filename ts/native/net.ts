@@ -153,7 +153,7 @@ export class Net {
   readonly #memories: Uint8Array[] = [];
   /** When `tick` must be called even without a wake-up. Undefined if there is no deadline. */
   deadlineMs: number | undefined;
-  /** Rejected fast-path requests waiting for their error response, as of the last tick. */
+  /** Rejected fast-path requests as of the last tick. On the Kafka sockets, this also counts the events of forwarded batches. */
   rejectionsCount = 0;
   /**
    * Bytes buffered because sockets did not accept them. When this is high, the caller starts no more reads for slow

@@ -5,7 +5,7 @@ import type { FailureTimeouts } from '../model/config/failure-timeouts.js';
 import type { DebugLog } from '../model/ports.js';
 import type { PartitionRole, RoleUpdate } from '../model/replication.js';
 import type { LogStore } from '../native/log.js';
-import type { NativeReplication, ReplicationNotice } from '../native/replication.js';
+import type { NativeReplication, PeerShard, ReplicationNotice } from '../native/replication.js';
 import { dialPeer } from '../rpc/peer/dial.js';
 import type { AcceptedConnection } from '../rpc/peer/hello.js';
 import { detach, discard, type PeerTls } from '../rpc/peer/transport.js';
@@ -56,6 +56,8 @@ export class Replication {
   readonly #movedLeaders = new Set<string>();
   /** The partitions that are not paused on a full disk. */
   readonly #neededWhenFull = new Set<string>();
+  /** The links that this thread's gateway waits for, to forward batches on them. */
+  readonly #wanted = new Set<PeerShard & { readonly onLinked: () => void }>();
   #native: NativeReplication | undefined;
   #update: RoleUpdate | undefined;
   #isPaused = false;
@@ -67,13 +69,28 @@ export class Replication {
     this.#dialer = new LeaderDialer({
       ...ports,
       dial: (address, hello) => dialPeer(address, hello, ports.peerTls, ports.timeouts.dialMs),
-      missingLinks: () => this.#native?.missingLinks() ?? [],
+      missingLinks: () => [...(this.#native?.missingLinks() ?? []), ...this.#wanted],
       adopt: (socket, leader, brokerEpoch, version) => {
         const connection = detach(socket);
         if (connection === undefined) return 'the connection was lost';
-        return this.#open().adopt({ ...connection, version }, false, leader, brokerEpoch);
+        const problem = this.#open().adopt({ ...connection, version }, false, leader, brokerEpoch);
+        if (problem === undefined) this.#onLinked(leader);
+        return problem;
       },
     });
+  }
+
+  /** Dials a shard that has no link yet, until it has one or the returned function is called. */
+  dialLink(leader: PeerShard, onLinked: () => void): () => void {
+    const wanted = { ...leader, onLinked };
+    this.#wanted.add(wanted);
+    this.#dialer.dialMissing();
+    return () => this.#wanted.delete(wanted);
+  }
+
+  #onLinked({ nodeId, shard }: PeerShard): void {
+    for (const wanted of [...this.#wanted])
+      if (wanted.nodeId === nodeId && wanted.shard === shard && this.#wanted.delete(wanted)) wanted.onLinked();
   }
 
   /** Call this with every update that the shard is given. */

@@ -11,6 +11,7 @@
 use super::clocks::Clocks;
 use super::codec::{BindingKeyLimit, BindingTopicRules};
 use super::event_abi::{exact, index_of, rejection, REJECTION_CODES};
+use super::forwarding::{BindingAppended, BindingWindow};
 use super::guarded;
 use super::net::ThreadNet;
 use super::replication::ReplicationSlot;
@@ -25,7 +26,7 @@ use crate::io::Timer;
 use crate::latency_histogram::LatencyHistogram;
 use crate::net::NetEvent;
 use crate::ring::{LeaseHolder, RingWriter};
-use crate::storage::types::{Durability, TopicId};
+use crate::storage::types::TopicId;
 use crate::storage::Store;
 use napi::bindgen_prelude::{Either, Env, Function, Uint8Array};
 use napi_derive::napi;
@@ -45,7 +46,7 @@ pub struct FastPathDriver {
     pub store: Rc<RefCell<Option<Store>>>,
     pub clocks: Rc<Cell<Clocks>>,
     pub fast_path: RefCell<FastPath>,
-    replication: ReplicationSlot,
+    pub replication: ReplicationSlot,
     timer: Timer,
     /// When the timer fires, or `None` if it is not armed.
     fires_at_ms: Cell<Option<u64>>,
@@ -66,14 +67,14 @@ impl FastPathDriver {
         let web_sockets = self.web_sockets.borrow();
         let mut web_sockets = web_sockets.borrow_mut();
         // Appends go to the followers before clients are served, and the followers' reports release acknowledgements.
-        self.replication.run(store, now);
+        self.replication.run_before_clients(store, now, &mut fast_path.env.peer_frames);
         loop {
             if let Some(web_sockets) = &mut *web_sockets {
                 run_both(&mut fast_path, net, web_sockets, store, clocks);
             } else {
                 fast_path.run(net, store, now, clocks.now_us());
             }
-            if !self.replication.run_again(store, now) {
+            if !self.replication.run_after_clients(store, now, &mut fast_path.env.peer_frames) {
                 break;
             }
         }
@@ -129,7 +130,8 @@ impl FastPathDriver {
     /// Runs the fast path during JavaScript's store tick. Returns true if JavaScript has work besides the store's events.
     pub fn run_in_tick(&self) -> bool {
         self.run();
-        self.fast_path.borrow().has_js_events()
+        // Once the Kafka sockets have closed, nothing takes their events any more.
+        self.net.borrow().is_some() && self.fast_path.borrow().has_js_events()
     }
 
     /// Arms the timer unless it already fires earlier. Firing too early costs one extra run.
@@ -193,6 +195,8 @@ pub struct BindingFastPathOptions {
     pub read_error_codes: Vec<i32>,
     /// Upper bounds of the latency histogram's buckets, in seconds.
     pub bounds: Vec<f64>,
+    /// The most that one link of another node may forward without a response.
+    pub forwarded_max: BindingWindow,
 }
 
 /// What the fast path may do with requests for one topic.
@@ -229,15 +233,20 @@ pub struct BindingRejection {
     pub request: f64,
     /// The request's frame without its records.
     pub outline: Uint8Array,
-    /// Six numbers per partition, in one of three forms:
-    ///
-    /// - 1 (stored), log start, base offset, timestamp, leader epoch, flags (1 buffered, 2 duplicate)
-    /// - 2 (rejected), log start, code, three details
-    /// - 3 (timed out), log start, four zeros
-    pub outcomes: Vec<f64>,
+    /// One outcome for each partition, in request order.
+    pub outcomes: Vec<BindingOutcome>,
 }
 
-const OUTCOME_WORDS: usize = 6;
+/// The outcome of one batch has at most one field. With none, the request has timed out.
+#[napi(object, js_name = "Outcome")]
+#[derive(Default)]
+pub struct BindingOutcome {
+    pub stored: Option<BindingAppended>,
+    /// The store's rejection code, and three details.
+    pub rejection: Option<Vec<f64>>,
+    /// The failure that a leader on another node has reported, as JSON.
+    pub failure: Option<String>,
+}
 
 /// Per-connection limits for WebSocket clients.
 #[napi(object, js_name = "MessageLimits")]
@@ -256,8 +265,7 @@ pub struct BindingMessageLimits {
 pub struct BindingMessageRejection {
     pub connection: f64,
     pub request_id: u32,
-    /// Encoded like the outcomes of a Kafka request.
-    pub outcomes: Vec<f64>,
+    pub outcomes: Vec<BindingOutcome>,
 }
 
 /// Cumulative counters since the fast path was opened.
@@ -268,6 +276,11 @@ pub struct BindingFastPathCounters {
     /// Number and total size of the WebSocket messages served.
     pub messages: f64,
     pub messages_size: f64,
+    /// Number and total size of the batches forwarded to other nodes, and of those received from them.
+    pub forwarded: f64,
+    pub forwarded_size: f64,
+    pub served: f64,
+    pub served_size: f64,
     /// Current number of delayed fetches.
     pub waiting: u32,
     /// Current number and memory of fetch sessions.
@@ -307,6 +320,7 @@ impl BindingFastPath {
             sessions_max: options.sessions_max as usize,
             sessions_size_max: options.sessions_size_max as usize,
             produce_timeout_min_ms: options.produce_timeout_ms_min as u64,
+            forwarded_max: options.forwarded_max.into(),
             read_error_codes: ReadErrorCodes {
                 not_leader: code(not_leader),
                 unknown_partition: code(unknown_partition),
@@ -466,7 +480,11 @@ impl BindingFastPath {
         guarded(|| {
             let MessageRejection { connection, request_id, outcomes } =
                 self.driver.fast_path.borrow_mut().messages.take_rejection()?;
-            Some(BindingMessageRejection { connection: exact(connection), request_id, outcomes: encode_outcomes(&outcomes) })
+            Some(BindingMessageRejection {
+                connection: exact(connection),
+                request_id,
+                outcomes: outcomes.into_iter().map(export_outcome).collect(),
+            })
         })
     }
 
@@ -530,7 +548,13 @@ impl BindingFastPath {
         guarded(|| {
             let mut fast_path = self.driver.fast_path.borrow_mut();
             let counters = fast_path.env.counters;
+            let ((forwarded, forwarded_size), (served, served_size)) =
+                (fast_path.env.forwarder.totals(), fast_path.forwarded.totals());
             BindingFastPathCounters {
+                forwarded: exact(forwarded),
+                forwarded_size: exact(forwarded_size),
+                served: exact(served),
+                served_size: exact(served_size),
                 requests: exact(counters.requests),
                 copied_size: exact(counters.copied_size),
                 messages: exact(counters.messages),
@@ -613,26 +637,19 @@ fn policy_of(id: TopicId, policy: BindingTopicPolicy) -> TopicPolicy {
 }
 
 fn binding_rejection(Rejection { connection, request, outline, outcomes }: Rejection) -> BindingRejection {
-    let outcomes = encode_outcomes(&outcomes);
+    let outcomes = outcomes.into_iter().map(export_outcome).collect();
     BindingRejection { connection: exact(connection), request: exact(request), outline: outline.into(), outcomes }
 }
 
-fn encode_outcomes(outcomes: &[(Outcome, u64)]) -> Vec<f64> {
-    let mut words = Vec::with_capacity(outcomes.len() * OUTCOME_WORDS);
-    for (outcome, log_start) in outcomes {
-        let encoded = match outcome {
-            Outcome::Stored(ack) => {
-                let flags = u8::from(ack.durability == Durability::Buffered) | u8::from(ack.is_duplicate) << 1;
-                let epoch = f64::from(ack.leader_epoch);
-                [1.0, exact(*log_start), exact(ack.base.0), ack.timestamp as f64, epoch, f64::from(flags)]
-            }
-            Outcome::Rejected(error) => {
-                let (code, [first, second, third]) = rejection(error);
-                [2.0, exact(*log_start), index_of(&REJECTION_CODES, code) as f64, first, second, third]
-            }
-            Outcome::TimedOut => [3.0, exact(*log_start), 0.0, 0.0, 0.0, 0.0],
-        };
-        words.extend(encoded);
+pub(super) fn export_outcome((outcome, log_start): (Outcome, u64)) -> BindingOutcome {
+    let none = BindingOutcome::default();
+    match outcome {
+        Outcome::Stored(ack) => BindingOutcome { stored: Some(BindingAppended::of(&ack, log_start)), ..none },
+        Outcome::Rejected(error) => {
+            let (code, [first, second, third]) = rejection(&error);
+            BindingOutcome { rejection: Some(vec![index_of(&REJECTION_CODES, code) as f64, first, second, third]), ..none }
+        }
+        Outcome::Failed(failure) => BindingOutcome { failure: Some(failure), ..none },
+        Outcome::TimedOut => none,
     }
-    words
 }

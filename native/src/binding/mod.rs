@@ -17,6 +17,7 @@ pub mod event_abi;
 pub mod failure;
 pub mod fast_path;
 pub mod fast_path_reads;
+pub mod forwarding;
 pub mod handover;
 pub mod inspection;
 pub mod net;

@@ -309,7 +309,10 @@ impl BindingNet {
             header[2] = net.deadline_ms().map_or(-1.0, exact);
             header[3] = exact(net.buffered_memory() as u64);
             header[4] = exact(net.connections_count() as u64);
-            let rejections = driver.map(|driver| driver.fast_path.borrow().kafka.produces.rejections_count());
+            let rejections = driver.map(|driver| {
+                let fast_path = driver.fast_path.borrow();
+                fast_path.kafka.produces.rejections_count() + fast_path.forwarding_events_count()
+            });
             let rejections =
                 rejections.or_else(|| messages_driver.map(|driver| driver.fast_path.borrow().messages.rejections_count()));
             header[5] = exact(rejections.unwrap_or(0) as u64);

@@ -17,7 +17,8 @@ use crate::io::socket::tls::TlsSockets;
 use crate::io::socket::{Sockets, SocketsChoice};
 use crate::io::{open_sockets, IoResult, Timer};
 use crate::replication::{
-    is_replication_event, LinkError, NodeInfo, Notice, Peer, ReplicationSettings, Replicator, Side, Throttle, WhenFull,
+    is_replication_event, ForwardedFrames, LinkError, LinkId, NodeInfo, Notice, Peer, ReplicationSettings, Replicator, Side,
+    Throttle, WhenFull,
 };
 use crate::storage::{Now, Store};
 use napi::bindgen_prelude::{Either, Env, Function};
@@ -39,9 +40,41 @@ struct ReplicationDriver {
 }
 
 impl ReplicationSlot {
-    /// Call this after using the store. Returns true if the store may have new events or an earlier deadline.
+    /// Call this after using the store, on a thread whose fast path is not running. Returns true if the store may have new events
+    /// or an earlier deadline.
     pub fn run(&self, store: &mut Store, now: Now) -> bool {
-        self.run_with(store, now, Replicator::run)
+        let has_informed_store = self.run_with(store, now, Replicator::run);
+        // Such a thread has offered no window for forwarded batches, or is about to close its links.
+        self.exchange(&mut ForwardedFrames::default());
+        has_informed_store
+    }
+
+    /// Starts a run of the fast path. `run_after_clients` must follow.
+    pub fn run_before_clients(&self, store: &mut Store, now: Now, frames: &mut ForwardedFrames) {
+        self.exchange(frames);
+        self.run_with(store, now, Replicator::run_before_clients);
+        self.exchange(frames);
+    }
+
+    /// Sends what serving the clients has led to. Sockets are not read twice, so a busy link cannot hold the thread. Returns true
+    /// if the fast path must run again.
+    pub fn run_after_clients(&self, store: &mut Store, now: Now, frames: &mut ForwardedFrames) -> bool {
+        let must_send = !frames.to_send.is_empty() || self.with(|driver| driver.replicator.has_deferred_offsets()) == Some(true);
+        if !must_send && !store.has_changed_replicas() && !store.has_events() {
+            return false;
+        }
+        self.exchange(frames);
+        let has_informed_store = self.run_with(store, now, Replicator::run_without_receiving);
+        self.exchange(frames);
+        has_informed_store || !frames.received.is_empty()
+    }
+
+    fn exchange(&self, frames: &mut ForwardedFrames) {
+        self.with(|driver| driver.replicator.exchange(frames));
+    }
+
+    pub fn link_for_appends(&self, node: i32, shard: u32) -> Option<LinkId> {
+        self.with(|driver| driver.replicator.link_for_appends(node, shard))?
     }
 
     fn run_with(&self, store: &mut Store, now: Now, run: fn(&mut Replicator<TlsSockets>, &mut Store, Now) -> bool) -> bool {
@@ -51,6 +84,10 @@ impl ReplicationSlot {
             driver.replicator.poll_sockets();
         }
         let has_informed_store = run(&mut driver.replicator, store, now);
+        // Another run follows at once, and arms the timer.
+        if driver.replicator.has_deferred_offsets() {
+            return has_informed_store;
+        }
         // Only the timer's callback reaches the JavaScript that dials and logs.
         let is_due = driver.replicator.needs_owner() || driver.replicator.sockets().has_pending_events();
         let due_ms = if is_due { Some(0) } else { driver.replicator.deadline_ms() };
@@ -58,17 +95,12 @@ impl ReplicationSlot {
         has_informed_store
     }
 
-    /// Like `run`, but only if the store has changed since. Sockets are not served twice, so a busy link cannot hold the thread.
-    pub fn run_again(&self, store: &mut Store, now: Now) -> bool {
-        (store.has_changed_replicas() || store.has_events()) && self.run_with(store, now, Replicator::run_without_receiving)
-    }
-
     /// Takes replication's events out of the store, so that they do not reach JavaScript.
     pub fn take_events(&self, store: &mut Store, now: Now) {
         let events = store.take_events_where(is_replication_event);
         if !events.is_empty() && self.0.borrow().is_some() {
             store.put_back_events(events);
-            self.run_again(store, now);
+            self.run_with(store, now, Replicator::run_without_receiving);
             self.with(|driver| driver.arm_timer(0, now));
         }
     }

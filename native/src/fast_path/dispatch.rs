@@ -105,13 +105,21 @@ impl KafkaRequests {
             if client.js_in_flight.is_empty() && net.is_output_idle(number) {
                 let held = std::mem::take(&mut client.held);
                 held.into_iter().for_each(|event| self.dispatch(env, net, event));
+                // If the first could not start after all, holding the rest again would allow only one request per commit.
+                if self.deferred.pop_if(|last| *last == number).is_some() {
+                    self.hand_held_to_js(net, number);
+                }
             } else if env.may_defer(net) {
                 self.deferred.push(number);
             } else {
-                let held = std::mem::take(&mut self.clients.get_or_add(number).held);
-                held.into_iter().for_each(|event| self.hand_to_js(net, number, event));
+                self.hand_held_to_js(net, number);
             }
         }
+    }
+
+    fn hand_held_to_js<S: Sockets>(&mut self, net: &Net<S>, number: ConnectionNumber) {
+        let held = std::mem::take(&mut self.clients.get_or_add(number).held);
+        held.into_iter().for_each(|event| self.hand_to_js(net, number, event));
     }
 
     /// Starts the request on the fast path. Returns false, leaving the frame untouched, if it must take the slow path.

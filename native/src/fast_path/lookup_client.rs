@@ -4,7 +4,7 @@ use super::budget::Reservation;
 use super::links::Links;
 use super::lookups::{Batches, Location, Lookup};
 use super::mailbox::Message;
-use super::pending_ops::{PendingOp, PendingOps};
+use super::pending_ops::{PendingOp, PendingOps, Source};
 use super::read_memory::ReadMemory;
 
 /// No fetch starts while this many lookups are in flight. The lookups of closed connections would otherwise pile up in the
@@ -35,7 +35,7 @@ pub struct LookupClient {
 
 impl LookupClient {
     pub fn new(local_shard: u32, read_size_max: usize) -> Self {
-        Self { pending: PendingOps::new(local_shard), memory: ReadMemory::new(read_size_max) }
+        Self { pending: PendingOps::new(local_shard, Source::Kafka), memory: ReadMemory::new(read_size_max) }
     }
 
     pub fn has_capacity(&self) -> bool {

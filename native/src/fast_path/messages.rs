@@ -1,7 +1,7 @@
 //! Fast path for the produce messages of WebSocket clients, from frame to response (decision 0024).
 //!
 //! ```text
-//!   frame ─► dispatch ─┬─ eligible, and JavaScript is idle on this connection ─► rings ─► log ─► response
+//!   frame ─► dispatch ─┬─ eligible, and JavaScript is idle on this connection ─► rings or forwarder.rs ─► response
 //!                      ├─ eligible, and JavaScript will finish soon ─► held until it does, or until an ineligible frame follows
 //!                      └─ anything else ─► JavaScript
 //! ```
@@ -15,8 +15,8 @@ use super::deadlines::Deadlines;
 use super::feeds::Feeds;
 use super::grants::Access;
 use super::mailbox::AppendResult;
-use super::pending_ops::{PendingOp, PendingOps};
-use super::produce::{are_distinct, entry_of, Entry};
+use super::pending_ops::{PendingOp, PendingOps, Source};
+use super::produce::{are_distinct, entry_of, Destination, Entry};
 use super::rejection::Outcome;
 use super::websocket_output::Outgoing;
 use super::{Environment, Permissions};
@@ -26,12 +26,14 @@ use crate::net::{ConnectionNumber, Net, NetEvent, SlowPathState};
 use crate::protocol::kafka::TopicName;
 use crate::protocol::records::masked::Masked;
 use crate::protocol::websocket::{write_produce_reply, ProduceMessage, StoredBatch};
-use crate::storage::types::Acks;
+use crate::storage::types::{Acks, PartitionId};
 use std::collections::{HashMap, VecDeque};
 
 /// Must match the values in ts/gateway/websocket/messages/produce.ts.
 const TIMEOUT_MS_DEFAULT: u32 = 30_000;
 const TIMEOUT_MS_MAX: u32 = 300_000;
+/// Frames are held for at most this long. JavaScript may be waiting for the leader of one partition, and must not delay the others.
+const HOLD_MS_MAX: u64 = 50;
 /// Longer than any valid topic name.
 const NAME_SIZE_MAX: usize = 256;
 
@@ -96,8 +98,8 @@ pub struct Messages {
     /// The key for the next in-flight message.
     next: u64,
     senders: HashMap<ConnectionNumber, Sender>,
-    /// Connections with frames held until JavaScript finishes earlier messages.
-    deferred: Vec<ConnectionNumber>,
+    /// Connections with frames held until JavaScript finishes earlier messages, each with the end of its hold, oldest first.
+    deferred: Vec<(ConnectionNumber, u64)>,
     /// Keys of the messages whose batches all have an outcome.
     done: Vec<u64>,
     /// Keys of the messages started since responses were last sent.
@@ -113,7 +115,7 @@ impl Messages {
     pub fn new(shard: u32) -> Self {
         Self {
             limits: MessageLimits::default(),
-            pending_ops: PendingOps::for_messages(shard),
+            pending_ops: PendingOps::new(shard, Source::WebSocket),
             feeds: Feeds::default(),
             permissions: Permissions::default(),
             message: ProduceMessage::default(),
@@ -145,10 +147,10 @@ impl Messages {
         usage.count < limits.requests_max && has_capacity && !usage.has_id
     }
 
-    fn hold(&mut self, number: ConnectionNumber, event: NetEvent) {
+    fn hold(&mut self, number: ConnectionNumber, event: NetEvent, now_ms: u64) {
         let sender = self.senders.entry(number).or_default();
         if sender.held.is_empty() {
-            self.deferred.push(number);
+            self.deferred.push((number, now_ms + HOLD_MS_MAX));
         }
         sender.held.push_back(event);
     }
@@ -192,7 +194,7 @@ impl Messages {
     }
 
     pub(super) fn deadline_ms(&self) -> Option<u64> {
-        self.deadlines.first_ms()
+        self.deadlines.first_ms().into_iter().chain(self.deferred.first().map(|(_, until_ms)| *until_ms)).min()
     }
 
     fn forward_to_js(&mut self, event: NetEvent) {
@@ -251,7 +253,7 @@ impl Messages {
         let js_state = net.slow_path_state(connection);
         let is_held = js_state != SlowPathState::Busy && (has_held || js_state == SlowPathState::Quick);
         if is_held && env.may_defer(net) && self.is_eligible_message(env, net, &event) {
-            self.hold(connection, event);
+            self.hold(connection, event, env.now.monotonic_ms);
         } else if is_held || js_state == SlowPathState::Busy || !self.start_message(env, net, &event) {
             self.hand_held_to_js(net, connection);
             net.on_frame_delivered(connection);
@@ -266,15 +268,15 @@ impl Messages {
             net.on_frame_delivered(number);
             self.js_events.push_back(event);
         }
-        self.deferred.retain(|other| *other != number);
+        self.deferred.retain(|(other, _)| *other != number);
     }
 
     /// Dispatches held frames again once JavaScript has finished, or has started something slow.
     fn dispatch_deferred_messages<S: Sockets>(&mut self, env: &mut Environment, net: &mut Net<S>) {
-        for number in std::mem::take(&mut self.deferred) {
+        for (number, until_ms) in std::mem::take(&mut self.deferred) {
             if net.slow_path_state(number) == SlowPathState::Quick {
-                if env.may_defer(net) {
-                    self.deferred.push(number);
+                if env.may_defer(net) && env.now.monotonic_ms < until_ms {
+                    self.deferred.push((number, until_ms));
                 } else {
                     self.hand_held_to_js(net, number);
                 }
@@ -282,6 +284,8 @@ impl Messages {
             }
             let held = self.senders.get_mut(&number).map(|sender| std::mem::take(&mut sender.held));
             held.into_iter().flatten().for_each(|event| self.dispatch_message(env, net, event));
+            // If one could not start after all, holding the rest again would allow only one message per commit.
+            self.hand_held_to_js(net, number);
         }
     }
 
@@ -377,7 +381,7 @@ impl Messages {
     ) -> Option<Vec<Entry>> {
         // Eligible only with acks from all replicas or from the leader, and with no minimum durability required of the topic.
         let is_eligible = message.acks <= 1 && message.durability_min <= 1 && !message.entries.is_empty();
-        if !is_eligible || !env.routing.accepts_writes {
+        if !is_eligible {
             return None;
         }
         if !self.permissions.allowances.covers(connection, Access::Write, bytes.size()) {
@@ -387,12 +391,18 @@ impl Messages {
             let mut name_buffer = [0; NAME_SIZE_MAX];
             let name = bytes.slice(entry.topic.clone()).copy_to(name_buffer.get_mut(..entry.topic.len())?);
             let policy = env.routing.topic(name, &TopicName::Text(0..name.len()))?;
-            let route = policy.partition(i32::try_from(entry.partition).ok()?)?;
+            let destination = match policy.partition(i32::try_from(entry.partition).ok()?) {
+                Some(route) => env.routing.accepts_writes.then_some(route)?.into(),
+                None => {
+                    let partition = PartitionId { topic: policy.id, index: entry.partition };
+                    Destination::Remote(env.forwarder.route(partition, entry.batch.len())?)
+                }
+            };
             let grant = self.permissions.grants.get(connection, policy.id, Access::Write)?;
-            entry_of(route, policy.produce?, grant, bytes.slice(entry.batch.clone()), env.now)
+            entry_of(destination, policy.produce?, grant, bytes.slice(entry.batch.clone()), env.now)
         });
         let entries: Vec<Entry> = entries.collect::<Option<_>>()?;
-        are_distinct(entries.iter().map(Entry::key)).then_some(entries)
+        are_distinct(entries.iter().map(|entry| entry.destination)).then_some(entries)
     }
 
     pub(super) fn on_appended(&mut self, result: AppendResult) {

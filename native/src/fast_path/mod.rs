@@ -29,6 +29,8 @@ mod dispatch;
 pub mod feeds;
 mod fetch;
 pub mod fetch_sessions;
+pub mod forwarded;
+pub mod forwarder;
 mod grants;
 mod links;
 mod lookup_client;
@@ -61,15 +63,18 @@ use crate::io::socket::Sockets;
 use crate::latency_histogram::LatencyHistogram;
 use crate::net::{ConnectionNumber, Net};
 use crate::protocol::records::rules::KeyLimit;
+use crate::replication::{ForwardedFrames, LinkEvent};
 use crate::storage::types::TopicId;
 use crate::storage::{Now, ReadError, Store};
 use allowances::Allowances;
 use budget::Budget;
 use dispatch::KafkaRequests;
 use feeds::Feed;
+use forwarded::Forwarded;
+use forwarder::{Forwarder, Window};
 use grants::Grants;
 use mailbox::Message;
-use pending_ops::is_websocket_op;
+use pending_ops::{source_of, Source};
 use record_checks::RecordChecks;
 use routing::RoutingTable;
 use store_events::LocalShard;
@@ -92,6 +97,8 @@ pub struct FastPathSettings {
     pub produce_timeout_min_ms: u64,
     /// Kafka error codes for failed reads, supplied by TypeScript.
     pub read_error_codes: ReadErrorCodes,
+    /// The most that one link of another node may forward without a response.
+    pub forwarded_max: Window,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -129,6 +136,9 @@ pub struct FastPathCounters {
 /// The state that the parts of the fast path share.
 pub struct Environment {
     pub routing: RoutingTable,
+    pub forwarder: Forwarder,
+    /// The owner exchanges these with the thread's replicator before and after each run.
+    pub peer_frames: ForwardedFrames,
     links: Links,
     record_checks: RecordChecks,
     /// Memory budget for the state of in-flight requests.
@@ -162,6 +172,7 @@ pub struct FastPath {
     pub env: Environment,
     pub kafka: KafkaRequests,
     pub messages: Messages,
+    pub forwarded: Forwarded,
     pub shard: LocalShard,
     /// Scratch buffer, reused across calls.
     inbox: Vec<Message>,
@@ -174,10 +185,13 @@ impl FastPath {
         Self {
             kafka: KafkaRequests::new(links.local_shard, &settings),
             messages: Messages::new(links.local_shard),
+            forwarded: Forwarded::new(links.local_shard, settings.forwarded_max),
             shard: LocalShard::new(&links, settings.sends_files),
             inbox: Vec::new(),
             env: Environment {
                 routing: RoutingTable::default(),
+                forwarder: Forwarder::default(),
+                peer_frames: ForwardedFrames::default(),
                 links,
                 record_checks: RecordChecks::default(),
                 request_budget: Budget::new(settings.request_size_max),
@@ -198,6 +212,7 @@ impl FastPath {
         self.shard.publish_tails(&mut self.env.links, store);
         self.handle_events_before_timeout(store, now);
         self.kafka.clients.expire(now.monotonic_ms);
+        self.handle_peer_frames();
         loop {
             for _ in 0..net.events().len() {
                 let Some(event) = net.events().pop_front() else { break };
@@ -224,6 +239,23 @@ impl FastPath {
             self.env.links.local_mailbox().set_awaits_journal();
         }
         self.env.links.wake_others();
+    }
+
+    fn handle_peer_frames(&mut self) {
+        self.forwarded.start_unblocked(&mut self.env);
+        let mut received = std::mem::take(&mut self.env.peer_frames.received);
+        for (link, event) in received.drain(..) {
+            match event {
+                LinkEvent::Append { id, append } => self.forwarded.on_append(&mut self.env, link, id, append),
+                LinkEvent::Appended { id, result } => self.env.forwarder.on_appended(link, id, result),
+                LinkEvent::Closed => {
+                    self.forwarded.on_closed(link);
+                    self.env.forwarder.on_closed(link);
+                }
+            }
+        }
+        self.env.peer_frames.received = received;
+        self.env.forwarder.take_results().for_each(|result| self.messages.on_appended(result));
     }
 
     /// Handles the mailbox doorbell: other threads have delivered messages or written batches into this store's rings.
@@ -332,8 +364,11 @@ impl FastPath {
 
     fn handle_message(&mut self, store: &mut Store, message: Message) {
         match message {
-            Message::Appended(result) if is_websocket_op(result.request_id) => self.messages.on_appended(result),
-            Message::Appended(result) => self.kafka.produces.on_appended(&mut self.kafka.clients, result),
+            Message::Appended(result) => match source_of(result.request_id) {
+                Source::Kafka => self.kafka.produces.on_appended(&mut self.kafka.clients, result),
+                Source::WebSocket => self.messages.on_appended(result),
+                Source::Peer => self.forwarded.on_appended(&mut self.env, result),
+            },
             Message::Advanced(key) => {
                 self.messages.feeds.on_advanced(key);
                 self.kafka.fetches.on_advanced(&mut self.kafka.clients, key);
@@ -345,7 +380,12 @@ impl FastPath {
 
     #[must_use]
     pub fn has_js_events(&self) -> bool {
-        self.kafka.has_js_events() || self.messages.has_js_events()
+        self.kafka.has_js_events() || self.messages.has_js_events() || self.forwarding_events_count() > 0
+    }
+
+    #[must_use]
+    pub fn forwarding_events_count(&self) -> usize {
+        self.env.forwarder.js_events_count() + self.forwarded.js_events_count()
     }
 
     /// Memory used by requests that have started and have not been responded to.

@@ -18,12 +18,20 @@ pub fn origin_shard_of(request_id: u64) -> u32 {
     ((request_id & !FAST_PATH_BIT) >> ORIGIN_SHIFT) as u32
 }
 
-/// Flag in the slot index: the operation belongs to a WebSocket message, not to a Kafka request.
-const MESSAGE_BIT: u32 = 1 << 31;
+/// The two bits above the slot index hold the `Source`.
+const SOURCE_SHIFT: u32 = 30;
+
+/// The kind of connection that an operation is for.
+#[derive(Clone, Copy)]
+pub enum Source {
+    Kafka = 0,
+    WebSocket = 1,
+    Peer = 2,
+}
 
 #[must_use]
-pub fn is_websocket_op(request_id: u64) -> bool {
-    request_id as u32 & MESSAGE_BIT != 0
+pub fn source_of(request_id: u64) -> Source {
+    [Source::Kafka, Source::WebSocket, Source::Peer][(request_id as u32 >> SOURCE_SHIFT) as usize]
 }
 
 /// The origin of a store operation: a connection, one of its requests, and the partition entry within that request.
@@ -38,20 +46,15 @@ pub struct PendingOp {
 /// Slab of pending operations. Each request id completes exactly once, even if its connection has closed, and is then reused.
 pub struct PendingOps {
     shard: u32,
-    kind_bit: u32,
+    source: Source,
     slots: Vec<Option<PendingOp>>,
     free: Vec<usize>,
 }
 
 impl PendingOps {
     #[must_use]
-    pub fn new(shard: u32) -> Self {
-        Self { shard, kind_bit: 0, slots: Vec::new(), free: Vec::new() }
-    }
-
-    #[must_use]
-    pub fn for_messages(shard: u32) -> Self {
-        Self { kind_bit: MESSAGE_BIT, ..Self::new(shard) }
+    pub fn new(shard: u32, source: Source) -> Self {
+        Self { shard, source, slots: Vec::new(), free: Vec::new() }
     }
 
     pub fn count(&self) -> usize {
@@ -64,11 +67,11 @@ impl PendingOps {
             self.slots.len() - 1
         });
         self.slots[index] = Some(op);
-        FAST_PATH_BIT | u64::from(self.shard) << ORIGIN_SHIFT | u64::from(self.kind_bit | index as u32)
+        FAST_PATH_BIT | u64::from(self.shard) << ORIGIN_SHIFT | (self.source as u64) << SOURCE_SHIFT | index as u64
     }
 
     pub fn complete(&mut self, request_id: u64) -> PendingOp {
-        let index = (request_id as u32 & !MESSAGE_BIT) as usize;
+        let index = (request_id % (1 << SOURCE_SHIFT)) as usize;
         self.free.push(index);
         self.slots[index].take().expect("a request id completes exactly once")
     }

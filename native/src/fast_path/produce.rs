@@ -2,10 +2,11 @@
 
 use super::budget::Reservation;
 use super::client::{Client, Clients, Request};
+use super::forwarder::RemoteRoute;
 use super::grants::{Access, Grant};
 use super::links::Wakeup;
 use super::mailbox::AppendResult;
-use super::pending_ops::{PendingOp, PendingOps};
+use super::pending_ops::{PendingOp, PendingOps, Source};
 use super::rejection::{Outcome, Rejection};
 use super::response::Response;
 use super::routing::{PartitionRoute, ProducePolicy};
@@ -14,12 +15,14 @@ use super::{Environment, FastPathSettings, Permissions};
 use crate::net::ConnectionNumber;
 use crate::protocol::kafka::{write_produce_response, ProducePartitionResult, ProduceRequest};
 use crate::protocol::records::masked::Masked;
+use crate::replication::frame::Append;
 use crate::ring::Claim;
 use crate::storage::log::partition::Ack;
 use crate::storage::types::Acks;
 use crate::storage::{Now, FLAG_ACKS_LEADER, FLAG_VALID_RECORDS};
 use rustc_hash::{FxBuildHasher, FxHashSet};
 use std::collections::VecDeque;
+use std::hash::Hash;
 use std::ops::Range;
 
 /// Older versions do not support zstd, which the slow path checks.
@@ -46,11 +49,22 @@ pub struct Produce {
     is_sent_to_js: bool,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Destination {
+    Local(PartitionKey),
+    Remote(RemoteRoute),
+}
+
+impl From<PartitionRoute> for Destination {
+    fn from(PartitionRoute { shard, handle, .. }: PartitionRoute) -> Self {
+        Self::Local(PartitionKey { shard, handle })
+    }
+}
+
 /// One batch of a request.
 #[derive(Clone)]
 pub struct Entry {
-    shard: u32,
-    handle: u32,
+    pub destination: Destination,
     policy: ProducePolicy,
     grant: Grant,
     pub outcome: Option<Outcome>,
@@ -58,12 +72,13 @@ pub struct Entry {
 }
 
 impl Entry {
-    pub(super) fn key(&self) -> PartitionKey {
-        PartitionKey { shard: self.shard, handle: self.handle }
+    fn is_local(&self) -> bool {
+        matches!(self.destination, Destination::Local(_))
     }
 
+    /// A leader on another node applies the topic's rules itself, but knows nothing of the client's token.
     fn must_read_records(&self) -> bool {
-        self.policy.rules.must_read_records() || matches!(self.grant, Grant::Keys(_))
+        (self.is_local() && self.policy.rules.must_read_records()) || matches!(self.grant, Grant::Keys(_))
     }
 
     /// Records the batch's append result. Returns false if the batch had already timed out.
@@ -113,8 +128,8 @@ impl Produce {
 }
 
 impl Environment {
-    /// Publishes all batches to their shards' rings. Publishes none and returns `None` if any ring lacks space. `is_pipelined`
-    /// says that the response has to wait for an earlier one anyway.
+    /// Passes all batches to their shards' rings or their leaders' links. Passes on none and returns `None` if one lacks space or
+    /// fails a check of its records. `is_pipelined` says that the response has to wait for an earlier one anyway.
     pub(super) fn append_batches<'frame>(
         &mut self,
         entries: &[Entry],
@@ -126,29 +141,50 @@ impl Environment {
         for (batch, entry) in batches.clone().zip(entries).filter(|(_, entry)| entry.must_read_records()) {
             self.record_checks.accepts(&batch.to_bytes(), entry.policy.rules, &entry.grant, self.now.wall_ms).then_some(())?;
         }
-        let claims = self.claim_all(entries, batches.clone().map(Masked::size))?;
-        for (index, ((batch, claim), entry)) in batches.zip(claims).zip(entries).enumerate() {
-            let request_id = register(index);
-            // A replicated batch goes to the followers at once, while its journal write is still waiting.
-            let may_wait = is_pipelined && entry.policy.is_synced && !entry.policy.is_replicated;
-            let wakeup = if may_wait { Wakeup::AfterJournalWrite } else { Wakeup::Now };
-            let flags =
-                u32::from(acks == Acks::Leader) * FLAG_ACKS_LEADER + u32::from(entry.must_read_records()) * FLAG_VALID_RECORDS;
-            self.links.publish(entry.key(), claim, batch, flags, request_id, wakeup);
-            self.counters.copied_size += batch.size() as u64;
+        let sizes = entries.iter().zip(batches.clone().map(Masked::size));
+        self.fit_in_windows(sizes.clone()).then_some(())?;
+        let mut claims = self.claim_all(sizes)?.into_iter();
+        for (index, (batch, entry)) in batches.zip(entries).enumerate() {
+            match entry.destination {
+                Destination::Local(key) => {
+                    // A replicated batch goes to the followers at once, while its journal write is still waiting.
+                    let may_wait = is_pipelined && entry.policy.is_synced && !entry.policy.is_replicated;
+                    let wakeup = if may_wait { Wakeup::AfterJournalWrite } else { Wakeup::Now };
+                    let flags = u32::from(acks == Acks::Leader) * FLAG_ACKS_LEADER
+                        + u32::from(entry.must_read_records()) * FLAG_VALID_RECORDS;
+                    let (_, claim) = claims.next().expect("every local batch has a claim");
+                    self.links.publish(key, claim, batch, flags, register(index), wakeup);
+                    self.counters.copied_size += batch.size() as u64;
+                }
+                Destination::Remote(RemoteRoute { link, partition, leader_epoch }) => {
+                    let append = Append { partition, leader_epoch, context: String::new(), batch: batch.to_bytes().into_owned() };
+                    self.forwarder.send(&mut self.peer_frames, link, register(index), append);
+                }
+            }
         }
         Some(())
     }
 
-    /// Claims a ring slot for every batch, or for none.
-    fn claim_all(&mut self, entries: &[Entry], sizes: impl Iterator<Item = usize>) -> Option<Vec<Claim>> {
-        let mut claims = Vec::with_capacity(entries.len());
-        for (entry, size) in entries.iter().zip(sizes) {
-            let Some(claim) = self.links.to(entry.shard).claim(size) else {
-                entries.iter().zip(claims).for_each(|(entry, claim)| self.links.to(entry.shard).abort(claim));
+    /// Counts each remote batch together with all earlier ones, even those for other links.
+    fn fit_in_windows<'entry>(&self, mut sizes: impl Iterator<Item = (&'entry Entry, usize)>) -> bool {
+        let (mut count, mut total_size) = (0, 0);
+        sizes.all(|(entry, size)| {
+            let Destination::Remote(route) = entry.destination else { return true };
+            (count, total_size) = (count + 1, total_size + size);
+            self.forwarder.has_space(route.link, count, total_size)
+        })
+    }
+
+    /// Claims a ring slot for every local batch, or for none. Each claim comes with its shard.
+    fn claim_all<'entry>(&mut self, sizes: impl Iterator<Item = (&'entry Entry, usize)>) -> Option<Vec<(u32, Claim)>> {
+        let mut claims = Vec::with_capacity(sizes.size_hint().0);
+        for (entry, size) in sizes {
+            let Destination::Local(PartitionKey { shard, .. }) = entry.destination else { continue };
+            let Some(claim) = self.links.to(shard).claim(size) else {
+                claims.into_iter().for_each(|(shard, claim)| self.links.to(shard).abort(claim));
                 return None;
             };
-            claims.push(claim);
+            claims.push((shard, claim));
         }
         Some(claims)
     }
@@ -156,9 +192,13 @@ impl Environment {
     /// Records the request's latency, unless every batch was rejected. Rejections are immediate and would hide the latency
     /// of requests that wait for the log.
     pub(super) fn observe_produce(&mut self, entries: &[Entry], started_us: u64) {
-        if entries.iter().any(|entry| !matches!(entry.outcome, Some(Outcome::Rejected(_)))) {
-            self.times.observe(self.now_us.saturating_sub(started_us) as f64 / 1e6);
+        if entries.iter().any(|entry| !matches!(entry.outcome, Some(Outcome::Rejected(_) | Outcome::Failed(_)))) {
+            self.observe_latency(started_us);
         }
+    }
+
+    pub(super) fn observe_latency(&mut self, started_us: u64) {
+        self.times.observe(self.now_us.saturating_sub(started_us) as f64 / 1e6);
     }
 }
 
@@ -175,7 +215,7 @@ impl Produces {
     pub(super) fn new(shard: u32, settings: &FastPathSettings) -> Self {
         Self {
             request: ProduceRequest::default(),
-            pending_ops: PendingOps::new(shard),
+            pending_ops: PendingOps::new(shard, Source::Kafka),
             rejections: VecDeque::new(),
             timeout_min_ms: settings.produce_timeout_min_ms,
         }
@@ -265,7 +305,7 @@ impl Produces {
             for partition in &request.partitions[topic.partitions.clone()] {
                 let route = policy.partition(partition.index)?;
                 entries.push(entry_of(
-                    route,
+                    route.into(),
                     policy.produce?,
                     grant,
                     Masked::unmasked(&frame[partition.records.clone()?]),
@@ -273,7 +313,7 @@ impl Produces {
                 )?);
             }
         }
-        are_distinct(entries.iter().map(Entry::key)).then_some(entries)
+        are_distinct(entries.iter().map(|entry| entry.destination)).then_some(entries)
     }
 
     /// Handles the result of one batch. Its request may already have timed out and been responded to.
@@ -335,13 +375,13 @@ fn outline_size(frame: &[u8], request: &ProduceRequest) -> usize {
 }
 
 /// Returns `None` if the batch needs slow-path validation.
-pub(super) fn entry_of(route: PartitionRoute, policy: ProducePolicy, grant: &Grant, batch: Masked, now: Now) -> Option<Entry> {
-    let entry = Entry { shard: route.shard, handle: route.handle, policy, grant: grant.clone(), outcome: None, log_start: 0 };
+pub(super) fn entry_of(destination: Destination, policy: ProducePolicy, grant: &Grant, batch: Masked, now: Now) -> Option<Entry> {
+    let entry = Entry { destination, policy, grant: grant.clone(), outcome: None, log_start: 0 };
     policy.accepts(batch, now).then_some(entry)
 }
 
 /// Whether a request names each partition only once. Most requests have only one or a few.
-pub(super) fn are_distinct(mut keys: impl ExactSizeIterator<Item = PartitionKey>) -> bool {
+pub(super) fn are_distinct(mut keys: impl ExactSizeIterator<Item = impl Eq + Hash>) -> bool {
     if keys.len() < 2 {
         return true;
     }

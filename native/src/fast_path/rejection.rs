@@ -11,6 +11,8 @@ pub enum Outcome {
     Rejected(AppendError),
     /// The request timed out before the outcome was known.
     TimedOut,
+    /// The failure that a leader on another node has reported, as JSON.
+    Failed(String),
 }
 
 /// A request with a batch that was not stored, or may not have been. TypeScript builds its response.

@@ -13,9 +13,15 @@
 //!  6 Batches     leader    session u64 │ base u64 │ high watermark u64 │ log start u64 │ held by all u64 │
 //!                          record batches as stored, or none
 //!  7 Heartbeat   either    empty
+//!  8 Append      follower  id u64 │ topic id [16] │ partition u32 │ leader epoch i32 │ context size u32 │ context │ batch
+//!  9 Appended    leader    id u64 │ base u64 │ next u64 │ log start u64 │ timestamp i64 │ leader epoch i32
+//! 10 NotAppended leader    id u64 │ failure
 //! ```
 //! The flags are `RESET` and `REBUILD` on `Batches`, and `BUFFERED`, `PAUSED` and `PREDATES_UNCLEAN` on `Open`. From version 3
 //! of the peer protocol, an `Ack` may have `HAS_CONSUMERS`. Frames have no checksum, because every record batch has its own.
+//!
+//! The last three kinds exist from version 4, and forward a client's batch (`fast_path/forwarder.rs`). Their "follower" is the
+//! node that dialled, which need not have a replica. `Appended` may have the flags `BUFFERED` and `DUPLICATE`.
 
 use crate::protocol::records::batch::OFFSET_MAX;
 use crate::storage::log::leader_epochs::LeaderEpochs;
@@ -27,8 +33,10 @@ const VERSION: u8 = 1;
 const HEADER_SIZE: usize = 8;
 /// Size of a `Batches` frame without its record batches.
 pub const BATCHES_HEADER_SIZE: usize = HEADER_SIZE + 40;
-/// Every frame other than `Batches` fits in this size.
+/// Every frame without batches or text fits in this size.
 pub const CONTROL_SIZE_MAX: usize = 4096;
+/// Holds the longest transactional ID, even if JSON escapes every character.
+pub const CONTEXT_SIZE_MAX: usize = 256 << 10;
 /// An `Open` carries the follower's latest epochs, up to this many.
 const EPOCHS_MAX: usize = 256;
 
@@ -39,6 +47,9 @@ const CLOSE: u8 = 4;
 const TRUNCATE: u8 = 5;
 const BATCHES: u8 = 6;
 const HEARTBEAT: u8 = 7;
+const APPEND: u8 = 8;
+const APPENDED: u8 = 9;
+const NOT_APPENDED: u8 = 10;
 
 const RESET: u16 = 1;
 const BUFFERED: u16 = 2;
@@ -46,9 +57,12 @@ const PAUSED: u16 = 4;
 const PREDATES_UNCLEAN: u16 = 8;
 const REBUILD: u16 = 16;
 const HAS_CONSUMERS: u16 = 32;
+const DUPLICATE: u16 = 64;
 
 /// The first version of the peer protocol whose leaders accept `HAS_CONSUMERS`.
 pub const HAS_CONSUMERS_SINCE: u32 = 3;
+/// The first version of the peer protocol with `Append`.
+pub const APPEND_SINCE: u32 = 4;
 
 /// Identifies one attempt to follow one partition. The follower chooses it, and the ids on a link ascend.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -101,6 +115,29 @@ pub struct BatchesHeader {
     pub offsets: LeaderOffsets,
 }
 
+/// A client's batch on its way to the partition's leader, which stores it with acks=all.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Append {
+    pub partition: PartitionId,
+    /// The receiver stores the batch only if it leads in this epoch.
+    pub leader_epoch: i32,
+    /// The transaction or import that the batch belongs to, as JSON for the leader's TypeScript. Usually empty.
+    pub context: String,
+    pub batch: Vec<u8>,
+}
+
+/// Where a forwarded batch has been committed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Appended {
+    pub base: Offset,
+    pub next: Offset,
+    pub log_start: Offset,
+    pub timestamp: i64,
+    pub leader_epoch: i32,
+    pub is_buffered: bool,
+    pub is_duplicate: bool,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Frame {
     Open(Open),
@@ -129,6 +166,16 @@ pub enum Frame {
         size: usize,
     },
     Heartbeat,
+    /// The sender chooses the id, and the response repeats it.
+    Append {
+        id: u64,
+        append: Append,
+    },
+    /// A failure is JSON that the leader's TypeScript has worded. It may say that the outcome is unknown.
+    Appended {
+        id: u64,
+        result: Result<Appended, String>,
+    },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -200,6 +247,9 @@ impl Frame {
             }
             Self::Batches { header, .. } => u16::from(header.is_reset) * RESET + u16::from(header.is_rebuild) * REBUILD,
             Self::Ack { has_consumers, .. } => u16::from(*has_consumers) * HAS_CONSUMERS,
+            Self::Appended { result: Ok(stored), .. } => {
+                u16::from(stored.is_buffered) * BUFFERED + u16::from(stored.is_duplicate) * DUPLICATE
+            }
             _ => 0,
         }
     }
@@ -219,6 +269,8 @@ impl Frame {
                 (BATCHES, &[session.0, base.0, offsets.high_watermark.0, offsets.log_start.0, offsets.held_by_all.0])
             }
             Self::Heartbeat => (HEARTBEAT, &[]),
+            Self::Append { id, append } => return encode_append(*id, append, out),
+            Self::Appended { id, result } => return encode_appended(*id, result, out),
         };
         put(out, numbers);
         kind
@@ -243,6 +295,32 @@ fn encode_open(open: &Open, out: &mut Vec<u8>) {
     }
 }
 
+fn encode_append(id: u64, append: &Append, out: &mut Vec<u8>) -> u8 {
+    put(out, &[id]);
+    out.extend_from_slice(&append.partition.topic.0);
+    out.extend_from_slice(&append.partition.index.to_le_bytes());
+    out.extend_from_slice(&append.leader_epoch.to_le_bytes());
+    out.extend_from_slice(&(append.context.len() as u32).to_le_bytes());
+    out.extend_from_slice(append.context.as_bytes());
+    out.extend_from_slice(&append.batch);
+    APPEND
+}
+
+fn encode_appended(id: u64, result: &Result<Appended, String>, out: &mut Vec<u8>) -> u8 {
+    put(out, &[id]);
+    match result {
+        Ok(stored) => {
+            put(out, &[stored.base.0, stored.next.0, stored.log_start.0, stored.timestamp.cast_unsigned()]);
+            out.extend_from_slice(&stored.leader_epoch.to_le_bytes());
+            APPENDED
+        }
+        Err(failure) => {
+            out.extend_from_slice(failure.as_bytes());
+            NOT_APPENDED
+        }
+    }
+}
+
 fn decode_body(kind: u8, flags: u16, body: &mut FieldReader<'_>) -> Option<Frame> {
     Some(match kind {
         OPEN => Frame::Open(decode_open(flags, body)?),
@@ -263,6 +341,9 @@ fn decode_body(kind: u8, flags: u16, body: &mut FieldReader<'_>) -> Option<Frame
             Frame::Batches { header, size: body.raw(body.left())?.len() }
         }
         HEARTBEAT => Frame::Heartbeat,
+        APPEND => Frame::Append { id: body.u64()?, append: decode_append(body)? },
+        APPENDED => Frame::Appended { id: body.u64()?, result: Ok(decode_appended(flags, body)?) },
+        NOT_APPENDED => Frame::Appended { id: body.u64()?, result: Err(text(body.raw(body.left())?)?) },
         _ => return None,
     })
 }
@@ -292,6 +373,32 @@ fn decode_open(flags: u16, body: &mut FieldReader<'_>) -> Option<Open> {
         predates_unclean_election,
         terms,
     })
+}
+
+fn decode_append(body: &mut FieldReader<'_>) -> Option<Append> {
+    Some(Append {
+        partition: PartitionId { topic: TopicId(body.array()?), index: body.u32()? },
+        leader_epoch: epoch(body)?,
+        context: text(body.sized()?)?,
+        batch: body.raw(body.left())?.to_vec(),
+    })
+}
+
+fn decode_appended(flags: u16, body: &mut FieldReader<'_>) -> Option<Appended> {
+    Some(Appended {
+        base: offset(body)?,
+        next: offset(body)?,
+        log_start: offset(body)?,
+        timestamp: body.u64()?.cast_signed(),
+        // The epoch is -1 for a duplicate of a batch that precedes the epoch history.
+        leader_epoch: body.u32()?.cast_signed(),
+        is_buffered: flags & BUFFERED != 0,
+        is_duplicate: flags & DUPLICATE != 0,
+    })
+}
+
+fn text(bytes: &[u8]) -> Option<String> {
+    std::str::from_utf8(bytes).ok().map(str::to_owned)
 }
 
 fn offset(body: &mut FieldReader<'_>) -> Option<Offset> {

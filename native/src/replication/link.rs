@@ -8,10 +8,13 @@ use super::ReplicationSettings;
 use crate::io::socket::{Readiness, Receive, SocketId, SocketNumber, Sockets};
 use crate::io::IoError;
 use crate::storage::replica::NodeId;
+use std::collections::VecDeque;
 use std::fmt;
 
 /// Limit on the responses that may pile up for a peer that sends requests and does not read.
 const UNSENT_RESPONSES_SIZE_MAX: usize = 32 << 20;
+/// Forwarded batches enter the outbox only while it holds less than this.
+const APPENDS_SIZE_MAX: usize = 256 << 10;
 /// Receives per link and run, so that no link starves the thread's other work.
 pub const RECEIVES_MAX: usize = 16;
 
@@ -66,6 +69,10 @@ pub struct Link {
     pub peer: Peer,
     pub socket: SocketId,
     pub outbox: Outbox,
+    /// `Append` frames that wait outside the outbox, so that an `Ack` overtakes them. The forwarder's window bounds them.
+    pub appends: VecDeque<Frame>,
+    /// `Append` frames received that have no response yet.
+    pub unanswered_count: usize,
     inbox: Inbox,
     unsent_size_max: usize,
     is_readable: bool,
@@ -86,6 +93,8 @@ impl Link {
             peer,
             socket,
             outbox: Outbox::default(),
+            appends: VecDeque::new(),
+            unanswered_count: 0,
             inbox: Inbox::new(frame_size_max),
             unsent_size_max: UNSENT_RESPONSES_SIZE_MAX + settings.frame_size_max(),
             is_readable: true,
@@ -137,7 +146,11 @@ impl Link {
 
     /// Sends what the outbox holds, unless the socket is full.
     pub fn flush(&mut self, sockets: &mut impl Sockets) -> Result<(), LinkError> {
-        if self.outbox.size() > 0 && !self.is_blocked {
+        while !self.is_blocked && (self.outbox.size() > 0 || !self.appends.is_empty()) {
+            while self.outbox.size() < APPENDS_SIZE_MAX {
+                let Some(append) = self.appends.pop_front() else { break };
+                self.outbox.push(&append);
+            }
             self.outbox.send(sockets, self.socket).map_err(LinkError::Io)?;
             self.is_blocked = self.outbox.size() > 0;
             self.has_sent = true;

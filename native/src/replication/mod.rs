@@ -24,8 +24,8 @@ mod settings;
 
 pub use follower::WhenFull;
 pub use leader::Throttle;
-pub use link::{LinkError, Peer};
-pub use report::{Notice, ReplicationCounters};
+pub use link::{LinkError, LinkId, Peer};
+pub use report::{ForwardedFrames, LinkEvent, Notice, ReplicationCounters};
 pub use settings::ReplicationSettings;
 
 use crate::io::socket::{Readiness, SocketId, SocketNumber, Sockets};
@@ -34,8 +34,9 @@ use crate::storage::replica::NodeId;
 use crate::storage::types::{PartitionId, RequestId};
 use crate::storage::{Event, Now, Store};
 use follower::Follower;
+use frame::Frame;
 use leader::Leader;
-use link::{Link, LinkId};
+use link::Link;
 use report::Report;
 
 /// Marks the request ids of replication. The fast path uses bit 62, and JavaScript's ids never reach bit 53.
@@ -67,10 +68,13 @@ struct Context<'a, S> {
     has_unsubmitted: bool,
     /// The store was told something that may have produced events for clients.
     has_informed_store: bool,
+    /// See `Replicator::run_before_clients`.
+    may_defer_offsets: bool,
 }
 
 impl<S: Sockets> Context<'_, S> {
-    fn close(&mut self, link: &Link, error: LinkError) {
+    fn close(&mut self, id: LinkId, link: &Link, error: LinkError) {
+        self.report.link_events.push((id, LinkEvent::Closed));
         self.sockets.close(link.socket);
         self.report.notify(Notice::LinkClosed { peer: link.peer, error });
     }
@@ -117,7 +121,16 @@ impl<S: Sockets> Replicator<S> {
         (
             leader,
             follower,
-            Context { store, sockets, settings, report, now_ms, has_unsubmitted: false, has_informed_store: false },
+            Context {
+                store,
+                sockets,
+                settings,
+                report,
+                now_ms,
+                has_unsubmitted: false,
+                has_informed_store: false,
+                may_defer_offsets: false,
+            },
         )
     }
 
@@ -200,6 +213,41 @@ impl<S: Sockets> Replicator<S> {
     /// Receives, follows the store's changes and sends. Call it after anything else has used the store. It takes the events
     /// of its own requests out of the store. Returns true if it may have added events for others.
     pub fn run(&mut self, store: &mut Store, now: Now) -> bool {
+        self.receive_and_send(store, now, false)
+    }
+
+    /// Like `run`, but holds back a new high watermark on links that wait for the result of a forwarded batch, so that both travel
+    /// in one packet. If `has_deferred_offsets`, call `run_without_receiving` once the clients have been served.
+    pub fn run_before_clients(&mut self, store: &mut Store, now: Now) -> bool {
+        self.receive_and_send(store, now, true)
+    }
+
+    #[must_use]
+    pub fn has_deferred_offsets(&self) -> bool {
+        self.report.has_deferred_offsets
+    }
+
+    /// The link on which this thread can forward batches to a shard of another node.
+    #[must_use]
+    pub fn link_for_appends(&self, node: NodeId, shard: u32) -> Option<LinkId> {
+        self.follower.link_for_appends(node, shard)
+    }
+
+    /// Hands over the forwarded frames that have arrived, and queues the others for the next run.
+    pub fn exchange(&mut self, frames: &mut ForwardedFrames) {
+        frames.received.append(&mut self.report.link_events);
+        for (id, frame) in frames.to_send.drain(..) {
+            if let Some(link) = self.follower.link(id) {
+                link.appends.push_back(frame);
+            } else if let Some(link) = self.leader.link(id) {
+                assert!(matches!(frame, Frame::Appended { .. }), "a leader only responds to forwarded batches");
+                link.unanswered_count -= 1;
+                link.outbox.push(&frame);
+            }
+        }
+    }
+
+    fn receive_and_send(&mut self, store: &mut Store, now: Now, may_defer_offsets: bool) -> bool {
         let checks_liveness = self.links_count() > 0 && now.monotonic_ms >= self.liveness_due_ms;
         if checks_liveness {
             self.liveness_due_ms = now.monotonic_ms + self.settings.heartbeat_ms;
@@ -207,6 +255,7 @@ impl<S: Sockets> Replicator<S> {
             self.poll_sockets();
         }
         let (leader, follower, mut cx) = self.parts(store, now);
+        cx.may_defer_offsets = may_defer_offsets;
         // Role changes come first, so that no frame is handled in a session that they have ended.
         follow_store(leader, follower, &mut cx);
         leader.receive(&mut cx);
@@ -273,6 +322,7 @@ impl<S: Sockets> Replicator<S> {
 
 /// Sends and submits until neither leads to more of the other. Returns true if the store may have new events.
 fn send<S: Sockets>(leader: &mut Leader, follower: &mut Follower, mut cx: Context<'_, S>, now: Now) -> bool {
+    cx.report.has_deferred_offsets = false;
     loop {
         if std::mem::take(&mut cx.has_unsubmitted) {
             cx.has_informed_store = true;

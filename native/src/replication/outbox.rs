@@ -76,7 +76,7 @@ impl Outbox {
     /// Frees the memory of an empty outbox.
     pub fn shrink(&mut self) {
         if self.size() == 0 {
-            self.copied = ByteQueue::default();
+            (self.copied, self.encoded) = Default::default();
         }
     }
 }

@@ -31,13 +31,25 @@ pub struct ReceiveMemory {
     free: Vec<Chunk>,
     /// More than half of the memory was in use when a chunk was last needed.
     is_short: bool,
+    /// No batch is being kept, so the limit does not apply. A stalled disk may hold all memory, and the links must go on
+    /// receiving the results of forwarded batches.
+    pub is_discarding: bool,
 }
 
 impl ReceiveMemory {
     /// Allocates nothing until the first receive.
     pub fn new(chunk_size: usize, size_max: usize) -> Self {
         let chunk_size = chunk_size.next_multiple_of(crate::io::BLOCK_SIZE);
-        Self { chunk_size, size_max, current: None, position: 0, retired: VecDeque::new(), free: Vec::new(), is_short: false }
+        Self {
+            chunk_size,
+            size_max,
+            current: None,
+            position: 0,
+            retired: VecDeque::new(),
+            free: Vec::new(),
+            is_short: false,
+            is_discarding: false,
+        }
     }
 
     /// A buffer, and the position from which at least `size` of its bytes are unclaimed. `None` if all memory is in use.
@@ -88,7 +100,7 @@ impl ReceiveMemory {
 
     /// Whether it is worth calling `space`.
     pub fn has_space(&self) -> bool {
-        self.current.is_some() || self.used_size() + self.chunk_size <= self.size_max
+        self.is_discarding || self.current.is_some() || self.used_size() + self.chunk_size <= self.size_max
     }
 
     /// Keeps later receives out of the buffer's bytes below `end`.

@@ -1,6 +1,7 @@
-//! What replication tells its owner: counters for metrics, and notices for the operator's log.
+//! What replication tells its owner: counters for metrics, notices for the operator's log, and forwarded batches.
 
-use super::link::{LinkError, Peer};
+use super::frame::{Append, Appended, Frame};
+use super::link::{LinkError, LinkId, Peer};
 use crate::storage::replica::NodeId;
 use crate::storage::types::{Offset, PartitionId};
 
@@ -59,8 +60,27 @@ pub enum Notice {
     },
 }
 
+/// What has happened on a link that concerns forwarded batches.
+#[derive(Debug)]
+pub enum LinkEvent {
+    Append { id: u64, append: Append },
+    Appended { id: u64, result: Result<Appended, String> },
+    Closed,
+}
+
+/// The queues between a thread's replicator and its fast path. The replicator only carries the frames.
+#[derive(Default)]
+pub struct ForwardedFrames {
+    pub received: Vec<(LinkId, LinkEvent)>,
+    /// Frames for a link that has closed are dropped.
+    pub to_send: Vec<(LinkId, Frame)>,
+}
+
 #[derive(Default)]
 pub struct Report {
+    pub link_events: Vec<(LinkId, LinkEvent)>,
+    /// A new high watermark waits for the next send, which may carry the result of a forwarded batch too.
+    pub has_deferred_offsets: bool,
     pub counters: ReplicationCounters,
     pub notices: Vec<Notice>,
     /// A partition was found to have no link to its leader.

@@ -192,10 +192,10 @@ describe('a healthy cluster', () => {
     expect([await sizesOn(1), await sizesOn(2), await sizesOn(3)]).toEqual([[], [batchOf().length], [batchOf().length]]);
   });
 
-  // A topic that rejects old timestamps cannot use the fast path.
+  // A batch that must be recompressed cannot use the fast path.
   test.each([
     ['fast', {}],
-    ['slow', { 'message.timestamp.before.max.ms': String(2 ** 50) }],
+    ['slow', { 'compression.type': 'gzip' }],
   ])(
     'on the %s path, acks=all waits for a stopped follower until the request times out, and acks=1 does not',
     async (path, configs) => {

@@ -128,7 +128,7 @@ test('a batch with another key is rejected over WebSocket, Kafka and REST, also 
     [batchOf(['ann/1'], { gzip: true, size: 8 << 20 }), /too.large$/i],
   ] as const;
   for (const send of senders) {
-    // An unlimited client would have the fast path after the first of these.
+    // The client has the fast path after the first of these.
     for (const batch of [batchOf(['ann/1']), batchOf(['ann/1'], { gzip: true })]) expect(await send(batch)).toEqual([]);
     for (const [batch, error] of rejected) expect(await send(batch)).toEqual([expect.stringMatching(error)]);
   }

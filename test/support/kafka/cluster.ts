@@ -134,8 +134,8 @@ export class KafkaCluster {
     await this.processes.node(nodeId).kill(signal);
   }
 
-  async restart(nodeId: number): Promise<void> {
-    await this.processes.start(nodeId);
+  async restart(nodeId: number, options: readonly string[] = []): Promise<void> {
+    await this.processes.start(nodeId, { options });
     await this.#connect(nodeId);
     await this.#untilAllListed();
   }

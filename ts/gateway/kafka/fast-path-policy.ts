@@ -4,16 +4,13 @@ import { isReadOnlyEpoch } from '../../model/read-only.js';
 import type { ProducePolicy, TopicPolicy } from '../../native/fast-path.js';
 
 /**
- * Builds the policy by which the fast path handles requests for a topic. Returns `undefined` if this node leads none of
- * its partitions. Fetches from `followerRacks` take the slow path, which may send their clients to a follower.
+ * Builds the policy by which the fast path handles requests for a topic. Fetches from `followerRacks` take the slow path,
+ * which may send their clients to a follower.
  */
-export function topicPolicyOf(
-  topic: TopicRoute,
-  batchSizeMax: number,
-  followerRacks: readonly string[] = [],
-): TopicPolicy | undefined {
-  if (topic.partitions.every(({ handle }) => handle < 0)) return undefined;
-  const partitions = topic.partitions.flatMap(({ shard, handle, leaderEpoch }) => [shard, handle, leaderEpoch]);
+export function topicPolicyOf(topic: TopicRoute, batchSizeMax: number, followerRacks: readonly string[] = []): TopicPolicy {
+  // A topic that other nodes lead needs a policy too, for the batches that this node forwards.
+  const routes = topic.partitions.some(({ handle }) => handle >= 0) ? topic.partitions : [];
+  const partitions = routes.flatMap(({ shard, handle, leaderEpoch }) => [shard, handle, leaderEpoch]);
   const policy = { topic: topic.topicId, name: topic.name, partitions, followerRacks: [...new Set(followerRacks)] };
   const produce = producePolicyOf(topic, batchSizeMax);
   return produce === undefined ? policy : { ...policy, produce };

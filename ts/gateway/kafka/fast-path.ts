@@ -27,6 +27,8 @@ export interface FastPathPorts extends FastPathSockets {
   readonly wake: () => void;
   readonly batchSizeMax: number;
   readonly countRejected: (error: ErrorName) => void;
+  /** Called when forwarded batches may need TypeScript, on either of their nodes. */
+  readonly onForwardingEvents?: () => void;
 }
 
 /** What the server knows about the connections whose requests were rejected. */
@@ -61,7 +63,7 @@ export class KafkaFastPath {
     const policiesOf = (names: Iterable<string>) =>
       [...new Set(names)].flatMap((name) => {
         const topic = cluster.view.topic(name);
-        return topic === undefined ? [] : (topicPolicyOf(topic, batchSizeMax, racksOf(topic)) ?? []);
+        return topic === undefined ? [] : topicPolicyOf(topic, batchSizeMax, racksOf(topic));
       });
     fastPath.setPolicies(policiesOf([...cluster.view.topics()].map(({ name }) => name)));
     cluster.onChange((changed) => {
@@ -107,6 +109,7 @@ export class KafkaFastPath {
     for (let rejection = fastPath.takeRejection(); rejection !== undefined; rejection = fastPath.takeRejection()) {
       this.#respond(rejection, connections);
     }
+    this.#ports.onForwardingEvents?.();
   }
 
   #respond(rejection: FastPathRejection, { contextOf, close }: RejectedConnections): void {

@@ -7,6 +7,7 @@ import { type RemoteRouting, remoteShard } from '../leaders.js';
 import type { RoutedPartition } from '../routing.js';
 import { type ProxySettings, queueLimitsOf } from './budgets.js';
 import { LeaderConnection, type LeaderConnectionPorts } from './leader-connection.js';
+import type { LeaderLink } from './leader-link.js';
 
 export interface ProxyClientPorts extends LeaderConnectionPorts {
   /** The shard that holds a partition on a node with this many shards. */
@@ -63,6 +64,14 @@ export class ProxyClient implements RemoteRouting {
     for (const connection of endedConnections) connection.close('the node was fenced or has restarted');
     for (const connection of new Set(stale.map((each) => each.connection))) {
       connection.port.removeTargets(stale.filter((each) => each.connection === connection).map(({ route }) => route.handle));
+    }
+  }
+
+  handleLinkEvents(): void {
+    let link: LeaderLink | undefined;
+    for (const event of this.#ports.forwarding?.native.takeForwarderEvents() ?? []) {
+      if (link?.id !== event.link) link = [...this.#connections.values()].find((each) => each.link?.id === event.link)?.link;
+      link?.onEvent(event);
     }
   }
 

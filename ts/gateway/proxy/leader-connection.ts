@@ -7,6 +7,7 @@ import type { CallLimits } from '../call-queue.js';
 import type { Deadlines } from '../deadlines.js';
 import { ShardCalls } from '../shard-calls.js';
 import { Channel, type ChannelPorts } from './channel.js';
+import { type Forwarding, LeaderLink } from './leader-link.js';
 import { type Header, headerSizeMax, isToGateway, type ToLeader, type Window } from './protocol.js';
 import { RemoteShard } from './remote-shard.js';
 
@@ -17,6 +18,8 @@ export interface LeaderConnectionPorts extends ChannelPorts {
   readonly deadlines: Deadlines;
   /** Absent if nodes do not use TLS. */
   readonly peerTls?: PeerTls | undefined;
+  /** Absent without the fast path. */
+  readonly forwarding: Forwarding | undefined;
   onConnected(): void;
 }
 
@@ -32,6 +35,7 @@ const frameSizeMax = 2 ** 30 + headerSizeMax;
 export class LeaderConnection {
   readonly node: ClusterNode;
   readonly port: RemoteShard;
+  readonly link: LeaderLink | undefined;
   readonly calls: ShardCalls;
   readonly #shard: number;
   readonly #ports: LeaderConnectionPorts;
@@ -45,7 +49,10 @@ export class LeaderConnection {
 
   constructor(node: ClusterNode, shard: number, queueLimits: CallLimits, ports: LeaderConnectionPorts) {
     this.node = node;
-    this.port = new RemoteShard(ports.deadlines);
+    const { forwarding, deadlines, count } = ports;
+    const linkPorts = { deadlines, retryWaiting: () => this.port.retryWaiting(), countLost: () => count.lost() };
+    this.link = forwarding && new LeaderLink({ nodeId: node.nodeId, shard }, { ...forwarding, ...linkPorts });
+    this.port = new RemoteShard(deadlines, this.link);
     this.calls = new ShardCalls(this.port, queueLimits, (error) =>
       ports.log.error?.(
         { nodeId: node.nodeId, error: stackOfContained(error) },
@@ -79,6 +86,7 @@ export class LeaderConnection {
   close(reason: string): void {
     this.#state = 'closed';
     this.#channel?.close(reason);
+    this.port.closeLink();
   }
 
   async #dial(): Promise<void> {

@@ -11,6 +11,8 @@
 //     unwatch                            ──►
 //
 // The gateway stays within the window, so the leader never has to stop reading. Unknown header fields are ignored.
+//
+// Appends use this connection only if one of the two nodes has no fast path, or runs a release before peer version 4.
 
 import type { Appended, Batches, FoundOffset, KnownProducer, PartitionDescription, ReadResult, Tail } from '../../model/ports.js';
 import {
@@ -62,6 +64,8 @@ const window = object({
   readSizeMax: count,
   /** The largest batch that the leader accepts. */
   batchSizeMax: count,
+  /** Appends may take the replication link instead, within the same limits. See leader-link.ts. */
+  hasLinkAppends: optional(boolean),
 });
 export type Window = TypeOf<typeof window>;
 
@@ -99,13 +103,17 @@ const description = typed<PartitionDescription>({
 const isolation = optional(oneOf('read_uncommitted', 'read_committed'));
 const noArguments = object({});
 
+/** The transaction or the import that an append belongs to, if any. */
+export const appendContext = refine(
+  object({ transaction: optional(transactionContext), expectedEnd: optional(offset) }),
+  ({ transaction, expectedEnd }) => transaction === undefined || expectedEnd === undefined,
+);
+export type AppendFields = TypeOf<typeof appendContext>;
+
 /** The methods of `ShardPort` that cross the connection. The fields of a request are in the header, beside `method`. */
 const shardCalls = {
   append: {
-    request: refine(
-      object({ transaction: optional(transactionContext), expectedEnd: optional(offset) }),
-      ({ transaction, expectedEnd }) => transaction === undefined || expectedEnd === undefined,
-    ),
+    request: appendContext,
     response: typed<Appended>({
       base: offset,
       next: offset,

@@ -21,6 +21,7 @@ import type { Deadlines } from '../deadlines.js';
 import { offsetsOf } from '../isolation.js';
 import type { EpochEnd } from '../operations/end-of-epoch.js';
 import type { ForwardedCall, RemoteShardPort } from '../remote-calls.js';
+import type { LeaderLink } from './leader-link.js';
 import {
   headerSizeMax,
   isMethod,
@@ -75,12 +76,13 @@ const tooManyPartitions: Failure = {
 const unknownOutcome: Failure = { error: 'leader-changed' };
 
 /**
- * A shard of another node. Each handle stands for one partition in one leader epoch, and all calls share one ordered
- * connection. Nothing is ever sent twice: a write without a response fails with `leader-changed`, and one that was not sent
- * fails as not stored. Appends always use acks=all.
+ * A shard of another node. Each handle stands for one partition in one leader epoch, and the calls of each kind stay in order.
+ * Nothing is ever sent twice: a write without a response fails with `leader-changed`, and one that was not sent fails as not
+ * stored. Appends always use acks=all, and take the replication link if both nodes can use it.
  */
 export class RemoteShard implements RemoteShardPort {
   readonly #deadlines: Deadlines;
+  readonly #link: LeaderLink | undefined;
   readonly #targets = new Map<number, Target>();
   readonly #pending = new PendingRequests<PendingCall>();
   readonly #watchesByHandle = new Map<number, Watch>();
@@ -90,12 +92,13 @@ export class RemoteShard implements RemoteShardPort {
   #longPollsCount = 0;
   #waiting: (() => void)[] = [];
 
-  constructor(deadlines: Deadlines) {
+  constructor(deadlines: Deadlines, link?: LeaderLink) {
+    this.#link = link;
     this.#deadlines = deadlines;
   }
 
   get isInUse(): boolean {
-    return this.#pending.count > 0 || this.#watchesById.size > 0;
+    return this.#pending.count > 0 || this.#watchesById.size > 0 || this.#waiting.length > 0;
   }
 
   addTarget(handle: number, target: Target): void {
@@ -104,6 +107,10 @@ export class RemoteShard implements RemoteShardPort {
 
   /** Called when these partitions have a new leader or leader epoch, or no longer exist. */
   removeTargets(handles: readonly number[]): void {
+    this.#link?.removeTargets(
+      handles.flatMap((handle) => this.#targets.get(handle) ?? []),
+      formerLeaderWaitMs,
+    );
     for (const handle of handles) this.#targets.delete(handle);
     const calls = this.#pending.all().filter(({ handle }) => !this.#targets.has(handle));
     const writes = calls.filter(({ method }) => method === 'append');
@@ -113,7 +120,13 @@ export class RemoteShard implements RemoteShardPort {
     if (writes.length > 0) this.#deadlines.add(formerLeaderWaitMs, { onDeadline });
     for (const handle of handles) this.#endWatch(this.#watchesByHandle.get(handle), moved);
     for (const call of calls) if (call.method !== 'append') complete(call, failed(moved));
-    this.#wakeWaiting();
+    this.retryWaiting();
+  }
+
+  /** Called when the other node has stopped or was fenced, or this one stops. A lost proxy connection leaves the link in use. */
+  closeLink(): void {
+    this.#link?.removeTargets([...this.#targets.values()], 0);
+    this.#link?.disconnect();
   }
 
   onConnected(connection: ShardConnection): void {
@@ -129,7 +142,7 @@ export class RemoteShard implements RemoteShardPort {
     for (const watch of [...this.#watchesById.values()]) this.#endWatch(watch, disconnected);
     for (const call of calls) complete(call, failed(call.method === 'append' ? unknownOutcome : disconnected));
     // Queued writes fail now. On the next connection they could be stored although an earlier one was lost.
-    this.#wakeWaiting();
+    this.retryWaiting();
   }
 
   /** Returns false if the message does not fit the call that it names. */
@@ -150,17 +163,22 @@ export class RemoteShard implements RemoteShardPort {
     if (call.method === 'watch') this.#onWatchResult(message.id, message.kind === 'result');
     if (message.kind !== 'result') complete(call, failed(message.failure));
     else complete(call, ok(resultOf(call.request, message.value, batches)));
-    this.#wakeWaiting();
+    this.retryWaiting();
     return true;
   }
 
   append(handle: number, batch: Uint8Array, done: Done<Appended>, _acks?: Acks, context?: AppendContext): SubmitStatus {
     const fields =
       context !== undefined && 'expectedEnd' in context ? { expectedEnd: context.expectedEnd } : { transaction: context };
-    const sizeMax = this.#connection?.window.batchSizeMax ?? batch.length;
-    if (batch.length <= sizeMax) return this.#call(handle, { method: 'append', ...fields }, done, batch.length, [batch]);
-    const message = `a batch of ${batch.length} bytes is larger than the maximum for its leader, ${sizeMax} bytes`;
-    return reject(done, { error: 'batch-too-large', message });
+    const [window, target] = [this.#connection?.window, this.#targets.get(handle)];
+    if (window !== undefined && batch.length > window.batchSizeMax) {
+      const message = `a batch of ${batch.length} bytes is larger than the maximum for its leader, ${window.batchSizeMax} bytes`;
+      return reject(done, { error: 'batch-too-large', message });
+    }
+    if (this.#link === undefined || window?.hasLinkAppends !== true || target === undefined)
+      return this.#call(handle, { method: 'append', ...fields }, done, batch.length, [batch]);
+    const status = this.#link.append(target, fields, batch, window, done);
+    return status === 'disconnected' ? reject(done, disconnected) : status;
   }
 
   read(
@@ -279,7 +297,7 @@ export class RemoteShard implements RemoteShardPort {
     if (watch.isOpen) watch.ended?.(failure);
   }
 
-  #wakeWaiting(): void {
+  retryWaiting(): void {
     if (this.#waiting.length === 0) return;
     const waiting = this.#waiting;
     this.#waiting = [];

@@ -3,43 +3,29 @@ import type { Failure } from '@millrace/protocol/errors';
 import type { FetchedShare, ShareCall, ShareHost } from '../../model/groups/share-records.js';
 import type { ReadResult, ShardPort, SubmitStatus } from '../../model/ports.js';
 import type { PeerSocket } from '../../rpc/peer/transport.js';
-import type { LeaderWaits } from '../leader-waits.js';
 import type { GroupOffsets } from '../operations/group-offsets.js';
 import type { GroupRouting } from '../operations/group-routing.js';
 import { listOpenHere, writeMarker } from '../operations/partition-transactions.js';
-import type { Produce } from '../operations/produce.js';
 import type { TransactionRouting } from '../operations/transaction-routing.js';
-import type { RoutedPartition, Routing } from '../routing.js';
+import type { RoutedPartition } from '../routing.js';
 import type { Tails } from '../tails.js';
 import { Channel, type ChannelPorts } from './channel.js';
-import { type Call, type Header, headerSizeMax, isToLeader, type Target, type ToGateway, type Window } from './protocol.js';
+import { appendForwarded, forOtherNode, type LeaderPorts, whenLeading } from './leader-calls.js';
+import { type Call, type Header, headerSizeMax, isToLeader, type ToGateway, type Window } from './protocol.js';
 import { readHeaderOf, ServedWatches } from './served-watches.js';
 import { splitFetched } from './share-calls.js';
 
-export interface ServedGatewayPorts extends ChannelPorts {
-  readonly routing: Routing;
-  readonly produce: Produce;
+export interface ServedGatewayPorts extends ChannelPorts, LeaderPorts {
   readonly coordinators: TransactionRouting;
   readonly groupRouting: GroupRouting;
   readonly groupOffsets: GroupOffsets;
   readonly sharePartitions: ShareHost;
   readonly tails: Tails;
-  /** Calls for a leader epoch that this node has not reached yet. */
-  readonly waits: LeaderWaits;
-  isDraining(): boolean;
   onException(fields: Readonly<Record<string, unknown>>, error: unknown): void;
   onStarted(connection: ServedGateway): void;
   onClosed(connection: ServedGateway): void;
 }
 
-/** How long a call waits for this node to learn that it leads the partition, and to open it. */
-export const roleWaitMs = 2000;
-/** The other gateway applies its client's timeout. This one only ends a write that is stuck. */
-const appendTimeoutMs = 60_000;
-
-const notLeader: Failure = { error: 'not-leader', message: 'the leader of the partition has changed' };
-const notLeaderYet: Failure = { error: 'leader-not-available', message: 'the leader has not opened the partition yet' };
-const stopping: Failure = { error: 'leader-not-available', message: 'the leader is shutting down' };
 const unread: Failure = { error: 'overloaded', message: 'the connection to the leader has too much unread data' };
 const tooLarge: Failure = {
   error: 'limit-exceeded',
@@ -53,7 +39,7 @@ export class ServedGateway {
   readonly nodeId: number;
   /** The gateway's number on its node, once it has sent `start`. */
   gateway: number | undefined;
-  readonly #number = ++connectionsCount;
+  readonly #name = `proxy ${++connectionsCount}`;
   readonly #window: Window;
   readonly #ports: ServedGatewayPorts;
   readonly #channel: Channel;
@@ -120,53 +106,19 @@ export class ServedGateway {
     if (batch.length > 0 && this.#appendSize > 0 && this.#appendSize + batch.length > appendSizeMax) return false;
     this.#callsCount += 1;
     this.#appendSize += batch.length;
-    const { count, waits } = this.#ports;
-    count.request('served');
-    const mustQueue = !waits.isEmpty && waits.has(this.#keyOf(call.target));
-    if (mustQueue || !this.#tryStart(call, batch)) this.#wait(call, batch.slice());
-    return true;
-  }
-
-  #keyOf({ topicId, partition }: Target): string {
-    return `${this.#number}/${topicId}/${partition}`;
-  }
-
-  #wait(call: Call, batch: Uint8Array): void {
-    const onExpired = () => this.#respond(call, batch.length, failed(notLeaderYet));
-    const resume = () => this.#isClosed || this.#guard(call, () => this.#tryStart(call, batch));
-    this.#ports.waits.add(this.#keyOf(call.target), { resume, limit: { waitMs: roleWaitMs, size: batch.length, onExpired } });
-  }
-
-  /** Returns false if the other gateway knows of a change that this node has yet to apply. */
-  #tryStart(call: Call, batch: Uint8Array): boolean {
-    const { routing } = this.#ports;
-    const { topicId, partition, leaderEpoch } = call.target;
-    const topic = routing.view.topicById(topicId);
-    const route = topic?.partitions[partition];
-    if (topic === undefined || route === undefined || route.leaderEpoch < leaderEpoch) return false;
-    const isLeader = route.leaderEpoch === leaderEpoch && route.leader === routing.view.nodeId;
-    if (isLeader && route.handle < 0 && route.offlineReason === undefined) return false;
-    const found = isLeader ? routing.findInTopic(topic, partition) : failed(notLeader);
-    if (!found.ok) this.#respond(call, batch.length, found);
-    else if (call.method === 'append') this.#append(call, found.value, batch);
-    else this.#start(call, found.value);
-    return true;
-  }
-
-  #append(call: Extract<Call, { method: 'append' }>, { topic, route }: RoutedPartition, batch: Uint8Array): void {
+    this.#ports.count.request('served');
     const size = batch.length;
-    if (this.#ports.isDraining()) {
-      this.#respond(call, size, failed(stopping));
-      return;
-    }
-    const entries = [{ topic: topic.name, partition: route.partition, batch }];
-    const request = { acks: 'all', timeoutMs: appendTimeoutMs, minDurability: undefined, createsTopics: false, entries } as const;
-    const { transaction, expectedEnd } = call;
-    const asImport = expectedEnd === undefined ? undefined : { expectedEnd };
-    // The other node has already rejected its clients' writes to internal topics.
-    this.#ports.produce.start({ ...request, isFromNode: true, transaction, asImport }, (results) => {
-      for (const result of results) this.#respond(call, size, result);
+    const respond = (result: Result<unknown, Failure>) => this.#respond(call, size, result);
+    whenLeading(this.#ports, this.#name, call.target, batch, (found, bytes) => {
+      if (this.#isClosed) return;
+      this.#guard(call, () => {
+        if (!found.ok) respond(found);
+        else if (call.method === 'append') appendForwarded(this.#ports, found.value, call, bytes, respond);
+        else this.#start(call, found.value);
+        return true;
+      });
     });
+    return true;
   }
 
   #start(call: Call, routed: RoutedPartition): void {
@@ -229,8 +181,7 @@ export class ServedGateway {
     this.#callsCount -= 1;
     this.#appendSize -= appendSize;
     if (result.ok) this.#send({ kind: 'result', id, value: result.value }, batches);
-    // `shutting-down` would tell the client to leave the other gateway, which is not the one that is stopping.
-    else this.#send({ kind: 'failure', id, failure: result.error.error === 'shutting-down' ? stopping : result.error });
+    else this.#send({ kind: 'failure', id, failure: forOtherNode(result.error) });
   }
 
   #send(message: ToGateway, batches?: readonly Uint8Array[]): void {

@@ -1,24 +1,39 @@
+import { failed, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Appended } from '../../model/ports.js';
+import type { ForwardedEvent } from '../../native/fast-path.js';
 import type { PeerSocket } from '../../rpc/peer/transport.js';
+import { parseJson } from '../../rpc/schema.js';
 import type { Deadlines } from '../deadlines.js';
 import { LeaderWaits } from '../leader-waits.js';
+import { resultsOf } from '../sockets/fast-path-results.js';
 import { type ProxySettings, windowOf } from './budgets.js';
+import { appendForwarded, forOtherNode, whenLeading } from './leader-calls.js';
+import type { Forwarding } from './leader-link.js';
+import { appendContext, type Target } from './protocol.js';
 import { ServedGateway, type ServedGatewayPorts } from './served-gateway.js';
 
 export type ProxyServerPorts = Omit<ServedGatewayPorts, 'waits' | 'isDraining' | 'onStarted' | 'onClosed'> & {
   readonly deadlines: Deadlines;
+  /** Absent without the fast path. */
+  readonly forwarding: Forwarding | undefined;
 };
 
 /** More connections than a node has gateways, allowing for as many again that are being replaced. */
 const connectionsPerNodeMax = 512;
 
+const malformed: Failure = { error: 'invalid-request', message: 'a forwarded batch names an invalid transaction or import' };
+
 /** Serves the gateways of other nodes with the partitions that this node leads. Runs on a gateway thread. */
 export class ProxyServer {
   readonly #settings: ProxySettings;
   readonly #ports: ServedGatewayPorts;
+  readonly #forwarding: Forwarding | undefined;
   readonly #connections = new Set<ServedGateway>();
   #state: 'open' | 'draining' | 'closed' = 'open';
 
-  constructor(settings: ProxySettings, { deadlines, ...ports }: ProxyServerPorts) {
+  constructor(settings: ProxySettings, { deadlines, forwarding, ...ports }: ProxyServerPorts) {
+    this.#forwarding = forwarding;
     this.#settings = settings;
     this.#ports = {
       ...ports,
@@ -32,15 +47,44 @@ export class ProxyServer {
 
   /** Whether a write has started and has no response yet. */
   get hasWrites(): boolean {
-    return [...this.#connections].some(({ hasWrites }) => hasWrites);
+    return [...this.#connections].some(({ hasWrites }) => hasWrites) || this.#forwarding?.native.hasForwardedWrites() === true;
   }
 
   /** Takes over a connection from node `nodeId` whose handshake is complete. */
   accept(socket: PeerSocket, nodeId: number): void {
     const count = [...this.#connections].filter((each) => each.nodeId === nodeId).length;
+    const window = { ...windowOf(this.#settings, this.#ports.routing.view), hasLinkAppends: this.#forwarding !== undefined };
     if (this.#state === 'closed' || count >= connectionsPerNodeMax) socket.destroy();
-    else
-      this.#connections.add(new ServedGateway(socket, nodeId, windowOf(this.#settings, this.#ports.routing.view), this.#ports));
+    else this.#connections.add(new ServedGateway(socket, nodeId, window, this.#ports));
+  }
+
+  /** Serves the batches that have come on replication links and that native/src/fast_path/forwarded.rs has left to TypeScript. */
+  handleLinkEvents(): void {
+    const forwarding = this.#forwarding;
+    if (forwarding !== undefined) for (const event of forwarding.native.takeForwardedEvents()) this.#serve(forwarding, event);
+  }
+
+  #serve({ native, failureOf, wake }: Forwarding, { link, number, append, outcome }: ForwardedEvent): void {
+    const respond = (result: Result<Appended, Failure>) => {
+      native.respondToForwarded(link, number, result.ok ? result.value : JSON.stringify(forOtherNode(result.error)));
+      wake();
+    };
+    if (append === undefined) {
+      resultsOf([outcome], failureOf, this.#ports.produce.count.rejected).forEach(respond);
+      return;
+    }
+    const fields = parseJson(appendContext, Buffer.from(append.context || '{}'));
+    whenLeading(this.#ports, `link ${link}`, append.target as Target, append.batch, (found, batch) => {
+      if (!native.isLinkOpen(link)) return;
+      try {
+        if (found.ok && fields !== undefined) appendForwarded(this.#ports, found.value, fields, batch, respond);
+        else respond(found.ok ? failed(malformed) : found);
+      } catch (error) {
+        this.#ports.onException({ method: 'append' }, error);
+        // The batch may have reached the store.
+        respond(failed({ error: 'leader-changed' }));
+      }
+    });
   }
 
   onViewChanged(): void {

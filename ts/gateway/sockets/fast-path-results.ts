@@ -1,8 +1,11 @@
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { ErrorName, Failure } from '@millrace/protocol/errors';
 import { offset } from '@millrace/protocol/offset';
-import type { FastPath, FastPathOutcome } from '../../native/fast-path.js';
-import type { RejectionReason } from '../../native/log.js';
+import type { Appended } from '../../model/ports.js';
+import type { FastPath, Outcome } from '../../native/fast-path.js';
+import { decodeRejectionReason, type RejectionReason } from '../../native/log-events.js';
+import type { PeerShard } from '../../native/replication.js';
+import { failure as failureSchema, parseJson } from '../../rpc/schema.js';
 import type { StoredBatch } from '../operations/produce.js';
 
 /** What the hosting thread provides to a server that uses the fast path. */
@@ -10,37 +13,38 @@ export interface FastPathSockets {
   readonly fastPath: FastPath;
   /** Converts a shard's rejection reason to the error for the client. */
   readonly failureOf: (reason: RejectionReason) => Failure;
+  /** Dials a replication link to a shard of another node, until there is one or the returned function is called. */
+  readonly dialLink: (leader: PeerShard, onLinked: () => void) => () => void;
 }
 
 const timedOut: Failure = { error: 'timed-out', message: 'the batch may or may not have been stored' };
 
-type AppendResult = Result<Omit<StoredBatch, 'next'>, Failure>;
+const unreadable: Failure = {
+  error: 'leader-changed',
+  message: 'the leader has reported a failure that this node does not know',
+};
 
 /**
  * Converts fast-path outcomes to the results that the produce operation would have returned, and counts rejections as it
  * does.
  */
 export function resultsOf(
-  outcomes: readonly FastPathOutcome[],
+  outcomes: readonly Outcome[],
   failureOf: FastPathSockets['failureOf'],
   countRejected: (error: ErrorName) => void,
-): readonly AppendResult[] {
+): readonly Result<StoredBatch, Failure>[] {
   const results = outcomes.map((outcome) => resultOf(outcome, failureOf));
   for (const result of results) if (!result.ok) countRejected(result.error.error);
-  return results;
+  // The timestamp is -1 if the batch keeps those of its producer.
+  return results.map((each) => (each.ok ? ok({ ...each.value, isLogAppendTime: each.value.timestampMs >= 0 }) : each));
 }
 
-function resultOf(outcome: FastPathOutcome, failureOf: FastPathSockets['failureOf']): AppendResult {
-  if (outcome.kind === 'rejected') return failed(failureOf(outcome.reason));
-  if (outcome.kind === 'timed-out') return failed(timedOut);
-  const { base, logStart, timestampMs, leaderEpoch, isBuffered, isDuplicate } = outcome;
-  return ok({
-    base: offset(base),
-    logStart: offset(logStart),
-    timestampMs,
-    isLogAppendTime: timestampMs >= 0,
-    leaderEpoch,
-    durability: isBuffered ? 'buffered' : 'fsync',
-    isDuplicate,
-  });
+export function resultOf(
+  { stored, rejection, failure }: Outcome,
+  failureOf: FastPathSockets['failureOf'],
+): Result<Appended, Failure> {
+  if (stored !== undefined)
+    return ok({ ...stored, base: offset(stored.base), next: offset(stored.next), logStart: offset(stored.logStart) });
+  if (rejection !== undefined) return failed(failureOf(decodeRejectionReason(rejection, 0)));
+  return failed(failure === undefined ? timedOut : (parseJson(failureSchema, Buffer.from(failure)) ?? unreadable));
 }

@@ -14,6 +14,11 @@ export interface Addon {
   /** Makes the plan's pass stop after its current batch, or not start. Any thread may call this. */
   cancelCleaning(planId: number): void
   /**
+   * Applies the topic's rules to a batch's header. Returns its largest timestamp if that is too far ahead, and otherwise whether
+   * the records must be checked too. A malformed header is left for the store to reject.
+   */
+  checkBatchHeader(batch: Uint8Array, rules: TopicRules, nowMs: number): number | boolean
+  /**
    * Copies `source` into `target` at offset `at`. V8 copies into shared memory byte by byte, five times slower, unless both
    * sides have the same alignment, and a batch can have any alignment within its frame. Returns false, copying nothing, if
    * the target is too small.
@@ -57,11 +62,10 @@ export interface Addon {
   duplicateDescriptor(descriptor: number): number | null
   /** Exits immediately, without flushing or waiting for threads. Acknowledged data is safe at any moment. */
   endProcess(code: number): void
-  /**
-   * Lists the records that lack a required key or whose timestamp is outside the inclusive range. A record without a timestamp
-   * is never out of range. Stops once it has more than `count_max`, and returns null if all records are valid.
-   */
-  findInvalidRecords(batch: Uint8Array, needsKeys: boolean, timestampMin: number, timestampMax: number, countMax: number): ReadonlyArray<InvalidRecord> | Failure | null
+  /** Lists the first record that the limit does not allow, if there is one. */
+  findForbiddenRecord(batch: Uint8Array, limit: KeyLimit): ReadonlyArray<InvalidRecord> | Failure
+  /** Lists the records that break a rule of the topic. Stops once it has more than `count_max`. */
+  findInvalidRecords(batch: Uint8Array, rules: TopicRules, nowMs: number, countMax: number): ReadonlyArray<InvalidRecord> | Failure
   /** Lists each record that has the same schema ID as one of `wanted`, once. Stops once it has more than `count_max`. */
   findRecordsWithSchemaIds(batch: Uint8Array, wanted: ReadonlyArray<SchemaUse>, countMax: number): ReadonlyArray<SchemaUse> | Failure
   /** Lists the distinct schema IDs in a batch. Stops once it has more than `count_max`. */
@@ -136,6 +140,29 @@ export interface Addon {
   watchDoorbell(doorbell: BindingDoorbell, callback: () => void): BindingWakeup | string
   /** Resets the eventfd and calls back whenever it is readable. Used for the completion descriptor of an `Io`. */
   watchEvent(descriptor: number, callback: () => void): BindingWakeup | string
+}
+
+/** A partition in one leader epoch. */
+export interface AppendTarget {
+  readonly topicId: string
+  readonly partition: number
+  readonly leaderEpoch: number
+}
+
+export interface AppendWindow {
+  readonly countMax: number
+  readonly sizeMax: number
+}
+
+/** See `Appended` in ts/model/ports.ts. */
+export interface Appended {
+  readonly base: number
+  readonly next: number
+  readonly logStart: number
+  readonly timestampMs: number
+  readonly leaderEpoch: number
+  readonly durability: 'fsync' | 'buffered'
+  readonly isDuplicate: boolean
 }
 
 export interface BindingConnectionLimiter {
@@ -284,6 +311,8 @@ export interface BindingFastPath {
   requireGrants(): void
   /** Lets a connection read or write the topics with these ids. */
   grant(isWebSocket: boolean, connection: number, isWrite: boolean, topics: ReadonlyArray<string>): void
+  /** Lets a connection write records within the limit, and adds the producer ID to those that it may use for the topic. */
+  grantKeys(isWebSocket: boolean, connection: number, topic: string, limit: KeyLimit, producerId?: number | undefined | null): void
   /** Revokes one connection's grants. The next tick responds to its fetches. */
   revokeGrants(isWebSocket: boolean, connection: number): void
   /** Revokes the grants of all connections. The next tick responds to their fetches. */
@@ -332,6 +361,22 @@ export interface BindingFastPath {
    * three numbers per partition: high watermark, log start offset, and 1 if there is any other content.
    */
   recordFetchResponse(connection: number, sessionId: number, revision: number, reports: BorrowedArray): ReadonlyArray<number>
+  /** Allows batches on this thread's link to a shard of another node. Returns the link, or null if there is none. */
+  openForwarding(leader: PeerShard, window: AppendWindow, batchSizeMax: number): number | null
+  /** Forwards a batch, and lets the fast path forward the target's later ones. Returns false if the batch must wait for an event. */
+  forward(link: number, requestId: number, target: AppendTarget, context: string, batch: Uint8Array): boolean
+  /** Keeps the fast path from forwarding more batches to these targets. */
+  removeRemoteRoutes(link: number, targets: ReadonlyArray<AppendTarget>): void
+  /** Fails the batches in flight to these targets, with an unknown outcome. */
+  abandonForwarded(link: number, targets: ReadonlyArray<AppendTarget>): void
+  takeForwarderEvents(): ReadonlyArray<ForwarderEvent>
+  takeForwardedEvents(): ReadonlyArray<ForwardedEvent>
+  /** A failure is given as JSON. */
+  respondToForwarded(link: number, number: number, result: string | Appended): void
+  /** Whether the link on which a batch arrived is still open. */
+  isLinkOpen(link: number): boolean
+  /** Whether another node waits for the response to a batch. */
+  hasForwardedWrites(): boolean
 }
 
 export interface BindingFastPathOptions {
@@ -359,6 +404,8 @@ export interface BindingFastPathOptions {
   readonly readErrorCodes: ReadonlyArray<number>
   /** Upper bounds of the latency histogram's buckets, in seconds. */
   readonly bounds: ReadonlyArray<number>
+  /** The most that one link of another node may forward without a response. */
+  readonly forwardedMax: AppendWindow
 }
 
 export interface BindingInspectOptions {
@@ -397,8 +444,7 @@ export interface BindingInspection {
 export interface BindingMessageRejection {
   readonly connection: number
   readonly requestId: number
-  /** Encoded like the outcomes of a Kafka request. */
-  readonly outcomes: ReadonlyArray<number>
+  readonly outcomes: ReadonlyArray<Outcome>
 }
 
 export interface BindingNet {
@@ -524,14 +570,8 @@ export interface BindingRejection {
   readonly request: number
   /** The request's frame without its records. */
   readonly outline: Uint8Array
-  /**
-   * Six numbers per partition, in one of three forms:
-   *
-   * - 1 (stored), log start, base offset, timestamp, leader epoch, flags (1 buffered, 2 duplicate)
-   * - 2 (rejected), log start, code, three details
-   * - 3 (timed out), log start, four zeros
-   */
-  readonly outcomes: ReadonlyArray<number>
+  /** One outcome for each partition, in request order. */
+  readonly outcomes: ReadonlyArray<Outcome>
 }
 
 /** Runs on its shard's thread. Close it before the store. */
@@ -1050,6 +1090,11 @@ export interface FastPathCounters {
   /** Number and total size of the WebSocket messages served. */
   readonly messages: number
   readonly messagesSize: number
+  /** Number and total size of the batches forwarded to other nodes, and of those received from them. */
+  readonly forwarded: number
+  readonly forwardedSize: number
+  readonly served: number
+  readonly servedSize: number
   /** Current number of delayed fetches. */
   readonly waiting: number
   /** Current number and memory of fetch sessions. */
@@ -1081,6 +1126,30 @@ export interface Finding {
   readonly partition: number
 }
 
+export interface ForwardedAppend {
+  readonly target: AppendTarget
+  readonly context: string
+  readonly batch: Uint8Array
+}
+
+/** A batch from another node, for which JavaScript must call `respond_to_forwarded`. */
+export interface ForwardedEvent {
+  readonly link: number
+  readonly number: number
+  /** Absent if the store has rejected the batch. The outcome then says why. */
+  readonly append?: ForwardedAppend
+  readonly outcome: Outcome
+}
+
+export interface ForwarderEvent {
+  readonly link: number
+  /** A link that is `lost` has closed with batches in flight. */
+  readonly kind: 'result' | 'space' | 'closed' | 'lost'
+  /** Only a result has a request id and an outcome. */
+  readonly requestId: number
+  readonly outcome: Outcome
+}
+
 /** A step that has ended. A release and a `forgetReleased` name their request, and an adoption that has settled its partition. */
 export interface HandoverStep {
   readonly requestId?: number
@@ -1096,11 +1165,20 @@ export interface HandshakeFailure {
   readonly reason: string
 }
 
-/** A record that breaks a rule of its topic. */
+/** A record that breaks a rule of its topic or of the client's token. */
 export interface InvalidRecord {
   readonly index: number
-  /** The timestamp that is out of range. Absent if the record lacks a key, which takes precedence as in Kafka. */
-  readonly timestamp?: number
+  readonly violation: 'missing-key' | 'timestamp' | 'key-not-allowed' | 'too-large'
+  readonly timestamp: number
+  /** The start of a key that is not allowed, with one character per byte. Absent if the key is null. */
+  readonly key?: string
+}
+
+/** The keys and prefixes have one character per byte. */
+export interface KeyLimit {
+  readonly keys: ReadonlyArray<string>
+  readonly prefixes: ReadonlyArray<string>
+  readonly recordSizeMax: number
 }
 
 /** A listening socket. */
@@ -1216,6 +1294,15 @@ export interface NodeEpoch {
   readonly brokerEpoch: number
 }
 
+/** The outcome of one batch has at most one field. With none, the request has timed out. */
+export interface Outcome {
+  readonly stored?: Appended
+  /** The store's rejection code, and three details. */
+  readonly rejection?: ReadonlyArray<number>
+  /** The failure that a leader on another node has reported, as JSON. */
+  readonly failure?: string
+}
+
 export interface PartitionState {
   readonly handle: number
   readonly topic: string
@@ -1286,8 +1373,7 @@ export interface PemFiles {
 
 export interface ProducePolicy {
   readonly batchSizeMax: number
-  /** How far timestamps may be ahead of the broker's clock. Infinity disables the check. */
-  readonly timestampAfterMaxMs: number
+  readonly rules: TopicRules
   readonly isLogAppendTime: boolean
   readonly isReplicated: boolean
   /** Whether an acknowledgement waits for a journal write. */
@@ -1528,6 +1614,13 @@ export interface TopicPolicy {
   readonly partitions: ReadonlyArray<number>
   /** Fetches from clients in these racks take the slow path, which may send them to a follower. */
   readonly followerRacks?: ReadonlyArray<string>
+}
+
+/** Infinity means no limit. */
+export interface TopicRules {
+  readonly needsKeys: boolean
+  readonly timestampBeforeMaxMs: number
+  readonly timestampAfterMaxMs: number
 }
 
 /** One topic's disk usage on a shard. */

@@ -27,9 +27,9 @@ import {
 
 /**
  * The versions of the peer protocol that this release speaks. A connection uses the highest that both ends speak.
- * Version 3 lets a follower tell its leader that it has consumers.
+ * Version 3 lets a follower tell its leader that it has consumers. Version 4 forwards clients' batches on replication links.
  */
-export const peerVersions: VersionRange = { min: 2, max: 3 };
+export const peerVersions: VersionRange = { min: 2, max: 4 };
 
 export const versionRange = object({ min: count, max: count });
 export type VersionRange = TypeOf<typeof versionRange>;

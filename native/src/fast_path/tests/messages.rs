@@ -20,24 +20,24 @@ use std::sync::Arc;
 const POOL: usize = 4 << 20;
 const CHANNEL: u32 = 5;
 
-struct WebSocketFixture {
-    fixture: Fixture,
+pub struct WebSocketFixture {
+    pub fixture: Fixture,
     sim: SimSockets,
     net: Net<SimSockets>,
     address: SocketAddr,
     _memory: AlignedBuffer,
     /// Frames handed to JavaScript that it has not processed yet. The last element is the request id.
-    js_frames: Vec<(ConnectionNumber, RecvBufferId, u8)>,
+    pub js_frames: Vec<(ConnectionNumber, RecvBufferId, u8)>,
     events: Vec<NetEvent>,
 }
 
-struct WebSocketClient {
+pub struct WebSocketClient {
     peer: SimPeer,
-    number: ConnectionNumber,
+    pub number: ConnectionNumber,
 }
 
 impl WebSocketFixture {
-    fn seeded(seed: u64) -> Self {
+    pub fn seeded(seed: u64) -> Self {
         Self::over(Fixture::standard(seed), seed)
     }
 
@@ -72,12 +72,12 @@ impl WebSocketFixture {
         }
     }
 
-    fn settle(&mut self) {
+    pub fn settle(&mut self) {
         (0..200).for_each(|_| self.run());
     }
 
     /// Connects a client and completes its handshake.
-    fn connect(&mut self) -> WebSocketClient {
+    pub fn connect(&mut self) -> WebSocketClient {
         let peer = self.sim.connect(self.address, Ipv4Addr::LOCALHOST);
         peer.write(b"GET /v1 HTTP/1.1\r\n\r\n");
         self.settle();
@@ -87,7 +87,7 @@ impl WebSocketFixture {
     }
 
     /// Simulates JavaScript processing all its frames and then being in the given state.
-    fn process_in_js(&mut self, state: SlowPathState) {
+    pub fn process_in_js(&mut self, state: SlowPathState) {
         for (number, recv_buffer, _) in std::mem::take(&mut self.js_frames) {
             self.net.set_slow_path_state(number, state);
             self.net.release(recv_buffer);
@@ -110,7 +110,7 @@ fn feed_of(shard: u32, handle: u32) -> Feed {
     Feed { channel: CHANNEL, topic: TOPIC, partition: 0, key, isolation, next: 0, credit: 1 << 16, credit_min: 1000 }
 }
 
-fn message(request_id: u32, batches: &[(u32, Vec<u8>)]) -> Vec<u8> {
+pub fn message(request_id: u32, batches: &[(u32, Vec<u8>)]) -> Vec<u8> {
     let mut bytes = b"t".to_vec();
     let entries = batches.iter().map(|(partition, batch)| {
         let from = bytes.len();
@@ -123,15 +123,16 @@ fn message(request_id: u32, batches: &[(u32, Vec<u8>)]) -> Vec<u8> {
 
 impl WebSocketClient {
     /// Sends a complete message, masked with four distinct bytes.
-    fn send(&self, message: &[u8]) {
-        let size = (message.len() as u16).to_be_bytes();
+    pub fn send(&self, message: &[u8]) {
+        let [high, low] = (message.len() as u16).to_be_bytes();
+        let size: &[u8] = if message.len() < 126 { &[0x80 | low] } else { &[0xfe, high, low] };
         let (mut content, mask) = (message.to_vec(), Mask([0x37, 0xfa, 0x21, 0x3d]));
         mask.toggle(&mut content);
-        self.peer.write(&[&[0x82, 0xfe][..], &size, &mask.0, &content].concat());
+        self.peer.write(&[&[0x82][..], size, &mask.0, &content].concat());
     }
 
     /// The payload of each message received since the last call.
-    fn messages(&self) -> Vec<Vec<u8>> {
+    pub fn messages(&self) -> Vec<Vec<u8>> {
         let bytes = self.peer.read(usize::MAX);
         let (mut messages, mut rest) = (Vec::new(), &bytes[..]);
         while let [0x82, short, after @ ..] = rest {
@@ -147,7 +148,7 @@ impl WebSocketClient {
     }
 }
 
-fn batch(content: u64) -> Vec<u8> {
+pub fn batch(content: u64) -> Vec<u8> {
     // Large enough that its frame uses the 16-bit length encoding.
     batch_of(content, 200)
 }
@@ -225,6 +226,19 @@ fn no_frames_are_held_while_javascript_waits_on_a_ring() {
     client.send(&message(2, &[(0, batch(2))]));
     server.settle();
     assert_eq!((server.js_frames.len(), server.fixture.fast_path.messages.has_deferred()), (2, false));
+}
+
+#[test]
+fn held_frame_goes_to_javascript_if_an_earlier_message_takes_long() {
+    let mut server = WebSocketFixture::seeded(12);
+    let client = server.connect();
+    server.net.set_slow_path_state(client.number, SlowPathState::Quick);
+    client.send(&message(1, &[(0, batch(1))]));
+    server.settle();
+    assert!(server.js_frames.is_empty());
+    server.fixture.elapsed_ms += server.fixture.fast_path.deadline_ms().unwrap() - server.fixture.now().monotonic_ms;
+    server.run();
+    assert_eq!(server.js_frames.len(), 1);
 }
 
 #[test]

@@ -2,10 +2,10 @@
 
 mod session;
 
-use super::frame::{BatchesHeader, FollowerTerms, Frame, Open, SessionId, HAS_CONSUMERS_SINCE};
+use super::frame::{BatchesHeader, FollowerTerms, Frame, Open, SessionId, APPEND_SINCE, HAS_CONSUMERS_SINCE};
 use super::link::{Link, LinkError, LinkId, Peer, RECEIVES_MAX};
 use super::receive_memory::ReceiveMemory;
-use super::{request_id, Context, NodeInfo, Notice, ReplicationSettings, REQUEST_BIT};
+use super::{request_id, Context, LinkEvent, NodeInfo, Notice, ReplicationSettings, REQUEST_BIT};
 use crate::io::socket::{SocketId, Sockets};
 use crate::io::AlignedBuffer;
 use crate::protocol::records::batch::{split_batches, BatchHeader};
@@ -57,6 +57,8 @@ pub struct Follower {
     unsettled: BTreeSet<u32>,
     delayed: BTreeSet<(u64, u32)>,
     memory: ReceiveMemory,
+    /// The link that has received last.
+    last_receiver: LinkId,
     is_paused: bool,
     /// The store's flag, as of the last time that the sessions were compared with it.
     is_disk_full: bool,
@@ -77,6 +79,7 @@ impl Follower {
             unsettled: BTreeSet::new(),
             delayed: BTreeSet::new(),
             memory: ReceiveMemory::new(settings.chunk_size, settings.receive_size_max),
+            last_receiver: 0,
             is_paused: false,
             is_disk_full: false,
             when_full: FxHashMap::default(),
@@ -95,13 +98,18 @@ impl Follower {
         self.links.get_mut(&id).map(|leader| &mut leader.link)
     }
 
+    pub fn link_for_appends(&self, node: NodeId, shard: u32) -> Option<LinkId> {
+        let is_wanted = |peer: Peer| (peer.node, peer.shard) == (node, shard) && peer.version >= APPEND_SINCE;
+        self.links.iter().find(|(_, leader)| is_wanted(leader.link.peer)).map(|(id, _)| *id)
+    }
+
     pub fn set_nodes<S>(&mut self, cx: &mut Context<'_, S>, nodes: &[NodeInfo]) {
         self.shards_counts = nodes.iter().map(|info| (info.node, info.shards_count)).collect();
         self.open_where(cx, |state| matches!(state, State::Unlinked));
     }
 
     pub fn set_paused<S>(&mut self, cx: &mut Context<'_, S>, is_paused: bool) {
-        self.is_paused = is_paused;
+        (self.is_paused, self.memory.is_discarding) = (is_paused, is_paused);
         self.review_pauses(cx);
     }
 
@@ -180,7 +188,7 @@ impl Follower {
         while let Some(id) = self.links.range(from..).next().map(|(id, _)| *id) {
             from = id + 1;
             let Err(error) = work(self, cx, id) else { continue };
-            cx.close(&self.links.remove(&id).expect("the link was just found").link, error);
+            cx.close(id, &self.links.remove(&id).expect("the link was just found").link, error);
             self.open_where(cx, |state| matches!(state, State::Open(session) if session.link == id));
         }
     }
@@ -304,16 +312,10 @@ impl Follower {
     }
 
     pub fn receive<S: Sockets>(&mut self, cx: &mut Context<'_, S>) {
-        self.for_each_link(cx, |follower, cx, id| {
-            for _ in 0..RECEIVES_MAX {
-                let link = &mut follower.links.get_mut(&id).expect("the link is open").link;
-                let Some(mut frames) = link.receive(cx.sockets, &mut follower.memory, cx.now_ms)? else { break };
-                while let Some((frame, end)) = frames.next_frame()? {
-                    follower.on_frame(cx, id, frame, &frames.buffer, end)?;
-                }
-            }
-            Ok(())
-        });
+        // The links take turns at going first, so that one cannot take all memory that a slow disk frees.
+        let last = self.last_receiver;
+        self.for_each_link(cx, |follower, cx, id| if id > last { follower.receive_on(cx, id) } else { Ok(()) });
+        self.for_each_link(cx, |follower, cx, id| if id <= last { follower.receive_on(cx, id) } else { Ok(()) });
         self.memory.flush_oldest(|partition, next| {
             let is_unwritten = cx.store.partition(partition).is_some_and(|state| state.positions().written().offset < next);
             if is_unwritten {
@@ -322,6 +324,18 @@ impl Follower {
             }
             is_unwritten
         });
+    }
+
+    fn receive_on<S: Sockets>(&mut self, cx: &mut Context<'_, S>, id: LinkId) -> Result<(), LinkError> {
+        for _ in 0..RECEIVES_MAX {
+            let link = &mut self.links.get_mut(&id).expect("the link is open").link;
+            let Some(mut frames) = link.receive(cx.sockets, &mut self.memory, cx.now_ms)? else { break };
+            self.last_receiver = id;
+            while let Some((frame, end)) = frames.next_frame()? {
+                self.on_frame(cx, id, frame, &frames.buffer, end)?;
+            }
+        }
+        Ok(())
     }
 
     /// The session that a frame belongs to. Frames of sessions that have ended are dropped.
@@ -357,7 +371,8 @@ impl Follower {
                 self.set_state(partition, State::Delayed { until_ms: cx.now_ms + cx.settings.reopen_delay_ms });
             }
             Frame::Heartbeat => {}
-            Frame::Open(_) | Frame::Ack { .. } | Frame::Credit { .. } => {
+            Frame::Appended { id, result } => cx.report.link_events.push((link, LinkEvent::Appended { id, result })),
+            Frame::Open(_) | Frame::Append { .. } | Frame::Ack { .. } | Frame::Credit { .. } => {
                 return Err(LinkError::Protocol("sent a follower's frame as a leader"))
             }
         }

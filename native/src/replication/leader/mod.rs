@@ -12,10 +12,10 @@ mod throttle;
 pub use throttle::Throttle;
 
 use super::divergence::{continuation, Continuation, LeaderLog};
-use super::frame::{Frame, Open, SessionId, CONTROL_SIZE_MAX};
+use super::frame::{Frame, Open, SessionId, CONTEXT_SIZE_MAX};
 use super::link::{Link, LinkError, LinkId, Peer, RECEIVES_MAX};
 use super::receive_memory::ReceiveMemory;
-use super::Context;
+use super::{Context, LinkEvent};
 use crate::io::socket::{SocketId, Sockets};
 use crate::storage::replica::Role;
 use crate::storage::types::{Offset, PartitionId, RequestId};
@@ -25,8 +25,8 @@ use sender::Sender;
 use std::collections::BTreeMap;
 use stream::{Start, Stream};
 
-/// Followers send only small frames, and none is kept, so one buffer serves all links.
-const RECEIVE_SIZE: usize = 32 << 10;
+/// No frame stays in receive memory, so one chunk usually serves all links. Each holds at most one incomplete `Append`.
+const RECEIVE_SIZE: usize = 128 << 10;
 /// Limit on the memory of one link's waiting sessions.
 const WAITING_SIZE_MAX: usize = 32 << 20;
 
@@ -53,7 +53,7 @@ pub struct Leader {
 
 impl Leader {
     pub fn new() -> Self {
-        let memory = ReceiveMemory::new(RECEIVE_SIZE, RECEIVE_SIZE);
+        let memory = ReceiveMemory::new(RECEIVE_SIZE, usize::MAX);
         Self { links: BTreeMap::new(), sessions: FxHashMap::default(), memory, throttles: Vec::new() }
     }
 
@@ -71,7 +71,7 @@ impl Leader {
     }
 
     pub fn add_link<S>(&mut self, cx: &Context<'_, S>, id: LinkId, socket: SocketId, peer: Peer) {
-        let link = Link::new(socket, peer, CONTROL_SIZE_MAX, cx.settings, cx.now_ms);
+        let link = Link::new(socket, peer, cx.settings.frame_size_max() + CONTEXT_SIZE_MAX, cx.settings, cx.now_ms);
         let (partitions, waiting) = Default::default();
         let mut sender = Sender::new(id);
         sender.set_throttle(throttle_for(&self.throttles, peer));
@@ -98,7 +98,7 @@ impl Leader {
             while let Some(session) = self.links[&id].partitions.keys().next().copied() {
                 self.end_session(cx, id, session);
             }
-            cx.close(&self.links.remove(&id).expect("the link was just found").link, error);
+            cx.close(id, &self.links.remove(&id).expect("the link was just found").link, error);
         }
     }
 
@@ -129,7 +129,11 @@ impl Leader {
             Frame::Credit { limit } => self.follower(id).sender.grant(limit),
             Frame::Close { session } => self.end_session(cx, id, session),
             Frame::Heartbeat => {}
-            Frame::Truncate { .. } | Frame::Batches { .. } => {
+            Frame::Append { id: append_id, append } => {
+                self.follower(id).link.unanswered_count += 1;
+                cx.report.link_events.push((id, LinkEvent::Append { id: append_id, append }));
+            }
+            Frame::Appended { .. } | Frame::Truncate { .. } | Frame::Batches { .. } => {
                 return Err(LinkError::Protocol("sent a leader's frame as a follower"))
             }
         }

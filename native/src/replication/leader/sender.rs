@@ -150,7 +150,13 @@ impl Sender {
             let Some(session) = reader.or_else(|| self.ready.pop_front()) else { break };
             self.take_turn(cx, link, session);
         }
-        if self.offsets_due_ms.take_if(|due_ms| *due_ms <= cx.now_ms).is_some() {
+        if self.offsets_due_ms.is_none_or(|due_ms| due_ms > cx.now_ms) {
+            return;
+        }
+        if cx.may_defer_offsets && link.unanswered_count > 0 {
+            cx.report.has_deferred_offsets = true;
+        } else {
+            self.offsets_due_ms = None;
             self.push_offsets(cx, link);
         }
     }

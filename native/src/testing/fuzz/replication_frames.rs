@@ -2,7 +2,7 @@
 
 use super::{seed, Seed};
 use crate::replication::divergence::{continuation, Continuation, LeaderLog};
-use crate::replication::frame::{BatchesHeader, FollowerTerms, Frame, LeaderOffsets, Open, SessionId};
+use crate::replication::frame::{Append, Appended, BatchesHeader, FollowerTerms, Frame, LeaderOffsets, Open, SessionId};
 use crate::storage::log::leader_epochs::LeaderEpochs;
 use crate::storage::types::{Offset, PartitionId};
 
@@ -66,7 +66,13 @@ pub fn seeds() -> Vec<Seed> {
         size: 70,
     };
     let ack = Frame::Ack { session, durable_end: Offset(50), log_start: Offset(5), has_consumers: true };
+    let append = Append { partition, leader_epoch: 7, context: r#"{"expectedEnd":4}"#.to_owned(), batch: vec![7; 70] };
+    let [log_start, base, next] = [1, 4, 6].map(Offset);
+    let appended = Appended { base, next, log_start, timestamp: -1, leader_epoch: -1, is_buffered: true, is_duplicate: true };
+    let [stored, failed] =
+        [Ok(appended), Err(r#"{"error":"not-leader"}"#.to_owned())].map(|result| Frame::Appended { id: 2, result });
     vec![
+        seed("forwarded", encoded(&[Frame::Append { id: 2, append }, stored, failed])),
         seed("follower", encoded(&[open, Frame::Credit { limit: 1 << 20 }, ack, Frame::Close { session }])),
         seed(
             "leader",

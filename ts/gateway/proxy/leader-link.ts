@@ -1,0 +1,133 @@
+import { failed, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Appended } from '../../model/ports.js';
+import type { ForwarderEvent, NativeForwarding } from '../../native/fast-path.js';
+import type { PeerShard } from '../../native/replication.js';
+import type { Deadlines } from '../deadlines.js';
+import { leaderWaitMs } from '../leader-waits.js';
+import { type FastPathSockets, resultOf } from '../sockets/fast-path-results.js';
+import type { AppendFields, Target, Window } from './protocol.js';
+
+/** What a thread with a fast path needs to forward batches on its replication links. */
+export interface Forwarding extends Pick<FastPathSockets, 'failureOf' | 'dialLink'> {
+  readonly native: NativeForwarding;
+  /** Schedules the tick that sends what has been queued. */
+  readonly wake: () => void;
+}
+
+interface LeaderLinkPorts extends Forwarding {
+  readonly deadlines: Deadlines;
+  /** Offers the appends that were told `full` again. */
+  readonly retryWaiting: () => void;
+  readonly countLost: () => void;
+}
+
+type Done = (result: Result<Appended, Failure>) => void;
+
+/** Shared by all instances, because a link can outlive one and still have its batches in flight. */
+let lastRequestId = 0;
+
+/**
+ * Forwards TypeScript's batches to one shard of another node, on the replication link that the fast path uses too
+ * (native/src/fast_path/forwarder.rs). The first batch dials the link, unless this thread's shard follows that one anyway.
+ */
+export class LeaderLink {
+  readonly #leader: PeerShard;
+  readonly #ports: LeaderLinkPorts;
+  readonly #pending = new Map<number, Done>();
+  #link: number | undefined;
+  /** Each proxy connection states it anew, because it shrinks as the cluster grows. */
+  #window: Window | undefined;
+  #cancelDial: (() => void) | undefined;
+  #isFailingWaiters = false;
+
+  constructor(leader: PeerShard, ports: LeaderLinkPorts) {
+    this.#leader = leader;
+    this.#ports = ports;
+  }
+
+  get id(): number | undefined {
+    return this.#link;
+  }
+
+  append(
+    target: Target,
+    fields: AppendFields,
+    batch: Uint8Array,
+    window: Window,
+    done: Done,
+  ): 'accepted' | 'full' | 'disconnected' {
+    if (this.#isFailingWaiters) return 'disconnected';
+    const { native, wake } = this.#ports;
+    if (this.#link === undefined || window !== this.#window) this.#open(window);
+    if (this.#link === undefined) {
+      this.#cancelDial ??= this.#dial();
+      return 'full';
+    }
+    const context = (fields.transaction ?? fields.expectedEnd) === undefined ? '' : JSON.stringify(fields);
+    if (!native.forward(this.#link, ++lastRequestId, target, context, batch)) return 'full';
+    this.#pending.set(lastRequestId, done);
+    wake();
+    return 'accepted';
+  }
+
+  /** Ends the routes to these targets. Their batches in flight fail after `waitMs`, unless the former leader has responded. */
+  removeTargets(targets: readonly Target[], waitMs: number): void {
+    const [{ native, deadlines, wake }, link] = [this.#ports, this.#link];
+    if (link === undefined) return;
+    const onDeadline = () => {
+      native.abandonForwarded(link, targets);
+      wake();
+    };
+    native.removeRemoteRoutes(link, targets);
+    if (waitMs === 0) onDeadline();
+    else deadlines.add(waitMs, { onDeadline });
+  }
+
+  onEvent({ kind, requestId, outcome }: ForwarderEvent): void {
+    if (kind === 'lost') this.#ports.countLost();
+    if (kind === 'result') this.#complete(requestId, resultOf(outcome, this.#ports.failureOf));
+    else if (kind === 'space') this.#ports.retryWaiting();
+    else this.disconnect();
+  }
+
+  /** Queued writes fail too. On the next link they could be stored although an earlier one was lost. */
+  disconnect(): void {
+    this.#link = undefined;
+    this.#cancelDial?.();
+    this.#isFailingWaiters = true;
+    for (const requestId of this.#pending.keys()) this.#complete(requestId, failed({ error: 'leader-changed' }));
+    this.#ports.retryWaiting();
+    this.#isFailingWaiters = false;
+  }
+
+  #open(window: Window): void {
+    const { callsMax, appendSizeMax: sizeMax, batchSizeMax } = window;
+    const link = this.#ports.native.openForwarding(this.#leader, { countMax: callsMax / 2, sizeMax }, batchSizeMax);
+    this.#window = window;
+    // If the link has been replaced, the event of its end must come first.
+    this.#link ??= link ?? undefined;
+  }
+
+  #complete(requestId: number, result: Result<Appended, Failure>): void {
+    const done = this.#pending.get(requestId);
+    this.#pending.delete(requestId);
+    done?.(result);
+  }
+
+  /** Returns the function that stops dialling. */
+  #dial(): () => void {
+    const { deadlines, dialLink, retryWaiting } = this.#ports;
+    const deadline = { onDeadline: () => this.disconnect() };
+    const tick = deadlines.add(leaderWaitMs, deadline);
+    const stopDialling = dialLink(this.#leader, () => {
+      this.#cancelDial?.();
+      retryWaiting();
+    });
+    return () => {
+      this.#cancelDial = undefined;
+      deadlines.remove(tick, deadline);
+      stopDialling();
+    };
+  }
+}
