@@ -48,15 +48,15 @@ ${stages}`,
   },
   conformance: { text: `Runs third-party clients against a real node.\n\n${stages}`, example: 'npm run conformance' },
   sim: {
-    text: `Runs crash tests with simulated disks, crash images of real disks and killed processes.
+    text: `Runs crash tests with simulated disks, crash images of real disks and killed processes.\n
+${campaign}\n
 With --target cluster, injects faults into a real cluster; docs/internals/testing.md lists its options.
 With --target nodes, simulates whole clusters (docs/internals/simulator.md), and takes these options too:\n
   --runs N         stop after N seeds
   --timeline       print every fault and every line that a node logs
   --plan FILE      run a saved plan instead of a seed
   --keep-going     go on after a failure, without shrinking
-  --shrink-runs N  the most runs that shrinking may take (default: 40)
-${campaign}`,
+  --shrink-runs N  the most runs that shrinking may take (default: 40)`,
     example: 'npm run sim -- --target crashes --seconds 10',
   },
   fuzz: { text: `Fuzzes every decoder with arbitrary bytes.\n\n${campaign}`, example: 'npm run fuzz -- --seconds 20' },
@@ -65,7 +65,7 @@ ${campaign}`,
   mutants: {
     text: `Runs mutation tests: applies one bug at a time to a copy of the sources and expects a test to fail.\n
   --check          only verify that the mutant table matches the sources
-${campaign}`,
+${campaign.replace('default: 60', 'default: until all mutants have run')}`,
     example: 'npm run mutants -- --seconds 60',
   },
   sanitize: {

@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { appendFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { appendFileSync, mkdirSync, mkdtempSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
@@ -21,6 +21,7 @@ const files = {
 test.each([
   ['ts/broker.ts', ['a', 'b']],
   ['native/new.rs', ['a', 'b']],
+  ['examples/shop/run.mjs', ['a', 'b']],
   ['ts/broker.test.ts', []],
   ['docs/other.md', []],
   ['docs/guide.md', ['a']],
@@ -34,10 +35,12 @@ test.each([
   execFileSync('git', ['init', '--quiet', root]);
   for (const path of [...Object.keys(files), changed]) mkdirSync(dirname(join(root, path)), { recursive: true });
   for (const [path, text] of Object.entries(files)) writeFileSync(join(root, path), text);
+  for (const path of Object.keys(files)) utimesSync(join(root, path), 0, 0);
   const before = new Fingerprints(root);
   appendFileSync(join(root, changed), '\n');
   const after = new Fingerprints(root);
   const hasChanged = (inputs: object) => before.of({ command: ['run'], ...inputs }) !== after.of({ command: ['run'], ...inputs });
   expect(['a', 'b'].filter((name) => hasChanged({ inputs: [`test/${name}.test.ts`] }))).toEqual(expected);
   expect(hasChanged({})).toBe(true);
+  expect(before.editedFileOf({})).toBe(changed in files ? changed : undefined);
 });

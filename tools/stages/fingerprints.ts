@@ -5,7 +5,7 @@
 // needless run. A path that is assembled from several strings can be missed, which is why all fixtures count as the product.
 
 import { createHash } from 'node:crypto';
-import { readFileSync } from 'node:fs';
+import { readFileSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { listFiles } from '../tidy/tree.js';
 import type { Stage } from './stage.js';
@@ -13,17 +13,21 @@ import type { Stage } from './stage.js';
 const testFile = /\.test\.(ts|mjs)$/;
 const module = /\.(tsx?|m?js)$/;
 const productPath =
-  /^(ts|packages|native|proto|hardware-profiles|packaging|test\/fixtures|tools\/(bootstrap|release|local-cluster|examples))\/|^package(-lock)?\.json$|^tools\/(cluster|example|package)\.ts$/;
+  /^(ts|packages|native|proto|hardware-profiles|packaging|examples|test\/fixtures|tools\/(bootstrap|release|local-cluster|examples))\/|^package(-lock)?\.json$|^tools\/(cluster|example|package|temporary-postgres)\.ts$|^config\/tsconfig/;
 /** Matches a string that may be a path. Of a template, it matches the folder before the first placeholder. */
 const pathLiteral = /['"`]([\w./-]+)(?:(?=['"`])|\/[\w.-]*\$\{)/g;
 /** Strings that are much more often the name of a topic or a command than that of a folder. */
 const commonWords = ['test', 'tools', 'bench', 'config'];
+/** The environment variables that change what tests do. */
+const testVariable = /(SEEDS?|RUNS|ROUNDS|KILLS|TEST_SCALE|TERABYTES)$|^MILLRACE_(HTTP_SERVER|POSTGRES)|^PREVIOUS_RELEASE_DIR$/;
 
 const isProduct = (path: string) => productPath.test(path) && !testFile.test(path) && !/\.md$|\/usage\.mjs$/.test(path);
 const hashOf = (content: string | Buffer) => createHash('sha256').update(content).digest('hex');
 
 /** The repository's files as they were when this was created. */
 export class Fingerprints {
+  readonly #root: string;
+  readonly #modifiedMs = new Map<string, number | undefined>();
   readonly #hashes = new Map<string, string>();
   /** The files that each path stands for: the file itself, or those in the folder apart from tests. It has none of the product. */
   readonly #filesByPath = new Map<string, string[]>();
@@ -32,8 +36,10 @@ export class Fingerprints {
   readonly #product: string;
 
   constructor(root: string) {
+    this.#root = root;
     const files = listFiles(root);
     for (const file of files) {
+      this.#modifiedMs.set(file, this.#readModifiedMs(file));
       const content = readFileSync(join(root, file));
       this.#hashes.set(file, hashOf(content));
       if (isProduct(file)) continue;
@@ -46,7 +52,19 @@ export class Fingerprints {
 
   of({ command, env, inputs }: Pick<Stage, 'command' | 'env' | 'inputs'>): string {
     const own = inputs === undefined ? [...this.#hashes.keys()] : this.ownFilesOf(inputs);
-    return hashOf(JSON.stringify([process.version, command, env, this.#product, this.#hashOfFiles(own)]));
+    const inherited = Object.entries(process.env).filter(([name]) => testVariable.test(name));
+    return hashOf(JSON.stringify([process.version, command, env, inherited.sort(), this.#product, this.#hashOfFiles(own)]));
+  }
+
+  /** Returns a file of the stage or the product that has been written since. The stage may then have run other code than its fingerprint says. */
+  editedFileOf({ inputs }: Pick<Stage, 'inputs'>): string | undefined {
+    const all = [...this.#hashes.keys()];
+    const files = inputs === undefined ? all : [...this.ownFilesOf(inputs), ...all.filter(isProduct)];
+    return files.find((file) => this.#readModifiedMs(file) !== this.#modifiedMs.get(file));
+  }
+
+  #readModifiedMs(file: string): number | undefined {
+    return statSync(join(this.#root, file), { throwIfNoEntry: false })?.mtimeMs;
   }
 
   ownFilesOf(inputs: readonly string[]): string[] {
@@ -65,8 +83,9 @@ export class Fingerprints {
 
 /** Returns the repository paths that a module's string literals may refer to. A path in dist/ is mapped to its source file. */
 function pathsIn(file: string, text: string): string[] {
+  const inBench = (literal: string) => (text.includes('benchFolder') ? [join('bench', literal)] : []);
   const paths = [...text.matchAll(pathLiteral)]
-    .flatMap(([, literal = '']) => [join(dirname(file), literal), literal.replace(/^(\.\.\/)+/, '')])
+    .flatMap(([, literal = '']) => [join(dirname(file), literal), ...inBench(literal), literal.replace(/^(\.\.\/)+/, '')])
     .map((path) => path.replace(/^dist\/|\/$/g, ''))
     .filter((path) => !commonWords.includes(path) && !file.startsWith(`${path}/`));
   return [...new Set(paths.flatMap((path) => [path, path.replace(/\.js$/, '.ts')]))];

@@ -1,4 +1,4 @@
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { appendFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
@@ -33,7 +33,7 @@ async function run(
     resumes: false,
     jobs: 2,
     results,
-    fingerprints: { of: ({ env }) => String(env?.['VERSION']) },
+    fingerprints: { of: ({ env }) => String(env?.['VERSION']), editedFileOf: ({ inputs }) => inputs?.[0] },
     ...options,
   });
   return { lines, code };
@@ -101,6 +101,27 @@ test('a stage that fails and then passes is flaky until it changes', async () =>
     expect([code, ...lines.slice(-2)]).toEqual([1, expect.stringMatching(/^FLAKY unsteady/), '0 passed, 0 failed, 1 flaky']);
   }
   expect(await run([{ ...stage, env: { VERSION: '2' } }], { resumes: true })).toMatchObject({ code: 0 });
+  expect(await run([stage], { resumes: true })).toMatchObject({ code: 1 });
+});
+
+test('a result is not recorded if a file of its stage was written during the run', async () => {
+  await run([{ ...passing, inputs: ['a.test.ts'] }]);
+  expect((await run([passing], { resumes: true })).lines[0]).toBe('0 of 1 stages have a result that stands');
+});
+
+test('neither a run beside this one nor a line that was cut off hides a result', () => {
+  const resultOf = (exitCode: number) => ({ fingerprint: '', tally: byExitCode({ exitCode, output: '' }) });
+  const first = new Results(folder, false);
+  first.record('x', resultOf(0));
+  appendFileSync(first.file, '{"name":');
+  new Results(folder, true).record('x', resultOf(1));
+  first.record('y', resultOf(0));
+  expect(['x', 'y'].filter((name) => new Results(folder, true).standing(name, ''))).toEqual(['y']);
+});
+
+test('a stage fails at its time limit if a process outside its group keeps its output open', async () => {
+  const leak = "setsid sh -c 'touch left; while [ -e left ]; do sleep 0.1; done' & until [ -e left ]; do sleep 0.02; done";
+  expect((await run([{ ...shell('leaking', leak), secondsMax: 1 }])).lines.at(-1)).toBe('0 passed, 1 failed');
 });
 
 test('a campaign gets a new seed, unless it continues a run', () => {

@@ -16,7 +16,7 @@ export interface RunOptions {
   /** The most stages that run at once. */
   readonly jobs: number;
   readonly results: Results;
-  readonly fingerprints: Pick<Fingerprints, 'of'>;
+  readonly fingerprints: Pick<Fingerprints, 'of' | 'editedFileOf'>;
 }
 
 /** A line of the summary. */
@@ -88,7 +88,9 @@ async function runStage(stage: Stage, { filter, results, fingerprints }: RunOpti
     writeFileSync(results.logOf(name), ended.output);
   }
   const result = { fingerprint: fingerprints.of(stage), tally, seconds: ended.seconds, cpuSeconds: ended.cpuSeconds };
-  return isFiltered ? result : results.record(name, result);
+  const edited = fingerprints.editedFileOf(stage);
+  if (edited !== undefined) console.log(`  the result of ${name} is not recorded, because ${edited} was written during the run`);
+  return isFiltered || edited !== undefined ? result : results.record(name, result);
 }
 
 function lineOf({ name, tally, seconds = 0, cpuSeconds = 0 }: Outcome): string {
@@ -113,11 +115,12 @@ function summarize(outcomes: readonly Outcome[], results: Results): number {
   for (const { name, tally } of ran) {
     const log = relative(root, results.logOf(name));
     if (tally.failed > 0) console.log(`FAILED ${name}: see ${log}`);
-    if (tally.flaky > 0) console.log(`FLAKY ${name}: it failed, and then passed with no change; see ${log}`);
+    if (tally.flaky > 0)
+      console.log(`FLAKY ${name}: it failed, and then passed with no change; see ${log}, and "Resume a run" in CONTRIBUTING.md`);
   }
   let total = outcomes.map(({ tally }) => tally).reduce(add, emptyTally);
   if (Object.values(total).every((count) => count === 0)) {
-    console.log('nothing matched');
+    console.log('no test matched: --filter selects tests by name, and leaves out the static checks');
     total = oneFailed;
   }
   console.log(totalLine(total));

@@ -50,6 +50,8 @@ function parseSelection(args: readonly string[], stages: readonly Stage[]) {
     throw new Error('--resume cannot be combined with --filter, whose results are not recorded');
   const unknown = only.filter((name) => !stages.some((stage) => isNamedBy(stage, name)));
   if (unknown.length > 0)
-    throw new Error(`unknown stage ${unknown.join(', ')}; expected one of ${stages.map(({ name }) => name).join(', ')}`);
+    throw new Error(
+      `unknown stage ${unknown.join(', ')}; expected one of ${stages.map(({ name }) => name).join(', ')}\nOnly npm run test:all has every stage`,
+    );
   return { only, filter, resumes, jobs: Number(jobs) };
 }

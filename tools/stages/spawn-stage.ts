@@ -27,8 +27,11 @@ export interface Cost {
   readonly cpuSeconds: number;
 }
 
-/** Runs its arguments, and then writes their CPU time to descriptor 3. Node has no call that returns that of a child. */
-const timingScript = '"$@" 3>&-; status=$?; times >&3; exit $status';
+/**
+ * Runs its arguments, and then writes their CPU time to descriptor 3. Node has no call that returns that of a child. The descriptor is a
+ * socket, which ends when this process dies. The subshell then kills the group.
+ */
+const timingScript = '(read _ <&3; kill -9 0) & "$@" 3>&-; status=$?; times >&3; exit $status';
 
 /** Runs a command until it exits or reaches its time limit, so that a hung test cannot hang the run. */
 export async function spawnStage(command: readonly [string, ...string[]], options: SpawnOptions): Promise<ProcessResult & Cost> {
@@ -51,7 +54,13 @@ export async function spawnStage(command: readonly [string, ...string[]], option
       ([, minutes, seconds]) => 60 * Number(minutes) + Number(seconds),
     );
     const cpuSeconds = parts.reduce((sum, part) => sum + part, 0);
-    return { exitCode, output: output(), seconds: (performance.now() - startedMs) / 1000, cpuSeconds };
+    const seconds = (performance.now() - startedMs) / 1000;
+    return {
+      exitCode: child.stdout?.readableEnded && child.stderr?.readableEnded ? exitCode : 137,
+      output: output(),
+      seconds,
+      cpuSeconds,
+    };
   } finally {
     stopWatching();
   }
@@ -84,9 +93,15 @@ function supervise(child: ChildProcess, { name, secondsMax, shows }: SpawnOption
   const limit = setTimeout(() => {
     console.log(`  ${name} exceeded ${secondsMax} s and was killed`);
     killGroup(child);
+    // A process that has left the group may keep these open. Output that has not ended counts as a failure.
+    child.stdout?.destroy();
+    child.stderr?.destroy();
   }, secondsMax * 1000);
   // Several stages may be running. Only the first signal handler gets to run, but every exit handler does.
-  const interrupt = () => process.exit(130);
+  const interrupt = () => {
+    console.error('interrupted; add --resume to continue');
+    process.exit(130);
+  };
   const kill = () => killGroup(child);
   process.setMaxListeners(0).on('exit', kill);
   for (const signal of interrupts) process.on(signal, interrupt);

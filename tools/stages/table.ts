@@ -91,6 +91,11 @@ const otherRustStages: readonly Stage[] = [
   // The few examples in comments need no optimized crate.
   rustStage('rust-docs', '--no-default-features', '--doc', '--config', 'profile.dev.package.millrace-native.opt-level=0'),
   rustStage('loom', '--no-default-features', '--features', 'loom', '--lib', 'loom'),
+  {
+    ...rustStage('rust-bench'),
+    command: ['cargo', 'test', '--locked', '--manifest-path', 'bench/native/Cargo.toml', '--config', 'profile.dev.debug=false'],
+    inputs: listFiles(root).filter((path) => path.startsWith('bench/native/')),
+  },
   // The core without the Node binding, and the campaigns' programs.
   clippyStage('clippy-core', ...withoutNode, '--all-targets'),
   clippyStage('clippy-simulation', '--features', 'simulation', '--lib'),
@@ -332,6 +337,7 @@ const clusterFaultStages: readonly Stage[] = [
   },
 ];
 
+/** These name no inputs, because the packages include the documents. */
 const packageStages: readonly Stage[] = [
   // These packages are only tested, so they may include whichever Node.js runs the tests.
   {
@@ -344,7 +350,7 @@ const packageStages: readonly Stage[] = [
   ),
   // This test needs the release tarball and Apache Kafka, but no container.
   vitestStage('packages/load', 'packages', filesIn('packages', 'load'), 'jvm'),
-].map((stage) => ({ ...stage, lane: 'packages' }));
+].map(({ inputs: _, ...stage }: Stage) => ({ ...stage, lane: 'packages' }));
 
 /**
  * Counts the operations that a node performs for a fixed workload, and fails if any count exceeds its baseline. It runs
@@ -356,6 +362,13 @@ const counts: Stage = {
   count: byRuns,
   inputs: listFiles(root).filter((path) => path.startsWith('bench/counts/')),
   runsAlone: true,
+};
+
+/** Fails if a route that should be native enters JavaScript for its records. It runs alone, to hold its rate. */
+const routeCounts: Stage = {
+  ...counts,
+  name: 'route-counts',
+  command: [process.execPath, 'dist/bench/counts/routes/count-routes.js'],
 };
 
 // The scripts
@@ -395,6 +408,7 @@ const everyStage = new Set([
   ...postgres18Stages,
   ...clusterFaultStages,
   ...packageStages,
+  routeCounts,
 ]);
 
 /** The stages of `npm run test:all`. Randomized tests get four times their runs (test/support/random-runs.ts). */

@@ -31,44 +31,20 @@ impl BindingTuning {
     pub fn applied_to(self, journal: JournalConfig) -> StoreConfig {
         let defaults = StoreConfig::default();
         let size = |given: Option<f64>, default: usize| given.map_or(default, |size| size as usize);
-        let count = |given: Option<u32>, default: usize| given.map_or(default, |count| count.max(1) as usize);
+        let count = |given: Option<u32>, default: usize| given.map_or(default, |count| count as usize);
         StoreConfig {
             journal: JournalConfig {
                 depth: count(self.journal_writes_max, journal.depth),
-                gather_size_min: size(self.journal_write_size_min, journal.gather_size_min).min(journal.write_size_max),
+                gather_size_min: size(self.journal_write_size_min, journal.gather_size_min),
                 ..journal
             },
-            direct_append_size_min: size(self.direct_append_size_min, defaults.direct_append_size_min).max(32 << 10),
+            direct_append_size_min: size(self.direct_append_size_min, defaults.direct_append_size_min),
             writes_max: count(self.segment_writes_max, defaults.writes_max),
-            reserve_size_max: (size(self.segment_preallocate_max, defaults.reserve_size_max as usize) as u64).max(64 << 10),
+            reserve_size_max: self.segment_preallocate_max.map_or(defaults.reserve_size_max, |size| size as u64),
             checkpoint_age_max_ms: self.checkpoint_interval_ms.map_or(defaults.checkpoint_age_max_ms, u64::from),
             replica_lag_max_ms: self.replica_lag_max_ms.map_or(defaults.replica_lag_max_ms, u64::from),
             ..defaults
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn absent_settings_keep_defaults_and_extreme_values_are_clamped() {
-        let journal = JournalConfig { write_size_max: 256 << 10, ..JournalConfig::default() };
-        let untuned = BindingTuning::default().applied_to(journal);
-        assert_eq!((untuned.journal.depth, untuned.writes_max), (journal.depth, StoreConfig::default().writes_max));
-        let tuning = BindingTuning {
-            journal_writes_max: Some(0),
-            journal_write_size_min: Some(1e9),
-            direct_append_size_min: Some(1.0),
-            segment_writes_max: Some(7),
-            segment_preallocate_max: Some(1.0),
-            checkpoint_interval_ms: Some(500),
-            ..BindingTuning::default()
-        };
-        let tuned = tuning.applied_to(journal);
-        assert_eq!(tuned.checkpoint_age_max_ms, 500);
-        assert_eq!((tuned.journal.depth, tuned.journal.gather_size_min), (1, 256 << 10));
-        assert_eq!((tuned.direct_append_size_min, tuned.writes_max, tuned.reserve_size_max), (32 << 10, 7, 64 << 10));
+        .clamped()
     }
 }

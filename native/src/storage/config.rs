@@ -80,3 +80,31 @@ impl Default for StoreConfig {
         }
     }
 }
+
+impl StoreConfig {
+    /// Limits the settings that an operator may choose to values that work.
+    #[must_use]
+    pub fn clamped(mut self) -> Self {
+        self.journal.depth = self.journal.depth.max(1);
+        self.journal.gather_size_min = self.journal.gather_size_min.min(self.journal.write_size_max);
+        self.direct_append_size_min = self.direct_append_size_min.max(32 << 10);
+        self.writes_max = self.writes_max.max(1);
+        self.reserve_size_max = self.reserve_size_max.max(64 << 10);
+        self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn extreme_values_are_clamped() {
+        let journal = JournalConfig { depth: 0, gather_size_min: 1 << 30, write_size_max: 256 << 10, ..JournalConfig::default() };
+        let config =
+            StoreConfig { journal, direct_append_size_min: 1, writes_max: 7, reserve_size_max: 1, ..StoreConfig::default() }
+                .clamped();
+        assert_eq!((config.journal.depth, config.journal.gather_size_min), (1, 256 << 10));
+        assert_eq!((config.direct_append_size_min, config.writes_max, config.reserve_size_max), (32 << 10, 7, 64 << 10));
+    }
+}
