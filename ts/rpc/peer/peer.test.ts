@@ -53,7 +53,7 @@ async function connectedPair(): Promise<readonly [PeerSocket, PeerSocket]> {
 
 test('a dial returns the welcome, or the rejection with its code', async () => {
   const { address } = await listen();
-  expect(await dialPeer(address, hello)).toMatchObject({ ok: true, value: { welcome: { from: identity(1), version: 3 } } });
+  expect(await dialPeer(address, hello)).toMatchObject({ ok: true, value: { welcome: { from: identity(1), version: 4 } } });
   expect(await dialPeer(address, { ...hello, from: identity(9) })).toEqual({
     ok: false,
     error: { code: 'wrong-cluster', message: 'not you' },
