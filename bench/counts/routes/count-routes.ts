@@ -17,7 +17,7 @@ import { SecuredCluster } from '../../soak/cluster.js';
 import { type Route, routes, type Traffic } from './routes.js';
 
 const recordsPerSecond = 1000;
-/** A native route may enter JavaScript once in 200 records, besides the timers and proxy heartbeats that an idle thread has too. */
+/** A native route may enter JavaScript once in 200 records. That includes the thread's timers. */
 const entriesPerSecondMax = recordsPerSecond / 200;
 const [warmUpSeconds, idleMs, singlesCount] = [1, 2000, 100];
 
@@ -30,7 +30,7 @@ const { values } = parseArgs({ options: { only: { type: 'string', default: '' },
 const directory = mkdtempSync(join(tmpdir(), 'millrace-routes-'));
 const inspector = new Session();
 
-/** The entries of every thread of the cluster so far, each with the time of its report. */
+/** How often each thread of the cluster has entered JavaScript, and when its node reported that count. */
 function readEntries({ pid }: Cluster): readonly { readonly time: number; readonly count: number }[] {
   return pid.flatMap((each) => {
     const { time, counts } = JSON.parse(readFileSync(join(directory, `entries-${each}`), 'utf8'));
@@ -97,9 +97,9 @@ async function startTarget(isSecured: boolean): Promise<Target> {
   return { cluster: processes, login: { ssl: adminTarget.ssl, auth: adminTarget.auth } as ConnectOptions };
 }
 
-function verdictOf({ isNative }: Route, all: number, aboveIdle: number): string {
+function verdictOf({ isNative }: Route, all: number): string {
   // Timers always run, so no entries at all mean that the meter is broken.
-  if (all > 0 && aboveIdle <= entriesPerSecondMax) return 'native';
+  if (all > 0 && all <= entriesPerSecondMax) return 'native';
   return isNative ? 'FAILED' : 'not native yet';
 }
 
@@ -113,7 +113,7 @@ async function countAll(): Promise<string[][]> {
     for (const route of chosen) {
       console.error(`counting ${nameOf(route)}`);
       const { all, aboveIdle, sdkCalls } = await countRoute(target, route);
-      rows.push([nameOf(route), all.toFixed(1), aboveIdle.toFixed(1), sdkCalls.toFixed(0), verdictOf(route, all, aboveIdle)]);
+      rows.push([nameOf(route), all.toFixed(1), aboveIdle.toFixed(1), sdkCalls.toFixed(0), verdictOf(route, all)]);
     }
     await target.cluster.kill();
   }

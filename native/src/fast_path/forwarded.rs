@@ -68,7 +68,7 @@ struct Sender {
 }
 
 pub struct Forwarded {
-    /// No window that this node states is larger.
+    /// The limit on the batches that one link may have in flight. It is at least the window advertised to any sender.
     window_max: Window,
     senders: FxHashMap<LinkId, Sender>,
     pending_ops: PendingOps,

@@ -1,4 +1,4 @@
-//! Tests both ends of forwarding. Each test plays the other node and the TypeScript of its own.
+//! Tests both ends of forwarding. Each test runs one node's fast path, and stands in for its peer and for TypeScript.
 
 use super::fixture::{Fixture, TOPIC};
 use super::messages::{batch, message, WebSocketClient, WebSocketFixture};

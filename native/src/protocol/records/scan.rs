@@ -24,7 +24,7 @@ pub struct RecordSummary {
     pub offset: i64,
     pub timestamp: i64,
     pub has_key: bool,
-    /// The uncompressed bytes after the record's length.
+    /// The record's uncompressed size, without its length field.
     pub size: usize,
 }
 
@@ -173,7 +173,7 @@ struct Stream<'batch> {
     at: usize,
     /// Unread bytes of the current record.
     remaining: usize,
-    /// The start of the current record's key.
+    /// A copy of the current record's key, cut off after `KEY_SIZE_MAX + 1` bytes.
     key: Vec<u8>,
     error: Option<CompressionError>,
 }
