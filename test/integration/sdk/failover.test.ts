@@ -81,6 +81,18 @@ describe('choosing a node', () => {
     expect(await offsets).toMatchObject([{ offset: 0, error: undefined }]);
   });
 
+  test('a read waits for a new leader that does not know the high watermark yet', async () => {
+    const { model, client } = await connected();
+    const administer = model.server.administer.bind(model.server);
+    model.server.administer = () => {
+      model.server.administer = administer;
+      return { listOffsets: { offsets: [{ error: wireError('offset-not-available') }] } };
+    };
+    const first = client.read({ topic: 't', partition: 0, endOffset: 0 }).next();
+    await model.run(1000);
+    expect(await first).toMatchObject({ done: true });
+  });
+
   test('a new client passes over a frozen node and an isolated node', async () => {
     const model = new ModelNodes();
     model.nodes[0].state = 'frozen';

@@ -29,9 +29,10 @@ import { Consumer } from './consumer/consumer.js';
 import { type FetchOptions, type FetchResult, fetchOnce } from './consumer/fetch.js';
 import { type GetOptions, getRecord } from './consumer/get.js';
 import type { ConsumerOptions } from './consumer/options.js';
+import type { StartPosition } from './consumer/positions.js';
 import { checkRangeOptions, type RangeOptions, readRange } from './consumer/range.js';
 import { Subscriptions } from './consumer/subscriptions.js';
-import type { Context } from './context.js';
+import { type Context, withRetries } from './context.js';
 import {
   ConnectionError,
   closedError,
@@ -356,16 +357,19 @@ export class Client {
     options: RangeOptions<Key, Value>,
   ): AsyncIterableIterator<ConsumerRecord<Key, Value>> {
     checkRangeOptions(options);
-    const { topic, partition, isolation } = options;
+    const { topic, partition, isolation, signal } = options;
+    const offsetOf = async (from: StartPosition) => {
+      signal?.throwIfAborted();
+      const [found] = await this.admin.listOffsets(topic, from, [partition], { isolation });
+      if (found === undefined)
+        throw new ProtocolError('unexpected-reply', `the response contains no offset for ${topic}-${partition}`);
+      if (found.error !== undefined) throw found.error;
+      return found.offset;
+    };
     return readRange(options, {
       fetch: (one) => this.fetch(one),
-      offsetOf: async (from) => {
-        const [found] = await this.admin.listOffsets(topic, from, [partition], { isolation });
-        if (found === undefined)
-          throw new ProtocolError('unexpected-reply', `the response contains no offset for ${topic}-${partition}`);
-        if (found.error !== undefined) throw found.error;
-        return found.offset;
-      },
+      // An election can take longer than the node waits for it.
+      offsetOf: (from) => withRetries(this.#context, this.#requestTimeoutMs, () => offsetOf(from)),
     });
   }
 
