@@ -69,9 +69,7 @@ public final class DeadLetters {
       case "send" -> send(name, args);
       case "work" -> work(name, args.get("deliveriesCount").asInt());
       case "lag" -> {
-        var offsets = admin.listShareGroupOffsets(Map.of(name, new ListShareGroupOffsetsSpec())).partitionsToOffsetInfo(name);
-        long lag = offsets.get().values().stream().mapToLong(each -> each.lag().orElse(1L)).sum();
-        return Lines.json.getNodeFactory().numberNode(lag);
+        return Lines.json.getNodeFactory().numberNode(lag(name));
       }
       case "read" -> {
         return read(name);
@@ -79,6 +77,11 @@ public final class DeadLetters {
       default -> throw new IllegalArgumentException("unknown command " + command);
     }
     return null;
+  }
+
+  private long lag(String group) throws Exception {
+    var offsets = admin.listShareGroupOffsets(Map.of(group, new ListShareGroupOffsetsSpec())).partitionsToOffsetInfo(group);
+    return offsets.get().values().stream().mapToLong(each -> each.lag().orElse(1L)).sum();
   }
 
   private static void await(Callable<Boolean> condition) throws Exception {
@@ -134,9 +137,12 @@ public final class DeadLetters {
   }
 
   /** A consumer that lets a lock expire stays open until the program ends, because closing it would release the record. */
-  private void work(String group, int deliveriesCount) {
+  private void work(String group, int deliveriesCount) throws Exception {
+    boolean hasAbandonedConsumer = false;
     var consumer = join(group);
     for (int polls = 0; deliveriesCount > 0; polls++) {
+      // An abandoned consumer may still have a fetch in flight. If that takes the next delivery, its lock expires too.
+      if (hasAbandonedConsumer && polls % 100 == 0 && lag(group) == 0) break;
       if (polls == pollsMax) throw new IllegalStateException(deliveriesCount + " deliveries did not arrive");
       String abandonment = null;
       for (var record : consumer.poll(pollTime)) {
@@ -149,6 +155,7 @@ public final class DeadLetters {
       for (var failure : consumer.commitSync().values()) if (failure.isPresent()) throw failure.get();
       if (abandonment == null) continue;
       if (abandonment.equals("CLOSE")) consumer.close();
+      else hasAbandonedConsumer = true;
       consumer = join(group);
     }
     consumer.close();
