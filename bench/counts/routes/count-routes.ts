@@ -19,7 +19,7 @@ import { type Route, routes, type Traffic } from './routes.js';
 const recordsPerSecond = 1000;
 /** A native route may enter JavaScript once in 200 records. That includes the thread's timers. */
 const entriesPerSecondMax = recordsPerSecond / 200;
-const [warmUpSeconds, idleMs, singlesCount] = [1, 2000, 100];
+const [warmUpSeconds, idleMs, singlesCount] = [3, 2000, 100];
 
 interface Target {
   readonly cluster: Cluster;

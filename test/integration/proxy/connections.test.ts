@@ -220,6 +220,19 @@ test('a leader closes a silent connection and ends its watches', async () => {
   await end.closed;
 });
 
+test('a leader expects no heartbeats from an idle gateway, until its next call', async () => {
+  nodes = await MemoryNodes.start([2]);
+  const [end, pause] = [await dial(), vi.spyOn(Channel.prototype, 'pause')];
+  end.send({ kind: 'idle' });
+  await poll(() => pause.mock.calls.length).toBe(1);
+  pause.mockRestore();
+  nodes.node(2).test.clock.advance(3 * defaultFailureTimeouts.peerMs);
+  end.send(call({ method: 'watch' }));
+  await poll(() => end.received.length).toBe(2);
+  nodes.node(2).test.clock.advance(defaultFailureTimeouts.peerMs + heartbeatMs);
+  expect(nodes.node(2).shard.partition(0).watcher).toBeUndefined();
+});
+
 test("a gateway's new connection ends its earlier one, whose waiting writes are then never stored", async () => {
   nodes = await MemoryNodes.start([2]);
   nodes.elect(0, 2, { behind: [2] });

@@ -26,7 +26,9 @@ export interface ChannelPorts {
 export interface ChannelEvents {
   /** Returns false if the message is malformed or unexpected, which closes the connection. */
   onMessage(header: Header, batches: Uint8Array): boolean;
-  /** Called with each heartbeat that this end sends. */
+  /** Called before each received frame is handled, even a heartbeat. */
+  onFrame?(): void;
+  /** Called with each periodic heartbeat that this end sends. */
   onHeartbeat?(): void;
   /** Called when the kernel has accepted a backlog of unsent bytes. */
   onDrain?(): void;
@@ -35,6 +37,8 @@ export interface ChannelEvents {
 }
 
 export const heartbeatMs = 1000;
+/** A gateway closes a connection that has had no calls or watches for this long. */
+export const idleMsMax = 60_000;
 
 const sizeFieldSize = 4;
 const noParts: readonly Uint8Array[] = [];
@@ -50,6 +54,7 @@ export class Channel {
   #receivedSize: number;
   /** Silence is counted in this end's own heartbeats, so that a stall of this thread is not blamed on the other node. */
   #silentCount = 0;
+  #isPaused = false;
   #isClosed = false;
 
   constructor(socket: PeerSocket, limits: FrameStreamLimits, ports: ChannelPorts, events: ChannelEvents) {
@@ -69,6 +74,11 @@ export class Channel {
     return this.#stream.unsentSize;
   }
 
+  /** Whether nothing arrived between the last two heartbeats. */
+  get isSilent(): boolean {
+    return this.#silentCount > 0;
+  }
+
   /** The batches are copied before this returns. */
   send(header: object, batches = noParts): void {
     if (this.#isClosed) return;
@@ -86,6 +96,22 @@ export class Channel {
     this.#stream.send(frame);
   }
 
+  /** Stops sending and expecting heartbeats, which would wake both threads for nothing. Closes unless resumed in time. */
+  pause(closeAfterMs: number): void {
+    if (this.#isClosed) return;
+    this.#isPaused = true;
+    this.#cancelTimer();
+    this.#cancelTimer = this.#ports.clock.after(closeAfterMs, () => this.close('the connection is idle'));
+  }
+
+  resume(): void {
+    if (!this.#isPaused || this.#isClosed) return;
+    this.#isPaused = false;
+    this.#silentCount = 0;
+    this.#cancelTimer();
+    this.#sendHeartbeat();
+  }
+
   close(reason: string): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
@@ -95,6 +121,7 @@ export class Channel {
   }
 
   #onFrame(frame: Buffer): void {
+    this.#events.onFrame?.();
     if (frame.length === 0) return;
     this.#ports.count.bytes('received', frame.length);
     if (!this.#deliver(frame)) this.close('the other node sent a malformed or unexpected message');
@@ -119,8 +146,12 @@ export class Channel {
       this.close(`the other node has sent nothing for ${this.#silentCount * heartbeatMs} ms`);
       return;
     }
+    this.#sendHeartbeat();
+    this.#events.onHeartbeat?.();
+  }
+
+  #sendHeartbeat(): void {
     this.#cancelTimer = this.#ports.clock.after(heartbeatMs, () => this.#onTimer());
     this.#stream.send();
-    this.#events.onHeartbeat?.();
   }
 }

@@ -6,7 +6,7 @@ import type { PeerSocket, PeerTls } from '../../rpc/peer/transport.js';
 import type { CallLimits } from '../call-queue.js';
 import type { Deadlines } from '../deadlines.js';
 import { ShardCalls } from '../shard-calls.js';
-import { Channel, type ChannelPorts } from './channel.js';
+import { Channel, type ChannelPorts, heartbeatMs, idleMsMax } from './channel.js';
 import { type Forwarding, LeaderLink } from './leader-link.js';
 import { type Header, headerSizeMax, isToGateway, type ToLeader, type Window } from './protocol.js';
 import { RemoteShard } from './remote-shard.js';
@@ -26,8 +26,6 @@ export interface LeaderConnectionPorts extends ChannelPorts {
 /** A leader counts as unreachable once requests have found no connection for `afterMs`, and until none has asked for `forgetMs`. */
 const unreachable = { afterMs: 5000, forgetMs: 30_000 };
 const redialMs = { min: 20, max: 1000 };
-/** A connection without calls or watches closes after this many heartbeats. */
-const idleHeartbeatsMax = 60;
 /** A log may hold batches up to the largest `--message-size-max`, whatever this node's own setting is. */
 const frameSizeMax = 2 ** 30 + headerSizeMax;
 
@@ -44,6 +42,7 @@ export class LeaderConnection {
   #redialAtMs = 0;
   #redialDelayMs = redialMs.min;
   #idleCount = 0;
+  #allowsIdle = false;
   /** When the first and the last request found no connection, since the connection was last up. */
   #missed: { readonly firstMs: number; readonly lastMs: number } | undefined;
 
@@ -65,7 +64,7 @@ export class LeaderConnection {
 
   /** Whether calls can be sent. If not, starts to connect, unless the last attempt was too recent. */
   ensureConnected(): boolean {
-    this.#idleCount = 0;
+    this.#onUse();
     if (this.#state === 'up') return true;
     const nowMs = this.#ports.clock.monotonicMs();
     this.#missed = { firstMs: this.#recentMisses()?.firstMs ?? nowMs, lastMs: nowMs };
@@ -106,7 +105,7 @@ export class LeaderConnection {
     const limits = { frameSizeMax, unsentSizeMax: Number.POSITIVE_INFINITY };
     this.#channel = new Channel(socket, limits, this.#ports, {
       onMessage: (header, batches) => this.#onMessage(header, batches),
-      onHeartbeat: () => this.#closeIfIdle(),
+      onHeartbeat: () => this.#onHeartbeat(),
       onClose: (reason) => this.#onClosed(reason),
     });
     this.#send({ kind: 'start', gateway: this.#ports.gateway });
@@ -114,6 +113,7 @@ export class LeaderConnection {
 
   #send(message: ToLeader, batches?: readonly Uint8Array[]): void {
     if (message.kind === 'call') this.#ports.count.request('sent');
+    this.#onUse();
     this.#channel?.send(message, batches);
   }
 
@@ -127,15 +127,25 @@ export class LeaderConnection {
 
   #onWindow(window: Window): void {
     this.#state = 'up';
+    this.#allowsIdle = window.allowsIdle === true;
     this.#missed = undefined;
     this.#redialDelayMs = redialMs.min;
     this.port.onConnected({ window, send: (message, batches) => this.#send(message, batches) });
     this.#ports.onConnected();
   }
 
-  #closeIfIdle(): void {
+  #onUse(): void {
+    this.#idleCount = 0;
+    this.#channel?.resume();
+  }
+
+  #onHeartbeat(): void {
     this.#idleCount = this.port.isInUse ? 0 : this.#idleCount + 1;
-    if (this.#idleCount >= idleHeartbeatsMax) this.#channel?.close('the connection is idle');
+    if (this.#idleCount * heartbeatMs >= idleMsMax) this.#channel?.close('the connection is idle');
+    else if (this.#idleCount > 1 && this.#allowsIdle && this.#state === 'up' && this.#channel?.isSilent === false) {
+      this.#channel.send({ kind: 'idle' } satisfies ToLeader);
+      this.#channel.pause(idleMsMax);
+    }
   }
 
   #onClosed(reason: string): void {

@@ -9,6 +9,7 @@
 //                                        ◄──   result (a read has its batches), or failure
 //                                        ◄──   tail …, ended        after the result of a `watch` call, under its ID
 //     unwatch                            ──►
+//     idle                               ──►                        no heartbeats until the gateway's next frame
 //
 // The gateway stays within the window, so the leader never has to stop reading. Unknown header fields are ignored.
 //
@@ -66,6 +67,8 @@ const window = object({
   batchSizeMax: count,
   /** Appends may take the replication link instead, within the same limits. See leader-link.ts. */
   hasLinkAppends: optional(boolean),
+  /** The leader understands `idle`. */
+  allowsIdle: optional(boolean),
 });
 export type Window = TypeOf<typeof window>;
 
@@ -173,6 +176,7 @@ const notCall = union(
   // Ends any earlier connection of the same gateway, whose writes could otherwise be stored after later ones.
   object({ kind: oneOf('start'), gateway: count }),
   object({ kind: oneOf('unwatch'), id: count }),
+  object({ kind: oneOf('idle') }),
 );
 export type ToLeader = Call | TypeOf<typeof notCall>;
 

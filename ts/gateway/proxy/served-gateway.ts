@@ -9,7 +9,7 @@ import { listOpenHere, writeMarker } from '../operations/partition-transactions.
 import type { TransactionRouting } from '../operations/transaction-routing.js';
 import type { RoutedPartition } from '../routing.js';
 import type { Tails } from '../tails.js';
-import { Channel, type ChannelPorts } from './channel.js';
+import { Channel, type ChannelPorts, idleMsMax } from './channel.js';
 import { appendForwarded, forOtherNode, type LeaderPorts, whenLeading } from './leader-calls.js';
 import { type Call, type Header, headerSizeMax, isToLeader, type ToGateway, type Window } from './protocol.js';
 import { readHeaderOf, ServedWatches } from './served-watches.js';
@@ -58,6 +58,7 @@ export class ServedGateway {
     const unsentSizeMax = 4 * window.readSizeMax + frameSizeMax;
     this.#channel = new Channel(socket, { frameSizeMax, unsentSizeMax }, ports, {
       onMessage: (header, batch) => this.#guard(header, () => this.#onMessage(header, batch)),
+      onFrame: () => this.#channel.resume(),
       onDrain: () => this.#watches.sendPostponed(),
       onClose: (reason) => this.#onClosed(reason),
     });
@@ -92,6 +93,8 @@ export class ServedGateway {
     this.#watches.sendPostponed();
     if (header.kind === 'call') return this.#onCall(header, batch);
     if (header.kind === 'unwatch') this.#watches.remove(header.id);
+    // The gateway closes first, unless it is gone.
+    else if (header.kind === 'idle') this.#channel.pause(2 * idleMsMax);
     else {
       this.gateway = header.gateway;
       this.#ports.onStarted(this);

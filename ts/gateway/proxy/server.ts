@@ -53,7 +53,11 @@ export class ProxyServer {
   /** Takes over a connection from node `nodeId` whose handshake is complete. */
   accept(socket: PeerSocket, nodeId: number): void {
     const count = [...this.#connections].filter((each) => each.nodeId === nodeId).length;
-    const window = { ...windowOf(this.#settings, this.#ports.routing.view), hasLinkAppends: this.#forwarding !== undefined };
+    const window = {
+      ...windowOf(this.#settings, this.#ports.routing.view),
+      hasLinkAppends: this.#forwarding !== undefined,
+      allowsIdle: true,
+    };
     if (this.#state === 'closed' || count >= connectionsPerNodeMax) socket.destroy();
     else this.#connections.add(new ServedGateway(socket, nodeId, window, this.#ports));
   }
