@@ -34,9 +34,12 @@ async function untilHealthy(): Promise<void> {
 test('no request fails during a rolling restart', { timeout: 120_000 }, async () => {
   await client.admin.createTopic('rolling', { partitions: 3 });
   const load = new SdkLoad(client, 'rolling', 3);
-  for (const nodeId of cluster.nodeIds) {
+  // Each round restarts the client's node. That need not be the next one, because a client passes over a slow or isolated node.
+  for (const left = new Set<number>(cluster.nodeIds); left.size > 0; ) {
     await load.progress();
-    expect(client.nodeId).toBe(nodeId);
+    const nodeId = client.nodeId ?? 0;
+    expect(cluster.nodeIds).toContain(nodeId);
+    left.delete(nodeId);
     const stopped = cluster.node(nodeId).kill('SIGTERM');
     for (let index = 0; index < 10; index++) {
       await client.admin.alterTopicConfigs('rolling', { 'retention.ms': String(3_600_000 + index) });
@@ -44,6 +47,7 @@ test('no request fails during a rolling restart', { timeout: 120_000 }, async ()
     }
     expect(await stopped).toBe(0);
     await load.progress();
+    expect(client.nodeId).not.toBe(nodeId);
     await cluster.start(nodeId);
     await untilHealthy();
   }
