@@ -178,7 +178,18 @@ test('counts fast-path requests towards the session limits', () => {
   expect(session.onMessage({ ...message(3, 'ping'), fastPath: { ...fastPath, hasId: true } }, 0)).toMatchObject({ code: 4003 });
 });
 
-test('reports busy unless the session is open and only produce requests are in flight', () => {
+test('a commit or a long poll does not keep produce requests off the fast path', () => {
+  const session = new Session({ ...limits, requestsMax: 16 }, 0);
+  session.onMessage(hello, 0);
+  session.onLogin(undefined);
+  const states = (['commitOffsets', 'fetch', 'ping'] as const).map((body, index) => {
+    session.onMessage(message(index + 1, body), 0);
+    return session.slowPathState;
+  });
+  expect(states).toEqual(['idle', 'idle', 'busy']);
+});
+
+test('reports busy unless the session is open and far from its limit on requests', () => {
   expect(new Session(limits, 0).slowPathState).toBe('busy');
   const session = opened();
   expect(session.slowPathState).toBe('idle');

@@ -59,6 +59,8 @@ const finishesMembership: ReadonlySet<BodyName | undefined> = new Set<BodyName>(
   'leaveGroup',
   'refreshLogin',
 ]);
+/** The fast path counts only its own requests, so a client can exceed `requestsMax` by this share. */
+const uncountedShare = 1 / 8;
 const noFastPathRequests = { count: 0, size: 0, hasId: false };
 
 /** The highest protocol version, and currently the only one. */
@@ -120,13 +122,13 @@ export class Session {
   }
 
   /**
-   * The slow path's state, as reported to the fast path: `idle` if no request is in flight, `producing` if only produce
-   * requests are, and otherwise `busy`. A session that accepts no requests is always `busy`.
+   * The slow path's state, as reported to the fast path: `producing` if it has produce requests, which later ones must follow, and
+   * otherwise `idle`. It is `busy` if the session accepts no requests, or has so many others that their limit matters.
    */
   get slowPathState(): 'idle' | 'producing' | 'busy' {
-    const { requestsCount } = this;
-    if (this.#phase !== 'open' || this.#isDraining || this.#produceCount < requestsCount) return 'busy';
-    return requestsCount === 0 ? 'idle' : 'producing';
+    const hasManyOthers = this.requestsCount - this.#produceCount > this.#limits.requestsMax * uncountedShare;
+    if (this.#phase !== 'open' || this.#isDraining || hasManyOthers) return 'busy';
+    return this.#produceCount === 0 ? 'idle' : 'producing';
   }
 
   onText(): Verdict {
