@@ -21,6 +21,8 @@ pub mod latency_histogram;
 pub mod net;
 pub mod protocol;
 #[cfg(not(feature = "loom"))]
+pub mod push;
+#[cfg(not(feature = "loom"))]
 pub mod replication;
 pub mod ring;
 #[cfg(not(feature = "loom"))]

@@ -22,7 +22,9 @@ const patienceMs = 3_600_000;
 const clientOptions = { direct: { directConnections: true }, proxied: { directConnections: false } } as const;
 const clientNames = Object.keys(clientOptions) as (keyof typeof clientOptions)[];
 
-const consumerNames = [...clientNames, 'kafka'];
+/** Every record has this key, so a consumer that filters by it must get them all. */
+const key = 'key';
+const consumerNames = [...clientNames, ...clientNames.map((name) => `${name}-filtered`), 'kafka'];
 
 interface Partition {
   readonly topic: string;
@@ -134,10 +136,11 @@ export class Clients {
       const client = await this.connect({ clientId: name, ...clientOptions[name] });
       // A short timeout makes the producer resend what may have been stored.
       const producer = client.producer({ deliveryTimeoutMs: patienceMs, requestTimeoutMs: 4000 });
-      const send: Send = async (target, value) => (await producer.send({ ...target, value })).offset ?? -1;
+      const send: Send = async (target, value) => (await producer.send({ ...target, key, value })).offset ?? -1;
       this.#stream ??= { send, sequence: 0 };
       for (const task of [this.#produce(name, send), this.#consume(name, client), this.#joinGroup(`${name}-member`, client)])
         void watch(name, task);
+      void watch(name, this.#consume(`${name}-filtered`, client, { filter: { keys: [key] } }));
     }
     void watch('kafka', this.#produce('kafka', await this.#startKafkaClient()));
   }
@@ -161,7 +164,7 @@ export class Clients {
     return ({ topic, partition }, value) => {
       const writer = writers.get(topic) as Writer;
       const batch = writer.newBatch(value.length);
-      batch.append(Date.now(), null, Buffer.from(value));
+      batch.append(Date.now(), Buffer.from(key), Buffer.from(value));
       return new Promise((resolve) => writer.send(partition, batch, (baseOffset) => resolve(baseOffset ?? -1)));
     };
   }
@@ -284,8 +287,8 @@ export class Clients {
     this.history.record({ kind: 'read', client, partition: nameOf(record), offset: record.offset, value });
   }
 
-  async #consume(name: string, client: Client): Promise<void> {
-    for await (const record of client.consumer(this.#consumerOptions(name))) this.#onRead(name, record);
+  async #consume(name: string, client: Client, options = {}): Promise<void> {
+    for await (const record of client.consumer({ ...this.#consumerOptions(name), ...options })) this.#onRead(name, record);
   }
 
   /** Reads and commits as a member of the group, and regularly leaves and rejoins it. */

@@ -51,7 +51,8 @@ const mayUse: Readonly<Record<string, readonly string[]>> = {
   storage: ['fatal', 'io', 'latency_histogram', 'protocol::records', 'ring'],
   consensus: ['io', 'storage::journal', 'storage::types'],
   'storage::topics': ['consensus', 'io', 'storage'],
-  fast_path: ['io', 'latency_histogram', 'net', 'protocol', 'replication', 'ring', 'storage'],
+  push: ['io', 'net', 'protocol', 'storage'],
+  fast_path: ['io', 'latency_histogram', 'net', 'protocol', 'push', 'replication', 'ring', 'storage'],
   replication: ['io', 'protocol::records', 'storage'],
   compaction: ['io', 'protocol::records', 'storage'],
   binding: [
@@ -63,11 +64,12 @@ const mayUse: Readonly<Record<string, readonly string[]>> = {
     'latency_histogram',
     'net',
     'protocol',
+    'push',
     'replication',
     'ring',
     'storage',
   ],
-  testing: ['compaction', 'consensus', 'fast_path', 'io', 'net', 'protocol', 'replication', 'ring', 'storage'],
+  testing: ['compaction', 'consensus', 'fast_path', 'io', 'net', 'protocol', 'push', 'replication', 'ring', 'storage'],
 };
 
 const isWithin = (path: string, module: string) => path === module || path.startsWith(`${module}::`);

@@ -26,7 +26,6 @@ function messageLimits({ limits }: GatewaySettings): MessageLimits {
     sizeMax: limits.messageSizeMax,
     requestsMax: limits.requestsMax,
     inFlightSizeMax: limits.produceSizeInFlightMax,
-    pushSizeMax: limits.fetchSizeMax,
   };
 }
 

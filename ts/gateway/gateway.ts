@@ -65,7 +65,7 @@ import { QuotaEnforcer } from './quotas/quota-enforcer.js';
 import { nodeQueue } from './requests/queue.js';
 import { RequestScheduler } from './requests/scheduler.js';
 import { Routing } from './routing.js';
-import { directMax, type GatewaySettings, membersDrainMs, sendBudgetSettings, sessionLimitsOf } from './settings.js';
+import { cursorSettings, type GatewaySettings, membersDrainMs, sendBudgetSettings, sessionLimitsOf } from './settings.js';
 import { ShardCalls } from './shard-calls.js';
 import { DeadLetterWriter } from './share/dead-letters.js';
 import { QueueEvents } from './share/queue-events.js';
@@ -73,16 +73,16 @@ import { hostLimitsWithin, SharePartitions } from './share/share-partitions.js';
 import { Shares } from './share/shares.js';
 import { ClientAddresses, tooManyFromAddress } from './sockets/client-addresses.js';
 import { SendBudget } from './subscriptions/backpressure.js';
-import { Scanner } from './subscriptions/filtered/scanner.js';
 import { Framer } from './subscriptions/framer.js';
+import { Scanner } from './subscriptions/scanner.js';
 import { Subscriptions } from './subscriptions/subscriptions.js';
 import { Tails } from './tails.js';
 import { TrafficSampler } from './traffic.js';
 import { Connection, type ConnectionPorts, type Socket } from './websocket/connection.js';
-import { InProcessSockets } from './websocket/in-process.js';
+import { acceptInProcess } from './websocket/in-process.js';
 import type { UpgradeRejection, WebSocketListener, WebSocketListenerPorts } from './websocket/listener.js';
 import { Budget } from './websocket/message-assembler.js';
-import { delegatedSizeMin, NativeWebSocketServer, type WebSocketSockets } from './websocket/native/server.js';
+import { NativeWebSocketServer, type WebSocketSockets } from './websocket/native/server.js';
 import { ResponseBatcher } from './websocket/response-batcher.js';
 import { type ServerOptions, UwsServer } from './websocket/server.js';
 
@@ -163,7 +163,6 @@ export class Gateway implements Deadline {
   readonly #connections = new Set<Connection>();
   readonly #metrics: GatewayMetrics;
   readonly #listener: WebSocketListener;
-  readonly #inProcess: InProcessSockets;
   /** Set when WebSockets run on native sockets. */
   readonly webSockets: NativeWebSocketServer | undefined;
   readonly #http: HttpHandler;
@@ -186,7 +185,6 @@ export class Gateway implements Deadline {
     ports.metrics.add(metricsBuffer);
     this.#metrics = new GatewayMetrics(metricsBuffer);
     this.#addresses = new ClientAddresses(ports.connectionLimiter);
-    this.#inProcess = new InProcessSockets(ports.copy);
     this.#deadlines = new Deadlines(ports.clock);
     const calls = { sizeMax: settings.waitingSizeMax, countMax: settings.waitingCallsMax };
     this.#shards = ports.shards.map((shard) => new ShardCalls(shard, calls));
@@ -263,7 +261,7 @@ export class Gateway implements Deadline {
     this.#deadLetters = new DeadLetterWriter({
       ...operations,
       clock,
-      scanner: new Scanner(ports.recordWork, () => undefined),
+      scanner: new Scanner(ports.recordWork),
       turns: nodeQueue(this.#scheduler),
       events: this.queueEvents,
     });
@@ -311,7 +309,7 @@ export class Gateway implements Deadline {
       admission: this.#admission,
       subscriptions: this.#subscriptions,
       scheduler: this.#scheduler,
-      beforeMetrics: () => this.#sampleMetricsNow(),
+      beforeMetrics: () => this.#metricsSampler.sample(),
     });
     this.webSockets = ports.webSockets && this.#createNativeWebSocketServer(ports.webSockets);
     this.#listener = this.webSockets ?? this.#createUwsServer({ servesWebSockets: true });
@@ -328,6 +326,7 @@ export class Gateway implements Deadline {
       subscriptions: this.#subscriptions,
       fetch: this.#fetch,
       sharePartitions: this.sharePartitions,
+      reportsLatestValues: gateway === 0 || ports.webSockets?.fastPath === undefined,
       connectionsCount: () => this.#connections.size,
     });
     ports.cluster.onChange((changed) => this.#onViewChanged(changed));
@@ -353,7 +352,7 @@ export class Gateway implements Deadline {
 
   /** Serves one of the node's services, which the connection limits do not apply to. */
   acceptInProcess(port: MessagePort): void {
-    this.#inProcess.accept(port, (socket) => this.#addConnection(socket));
+    acceptInProcess(port, this.#ports.copy, (socket) => this.#addConnection(socket));
   }
 
   /** Starts listening. Returns the bound port of each listener, or an error message. */
@@ -443,11 +442,6 @@ export class Gateway implements Deadline {
     this.kafkaServer?.endSessions(failure.message ?? failure.error);
   }
 
-  #sampleMetricsNow(): void {
-    this.#subscriptions.recallFeeds();
-    this.#metricsSampler.sample();
-  }
-
   #hasRequestsInFlight(): boolean {
     for (const connection of this.#connections) if (connection.hasRequests) return true;
     if ((this.kafkaServer?.connectionsCount ?? 0) > 0) return true;
@@ -455,8 +449,10 @@ export class Gateway implements Deadline {
   }
 
   #createSubscriptions(framer: Framer): Subscriptions {
-    const { limits, readsMax, partitionsPerConnectionMax } = this.#settings;
+    const { limits, readsMax, partitionsPerConnectionMax, unsentSizeMax } = this.#settings;
+    const [{ webSockets }, settings] = [this.#ports, cursorSettings(this.#settings)];
     return new Subscriptions({
+      shard: this.#ports.gateway,
       leaders: this.#leaders,
       followerReads: this.#followerReads,
       tails: this.#tails,
@@ -469,35 +465,15 @@ export class Gateway implements Deadline {
         readsMax,
       },
       countCaughtUp: (size) => this.#metrics.caughtUp.add(size),
+      countScanned: (size) => this.#metrics.filterScanned.add(size),
       wallMs: () => this.#ports.clock.wallMs(),
-      filtered: {
-        records: this.#ports.recordWork,
-        turns: nodeQueue(this.#scheduler),
-        latestValuesSizeMax: this.#settings.latestValuesSizeMax,
-        countScanned: (size) => this.#metrics.filterScanned.add(size),
-        countEvicted: (size) => this.#metrics.latestValuesEvicted.add(size),
-      },
-      feeds: {
-        frameSizeMax: limits.fetchSizeMax,
-        directMax,
-        frame: (routed, batches, ends, tag) => framer.push(routed, batches, ends, tag),
-        publish: (channel, frame) => {
-          this.#inProcess.publish(channel, frame);
-          this.#listener.publish(channel, frame);
-        },
-        countPublished: (size, deliveries, pushes) => {
-          this.#metrics.pushed.add(size);
-          this.#metrics.publishes.add(pushes);
-          this.#metrics.deliveries.add(deliveries);
-        },
-        delegate: this.#ports.webSockets?.fastPath && {
-          sizeMin: delegatedSizeMin,
-          takeOver: (routed, channel, ...feed) =>
-            this.#tails.hasOneFollower(routed) &&
-            !this.#inProcess.hasFollower(channel) &&
-            this.webSockets?.delegateFeed(routed, channel, ...feed) === true,
-          recall: (channel) => this.webSockets?.recall(channel),
-        },
+      frame: (routed, batches, ends, tag) => framer.push(routed, batches, ends, tag),
+      records: this.#ports.recordWork,
+      turns: nodeQueue(this.#scheduler),
+      settings,
+      fastPath: webSockets?.fastPath && {
+        native: webSockets.fastPath.fastPath.openCursors(settings, unsentSizeMax),
+        wake: webSockets.wake,
       },
     });
   }
@@ -629,6 +605,7 @@ export class Gateway implements Deadline {
       webSocketBackend: servesWebSockets ? library : undefined,
       oversizeMemoryMax: messagesSizeMax,
       allowsZeroCopy: sendsFiles,
+      onCursorEvents: () => this.#subscriptions.cursors.handleEvents(),
       countRejected: this.#metrics.produce.rejected,
       clock,
       log,
@@ -658,7 +635,6 @@ export class Gateway implements Deadline {
         this.#ports.log.info({ address, reason }, 'connection or request rejected', onceKey);
       },
       countRejection: (by) => this.#metrics.rejected(by),
-      onRecallRequested: (channel) => this.#subscriptions.onRecallRequested(channel),
       onException: (error, address) => this.#scheduler.onException(error, { protocol: 'http', address }),
       onFault: this.#ports.onFault,
     };

@@ -18,6 +18,8 @@ export interface MetricsSources {
   readonly listener: WebSocketListener;
   readonly sendBudget: SendBudget;
   readonly subscriptions: Subscriptions;
+  /** Of the threads that share latest values, only one reports their size. */
+  readonly reportsLatestValues: boolean;
   readonly fetch: Fetch;
   readonly sharePartitions: { readonly count: number };
   readonly connectionsCount: () => number;
@@ -46,6 +48,7 @@ export class MetricsSampler {
     metrics.sent(counters?.sentSize ?? listener.copied.library);
     metrics.fullSockets([sockets, counters]);
     this.#sampleStalled();
+    this.#sampleCursors();
     this.#sampleGauges(fastPath);
   }
 
@@ -64,6 +67,18 @@ export class MetricsSampler {
     });
   }
 
+  #sampleCursors(): void {
+    const { metrics, subscriptions, reportsLatestValues } = this.#sources;
+    const counters = subscriptions.cursors.native.takeCounters();
+    metrics.pushed.add(counters.publishedSize);
+    metrics.publishes.add(counters.publishes);
+    metrics.deliveries.add(counters.deliveries);
+    metrics.caughtUp.add(counters.caughtUpSize);
+    metrics.filterScanned.add(counters.scannedSize);
+    metrics.latestValuesEvicted.add(counters.evictedSize);
+    if (reportsLatestValues) metrics.set('latestValues', counters.latestValuesSize);
+  }
+
   #sampleStalled(): void {
     const { metrics, sendBudget } = this.#sources;
     metrics.stalled(sendBudget.terminatedCount - this.#stalledSeen);
@@ -75,7 +90,6 @@ export class MetricsSampler {
     metrics.set('connections', connectionsCount());
     metrics.set('subscriptions', subscriptions.count);
     metrics.set('followerFeeds', [...subscriptions.feeds].filter(({ routed }) => isAtFollower(routed)).length);
-    metrics.set('latestValues', subscriptions.filtered.budget.size);
     metrics.set('unsent', sendBudget.used);
     metrics.set('stalled', sendBudget.stalledCount);
     metrics.set('kafkaRequestMemory', kafkaServer?.requestMemorySize ?? 0);

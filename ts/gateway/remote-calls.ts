@@ -20,6 +20,8 @@ export type ForwardedCall =
 /** A shard of another node. */
 export interface RemoteShardPort extends ShardPort {
   forward<T>(handle: number, call: ForwardedCall, done: (result: Result<T, Failure>) => void): SubmitStatus;
+  /** Returns the shard if feeds can fetch from it on a replication link. If they only lack the link, starts to dial it. */
+  linkForFeeds(): { readonly nodeId: number; readonly shard: number } | undefined;
 }
 
 /** The partition must be led by another node. `done` may be called synchronously. */

@@ -188,16 +188,15 @@ export const defaultSettings: GatewaySettings = {
  */
 export const membersDrainMs = 1_000;
 
-/**
- * With up to this many live subscribers, a partition's pushes are sent to each one directly instead of being published to a
- * channel.
- */
-export const directMax = 2;
-
 export function sessionLimitsOf({ limits, login, authorization }: GatewaySettings) {
   return authorization === undefined ? limits : { ...limits, helloMsMax: login.timeoutMs, helloSizeMax: login.requestSizeMax };
 }
 
 export function sendBudgetSettings({ unsentSizeMax, stallMsMin, unreadSizeMax }: GatewaySettings) {
   return { sizeMax: unsentSizeMax, roundSizeMax: 64 * 1024, stallMsMin, unreadSizeMax };
+}
+
+export function cursorSettings({ limits, latestValuesSizeMax, unreadSizeMax }: GatewaySettings) {
+  const roundSize = Math.min(256 * 1024, Math.ceil(unreadSizeMax / 4));
+  return { pushSizeMax: limits.fetchSizeMax, roundSize, latestValuesSizeMax, stepCost: 1024 };
 }

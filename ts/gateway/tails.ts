@@ -1,7 +1,7 @@
 import { failed, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { PartitionDescription, PartitionOffsets, Tail } from '../model/ports.js';
-import { hasAdvanced, offsetsOf } from './isolation.js';
+import { offsetsOf } from './isolation.js';
 import { remoteShard } from './leaders.js';
 import type { RoutedPartition } from './routing.js';
 
@@ -19,9 +19,6 @@ export interface TailFollower {
    */
   onOpened(ends: Result<PartitionOffsets, Failure>): void;
   onTail(tail: Tail): void;
-  /** Whether `ends` may be newer than the offsets that `onTail` delivered. */
-  readonly isOffsetSource?: boolean;
-  readonly ends?: PartitionOffsets | undefined;
 }
 
 /** The watch on one partition, shared by all followers on this gateway. */
@@ -29,9 +26,6 @@ class TailWatch {
   readonly routed: RoutedPartition;
   readonly followers = new Set<TailFollower>();
   ends: PartitionOffsets | undefined;
-  readonly #offsetSources = new Set<TailFollower>();
-  /** Set while `ends` came from an offset source. Tails that the shard sent before then may still arrive. */
-  isAheadOfTails = false;
   /** The number of sweeps that the watch survives without followers. */
   sweepsLeft = 0;
   isClosed = false;
@@ -40,29 +34,6 @@ class TailWatch {
 
   constructor(routed: RoutedPartition) {
     this.routed = routed;
-  }
-
-  add(follower: TailFollower): void {
-    this.followers.add(follower);
-    if (follower.isOffsetSource === true) this.#offsetSources.add(follower);
-  }
-
-  /** Removes a follower, keeping any newer offsets that it knew. Returns false if it was not following. */
-  remove(follower: TailFollower): boolean {
-    if (!this.followers.delete(follower)) return false;
-    if (!this.#offsetSources.has(follower)) return true;
-    this.newestEnds();
-    this.#offsetSources.delete(follower);
-    return true;
-  }
-
-  newestEnds(): PartitionOffsets | undefined {
-    for (const { ends } of this.#offsetSources) {
-      if (ends === undefined || this.ends === undefined || !hasAdvanced(ends, this.ends)) continue;
-      this.ends = ends;
-      this.isAheadOfTails = true;
-    }
-    return this.ends;
   }
 }
 
@@ -80,25 +51,20 @@ export class Tails {
 
   /** A watched partition's offsets as of the shard's last tick. `undefined` if it is not watched. */
   ends(routed: RoutedPartition): PartitionOffsets | undefined {
-    return this.#watches.get(watchKey(routed))?.newestEnds();
-  }
-
-  /** Whether the partition has exactly one follower. If so, that follower may forgo notifications without affecting others. */
-  hasOneFollower(routed: RoutedPartition): boolean {
-    return this.#watches.get(watchKey(routed))?.followers.size === 1;
+    return this.#watches.get(watchKey(routed))?.ends;
   }
 
   follow(routed: RoutedPartition, follower: TailFollower): void {
     const key = watchKey(routed);
     const existing = this.#watches.get(key);
     if (existing !== undefined) {
-      existing.add(follower);
-      const ends = existing.newestEnds();
+      existing.followers.add(follower);
+      const ends = existing.ends;
       if (ends !== undefined) follower.onOpened({ ok: true, value: ends });
       return;
     }
     const watch = new TailWatch(routed);
-    watch.add(follower);
+    watch.followers.add(follower);
     this.#watches.set(key, watch);
     const onEnded = (failure: Failure) => this.#end(key, watch, failure);
     routed.calls.call<PartitionOffsets>(
@@ -110,7 +76,7 @@ export class Tails {
   unfollow(routed: RoutedPartition, follower: TailFollower): void {
     const key = watchKey(routed);
     const watch = this.#watches.get(key);
-    if (watch?.remove(follower) === true) this.#closeIfUnused(key, watch);
+    if (watch?.followers.delete(follower) === true) this.#closeIfUnused(key, watch);
   }
 
   /**
@@ -119,7 +85,7 @@ export class Tails {
    */
   pause(routed: RoutedPartition, follower: TailFollower): void {
     const watch = this.#watches.get(watchKey(routed));
-    if (watch?.remove(follower) === true) watch.sweepsLeft = 2;
+    if (watch?.followers.delete(follower) === true) watch.sweepsLeft = 2;
   }
 
   /**
@@ -207,8 +173,6 @@ export class Tails {
     // Ignore tails until `watch` has responded. Such a tail either belongs to an earlier watch or is already covered by the
     // offsets in the response.
     if (watch.isClosed || watch.ends === undefined) return;
-    if (watch.isAheadOfTails && hasAdvanced(watch.ends, tail)) return;
-    watch.isAheadOfTails = false;
     watch.ends = offsetsOf(tail);
     for (const follower of [...watch.followers]) follower.onTail(tail);
   }

@@ -1,13 +1,13 @@
 import { assert } from '@millrace/common/assert';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type {
+  BindingCursors,
   BindingFastPath,
   BindingMessageRejection,
   BindingRejection,
   BindingWakeup,
-  DelegatedFeed,
+  CursorSettings,
   FastPathCounters,
-  FeedProgress,
   KeyLimit,
   SessionFetch,
   TopicPolicy,
@@ -174,17 +174,9 @@ export class FastPath {
     return this.#native.messagesCount;
   }
 
-  /**
-   * Pushes the partition's new batches natively until the feed is recalled. Returns false if native code cannot push
-   * from `feed.next` now.
-   */
-  delegateFeed(feed: DelegatedFeed): boolean {
-    return this.#native.delegateFeed(feed);
-  }
-
-  /** Ends the delegation and returns the feed's progress, or undefined if the feed is not delegated. */
-  recallFeed(channel: number): FeedProgress | undefined {
-    return this.#native.recallFeed(channel) ?? undefined;
+  /** Opens the thread's cursors, which then run with the fast path. */
+  openCursors(settings: CursorSettings, unsentSizeMax: number): BindingCursors {
+    return this.#native.openCursors(settings, unsentSizeMax);
   }
 
   /**

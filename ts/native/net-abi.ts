@@ -73,8 +73,6 @@ export interface NetEvents {
    * `resumeInterruptedSend` supplies them.
    */
   sendInterrupted?(connection: number, remainingSize: number): void;
-  /** A delegated feed needs JavaScript: its credit is nearly used up, or a batch must be read from disk. */
-  feedNeedsAttention?(channel: number): void;
 }
 
 /** The `head` value of the HTTP request that precedes all frames of a WebSocket. */
@@ -83,7 +81,7 @@ export const handshakeHead = 256;
 export const netHeaderWords = 6;
 export const netEventWords = 7;
 
-export const postKind = { part: 1, channelPart: 2, follow: 3, unfollow: 4, filePart: 5 } as const;
+export const postKind = { part: 1, filePart: 2 } as const;
 
 export const commands = {
   release: 1,

@@ -277,9 +277,6 @@ export class Net {
       case 8:
         events.rejected(first, rejectCode(second), words[at + 4] ?? 0);
         break;
-      case 9:
-        events.feedNeedsAttention?.(first);
-        break;
       case 10:
         events.protocolError?.(connection, closeCode(first), this.#native.takeMalformedPrefix(connection) ?? undefined);
         break;

@@ -5,10 +5,7 @@ import { postKind, Rows } from './net-abi.js';
 const copiedSizeMax = 1024;
 const scratchSize = 256 << 10;
 
-/**
- * The WebSocket output for the next `Net.post`, in the order queued: messages for one connection or for all subscribers of
- * a channel, and subscription changes.
- */
+/** The WebSocket output for the next `Net.post`, in the order queued. */
 export class SendQueue {
   readonly rows = new Rows(5);
   readonly scratch = new Uint8Array(scratchSize);
@@ -19,24 +16,16 @@ export class SendQueue {
 
   /** The parts must stay unchanged until `Net.post` returns. */
   send(connection: number, parts: readonly Uint8Array[]): void {
-    this.#add(postKind.part, connection, parts);
-  }
-
-  publish(channel: number, parts: readonly Uint8Array[]): void {
-    this.#add(postKind.channelPart, channel, parts);
+    for (const part of parts) {
+      const isCopied = part.length <= copiedSizeMax && this.#scratchUsed + part.length <= scratchSize;
+      if (isCopied) this.#copy(postKind.part, connection, part);
+      else this.#row(postKind.part, connection, -this.views.push(part), 0, part.length);
+    }
   }
 
   /** The file region must stay leased until all queued output has been sent. A connection may have only one at a time. */
   sendFile(connection: number, { file, position }: FileLocation, size: number): void {
     this.#row(postKind.filePart, connection, file, position, size);
-  }
-
-  follow(connection: number, channel: number): void {
-    this.#row(postKind.follow, connection, channel, 0, 0);
-  }
-
-  unfollow(connection: number, channel: number): void {
-    this.#row(postKind.unfollow, connection, channel, 0, 0);
   }
 
   /** Resets the queue after everything has been sent. */
@@ -46,38 +35,30 @@ export class SendQueue {
     this.views = [];
   }
 
-  #add(kind: number, subject: number, parts: readonly Uint8Array[]): void {
-    for (const part of parts) {
-      const isCopied = part.length <= copiedSizeMax && this.#scratchUsed + part.length <= scratchSize;
-      if (isCopied) this.#copy(kind, subject, part);
-      else this.#row(kind, subject, -this.views.push(part), 0, part.length);
-    }
-  }
-
-  #copy(kind: number, subject: number, part: Uint8Array): void {
+  #copy(kind: number, connection: number, part: Uint8Array): void {
     const position = this.#scratchUsed;
     this.scratch.set(part, position);
     this.#scratchUsed += part.length;
     this.copiedSize += part.length;
-    if (!this.#extendLast(kind, subject, position, part.length)) this.#row(kind, subject, 0, position, part.length);
+    if (!this.#extendLast(kind, connection, position, part.length)) this.#row(kind, connection, 0, position, part.length);
   }
 
   /** Extends the last row if the new bytes directly follow it and have the same destination. */
-  #extendLast(kind: number, subject: number, position: number, size: number): boolean {
+  #extendLast(kind: number, connection: number, position: number, size: number): boolean {
     const { words, count } = this.rows;
     const at = (count - 1) * 5;
-    if (count === 0 || words[at] !== kind || words[at + 1] !== subject || words[at + 2] !== 0) return false;
+    if (count === 0 || words[at] !== kind || words[at + 1] !== connection || words[at + 2] !== 0) return false;
     const end = (words[at + 3] ?? 0) + (words[at + 4] ?? 0);
     if (end !== position) return false;
     words[at + 4] = (words[at + 4] ?? 0) + size;
     return true;
   }
 
-  #row(kind: number, subject: number, third: number, position: number, size: number): void {
+  #row(kind: number, connection: number, third: number, position: number, size: number): void {
     const at = this.rows.add();
     const { words } = this.rows;
     words[at] = kind;
-    words[at + 1] = subject;
+    words[at + 1] = connection;
     words[at + 2] = third;
     words[at + 3] = position;
     words[at + 4] = size;

@@ -147,9 +147,13 @@ pub struct BindingKeyLimit {
 
 impl From<BindingKeyLimit> for KeyLimit {
     fn from(BindingKeyLimit { keys, prefixes, record_size_max }: BindingKeyLimit) -> Self {
-        let bytes_of = |list: Vec<String>| list.iter().map(|text| text.chars().map(|each| each as u8).collect()).collect();
-        Self { keys: KeySet::new(bytes_of(keys), bytes_of(prefixes)), record_size_max: record_size_max as usize }
+        Self { keys: KeySet::new(latin1(&keys), latin1(&prefixes)), record_size_max: record_size_max as usize }
     }
+}
+
+/// The bytes of strings that have one character for each byte.
+pub(super) fn latin1(texts: &[String]) -> Vec<Box<[u8]>> {
+    texts.iter().map(|text| text.chars().map(|each| each as u8).collect()).collect()
 }
 
 /// Applies the topic's rules to a batch's header. Returns its largest timestamp if that is too far ahead, and otherwise whether

@@ -256,8 +256,6 @@ pub struct BindingMessageLimits {
     /// Maximum number of in-flight requests. The next field limits their total size.
     pub requests_max: u32,
     pub in_flight_size_max: f64,
-    /// Maximum batch bytes in one push.
-    pub push_size_max: f64,
 }
 
 /// A WebSocket message with a rejected or timed-out batch.

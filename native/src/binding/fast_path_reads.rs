@@ -1,49 +1,12 @@
-//! Exports the fast path's feeds and fetch sessions.
+//! Exports the fast path's fetch sessions.
 
 use super::borrowed_array::BorrowedArray;
-use super::event_abi::exact;
 use super::fast_path::BindingFastPath;
 use super::guarded;
-use crate::fast_path::feeds::{Feed, FeedIsolation};
 use crate::fast_path::fetch_sessions::{PartitionReport, SessionError, SessionRequest};
-use crate::fast_path::PartitionKey;
 use crate::protocol::kafka::FetchRequest;
-use crate::storage::types::TopicId;
 use napi::bindgen_prelude::{Either, Uint8Array};
 use napi_derive::napi;
-
-/// A partition whose new batches the fast path is to push to subscribers.
-#[napi(object, js_name = "DelegatedFeed")]
-pub struct BindingFeed {
-    pub channel: u32,
-    /// The topic id as 32 hexadecimal digits.
-    pub topic: String,
-    pub partition: u32,
-    pub shard: u32,
-    pub handle: u32,
-    #[napi(ts_type = "'read_uncommitted' | 'read_committed' | 'mixed'")]
-    pub isolation: String,
-    pub next: f64,
-    /// Bytes of credit that every subscriber has been granted.
-    pub credit: f64,
-    /// JavaScript is notified when the credit falls below this.
-    pub credit_min: f64,
-}
-
-/// Progress of a feed since it was delegated.
-#[napi(object, js_name = "FeedProgress")]
-pub struct BindingFeedProgress {
-    pub next: f64,
-    pub high_watermark: f64,
-    pub last_stable: f64,
-    pub log_start: f64,
-    /// Batch bytes pushed, counted once regardless of the number of subscribers.
-    pub size: f64,
-    /// The leader epoch of the last batch pushed.
-    pub leader_epoch: i32,
-    pub pushes: f64,
-    pub deliveries: f64,
-}
 
 /// A Fetch request that its session has accepted.
 #[napi(object, js_name = "SessionFetch")]
@@ -57,41 +20,6 @@ pub struct BindingSessionFetch {
 
 #[napi]
 impl BindingFastPath {
-    /// Delegates a feed to the fast path. Returns false if the fast path cannot push from the feed's offset now.
-    #[napi]
-    pub fn delegate_feed(&mut self, feed: BindingFeed) -> bool {
-        guarded(|| {
-            let Some(topic) = TopicId::from_hex(&feed.topic) else { return false };
-            let isolation = match feed.isolation.as_str() {
-                "read_uncommitted" => FeedIsolation::Uncommitted,
-                "read_committed" => FeedIsolation::Committed,
-                _ => FeedIsolation::Mixed,
-            };
-            let BindingFeed { channel, partition, shard, handle, .. } = feed;
-            let (next, credit, credit_min) = (feed.next as u64, feed.credit as usize, feed.credit_min as usize);
-            let feed =
-                Feed { channel, topic, partition, key: PartitionKey { shard, handle }, isolation, next, credit, credit_min };
-            self.driver.net.borrow().is_some() && self.driver.fast_path.borrow_mut().delegate_feed(feed)
-        })
-    }
-
-    #[napi]
-    pub fn recall_feed(&mut self, channel: u32) -> Option<BindingFeedProgress> {
-        guarded(|| {
-            let progress = self.driver.fast_path.borrow_mut().messages.feeds.recall(channel)?;
-            Some(BindingFeedProgress {
-                next: exact(progress.next),
-                high_watermark: exact(progress.high_watermark),
-                last_stable: exact(progress.last_stable),
-                log_start: exact(progress.log_start),
-                size: exact(progress.size as u64),
-                leader_epoch: progress.leader_epoch,
-                pushes: exact(progress.pushes),
-                deliveries: exact(progress.deliveries),
-            })
-        })
-    }
-
     /// Passes a Fetch request of the slow path through the connection's session. Returns a Kafka error code if that fails.
     #[napi]
     pub fn accept_fetch(&mut self, connection: f64, frame: &[u8]) -> Either<BindingSessionFetch, i32> {

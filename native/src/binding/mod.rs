@@ -11,6 +11,7 @@ mod clocks;
 pub mod codec;
 pub mod connection_limiter;
 pub mod consensus;
+pub mod cursors;
 pub mod data_directory;
 pub mod doctor;
 pub mod event_abi;

@@ -314,7 +314,7 @@ impl BindingNet {
                 fast_path.kafka.produces.rejections_count() + fast_path.forwarding_events_count()
             });
             let rejections =
-                rejections.or_else(|| messages_driver.map(|driver| driver.fast_path.borrow().messages.rejections_count()));
+                rejections.or_else(|| messages_driver.map(|driver| driver.fast_path.borrow().messages.js_tasks_count()));
             header[5] = exact(rejections.unwrap_or(0) as u64);
             let events = self.events.drain(..).map(|event| net.unmasked(event));
             events.zip(body.chunks_exact_mut(NET_EVENT_WORDS)).for_each(|(event, words)| encode(event, words));
@@ -509,7 +509,6 @@ impl BindingNet {
                 size_max: limits.size_max as usize,
                 requests_max: limits.requests_max as usize,
                 in_flight_size_max: limits.in_flight_size_max as usize,
-                push_size_max: limits.push_size_max as usize,
             };
             *self.messages_driver.borrow_mut() = Some(Rc::clone(&fast_path.driver));
         });

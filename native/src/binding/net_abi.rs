@@ -20,7 +20,6 @@
 //!     6 ended
 //!     7 closed            index into CLOSE_CODES, errno, bytes received of a partial frame, its size or 0 if unknown
 //!     8 rejected          listener, index into REJECT_CODES, errno
-//!     9 feed attention    channel
 //!    10 protocol error    index into CLOSE_CODES
 //!    11 drained           bytes still unsent
 //!    12 send interrupted  remaining bytes of a file region that must be supplied from elsewhere
@@ -31,8 +30,8 @@
 //!   part      connection, source, position, size, kind (0 borrowed, 1 owned)
 //!             source: 0 scratch, negative a view (-1 - index)
 //!
-//!   post      kind (1 part for a connection, 2 part for a channel, 3 subscribe, 4 unsubscribe, 5 file region for a connection),
-//!             connection or channel, then source, position and size for a part, or the channel for kinds 3 and 4;
+//!   post      kind (1 part, 2 file region),
+//!             connection, then source, position and size for a part;
 //!             the source of a file region is its file number
 //!
 //!   flushed   word 0   number of connections with unsent output
@@ -102,7 +101,6 @@ pub(super) fn encode(event: NetEvent, words: &mut [f64]) {
         }
         NetEvent::Drained { connection, unsent } => put(11, connection, &[unsent as u64]),
         NetEvent::SendfileInterrupted { connection, left } => put(12, connection, &[left as u64]),
-        NetEvent::FeedWanted { channel } => put(9, 0, &[u64::from(channel)]),
         NetEvent::OversizeRequested { connection, oversize_id, size } => put(3, connection, &[oversize_id, size as u64]),
         NetEvent::OversizeReturned { oversize_id } => put(4, 0, &[oversize_id]),
         NetEvent::Writable { connection } => put(5, connection, &[]),

@@ -408,12 +408,7 @@ impl BindingStore {
             if let (None, Some(store)) = (&driver, &mut *self.store.borrow_mut()) {
                 self.replication.run(store, now);
             }
-            let has_js_work = driver.is_some_and(|driver| {
-                let has_js_work = driver.run_in_tick();
-                let mut fast_path = driver.fast_path.borrow_mut();
-                self.events.extend(fast_path.shard.take_quiet_advances().map(|partition| Event::HighWatermark { partition }));
-                has_js_work
-            });
+            let has_js_work = driver.is_some_and(|driver| driver.run_in_tick());
             self.encode_events(words.words(), has_more || has_js_work);
         });
     }

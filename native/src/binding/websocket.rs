@@ -3,11 +3,11 @@
 
 use super::borrowed_array::BorrowedArray;
 use super::guarded;
-use super::net::{memory_of, BindingNet, ThreadNet};
+use super::net::{memory_of, BindingNet};
 use super::net_abi::{apply_commands, encode_flushed, COMMAND_WORDS, FLUSHED_HEADER_WORDS, NOTHING_FLUSHED, POST_WORDS};
 use super::shared_memory::SharedMemory;
 use crate::io::{FileSpan, SharedSlice};
-use crate::net::{SendChunk, Source, Unfinished};
+use crate::net::{SendChunk, Source};
 use napi::bindgen_prelude::Uint8Array;
 use napi_derive::napi;
 use std::os::fd::IntoRawFd;
@@ -78,12 +78,14 @@ impl BindingNet {
                 self.unfinished.clear();
                 self.parts.clear();
                 for words in posts.words().as_chunks::<POST_WORDS>().0.iter().take(posts_count as usize) {
-                    // SAFETY: `send` keeps no slice, and clears the parts before this call returns.
+                    // SAFETY: `send_buffered` keeps no slice, and the parts are cleared before this call returns.
                     let memory = |source| unsafe { memory_of(source, scratch, &views).slice() };
-                    execute_post(net, words, memory, &mut self.parts, &mut self.unfinished);
+                    self.parts.push(chunk_of(words, memory));
                 }
-                send(net, &mut self.parts, &mut self.unfinished);
-                keep_last(&mut self.unfinished);
+                if !self.parts.is_empty() {
+                    net.send_buffered(&self.parts, &mut self.unfinished);
+                    self.parts.clear();
+                }
                 apply_commands(net, None, &commands.words()[..commands_count as usize * COMMAND_WORDS]);
             }
             let driver = self.messages_driver.borrow().clone();
@@ -126,42 +128,12 @@ impl BindingNet {
     }
 }
 
-fn execute_post(
-    net: &mut ThreadNet,
-    words: &[f64; POST_WORDS],
-    memory: impl Fn(f64) -> SharedSlice,
-    parts: &mut Vec<SendChunk>,
-    unfinished: &mut Vec<Unfinished>,
-) {
-    let [kind, subject, third, position, size] = *words;
-    let slice = || memory(third).sub_slice(position as usize, size as usize);
-    match kind as u8 {
-        1 => parts.push(SendChunk { connection: subject as u64, source: slice().into(), is_owned: true }),
-        2 => net.fan_out(subject as u32, &slice(), parts),
-        // Send first, so that a new subscriber gets only later messages and a departing one still gets earlier ones.
-        3 | 4 => {
-            send(net, parts, unfinished);
-            let change = if kind == 3.0 { ThreadNet::subscribe } else { ThreadNet::unsubscribe };
-            change(net, subject as u64, third as u32);
-        }
-        5 => {
-            let span = FileSpan { file: third as u64, position: position as u64, size: size as usize };
-            parts.push(SendChunk { connection: subject as u64, source: Source::File(span), is_owned: false });
-        }
+fn chunk_of(words: &[f64; POST_WORDS], memory: impl Fn(f64) -> SharedSlice) -> SendChunk {
+    let [kind, connection, source, position, size] = *words;
+    let source = match kind as u8 {
+        1 => memory(source).sub_slice(position as usize, size as usize).into(),
+        2 => Source::File(FileSpan { file: source as u64, position: position as u64, size: size as usize }),
         other => panic!("unknown send kind {other}"),
-    }
-}
-
-/// Keeps only the latest result for a connection that several sends reached.
-fn keep_last(unfinished: &mut Vec<Unfinished>) {
-    unfinished.reverse();
-    unfinished.sort_by_key(|one| one.connection);
-    unfinished.dedup_by_key(|one| one.connection);
-}
-
-fn send(net: &mut ThreadNet, parts: &mut Vec<SendChunk>, unfinished: &mut Vec<Unfinished>) {
-    if !parts.is_empty() {
-        net.send_buffered(parts, unfinished);
-        parts.clear();
-    }
+    };
+    SendChunk { connection: connection as u64, is_owned: matches!(source, Source::Memory(_)), source }
 }

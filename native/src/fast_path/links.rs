@@ -5,6 +5,7 @@ use super::mailbox::{Mailbox, Message};
 use super::tails::{PartitionKey, PublishedTail, ShardTails};
 use crate::io::prefetch;
 use crate::protocol::records::masked::Masked;
+use crate::push::Hub;
 use crate::ring::{Claim, LeaseHolder, RingWriter};
 use crate::storage::HotSlice;
 use std::sync::Arc;
@@ -134,6 +135,14 @@ impl Links {
     #[must_use]
     pub fn are_free(&self) -> bool {
         self.by_shard.iter().all(|link| !link.is_paused && !link.ring.has_waiter())
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.by_shard.is_empty()
+    }
+
+    pub(super) fn hub(&self) -> Arc<Hub> {
+        Arc::clone(&self.by_shard[0].mailbox.hub)
     }
 
     pub(super) fn tails(&self, shard: u32) -> &Arc<ShardTails> {

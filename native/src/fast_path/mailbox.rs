@@ -4,6 +4,7 @@ use super::lookups::{Lookup, LookupResult};
 use super::rejection::Outcome;
 use super::tails::{PartitionKey, ShardTails};
 use crate::io::{Doorbell, IoResult};
+use crate::push::Hub;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -21,6 +22,10 @@ pub enum Message {
     Appended(AppendResult),
     /// A tail that the receiving thread waits for has changed.
     Advanced(PartitionKey),
+    /// The tail's count of feeds has changed.
+    FeedsChanged {
+        handle: u32,
+    },
     Lookup {
         request_id: u64,
         lookup: Lookup,
@@ -45,6 +50,8 @@ pub struct Mailbox {
     flags: AtomicU8,
     /// What the owning thread's shard has published.
     pub(super) tails: Arc<ShardTails>,
+    /// All threads use that of the first shard.
+    pub(super) hub: Arc<Hub>,
 }
 
 impl Mailbox {
@@ -54,6 +61,7 @@ impl Mailbox {
             doorbell: Arc::new(Doorbell::new()?),
             flags: AtomicU8::new(0),
             tails: Arc::default(),
+            hub: Arc::default(),
         })
     }
 

@@ -1,4 +1,4 @@
-//! Fast path for the produce messages of WebSocket clients, from frame to response (decision 0024).
+//! Fast path for the produce and credit messages of WebSocket clients, from frame to response (decision 0024).
 //!
 //! ```text
 //!   frame ─► dispatch ─┬─ eligible, and JavaScript is idle on this connection ─► rings or forwarder.rs ─► response
@@ -25,7 +25,7 @@ use crate::net::frame::websocket::WHOLE_MESSAGE;
 use crate::net::{ConnectionNumber, Net, NetEvent, SlowPathState};
 use crate::protocol::kafka::TopicName;
 use crate::protocol::records::masked::Masked;
-use crate::protocol::websocket::{write_produce_reply, ProduceMessage, StoredBatch};
+use crate::protocol::websocket::{read_credit, write_produce_reply, ProduceMessage, StoredBatch};
 use crate::storage::types::{Acks, PartitionId};
 use std::collections::{HashMap, VecDeque};
 
@@ -43,8 +43,6 @@ pub struct MessageLimits {
     pub size_max: usize,
     pub requests_max: usize,
     pub in_flight_size_max: usize,
-    /// Maximum batch bytes in one push.
-    pub push_size_max: usize,
 }
 
 /// A produce message in flight on the fast path.
@@ -90,7 +88,8 @@ pub struct InFlightUsage {
 pub struct Messages {
     pub limits: MessageLimits,
     pending_ops: PendingOps,
-    pub feeds: Feeds,
+    /// Set once TypeScript has opened the thread's cursors.
+    pub feeds: Option<Feeds>,
     pub(super) permissions: Permissions,
     /// Decoder scratch space, reused across messages.
     message: ProduceMessage,
@@ -116,7 +115,7 @@ impl Messages {
         Self {
             limits: MessageLimits::default(),
             pending_ops: PendingOps::new(shard, Source::WebSocket),
-            feeds: Feeds::default(),
+            feeds: None,
             permissions: Permissions::default(),
             message: ProduceMessage::default(),
             in_flight: HashMap::new(),
@@ -170,7 +169,7 @@ impl Messages {
 
     #[must_use]
     pub fn has_js_events(&self) -> bool {
-        !self.js_events.is_empty() || !self.rejections.is_empty()
+        !self.js_events.is_empty() || self.js_tasks_count() > 0
     }
 
     /// Whether any frames are held until JavaScript finishes earlier messages.
@@ -184,9 +183,10 @@ impl Messages {
         self.in_flight.len()
     }
 
+    /// The rejections and the events of cursors that wait for TypeScript.
     #[must_use]
-    pub fn rejections_count(&self) -> usize {
-        self.rejections.len()
+    pub fn js_tasks_count(&self) -> usize {
+        self.rejections.len() + self.feeds.as_ref().map_or(0, |feeds| feeds.cursors.events_count())
     }
 
     pub fn take_rejection(&mut self) -> Option<MessageRejection> {
@@ -194,7 +194,8 @@ impl Messages {
     }
 
     pub(super) fn deadline_ms(&self) -> Option<u64> {
-        self.deadlines.first_ms().into_iter().chain(self.deferred.first().map(|(_, until_ms)| *until_ms)).min()
+        let push_ms = self.feeds.as_ref().and_then(|feeds| feeds.cursors.deadline_ms());
+        [self.deadlines.first_ms(), self.deferred.first().map(|(_, until_ms)| *until_ms), push_ms].into_iter().flatten().min()
     }
 
     fn forward_to_js(&mut self, event: NetEvent) {
@@ -218,7 +219,7 @@ impl Messages {
 
     /// Sends pushes and responses.
     pub(super) fn serve<S: Sockets>(&mut self, env: &mut Environment, net: &mut Net<S>) {
-        self.feeds.push(&mut env.links, net, self.limits.push_size_max, &mut self.out, &mut self.js_events);
+        self.feeds.iter_mut().for_each(|feeds| feeds.push(env, net, &mut self.out));
         self.respond_to_messages(env);
         self.out.send_buffered(net, &mut self.js_events);
         env.links.release_leases();
@@ -227,6 +228,11 @@ impl Messages {
     fn dispatch_message<S: Sockets>(&mut self, env: &mut Environment, net: &mut Net<S>, event: NetEvent) {
         self.permissions.grants.observe(&event);
         match event {
+            NetEvent::Frame { .. } if self.add_credit(net, &event).is_some() => finish_frame(env, net, &event),
+            NetEvent::Drained { connection, unsent: 0 } => {
+                self.feeds.iter_mut().for_each(|feeds| feeds.cursors.on_writable(connection));
+                self.forward_to_js(event);
+            }
             NetEvent::Frame { connection, .. } | NetEvent::ProtocolViolation { connection, .. } => {
                 self.dispatch_message_frame(env, net, connection, event)
             }
@@ -240,6 +246,16 @@ impl Messages {
             }
             other => self.forward_to_js(other),
         }
+    }
+
+    /// Returns `None` if the frame is no credit message, or must follow earlier ones that may replace its subscription.
+    fn add_credit<S: Sockets>(&mut self, net: &Net<S>, event: &NetEvent) -> Option<()> {
+        let NetEvent::Frame { connection, memory: 0, position, size, head: WHOLE_MESSAGE, mask, .. } = *event else {
+            return None;
+        };
+        let (number, size) = read_credit(Masked::new(net.frame(position, size).bytes(), mask))?;
+        let cursors = &mut self.feeds.as_mut().filter(|_| !net.has_unprocessed_frames(connection))?.cursors;
+        cursors.find_subscription(connection, number).map(|subscription| cursors.add_credit(subscription, size.into()))
     }
 
     fn dispatch_message_frame<S: Sockets>(
@@ -315,7 +331,7 @@ impl Messages {
 
     /// Starts the message on the fast path. Returns false, leaving the frame untouched, if it must take the slow path.
     fn start_message<S: Sockets>(&mut self, env: &mut Environment, net: &mut Net<S>, event: &NetEvent) -> bool {
-        let NetEvent::Frame { connection, buffer_id: recv_buffer, size, .. } = *event else { return false };
+        let NetEvent::Frame { connection, .. } = *event else { return false };
         if env.is_stopping {
             return false;
         }
@@ -325,10 +341,7 @@ impl Messages {
         if self.read_message(net, event, append).is_none() {
             return false;
         }
-        net.release(recv_buffer);
-        net.complete_frame(connection);
-        env.counters.messages += 1;
-        env.counters.messages_size += size as u64;
+        finish_frame(env, net, event);
         true
     }
 
@@ -455,6 +468,14 @@ impl Messages {
             }
         }
     }
+}
+
+fn finish_frame<S: Sockets>(env: &mut Environment, net: &mut Net<S>, event: &NetEvent) {
+    let NetEvent::Frame { connection, buffer_id, size, .. } = *event else { return };
+    net.release(buffer_id);
+    net.complete_frame(connection);
+    env.counters.messages += 1;
+    env.counters.messages_size += size as u64;
 }
 
 fn stored_of(entry: &Entry) -> StoredBatch {

@@ -45,7 +45,9 @@ mod rejection;
 mod response;
 pub mod routing;
 mod sending;
+mod served_feeds;
 mod store_events;
+mod tail_reader;
 mod tails;
 #[cfg(test)]
 mod tests;
@@ -63,13 +65,13 @@ use crate::io::socket::Sockets;
 use crate::latency_histogram::LatencyHistogram;
 use crate::net::{ConnectionNumber, Net};
 use crate::protocol::records::rules::KeyLimit;
+use crate::push::FeedId;
 use crate::replication::{ForwardedFrames, LinkEvent};
 use crate::storage::types::TopicId;
 use crate::storage::{Now, ReadError, Store};
 use allowances::Allowances;
 use budget::Budget;
 use dispatch::KafkaRequests;
-use feeds::Feed;
 use forwarded::Forwarded;
 use forwarder::{Forwarder, Window};
 use grants::Grants;
@@ -77,6 +79,7 @@ use mailbox::Message;
 use pending_ops::{source_of, Source};
 use record_checks::RecordChecks;
 use routing::RoutingTable;
+use served_feeds::ServedFeeds;
 use store_events::LocalShard;
 
 #[derive(Clone, Copy, Debug)]
@@ -152,6 +155,12 @@ pub struct Environment {
 }
 
 impl Environment {
+    /// False after `FastPath::drop_links`.
+    #[must_use]
+    pub fn has_links(&self) -> bool {
+        !self.links.is_empty()
+    }
+
     /// Whether frames may be held until JavaScript finishes earlier requests. They may not while JavaScript is itself
     /// waiting on a link, because each request has its own timeout, or while other connections are waiting for receive
     /// memory.
@@ -173,7 +182,8 @@ pub struct FastPath {
     pub kafka: KafkaRequests,
     pub messages: Messages,
     pub forwarded: Forwarded,
-    pub shard: LocalShard,
+    served_feeds: ServedFeeds,
+    shard: LocalShard,
     /// Scratch buffer, reused across calls.
     inbox: Vec<Message>,
 }
@@ -187,6 +197,7 @@ impl FastPath {
             messages: Messages::new(links.local_shard),
             forwarded: Forwarded::new(links.local_shard, settings.forwarded_max),
             shard: LocalShard::new(&links, settings.sends_files),
+            served_feeds: ServedFeeds::default(),
             inbox: Vec::new(),
             env: Environment {
                 routing: RoutingTable::default(),
@@ -234,6 +245,7 @@ impl FastPath {
                 break;
             }
         }
+        self.served_feeds.serve(&mut self.env);
         self.env.record_checks.end_run();
         if store.has_journal_write_in_flight() {
             self.env.links.local_mailbox().set_awaits_journal();
@@ -248,7 +260,15 @@ impl FastPath {
             match event {
                 LinkEvent::Append { id, append } => self.forwarded.on_append(&mut self.env, link, id, append),
                 LinkEvent::Appended { id, result } => self.env.forwarder.on_appended(link, id, result),
+                LinkEvent::Fetch { id, fetch } => self.served_feeds.on_fetch(&mut self.env, (link, id), fetch),
+                LinkEvent::Fetched { id, fetched } => {
+                    if let Some(feeds) = &mut self.messages.feeds {
+                        feeds.on_fetched(link, FeedId(id), fetched);
+                    }
+                }
                 LinkEvent::Closed => {
+                    self.served_feeds.on_link_closed(link);
+                    self.messages.feeds.iter_mut().for_each(|feeds| feeds.on_link_closed(link));
                     self.forwarded.on_closed(link);
                     self.env.forwarder.on_closed(link);
                 }
@@ -291,11 +311,6 @@ impl FastPath {
     /// Sends WebSocket pushes and responses. Call after `run`.
     pub fn serve_messages<S: Sockets>(&mut self, net: &mut Net<S>) {
         self.messages.serve(&mut self.env, net);
-    }
-
-    /// Returns false if the fast path cannot push from the feed's offset now.
-    pub fn delegate_feed(&mut self, feed: Feed) -> bool {
-        self.messages.feeds.delegate(&mut self.env.links, feed, self.messages.limits.push_size_max)
     }
 
     fn permissions(&mut self, protocol: Protocol) -> &mut Permissions {
@@ -370,9 +385,11 @@ impl FastPath {
                 Source::Peer => self.forwarded.on_appended(&mut self.env, result),
             },
             Message::Advanced(key) => {
-                self.messages.feeds.on_advanced(key);
+                self.messages.feeds.iter_mut().for_each(|feeds| feeds.on_advanced(key));
+                self.served_feeds.on_advanced(key);
                 self.kafka.fetches.on_advanced(&mut self.kafka.clients, key);
             }
+            Message::FeedsChanged { handle } => self.shard.on_feeds_changed(store, handle),
             Message::Lookup { request_id, lookup } => self.shard.start_lookup(&mut self.env.links, store, request_id, lookup),
             Message::LookedUp { request_id, result } => self.kafka.on_lookup_result(request_id, result),
         }

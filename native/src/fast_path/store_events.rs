@@ -9,7 +9,6 @@ use super::rejection::Outcome;
 use super::tails::{PartitionKey, TailPublisher};
 use crate::storage::types::RequestId;
 use crate::storage::{Event, Store};
-use rustc_hash::FxHashSet;
 use std::sync::Arc;
 
 pub struct LocalShard {
@@ -17,23 +16,16 @@ pub struct LocalShard {
     lookup_server: LookupServer,
     /// Reads were queued but not yet submitted to the kernel.
     has_unsubmitted_reads: bool,
-    /// Partitions that advanced while delegated feeds were their only watchers. JavaScript is told without being woken.
-    quiet_advances: FxHashSet<u32>,
 }
 
 impl LocalShard {
     pub(super) fn new(links: &Links, sends_files: bool) -> Self {
         let publisher = TailPublisher::new(Arc::clone(links.tails(links.local_shard)));
-        Self {
-            publisher,
-            lookup_server: LookupServer::new(sends_files),
-            has_unsubmitted_reads: false,
-            quiet_advances: FxHashSet::default(),
-        }
+        Self { publisher, lookup_server: LookupServer::new(sends_files), has_unsubmitted_reads: false }
     }
 
-    pub fn take_quiet_advances(&mut self) -> impl Iterator<Item = u32> + '_ {
-        self.quiet_advances.drain()
+    pub(super) fn on_feeds_changed(&self, store: &mut Store, handle: u32) {
+        store.set_has_feeds(handle, self.publisher.feeds_count(handle) > 0);
     }
 
     pub(super) fn start_lookup(&mut self, links: &mut Links, store: &mut Store, request_id: u64, lookup: Lookup) {
@@ -75,14 +67,7 @@ impl LocalShard {
                 let result = self.lookup_server.on_aborted_found(store, request_id, result);
                 self.send_lookup_result(links, request_id.0, result);
             }
-            Event::HighWatermark { partition } => match store.watchers_count(partition) {
-                0 => {}
-                // A gateway is one watcher, and delegates a feed only while nothing else uses its watch.
-                count if count <= self.publisher.feeds_count(partition) => {
-                    self.quiet_advances.insert(partition);
-                }
-                _ => return Some(event),
-            },
+            Event::HighWatermark { partition } if store.watchers_count(partition) == 0 => {}
             other => return Some(other),
         }
         None

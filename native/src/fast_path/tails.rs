@@ -25,7 +25,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 const BATCHES_MAX: usize = 1024;
 
 /// Identifies a partition within the node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PartitionKey {
     pub shard: u32,
     pub handle: u32,
@@ -36,7 +36,7 @@ pub struct PublishedTail(Mutex<TailState>);
 pub struct TailState {
     /// The error says why consumers cannot read the partition here.
     pub offsets: Result<ServedOffsets, ReadError>,
-    /// The number of threads whose fast path pushes this partition to subscribers.
+    /// The number of feeds, on all threads, that push this partition to subscribers.
     pub feeds_count: u32,
     /// Stays empty until the partition has had a reader.
     batches: VecDeque<HotBatch>,

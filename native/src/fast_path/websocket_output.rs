@@ -3,14 +3,12 @@
 
 use crate::io::socket::Sockets;
 use crate::io::{AlignedBuffer, SharedSlice};
-use crate::net::{ChannelNumber, ConnectionNumber, Net, NetEvent, SendChunk, Unfinished};
+use crate::net::{ConnectionNumber, Net, NetEvent, SendChunk, Unfinished};
+use crate::protocol::websocket::write_push_head;
+use crate::push::{Bytes, Payload, SocketPush};
 use std::collections::VecDeque;
 use std::ops::Range;
-
-enum Receiver {
-    One(ConnectionNumber),
-    Subscribers(ChannelNumber),
-}
+use std::rc::Rc;
 
 enum Source {
     Encoded(Range<usize>),
@@ -20,8 +18,10 @@ enum Source {
 /// The ring memory that it refers to must stay leased until it has been sent.
 #[derive(Default)]
 pub struct Outgoing {
-    queued: Vec<(Receiver, Source)>,
+    queued: Vec<(ConnectionNumber, Source)>,
     encoded: Vec<u8>,
+    /// The payload that was last copied into `encoded`, and its place there. The next subscriber usually gets the same.
+    last_copied: Option<(Rc<Payload>, Range<usize>)>,
     // Scratch buffers, reused across rounds.
     memory: Option<AlignedBuffer>,
     parts: Vec<SendChunk>,
@@ -30,26 +30,27 @@ pub struct Outgoing {
 
 impl Outgoing {
     pub fn send(&mut self, connection: ConnectionNumber, write: impl FnOnce(&mut Vec<u8>)) {
-        let source = self.encode(write);
-        self.queued.push((Receiver::One(connection), source));
+        let range = self.encode(write);
+        self.queued.push((connection, Source::Encoded(range)));
     }
 
-    /// Queues a message for all subscribers of the channel: the header that `write` produces, followed by the batches.
-    pub fn publish(
-        &mut self,
-        channel: ChannelNumber,
-        write: impl FnOnce(&mut Vec<u8>),
-        batches: impl Iterator<Item = SharedSlice>,
-    ) {
-        let head = self.encode(write);
-        let sources = std::iter::once(head).chain(batches.map(Source::Memory));
-        self.queued.extend(sources.map(|source| (Receiver::Subscribers(channel), source)));
+    pub fn push(&mut self, SocketPush { socket, head, payload }: &SocketPush) {
+        self.send(*socket, |frame| write_push_head(head, payload.size, frame));
+        match &payload.bytes {
+            Bytes::Ring(slices) => self.queued.extend(slices.iter().map(|slice| (*socket, Source::Memory(slice.clone())))),
+            Bytes::Owned(bytes) => {
+                let known = self.last_copied.take().filter(|(last, _)| Rc::ptr_eq(last, payload));
+                let range = known.map_or_else(|| self.encode(|encoded| encoded.extend_from_slice(bytes)), |(_, range)| range);
+                self.queued.push((*socket, Source::Encoded(range.clone())));
+                self.last_copied = Some((Rc::clone(payload), range));
+            }
+        }
     }
 
-    fn encode(&mut self, write: impl FnOnce(&mut Vec<u8>)) -> Source {
+    fn encode(&mut self, write: impl FnOnce(&mut Vec<u8>)) -> Range<usize> {
         let from = self.encoded.len();
         write(&mut self.encoded);
-        Source::Encoded(from..self.encoded.len())
+        from..self.encoded.len()
     }
 
     /// Sends everything queued. Each connection that did not accept all of it is reported in `events` with the same event as
@@ -59,21 +60,19 @@ impl Outgoing {
             return;
         }
         let memory = copy_to_send_buffer(&mut self.memory, &self.encoded);
-        for (receiver, source) in self.queued.drain(..) {
+        for (connection, source) in self.queued.drain(..) {
             let slice = match source {
                 Source::Encoded(range) => memory.io_slice(range.start, range.len()),
                 Source::Memory(slice) => slice,
             };
-            match receiver {
-                Receiver::One(connection) => self.parts.push(SendChunk { connection, source: slice.into(), is_owned: true }),
-                Receiver::Subscribers(channel) => net.fan_out(channel, &slice, &mut self.parts),
-            }
+            self.parts.push(SendChunk { connection, source: slice.into(), is_owned: true });
         }
         net.send_buffered(&self.parts, &mut self.unfinished);
         let unfinished = self.unfinished.drain(..);
         events.extend(unfinished.map(|one| NetEvent::Drained { connection: one.connection, unsent: one.buffered }));
         self.parts.clear();
         self.encoded.clear();
+        self.last_copied = None;
     }
 }
 

@@ -105,7 +105,6 @@ impl<S: Sockets> Net<S> {
         let mut connection = self.connections.remove(number).expect("a live connection");
         self.receiver.stop_input(&mut connection);
         self.send_buffers.forget(&connection);
-        self.channels.leave_all(&connection);
         self.listeners.release_slot(connection.listener, connection.peer);
         self.env.counters.closed += 1;
     }

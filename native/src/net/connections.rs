@@ -4,7 +4,6 @@
 use super::event::{CloseReason, ConnectionNumber};
 use super::frame::{FrameScan, FrameSize, Framing};
 use super::pool::RecvBufferId;
-use super::send_buffered::ChannelNumber;
 use super::send_queue::SendQueue;
 use super::settings::NetSettings;
 use super::slow_path::SlowPathTracker;
@@ -115,8 +114,6 @@ pub struct Connection {
     pub flush_index: Option<u32>,
     /// A buffered send is stuck on an unreadable file region, and waits for `resume_interrupted_sendfile`.
     pub is_sendfile_interrupted: bool,
-    /// The channels that it subscribes to. Most connections have none, the rest one or two.
-    pub channels: Vec<ChannelNumber>,
 }
 
 impl Connection {
@@ -153,7 +150,6 @@ impl Connection {
             has_unflushed: false,
             flush_index: None,
             is_sendfile_interrupted: false,
-            channels: Vec::new(),
         }
     }
 

@@ -2,7 +2,6 @@
 
 use super::frame::FrameError;
 use super::pool::RecvBufferId;
-use super::send_buffered::ChannelNumber;
 use crate::io::IoError;
 use crate::protocol::records::masked::Mask;
 
@@ -40,8 +39,6 @@ pub enum NetEvent {
     /// A buffered send has `left` bytes remaining in a file that can no longer be sent from. Nothing is sent until
     /// `resume_interrupted_sendfile` supplies those bytes.
     SendfileInterrupted { connection: ConnectionNumber, left: usize },
-    /// A partition's live subscribers need JavaScript: their send budget is nearly used up, or data must be read for them.
-    FeedWanted { channel: ChannelNumber },
     /// The peer sent EOF while it has frames in flight. Responses still reach it if it only shut down its own side.
     PeerShutdown { connection: ConnectionNumber },
     /// The final event for a connection.

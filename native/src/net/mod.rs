@@ -47,7 +47,6 @@ pub use frame::Framing;
 pub use handshakes::TlsListener;
 pub use output::{FullSockets, SendChunk, Source, Unfinished};
 pub use pool::RecvBufferId;
-pub use send_buffered::ChannelNumber;
 pub use settings::{NetCounters, NetSettings};
 pub use slow_path::SlowPathState;
 pub use traffic::ConnectionUsage;
@@ -63,7 +62,7 @@ use login::LoginLimits;
 use output::{Flushed, Flusher};
 use pool::Pool;
 use resume_send::{list_unsent, report_resumed};
-use send_buffered::{interrupt_sendfile, Channels, SendBuffers};
+use send_buffered::{interrupt_sendfile, SendBuffers};
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -113,7 +112,6 @@ pub struct Net<S: Sockets> {
     receiver: Receiver,
     flusher: Flusher,
     send_buffers: SendBuffers,
-    channels: Channels,
     /// Connections with unsent output whose sockets have become writable.
     writable: Vec<ConnectionNumber>,
     scratch: Scratch,
@@ -143,7 +141,6 @@ impl<S: Sockets> Net<S> {
             receiver: Receiver::new(Pool::new(memory, settings.chunk_size)?),
             flusher: Flusher::default(),
             send_buffers: SendBuffers::default(),
-            channels: Channels::default(),
             writable: Vec::new(),
             scratch: Scratch::default(),
         })
@@ -447,26 +444,16 @@ impl<S: Sockets> Net<S> {
         self.flush_with(chunks, unfinished, |_, _, _, _| {});
     }
 
-    /// Subscribes the connection to the channel.
-    pub fn subscribe(&mut self, number: ConnectionNumber, channel: ChannelNumber) {
-        let Some(connection) = self.connections.get_mut(number) else { return };
-        self.channels.subscribe(connection, channel);
-    }
-
-    pub fn unsubscribe(&mut self, number: ConnectionNumber, channel: ChannelNumber) {
-        let Some(connection) = self.connections.get_mut(number) else { return };
-        self.channels.unsubscribe(connection, channel);
-    }
-
-    /// Appends one chunk to `chunks` for each subscriber of the channel.
-    pub fn fan_out(&self, channel: ChannelNumber, slice: &SharedSlice, chunks: &mut Vec<SendChunk>) {
-        let subscribers = self.channels.subscribers(channel).iter();
-        chunks.extend(subscribers.map(|number| SendChunk { connection: *number, source: slice.clone().into(), is_owned: true }));
-    }
-
+    /// Whether the connection is open, and its socket has accepted everything so far.
     #[must_use]
-    pub fn subscriber_count(&self, channel: ChannelNumber) -> usize {
-        self.channels.subscribers(channel).len()
+    pub fn is_writable(&self, number: ConnectionNumber) -> bool {
+        self.connections.get(number).is_some_and(|connection| connection.phase == Phase::Open && connection.has_no_unsent())
+    }
+
+    /// Whether JavaScript has frames of the connection that it has not processed yet.
+    #[must_use]
+    pub fn has_unprocessed_frames(&self, number: ConnectionNumber) -> bool {
+        self.connections.get(number).is_some_and(|connection| connection.slow_path.has_unprocessed())
     }
 
     /// Updates an event just before delivery, because more output may have been buffered since it was queued.

@@ -1,57 +1,12 @@
 //! Buffered sends, for callers that enforce their own memory budget (ts/gateway/subscriptions/backpressure.ts). Everything that a
 //! socket does not accept is buffered here, regardless of size, and a `Drained` event reports each time that the socket
 //! accepts some of it.
-//!
-//! Connections can subscribe to channels. A chunk sent to a channel goes to all its subscribers.
 
 use super::connections::Connection;
-use super::event::{ConnectionNumber, NetEvent};
+use super::event::NetEvent;
 use super::output::{Flushed, SendChunk, Source};
 use super::unsent_buffer::SpareBuffers;
 use super::Environment;
-use std::collections::HashMap;
-
-pub type ChannelNumber = u32;
-
-/// The subscribers of each channel. A connection leaves all its channels when it closes.
-#[derive(Default)]
-pub(super) struct Channels {
-    subscribers: HashMap<ChannelNumber, Vec<ConnectionNumber>>,
-}
-
-impl Channels {
-    pub fn subscribers(&self, channel: ChannelNumber) -> &[ConnectionNumber] {
-        self.subscribers.get(&channel).map_or(&[], Vec::as_slice)
-    }
-
-    pub fn subscribe(&mut self, connection: &mut Connection, channel: ChannelNumber) {
-        if !connection.channels.contains(&channel) {
-            connection.channels.push(channel);
-            self.subscribers.entry(channel).or_default().push(connection.number);
-        }
-    }
-
-    pub fn unsubscribe(&mut self, connection: &mut Connection, channel: ChannelNumber) {
-        if let Some(at) = connection.channels.iter().position(|subscribed| *subscribed == channel) {
-            connection.channels.swap_remove(at);
-            self.leave(channel, connection.number);
-        }
-    }
-
-    fn leave(&mut self, channel: ChannelNumber, number: ConnectionNumber) {
-        let Some(subscribers) = self.subscribers.get_mut(&channel) else { return };
-        if let Some(at) = subscribers.iter().position(|subscriber| *subscriber == number) {
-            subscribers.swap_remove(at);
-        }
-        if subscribers.is_empty() {
-            self.subscribers.remove(&channel);
-        }
-    }
-
-    pub fn leave_all(&mut self, connection: &Connection) {
-        connection.channels.iter().for_each(|channel| self.leave(*channel, connection.number));
-    }
-}
 
 /// Fills and empties the connections' unsent buffers and send queues, and accounts for their memory.
 #[derive(Default)]

@@ -4,12 +4,12 @@
 /// The work that JavaScript has in progress for a connection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum SlowPathState {
-    /// A request may take long, or the connection is not accepting requests. New frames go to JavaScript.
+    /// The connection has many requests in progress, or is not accepting any. New frames go to JavaScript.
     #[default]
     Busy,
-    /// All requests in progress complete as soon as the log responds. The fast path may hold new frames until then.
+    /// Produce requests are in progress, and complete as soon as the log responds. The fast path may hold new frames until then.
     Quick,
-    /// No request is in progress. The fast path may handle the next frame.
+    /// No produce request is in progress. The fast path may handle the next frame.
     Idle,
 }
 
@@ -31,6 +31,10 @@ impl SlowPathTracker {
         } else {
             self.state
         }
+    }
+
+    pub fn has_unprocessed(&self) -> bool {
+        self.unprocessed > 0
     }
 
     pub fn on_frame_delivered(&mut self) {

@@ -16,12 +16,18 @@
 //!  8 Append      follower  id u64 │ topic id [16] │ partition u32 │ leader epoch i32 │ context size u32 │ context │ batch
 //!  9 Appended    leader    id u64 │ base u64 │ next u64 │ log start u64 │ timestamp i64 │ leader epoch i32
 //! 10 NotAppended leader    id u64 │ failure
+//! 11 Fetch       follower  id u64 │ topic id [16] │ partition u32 │ leader epoch i32 │ offset u64
+//! 12 Fetched     leader    id u64 │ log start u64 │ high watermark u64 │ last stable u64 │ base u64 │ next u64 │
+//!                          leader epoch i32 │ record batches as stored, or none
 //! ```
 //! The flags are `RESET` and `REBUILD` on `Batches`, and `BUFFERED`, `PAUSED` and `PREDATES_UNCLEAN` on `Open`. From version 3
 //! of the peer protocol, an `Ack` may have `HAS_CONSUMERS`. Frames have no checksum, because every record batch has its own.
 //!
-//! The last three kinds exist from version 4, and forward a client's batch (`fast_path/forwarder.rs`). Their "follower" is the
+//! Kinds 8 to 10 exist from version 4, and forward a client's batch (`fast_path/forwarder.rs`). Their "follower" is the
 //! node that dialled, which need not have a replica. `Appended` may have the flags `BUFFERED` and `DUPLICATE`.
+//!
+//! Kinds 11 and 12 bring new batches to the subscribers of a node without a replica (`fast_path/served_feeds.rs`), if the leader's
+//! proxy window allows it. A `Fetch` may have the flag `COMMITTED`. With only an id, a `Fetch` cancels and a `Fetched` refuses.
 
 use crate::protocol::records::batch::OFFSET_MAX;
 use crate::storage::log::leader_epochs::LeaderEpochs;
@@ -50,6 +56,8 @@ const HEARTBEAT: u8 = 7;
 const APPEND: u8 = 8;
 const APPENDED: u8 = 9;
 const NOT_APPENDED: u8 = 10;
+const FETCH: u8 = 11;
+const FETCHED: u8 = 12;
 
 const RESET: u16 = 1;
 const BUFFERED: u16 = 2;
@@ -58,6 +66,7 @@ const PREDATES_UNCLEAN: u16 = 8;
 const REBUILD: u16 = 16;
 const HAS_CONSUMERS: u16 = 32;
 const DUPLICATE: u16 = 64;
+const COMMITTED: u16 = 128;
 
 /// The first version of the peer protocol whose leaders accept `HAS_CONSUMERS`.
 pub const HAS_CONSUMERS_SINCE: u32 = 3;
@@ -138,6 +147,27 @@ pub struct Appended {
     pub is_duplicate: bool,
 }
 
+/// Asks for what consumers may read from an offset on, as soon as there is any.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Fetch {
+    pub partition: PartitionId,
+    pub leader_epoch: i32,
+    pub is_committed: bool,
+    pub from: Offset,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Fetched {
+    pub log_start: Offset,
+    pub high_watermark: Offset,
+    pub last_stable: Offset,
+    /// The offsets of the batches and the leader epoch of the last, if there are any.
+    pub base: Offset,
+    pub next: Offset,
+    pub leader_epoch: i32,
+    pub batches: Vec<u8>,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Frame {
     Open(Open),
@@ -175,6 +205,14 @@ pub enum Frame {
     Appended {
         id: u64,
         result: Result<Appended, String>,
+    },
+    Fetch {
+        id: u64,
+        fetch: Option<Fetch>,
+    },
+    Fetched {
+        id: u64,
+        fetched: Option<Fetched>,
     },
 }
 
@@ -250,6 +288,7 @@ impl Frame {
             Self::Appended { result: Ok(stored), .. } => {
                 u16::from(stored.is_buffered) * BUFFERED + u16::from(stored.is_duplicate) * DUPLICATE
             }
+            Self::Fetch { fetch: Some(fetch), .. } => u16::from(fetch.is_committed) * COMMITTED,
             _ => 0,
         }
     }
@@ -271,6 +310,13 @@ impl Frame {
             Self::Heartbeat => (HEARTBEAT, &[]),
             Self::Append { id, append } => return encode_append(*id, append, out),
             Self::Appended { id, result } => return encode_appended(*id, result, out),
+            Self::Fetch { id, fetch: None } => (FETCH, &[*id]),
+            Self::Fetch { id, fetch: Some(fetch) } => {
+                put_partition(out, *id, fetch.partition, fetch.leader_epoch);
+                (FETCH, &[fetch.from.0])
+            }
+            Self::Fetched { id, fetched: None } => (FETCHED, &[*id]),
+            Self::Fetched { id, fetched: Some(fetched) } => return encode_fetched(*id, fetched, out),
         };
         put(out, numbers);
         kind
@@ -281,11 +327,15 @@ fn put(out: &mut Vec<u8>, numbers: &[u64]) {
     numbers.iter().for_each(|number| out.extend_from_slice(&number.to_le_bytes()));
 }
 
+fn put_partition(out: &mut Vec<u8>, id: u64, partition: PartitionId, leader_epoch: i32) {
+    put(out, &[id]);
+    out.extend_from_slice(&partition.topic.0);
+    out.extend_from_slice(&partition.index.to_le_bytes());
+    out.extend_from_slice(&leader_epoch.to_le_bytes());
+}
+
 fn encode_open(open: &Open, out: &mut Vec<u8>) {
-    put(out, &[open.session.0]);
-    out.extend_from_slice(&open.partition.topic.0);
-    out.extend_from_slice(&open.partition.index.to_le_bytes());
-    out.extend_from_slice(&open.leader_epoch.to_le_bytes());
+    put_partition(out, open.session.0, open.partition, open.leader_epoch);
     put(out, &[open.log_start.0, open.log_end.0]);
     out.extend_from_slice(&open.terms.batch_size_max.to_le_bytes());
     let entries = open.epochs.entries();
@@ -296,10 +346,7 @@ fn encode_open(open: &Open, out: &mut Vec<u8>) {
 }
 
 fn encode_append(id: u64, append: &Append, out: &mut Vec<u8>) -> u8 {
-    put(out, &[id]);
-    out.extend_from_slice(&append.partition.topic.0);
-    out.extend_from_slice(&append.partition.index.to_le_bytes());
-    out.extend_from_slice(&append.leader_epoch.to_le_bytes());
+    put_partition(out, id, append.partition, append.leader_epoch);
     out.extend_from_slice(&(append.context.len() as u32).to_le_bytes());
     out.extend_from_slice(append.context.as_bytes());
     out.extend_from_slice(&append.batch);
@@ -319,6 +366,13 @@ fn encode_appended(id: u64, result: &Result<Appended, String>, out: &mut Vec<u8>
             NOT_APPENDED
         }
     }
+}
+
+fn encode_fetched(id: u64, fetched: &Fetched, out: &mut Vec<u8>) -> u8 {
+    put(out, &[id, fetched.log_start.0, fetched.high_watermark.0, fetched.last_stable.0, fetched.base.0, fetched.next.0]);
+    out.extend_from_slice(&fetched.leader_epoch.to_le_bytes());
+    out.extend_from_slice(&fetched.batches);
+    FETCHED
 }
 
 fn decode_body(kind: u8, flags: u16, body: &mut FieldReader<'_>) -> Option<Frame> {
@@ -344,6 +398,8 @@ fn decode_body(kind: u8, flags: u16, body: &mut FieldReader<'_>) -> Option<Frame
         APPEND => Frame::Append { id: body.u64()?, append: decode_append(body)? },
         APPENDED => Frame::Appended { id: body.u64()?, result: Ok(decode_appended(flags, body)?) },
         NOT_APPENDED => Frame::Appended { id: body.u64()?, result: Err(text(body.raw(body.left())?)?) },
+        FETCH => Frame::Fetch { id: body.u64()?, fetch: if body.left() == 0 { None } else { Some(decode_fetch(flags, body)?) } },
+        FETCHED => Frame::Fetched { id: body.u64()?, fetched: if body.left() == 0 { None } else { Some(decode_fetched(body)?) } },
         _ => return None,
     })
 }
@@ -394,6 +450,23 @@ fn decode_appended(flags: u16, body: &mut FieldReader<'_>) -> Option<Appended> {
         leader_epoch: body.u32()?.cast_signed(),
         is_buffered: flags & BUFFERED != 0,
         is_duplicate: flags & DUPLICATE != 0,
+    })
+}
+
+fn decode_fetch(flags: u16, body: &mut FieldReader<'_>) -> Option<Fetch> {
+    let partition = PartitionId { topic: TopicId(body.array()?), index: body.u32()? };
+    Some(Fetch { partition, leader_epoch: epoch(body)?, is_committed: flags & COMMITTED != 0, from: offset(body)? })
+}
+
+fn decode_fetched(body: &mut FieldReader<'_>) -> Option<Fetched> {
+    Some(Fetched {
+        log_start: offset(body)?,
+        high_watermark: offset(body)?,
+        last_stable: offset(body)?,
+        base: offset(body)?,
+        next: offset(body)?,
+        leader_epoch: body.u32()?.cast_signed(),
+        batches: body.raw(body.left())?.to_vec(),
     })
 }
 

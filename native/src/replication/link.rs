@@ -15,6 +15,8 @@ use std::fmt;
 const UNSENT_RESPONSES_SIZE_MAX: usize = 32 << 20;
 /// Forwarded batches enter the outbox only while it holds less than this.
 const APPENDS_SIZE_MAX: usize = 256 << 10;
+/// The same limit for the batches that another node has fetched for its subscribers.
+const FETCHED_SIZE_MAX: usize = 1 << 20;
 /// Receives per link and run, so that no link starves the thread's other work.
 pub const RECEIVES_MAX: usize = 16;
 
@@ -69,7 +71,8 @@ pub struct Link {
     pub peer: Peer,
     pub socket: SocketId,
     pub outbox: Outbox,
-    /// `Append` frames that wait outside the outbox, so that an `Ack` overtakes them. The forwarder's window bounds them.
+    /// `Append` and `Fetch` frames that wait outside the outbox, so that an `Ack` overtakes them. The forwarder's window and the
+    /// number of feeds bound them.
     pub appends: VecDeque<Frame>,
     /// `Append` frames received that have no response yet.
     pub unanswered_count: usize,
@@ -142,6 +145,18 @@ impl Link {
         }
         self.is_readable = count == target.unfilled().size() || (self.has_ended && count > 0);
         Ok(Some(self.inbox.finish(memory, target, count)?))
+    }
+
+    /// Queues the fast path's response to an `Append` or a `Fetch`.
+    pub fn respond(&mut self, mut frame: Frame) {
+        match &mut frame {
+            Frame::Appended { .. } => self.unanswered_count -= 1,
+            // Subscribers must not delay replication. Their node reads these batches by offset instead.
+            Frame::Fetched { fetched: Some(fetched), .. } if self.outbox.size() > FETCHED_SIZE_MAX => fetched.batches.clear(),
+            Frame::Fetched { .. } => {}
+            _ => unreachable!("a leader's fast path only responds"),
+        }
+        self.outbox.push(&frame);
     }
 
     /// Sends what the outbox holds, unless the socket is full.

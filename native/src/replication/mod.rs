@@ -34,7 +34,6 @@ use crate::storage::replica::NodeId;
 use crate::storage::types::{PartitionId, RequestId};
 use crate::storage::{Event, Now, Store};
 use follower::Follower;
-use frame::Frame;
 use leader::Leader;
 use link::Link;
 use report::Report;
@@ -240,9 +239,7 @@ impl<S: Sockets> Replicator<S> {
             if let Some(link) = self.follower.link(id) {
                 link.appends.push_back(frame);
             } else if let Some(link) = self.leader.link(id) {
-                assert!(matches!(frame, Frame::Appended { .. }), "a leader only responds to forwarded batches");
-                link.unanswered_count -= 1;
-                link.outbox.push(&frame);
+                link.respond(frame);
             }
         }
     }

@@ -1,6 +1,6 @@
 //! What replication tells its owner: counters for metrics, notices for the operator's log, and forwarded batches.
 
-use super::frame::{Append, Appended, Frame};
+use super::frame::{Append, Appended, Fetch, Fetched, Frame};
 use super::link::{LinkError, LinkId, Peer};
 use crate::storage::replica::NodeId;
 use crate::storage::types::{Offset, PartitionId};
@@ -60,11 +60,13 @@ pub enum Notice {
     },
 }
 
-/// What has happened on a link that concerns forwarded batches.
+/// What has happened on a link that concerns the fast path.
 #[derive(Debug)]
 pub enum LinkEvent {
     Append { id: u64, append: Append },
     Appended { id: u64, result: Result<Appended, String> },
+    Fetch { id: u64, fetch: Option<Fetch> },
+    Fetched { id: u64, fetched: Option<Fetched> },
     Closed,
 }
 

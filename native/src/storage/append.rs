@@ -374,7 +374,7 @@ impl AppendPath {
             if !is_journaled {
                 pins.unpin(slot);
             }
-        } else if state.readers().watchers_count > 0 && !state.replica().is_leader() {
+        } else if state.readers().has_consumers() && !state.replica().is_leader() {
             let copy = cx.rings.copy_for_consumers(handle, plan.base..next, &append.slice);
             copy.into_iter().for_each(|copy| state.log_mut().add_hot(copy));
         }

@@ -37,17 +37,16 @@ class Pipe implements SocketWriter {
     return this.buffered;
   }
 
-  follow(): void {
-    throw new Error('not used in this test');
-  }
-
-  unfollow(): void {
-    throw new Error('not used in this test');
-  }
-
   terminate(): void {
     this.isTerminated = true;
     this.#sendBudget.close(this.flow);
+  }
+
+  /** Whether a read of this size is granted. The read ends at once. */
+  grant(size: number): boolean {
+    const granted = this.#sendBudget.grantUpTo(this.flow, size, 0);
+    this.#sendBudget.endRead(this.flow);
+    return granted === size;
   }
 
   drain(to: number): void {
@@ -66,33 +65,24 @@ function harness(sizeMax = 10_000) {
 test('keeps granting to a socket that drains, and stops for one that is blocked', () => {
   const { sendBudget, pipe } = harness();
   const [good, bad] = [pipe(), pipe()];
-  for (let round = 0; round < 50; round++) expect(sendBudget.grant(good.flow, 500)).toBe(true);
+  for (let round = 0; round < 50; round++) expect(good.grant(500)).toBe(true);
   expect(sendBudget.used).toBeLessThanOrEqual(2_500);
   bad.isStalled = true;
   sendBudget.send(bad.flow, frameOf(new Uint8Array(700)));
-  expect([bad.flow.isBlocked, sendBudget.grant(bad.flow, 1), sendBudget.stalledCount]).toEqual([true, false, 1]);
+  expect([bad.flow.isBlocked, bad.grant(1), sendBudget.stalledCount]).toEqual([true, false, 1]);
   bad.drain(300);
   expect([bad.flow.isBlocked, bad.flow.charged, bad.writable]).toEqual([true, 300, 0]);
   bad.drain(0);
   expect([bad.flow.isBlocked, bad.flow.charged, bad.writable]).toEqual([false, 0, 1]);
-  expect(sendBudget.grant(bad.flow, 1)).toBe(true);
+  expect(bad.grant(1)).toBe(true);
 });
 
-test('divides advance grants among live readers only, ignoring other connections', () => {
-  const { sendBudget, pipe } = harness(100_000);
-  for (let count = 0; count < 1_000; count++) pipe();
-  sendBudget.liveCounts.sole = 2;
-  expect(sendBudget.aheadSize('sole')).toBe(2_000);
-  sendBudget.liveCounts.sole = 20;
-  expect(sendBudget.aheadSize('sole')).toBe(1_250);
-});
-
-test('detects published bytes that are still buffered when the charge is refreshed', () => {
+test('detects sent bytes that are still buffered when the charge is refreshed', () => {
   const { sendBudget, pipe } = harness();
   const one = pipe();
-  expect(sendBudget.grant(one.flow, 1_500)).toBe(true);
+  expect(one.grant(1_500)).toBe(true);
   one.buffered = 1_500;
-  expect(sendBudget.grant(one.flow, 1_000)).toBe(false);
+  expect(one.grant(1_000)).toBe(false);
   expect([one.flow.isBlocked, sendBudget.used]).toEqual([true, 1_500]);
 });
 

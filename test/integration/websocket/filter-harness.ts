@@ -10,13 +10,13 @@ import type { Start } from '../../../ts/gateway/operations/start.js';
 import { Routing } from '../../../ts/gateway/routing.js';
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
 import { Flow, type PushQuota, SendBudget, type SocketWriter } from '../../../ts/gateway/subscriptions/backpressure.js';
-import { selectionOf } from '../../../ts/gateway/subscriptions/filtered/selection.js';
 import { Framer } from '../../../ts/gateway/subscriptions/framer.js';
 import type { SubscriberEvent } from '../../../ts/gateway/subscriptions/ports.js';
+import { selectionOf } from '../../../ts/gateway/subscriptions/selection.js';
 import { ConnectionSubscriptions, Subscriptions } from '../../../ts/gateway/subscriptions/subscriptions.js';
 import { Tails } from '../../../ts/gateway/tails.js';
 import type { ShardPort } from '../../../ts/model/ports.js';
-import { filterOptions } from '../../support/gateway/filter-options.js';
+import { cursorOptions } from '../../support/gateway/cursor-options.js';
 import { localLeaders, quietFollowerReads } from '../../support/gateway/local-leaders.js';
 import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
 import { MemoryShard } from '../../support/gateway/memory-shard.js';
@@ -170,8 +170,6 @@ export class Subscriber implements SocketWriter {
   }
 
   bufferedSize = () => 0;
-  follow = () => expect.unreachable('a tagged subscription follows no channel');
-  unfollow = this.follow;
   terminate = () => expect.unreachable('terminated');
 }
 
@@ -196,9 +194,8 @@ export class FilterHarness {
   readonly #paused: (() => void)[] = [];
   readonly #handle: number;
   isCompacted = false;
-  scannedSize = 0;
-  /** Batches encoded for live readers. Those with the same selection share one. */
-  encodedCount = 0;
+  #scannedSize = 0;
+  #encodedCount = 0;
 
   constructor({
     latestValuesSizeMax = 1 << 24,
@@ -230,19 +227,33 @@ export class FilterHarness {
     };
     const framer = new Framer(() => undefined);
     this.subscriptions = new Subscriptions({
-      ...filterOptions({ turns, latestValuesSizeMax, countScanned: (size) => (this.scannedSize += size) }),
+      ...cursorOptions({ pushSizeMax, latestValuesSizeMax, stepCost: alwaysYields ? 8 : 16_384 }),
       ...{ leaders, deadlines, tails: new Tails(), sendBudget: this.sendBudget },
       followerReads: quietFollowerReads(leaders.routing),
       limits: { subscriptionsMax: 1, partitionsMax: 1, creditMax: 2 ** 40, readsMax: 3 },
-      countCaughtUp: () => undefined,
-      feeds: {
-        frameSizeMax: pushSizeMax,
-        directMax: 1,
-        countPublished: () => (this.encodedCount += 1),
-        frame: (...push) => framer.push(...push),
-        publish: () => expect.unreachable('a tagged push is never published'),
-      },
+      turns,
+      frame: (...push) => framer.push(...push),
     });
+  }
+
+  get #counts() {
+    const { scannedSize, publishes, latestValuesSize } = this.subscriptions.cursors.native.takeCounters();
+    this.#scannedSize += scannedSize;
+    this.#encodedCount += publishes;
+    return { scannedSize: this.#scannedSize, encodedCount: this.#encodedCount, latestValuesSize };
+  }
+
+  get scannedSize(): number {
+    return this.#counts.scannedSize;
+  }
+
+  /** Batches encoded for live readers. Those with the same selection share one. */
+  get encodedCount(): number {
+    return this.#counts.encodedCount;
+  }
+
+  get latestValuesSize(): number {
+    return this.#counts.latestValuesSize;
   }
 
   get partition() {

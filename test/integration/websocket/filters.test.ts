@@ -3,7 +3,7 @@ import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import type { Access } from '../../../ts/gateway/authorization/access.js';
 import { nodeQueue } from '../../../ts/gateway/requests/queue.js';
-import { SelectedRecords } from '../../../ts/gateway/subscriptions/filtered/selection.js';
+import { FilteredFeed } from '../../../ts/gateway/subscriptions/filtered-feed.js';
 import { type LookupRequest, lookUpKey, RequestFlow } from '../../../ts/gateway/subscriptions/lookup.js';
 import { MemoryCluster } from '../../support/gateway/memory-cluster.js';
 import { quietScheduler } from '../../support/gateway/quiet-scheduler.js';
@@ -89,13 +89,13 @@ test('in any order of writes, transactions, compaction, credit and pauses, subsc
     await harness.passTime(1100);
     await harness.passTime(1100);
     for (const subscriber of harness.subscribers) subscriber.expectComplete();
-    expect(harness.subscriptions.filtered.budget.size).toBeLessThanOrEqual(options.latestValuesSizeMax);
+    expect(harness.latestValuesSize).toBeLessThanOrEqual(options.latestValuesSizeMax);
 
     for (const subscriber of harness.subscribers) subscriber.subscriptions.close();
     await harness.passTime(6 * 60_000);
     await harness.passTime(2000);
     expect([...harness.subscriptions.feeds]).toEqual([]);
-    expect(harness.subscriptions.filtered.budget.size).toBe(0);
+    expect(harness.latestValuesSize).toBe(0);
   });
   await fc.assert(property, { numRuns: randomRuns(50) });
 });
@@ -257,6 +257,35 @@ test.each([
   expect(await found).toMatchObject(expected);
 });
 
+test('a lookup that another deadline of the same tick has finished stops polling', async () => {
+  const harness = new FilterHarness();
+  const { deadlines } = harness.subscriptions;
+  deadlines.add(100, { onDeadline: () => [...harness.subscriptions.feeds][0]?.fail({ error: 'internal' }) });
+  const found = lookUp(harness);
+  harness.clock.advance(130);
+  expect(await found).toMatchObject({ ok: false });
+  await harness.passTime(1000);
+  expect(deadlines.count).toBe(0);
+});
+
+test('a table that leaves before its interval has ended still pays for its matches', async () => {
+  const [harness, chargeFiltering] = [new FilterHarness(), vi.fn()];
+  const quota = {
+    pushSizeMax: Number.POSITIVE_INFINITY,
+    mayPush: () => true,
+    chargeSent: vi.fn(),
+    filteringStepMs: 0.05,
+    chargeFiltering,
+  };
+  const table = harness.subscribe({ intervalMs: 60_000, quota });
+  await harness.settle();
+  harness.write(updates(500, 5));
+  await harness.settle();
+  table.subscriptions.flush(7);
+  await harness.settle();
+  expect(chargeFiltering.mock.calls).toEqual([[0.1]]);
+});
+
 test('a lookup ends when its client has stopped waiting', async () => {
   const harness = new FilterHarness();
   harness.write([{ key: 'k' }]);
@@ -271,12 +300,13 @@ test('a record is not encoded for live subscribers that lack the credit for it',
   const harness = new FilterHarness();
   const subscriber = harness.subscribe({ keys: { keys: ['k'], prefixes: [] }, credit: 1 });
   await harness.settle();
-  const encode = vi.spyOn(SelectedRecords.prototype, 'encode');
+  const encode = vi.spyOn(FilteredFeed.prototype, 'readFor');
   harness.write([{ key: 'k', size: 5000 }]);
   await harness.settle();
   subscriber.expectComplete();
   // The subscriber's own catch-up read encodes it, and is charged to its client.
   expect(encode).toHaveBeenCalledOnce();
+  expect(harness.encodedCount).toBe(0);
   encode.mockRestore();
 });
 
@@ -301,6 +331,7 @@ test('subscribers share the cost of their matches, and a filter whose client is 
   const subscribe = (key: string, allowedMs = Number.POSITIVE_INFINITY) => {
     const quota = {
       chargedMs: 0,
+      filteringStepMs: 0.05,
       pushSizeMax: Number.POSITIVE_INFINITY,
       mayPush: (isFiltered = false): boolean => !isFiltered || quota.chargedMs <= allowedMs,
       chargeSent: () => undefined,

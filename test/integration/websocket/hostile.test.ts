@@ -26,7 +26,7 @@ import { ResponseBatcher } from '../../../ts/gateway/websocket/response-batcher.
 import { noServices } from '../../../ts/model/services.js';
 import { MemoryBudget } from '../../../ts/rpc/ring/memory-budget.js';
 import { quietAuthorization } from '../../support/gateway/authorization.js';
-import { filterOptions } from '../../support/gateway/filter-options.js';
+import { cursorOptions } from '../../support/gateway/cursor-options.js';
 import { localLeaders, quietFollowerReads } from '../../support/gateway/local-leaders.js';
 import { quietLoginOperations } from '../../support/gateway/login.js';
 import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
@@ -52,7 +52,6 @@ class Harness implements Socket {
   readonly clock = new ManualClock();
   readonly cluster = new MemoryCluster();
   readonly shard = new MemoryShard();
-  readonly channels = new Set<number>();
   readonly deadlines = new Deadlines(this.clock);
   readonly sendBudget = new SendBudget(
     { sizeMax: 20_000, roundSizeMax: 2000, unreadSizeMax: 5000, stallMsMin: 100 },
@@ -80,21 +79,14 @@ class Harness implements Socket {
     const framer = new Framer(() => undefined);
     const leaders = localLeaders(routing, deadlines, clock);
     this.subscriptions = new Subscriptions({
-      ...filterOptions(),
+      ...cursorOptions({ pushSizeMax: limits.fetchSizeMax }),
       leaders,
       followerReads: quietFollowerReads(routing),
       tails,
       sendBudget,
       deadlines,
       limits: { subscriptionsMax: 2, partitionsMax: 3, creditMax: 5000, readsMax: 2 },
-      countCaughtUp: () => undefined,
-      feeds: {
-        frameSizeMax: limits.fetchSizeMax,
-        directMax: 0,
-        countPublished: () => undefined,
-        frame: (routed, batches, ends) => framer.push(routed, batches, ends),
-        publish: (channel, frame) => this.channels.has(channel) && this.send(frame),
-      },
+      frame: (routed, batches, ends) => framer.push(routed, batches, ends),
     });
     const missing = new MissingTopics(routing, cluster, 1 << 20);
     const node = {
@@ -206,14 +198,6 @@ class Harness implements Socket {
 
   bufferedSize(): number {
     return this.buffered;
-  }
-
-  follow(channel: number): void {
-    this.channels.add(channel);
-  }
-
-  unfollow(channel: number): void {
-    this.channels.delete(channel);
   }
 
   close(code: number, reason: string): void {

@@ -1,5 +1,5 @@
 import { concatBytes } from '@millrace/common/bytes';
-import { type Isolation, type Offset, offset } from '@millrace/protocol/offset';
+import { type Isolation, offset } from '@millrace/protocol/offset';
 import { Deadlines } from '../../../ts/gateway/deadlines.js';
 import { type Frame, frameOf } from '../../../ts/gateway/frame.js';
 import type { Leaders } from '../../../ts/gateway/leaders.js';
@@ -9,14 +9,13 @@ import type { Start } from '../../../ts/gateway/operations/start.js';
 import { Routing } from '../../../ts/gateway/routing.js';
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
 import { Flow, SendBudget, type SocketWriter } from '../../../ts/gateway/subscriptions/backpressure.js';
-import type { DelegationProgress, FeedDelegate } from '../../../ts/gateway/subscriptions/feed.js';
 import { ConnectionSubscriptions, Subscriptions } from '../../../ts/gateway/subscriptions/subscriptions.js';
 import { Tails } from '../../../ts/gateway/tails.js';
 import { MemoryBudget } from '../../../ts/rpc/ring/memory-budget.js';
-import { filterOptions } from '../../support/gateway/filter-options.js';
+import { cursorOptions } from '../../support/gateway/cursor-options.js';
 import { localLeaders, quietFollowerReads } from '../../support/gateway/local-leaders.js';
 import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
-import { MemoryShard, type StoredBatch } from '../../support/gateway/memory-shard.js';
+import { MemoryShard } from '../../support/gateway/memory-shard.js';
 import { recordsIn, storeMarker, storeValues } from '../../support/gateway/transactional-batches.js';
 
 // Subscriptions and fetches on one in-memory partition that has transactions and is compacted.
@@ -50,7 +49,6 @@ export class Consumer {
 }
 
 export class Subscriber extends Consumer implements SocketWriter {
-  readonly channels = new Set<number>();
   readonly canSendFile = false;
   readonly subscriptions: ConnectionSubscriptions;
   credit: number;
@@ -84,8 +82,6 @@ export class Subscriber extends Consumer implements SocketWriter {
   }
 
   bufferedSize = () => 0;
-  follow = (channel: number) => void this.channels.add(channel);
-  unfollow = (channel: number) => void this.channels.delete(channel);
   terminate = () => void this.harness.problems.push('terminated');
 }
 
@@ -106,46 +102,9 @@ export class Fetcher extends Consumer {
   }
 }
 
-/** Publishes batches before any tail reports them, and stops at the first that the feed's readers may not see, as native code does. */
-class Delegate implements FeedDelegate {
-  readonly sizeMin = 50;
-  pushesCount = 0;
-  readonly #harness: IsolationHarness;
-  #feed: { channel: number; next: number; left: number; size: number; pushes: number; seesAll: boolean } | undefined;
-
-  constructor(harness: IsolationHarness) {
-    this.#harness = harness;
-  }
-
-  takeOver(...[routed, channel, next, left, isolation]: Parameters<FeedDelegate['takeOver']>): boolean {
-    if (this.#harness.partition.end !== next || !this.#harness.tails.hasOneFollower(routed)) return false;
-    this.#feed = { channel, next, left, size: 0, pushes: 0, seesAll: isolation === 'read_uncommitted' };
-    return true;
-  }
-
-  recall(): DelegationProgress | undefined {
-    const feed = this.#feed;
-    this.#feed = undefined;
-    return feed && { ...this.#harness.partition.ends, ...feed, next: feed.next as Offset, deliveries: feed.pushes };
-  }
-
-  onStored({ base, next, bytes }: StoredBatch): void {
-    const feed = this.#feed;
-    if (feed === undefined) return;
-    if (base !== feed.next || bytes.length > feed.left || !(feed.seesAll || this.#harness.partition.isCommitted(base, next))) {
-      queueMicrotask(() => this.#harness.subscriptions.onRecallRequested(feed.channel));
-      return;
-    }
-    this.#harness.publish(feed.channel, pushOf(next, [bytes]));
-    Object.assign(feed, { next, left: feed.left - bytes.length, size: feed.size + bytes.length, pushes: feed.pushes + 1 });
-    this.pushesCount += 1;
-  }
-}
-
 export class IsolationHarness {
   readonly shard = new MemoryShard();
   readonly tails = new Tails();
-  readonly delegate = new Delegate(this);
   readonly leaders: Leaders;
   readonly sendBudget: SendBudget;
   readonly subscriptions: Subscriptions;
@@ -156,8 +115,6 @@ export class IsolationHarness {
   readonly outcomes = new Map<number, 'open' | 'committed' | 'aborted'>();
   readonly #open = new Map<number, readonly number[]>();
   readonly #handle: number;
-  /** The number of frames built. Subscribers that share a push share its frame. */
-  framesCount = 0;
 
   constructor() {
     const [clock, cluster] = [new ManualClock(), new MemoryCluster()];
@@ -168,33 +125,20 @@ export class IsolationHarness {
     this.leaders = localLeaders(new Routing(cluster, [calls]), deadlines, clock);
     const budget = { sizeMax: 1 << 24, roundSizeMax: 1 << 16, stallMsMin: 1000, unreadSizeMax: 1000 };
     this.sendBudget = new SendBudget(budget, clock, deadlines);
-    const { leaders, tails, sendBudget, delegate } = this;
+    const { leaders, tails, sendBudget } = this;
     const memory = new MemoryBudget(1 << 20);
     this.fetch = new Fetch({ tails, deadlines, memory, sizeMax: frameSizeMax, waitingMax: 100 });
     this.subscriptions = new Subscriptions({
-      ...filterOptions(),
+      ...cursorOptions({ pushSizeMax: frameSizeMax }),
       ...{ leaders, tails, sendBudget, deadlines },
       followerReads: quietFollowerReads(leaders.routing),
       limits: { subscriptionsMax: 1, partitionsMax: 1, creditMax: 1 << 30, readsMax: 3 },
-      countCaughtUp: () => undefined,
-      feeds: {
-        ...{ frameSizeMax, directMax: 1, delegate },
-        countPublished: () => undefined,
-        frame: (_, { next, parts }) => {
-          this.framesCount += 1;
-          return pushOf(next, parts);
-        },
-        publish: (channel, frame) => this.publish(channel, frame),
-      },
+      frame: (_, { next, parts }) => pushOf(next, parts),
     });
   }
 
   get partition() {
     return this.shard.partition(this.#handle);
-  }
-
-  publish(channel: number, frame: Frame): void {
-    for (const subscriber of this.subscribers) if (subscriber.channels.has(channel)) subscriber.send(frame);
   }
 
   subscribe(isolation: Isolation, start: Start = { at: 'beginning' }, credit = 1 << 20): Subscriber {
@@ -208,13 +152,13 @@ export class IsolationHarness {
     for (const each of offsets) this.outcomes.set(each, producerId === undefined ? 'committed' : 'open');
     if (producerId !== undefined) this.#open.set(producerId, [...(this.#open.get(producerId) ?? []), ...offsets]);
     const transaction = producerId === undefined ? undefined : { producerId };
-    this.delegate.onStored(storeValues(this.shard, this.#handle, offsets.map(String), transaction));
+    storeValues(this.shard, this.#handle, offsets.map(String), transaction);
   }
 
   end(producerId: number, isCommit: boolean): void {
     for (const each of this.#open.get(producerId) ?? []) this.outcomes.set(each, isCommit ? 'committed' : 'aborted');
     this.#open.delete(producerId);
-    this.delegate.onStored(storeMarker(this.shard, this.#handle, producerId, isCommit));
+    storeMarker(this.shard, this.#handle, producerId, isCommit);
   }
 
   /** Removes a batch below the last stable offset, as compaction does. Markers and the last such batch stay. */

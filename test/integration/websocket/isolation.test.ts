@@ -1,6 +1,6 @@
 import { type Isolation, offset } from '@millrace/protocol/offset';
 import * as fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import type { Start } from '../../../ts/gateway/operations/start.js';
 import { randomRuns } from '../../support/random-runs.js';
 import { type Consumer, Fetcher, IsolationHarness } from './isolation-harness.js';
@@ -42,15 +42,16 @@ test('a committed subscriber that starts at the end receives the transaction tha
   expect(subscribers.map(({ offsets }) => offsets)).toEqual([[2, 3], []]);
 });
 
-test('without transactions, subscribers of both isolation levels share one feed, which native code publishes', async () => {
+test('without transactions, subscribers of both isolation levels get each batch without a read', async () => {
   const harness = new IsolationHarness();
   const subscribers = [harness.subscribe('read_committed'), harness.subscribe('read_uncommitted')];
   await harness.settle();
+  const read = vi.spyOn(harness.shard, 'read');
   for (let count = 0; count < 10; count++) {
     harness.write(1);
     await harness.settle();
   }
-  expect([[...harness.subscriptions.feeds].length, harness.delegate.pushesCount]).toEqual([1, 9]);
+  expect(read).not.toHaveBeenCalled();
   expect(subscribers.map(({ offsets }) => offsets.length)).toEqual([10, 10]);
 });
 
@@ -65,10 +66,10 @@ test('committed subscribers share each push of a partition with transactions', a
     await harness.settle();
   }
   expect(subscribers.map(({ offsets }) => offsets)).toEqual(subscribers.map(() => [0, 4]));
-  expect(harness.framesCount).toBe(3);
+  expect(harness.subscriptions.cursors.native.takeCounters()).toMatchObject({ publishes: 3, deliveries: 60 });
 });
 
-test('the shared feed finds a transaction that began and was aborted between two tails without batches', async () => {
+test('a feed finds a transaction that began and was aborted between two tails without batches', async () => {
   const harness = new IsolationHarness();
   harness.partition.tailHasBatches = false;
   const subscribers = [harness.subscribe('read_committed'), harness.subscribe('read_uncommitted')];
@@ -80,18 +81,19 @@ test('the shared feed finds a transaction that began and was aborted between two
   expect(subscribers.map(({ offsets }) => offsets)).toEqual([[2], [0, 2]]);
 });
 
-test('the shared feed finds a transaction whose tail arrived while it was delegated, also without live subscribers', async () => {
+test('a committed subscriber without credit stops at a transaction that opened meanwhile', async () => {
   const harness = new IsolationHarness();
   const live = harness.subscribe('read_committed');
-  harness.subscribe('read_committed', { at: 'beginning' }, 0);
+  const starved = harness.subscribe('read_committed', { at: 'beginning' }, 0);
   await harness.settle();
   harness.write(1);
   await harness.settle();
   harness.write(1, 7);
   harness.shard.runAll();
   live.subscriptions.close();
+  starved.addCredit(1 << 20);
   await harness.settle();
-  expect(Array.from(harness.subscriptions.feeds, ({ isolation, next }) => [isolation, next])).toEqual([['read_committed', 1]]);
+  expect([starved.offsets, starved.position]).toEqual([[0], 1]);
 });
 
 interface Run {

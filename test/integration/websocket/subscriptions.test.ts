@@ -4,15 +4,14 @@ import { expect, test } from 'vitest';
 import { Deadlines } from '../../../ts/gateway/deadlines.js';
 import { type Frame, frameOf } from '../../../ts/gateway/frame.js';
 import type { Start } from '../../../ts/gateway/operations/start.js';
-import { type RoutedPartition, Routing } from '../../../ts/gateway/routing.js';
+import { Routing } from '../../../ts/gateway/routing.js';
 import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
 import { Flow, SendBudget, type SocketWriter } from '../../../ts/gateway/subscriptions/backpressure.js';
-import type { DelegationProgress, FeedDelegate } from '../../../ts/gateway/subscriptions/feed.js';
 import type { SubscriberEvent } from '../../../ts/gateway/subscriptions/ports.js';
 import { ConnectionSubscriptions, Subscriptions } from '../../../ts/gateway/subscriptions/subscriptions.js';
 import { Tails } from '../../../ts/gateway/tails.js';
 import type { PartitionRoute, TopicRoute } from '../../../ts/model/ports.js';
-import { filterOptions } from '../../support/gateway/filter-options.js';
+import { cursorOptions } from '../../support/gateway/cursor-options.js';
 import { localLeaders, quietFollowerReads } from '../../support/gateway/local-leaders.js';
 import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
 import { MemoryShard } from '../../support/gateway/memory-shard.js';
@@ -39,7 +38,6 @@ function encode(push: Push): Frame {
 }
 
 class Client implements SocketWriter {
-  readonly channels = new Set<number>();
   readonly flow: Flow;
   readonly subscriptions: ConnectionSubscriptions;
   readonly events: SubscriberEvent[] = [];
@@ -145,15 +143,6 @@ class Client implements SocketWriter {
     return this.buffered;
   }
 
-  follow(channel: number): void {
-    expect(this.channels.has(channel)).toBe(false);
-    this.channels.add(channel);
-  }
-
-  unfollow(channel: number): void {
-    expect(this.channels.delete(channel)).toBe(true);
-  }
-
   stall(isStalled: boolean): void {
     this.isStalled = isStalled;
     if (isStalled || this.buffered === 0 || this.isClosed) return;
@@ -180,80 +169,7 @@ class Client implements SocketWriter {
   }
 }
 
-interface Delegation {
-  readonly routed: RoutedPartition;
-  next: number;
-  grantedSize: number;
-  isClosed: boolean;
-  size: number;
-  pushes: number;
-}
-
-/** Simulates the native feed delegate, which publishes stored batches before any tail reports them. */
-class FakeDelegate implements FeedDelegate {
-  /** While set, the delegate has not been notified of new batches yet, as happens when another thread stores them. */
-  #isLagging = false;
-  readonly sizeMin = 50;
-  readonly #harness: Harness;
-  readonly #delegation = new Map<number, Delegation>();
-
-  constructor(harness: Harness) {
-    this.#harness = harness;
-  }
-
-  takeOver(routed: RoutedPartition, channel: number, next: Offset, grantedSize: number): boolean {
-    const { shard, tails } = this.#harness;
-    if (shard.partition(routed.route.handle).end !== next || !tails.hasOneFollower(routed)) return false;
-    expect(this.#delegation.has(channel)).toBe(false);
-    this.#delegation.set(channel, { routed, next, grantedSize, isClosed: false, size: 0, pushes: 0 });
-    this.#harness.delegations += 1;
-    return true;
-  }
-
-  recall(channel: number): DelegationProgress | undefined {
-    const delegation = this.#delegation.get(channel);
-    if (delegation === undefined) return undefined;
-    this.#delegation.delete(channel);
-    const { next, size, pushes } = delegation;
-    const { ends } = this.#harness.shard.partition(delegation.routed.route.handle);
-    return { ...ends, next: offsetOf(next), size, pushes, deliveries: pushes };
-  }
-
-  setLagging(isLagging: boolean): void {
-    this.#isLagging = isLagging;
-    for (const [channel, delegation] of this.#delegation) this.#push(channel, delegation);
-  }
-
-  onStored(handle: number): void {
-    for (const [channel, delegation] of this.#delegation)
-      if (delegation.routed.route.handle === handle) this.#push(channel, delegation);
-  }
-
-  #push(channel: number, delegation: Delegation): void {
-    if (this.#isLagging) return;
-    const { topic, route } = delegation.routed;
-    const stored = this.#harness.shard.partition(route.handle);
-    while (!delegation.isClosed && delegation.next < stored.end) {
-      const batch = stored.batches.find(({ base }) => base === delegation.next);
-      const size = batch?.bytes.length ?? 0;
-      delegation.isClosed =
-        batch === undefined || !stored.tailHasBatches || size > Math.min(delegation.grantedSize, frameSizeMax);
-      if (batch === undefined || delegation.isClosed) break;
-      const { base, next } = batch;
-      this.#harness.publish(channel, encode({ topicId: topic.topicId, partition: route.partition, base, next, size, count: 1 }));
-      delegation.next = next;
-      delegation.grantedSize -= size;
-      delegation.size += size;
-      delegation.pushes += 1;
-    }
-    if (delegation.isClosed || delegation.grantedSize < this.sizeMin)
-      queueMicrotask(() => this.#harness.subscriptions.onRecallRequested(channel));
-  }
-}
-
 class Harness {
-  readonly delegate = new FakeDelegate(this);
-  delegations = 0;
   readonly clock = new ManualClock();
   readonly cluster = new MemoryCluster();
   readonly shard = new MemoryShard();
@@ -263,15 +179,12 @@ class Harness {
   readonly tails = new Tails();
   readonly clients: Client[] = [];
   terminatedCount = 0;
-  publishes = 0;
   #batchNumber = 0;
 
   constructor(options: {
     readonly partitions: number;
     readonly budget: number;
-    readonly directMax: number;
     readonly round: number;
-    readonly isDelegated: boolean;
   }) {
     this.cluster.add('t', options.partitions);
     const calls = new ShardCalls(this.shard, { sizeMax: 1 << 20, countMax: 1000 });
@@ -279,30 +192,21 @@ class Harness {
     this.sendBudget = new SendBudget(settings, this.clock, this.deadlines);
     const routing = new Routing(this.cluster, [calls]);
     this.subscriptions = new Subscriptions({
-      ...filterOptions(),
+      ...cursorOptions({ pushSizeMax: frameSizeMax }),
       leaders: localLeaders(routing, this.deadlines, this.clock),
       followerReads: quietFollowerReads(routing),
       tails: this.tails,
       sendBudget: this.sendBudget,
       deadlines: this.deadlines,
       limits: { subscriptionsMax: 10, partitionsMax: 100, creditMax: Number.MAX_SAFE_INTEGER, readsMax: 3 },
-      countCaughtUp: () => undefined,
-      feeds: {
-        frameSizeMax,
-        directMax: options.directMax,
-        countPublished: () => undefined,
-        frame: ({ topic, route }, { base, next, size, parts }) =>
-          encode({ topicId: topic.topicId, partition: route.partition, base, next, size, count: parts.length }),
-        publish: (channel, frame) => this.publish(channel, frame),
-        delegate: options.isDelegated ? this.delegate : undefined,
+      frame: ({ topic, route }, { base, next, size }) => {
+        const count = this.shard
+          .partition(route.handle)
+          .batches.filter((batch) => batch.base >= base && batch.next <= next).length;
+        return encode({ topicId: topic.topicId, partition: route.partition, base, next, size, count });
       },
     });
     this.cluster.onChange((changed) => this.subscriptions.onTopicsChanged(changed.map(({ name }) => name)));
-  }
-
-  publish(channel: number, frame: Frame): void {
-    this.publishes += 1;
-    for (const client of this.clients) if (client.channels.has(channel)) client.send(frame);
   }
 
   client(): Client {
@@ -320,7 +224,6 @@ class Harness {
     const handle = this.handle(partition);
     if (handle === undefined) return;
     this.shard.store(handle, records, new Uint8Array(size).fill(this.#batchNumber++));
-    this.delegate.onStored(handle);
   }
 
   /** Runs everything that is pending. */
@@ -450,12 +353,6 @@ const step: fc.Arbitrary<{ text: string; step: Step }> = fc.oneof(
       step: (harness: Harness) => harness.cluster.recreate('t', partitions),
     })),
   },
-  {
-    weight: 2,
-    arbitrary: fc
-      .boolean()
-      .map((isLagging) => ({ text: `lag ${isLagging}`, step: (harness: Harness) => harness.delegate.setLagging(isLagging) })),
-  },
   { weight: 3, arbitrary: fc.constant({ text: 'grow', step: (harness: Harness) => harness.cluster.grow('t', 3) }) },
 );
 
@@ -485,7 +382,6 @@ function missing(harness: Harness, client: Client): number {
 
 async function check(harness: Harness): Promise<void> {
   harness.shard.free();
-  harness.delegate.setLagging(false);
   harness.shard.readFailure = undefined;
   for (const client of harness.clients) client.stall(false);
   await harness.settle();
@@ -505,24 +401,17 @@ async function check(harness: Harness): Promise<void> {
   for (const client of harness.clients) client.close();
   expect([harness.subscriptions.count, harness.sendBudget.used, [...harness.subscriptions.feeds].length]).toEqual([0, 0, 0]);
   await harness.settle();
-  expect([
-    harness.tails.count,
-    harness.sendBudget.stalledCount,
-    harness.sendBudget.liveCounts.sole + harness.sendBudget.liveCounts.shared,
-    harness.subscriptions.readScheduler.reads,
-  ]).toEqual([0, 0, 0, 0]);
+  expect([harness.tails.count, harness.sendBudget.stalledCount, harness.subscriptions.readScheduler.reads]).toEqual([0, 0, 0]);
 }
 
 const options = fc.record({
   partitions: fc.integer({ min: 1, max: 2 }),
   budget: fc.constantFrom(700, 5000, 1e6),
-  directMax: fc.constantFrom(0, 2),
   round: fc.constantFrom(300, 4000),
-  isDelegated: fc.boolean(),
 });
 
 test('every subscriber gets every batch from its start offset once, in order and within its credit', async () => {
-  let delegations = 0;
+  let liveCount = 0;
   const steps = fc.array(step, { minLength: 1, maxLength: 120, size: 'max' });
   const property = fc.asyncProperty(options, steps, async (chosen, scenario) => {
     const harness = new Harness(chosen);
@@ -533,14 +422,14 @@ test('every subscriber gets every batch from its start offset once, in order and
       expect(unsent).toBeLessThanOrEqual(chosen.budget + largestFrame);
     }
     await check(harness);
-    delegations += harness.delegations;
+    liveCount += harness.subscriptions.cursors.native.takeCounters().deliveries;
   });
   await fc.assert(property, { numRuns: Number(process.env['SUBSCRIPTION_RUNS'] ?? 1500) });
-  expect(delegations).toBeGreaterThan(0);
+  expect(liveCount).toBeGreaterThan(0);
 });
 
 test('concurrent catch-up reads exceed the budget by one batch in total, not by one each', async () => {
-  const harness = new Harness({ partitions: 1, budget: 700, directMax: 0, round: 300, isDelegated: false });
+  const harness = new Harness({ partitions: 1, budget: 700, round: 300 });
   harness.store(0, 1, 400);
   for (const client of [harness.client(), harness.client(), harness.client()]) {
     client.stall(true);
@@ -562,7 +451,7 @@ test('concurrent catch-up reads exceed the budget by one batch in total, not by 
 });
 
 test('accepts a start offset that the client learned before the gateway did', () => {
-  const harness = new Harness({ partitions: 1, budget: 1e6, directMax: 0, round: 4000, isDelegated: false });
+  const harness = new Harness({ partitions: 1, budget: 1e6, round: 4000 });
   harness.client().subscribe({ at: 'end' }, 1000, [0]);
   harness.settle();
   harness.store(0, 3, 30);
@@ -573,7 +462,7 @@ test('accepts a start offset that the client learned before the gateway did', ()
 });
 
 test('does not restart a failed partition when the topic changes', async () => {
-  const harness = new Harness({ partitions: 2, budget: 1e6, directMax: 0, round: 4000, isDelegated: false });
+  const harness = new Harness({ partitions: 2, budget: 1e6, round: 4000 });
   harness.store(0, 1, 30);
   harness.shard.readFailure = { error: 'corrupt-log' };
   const client = harness.client();
@@ -591,7 +480,7 @@ test('does not restart a failed partition when the topic changes', async () => {
 });
 
 test('an offline partition does not block the others, and is added once it is online', async () => {
-  const harness = new Harness({ partitions: 2, budget: 1e6, directMax: 0, round: 4000, isDelegated: false });
+  const harness = new Harness({ partitions: 2, budget: 1e6, round: 4000 });
   const routed = harness.cluster.topics.get('t') as TopicRoute;
   const [first, second] = routed.partitions as [PartitionRoute, PartitionRoute];
   const offline = { ...second, handle: -1, offlineReason: { error: 'disk-full' } as const };
@@ -614,7 +503,7 @@ test('an offline partition does not block the others, and is added once it is on
 });
 
 test('excluded partitions are left out, and a subscription that excludes all of them still gets new ones', async () => {
-  const harness = new Harness({ partitions: 2, budget: 1e6, directMax: 0, round: 4000, isDelegated: false });
+  const harness = new Harness({ partitions: 2, budget: 1e6, round: 4000 });
   const clients = [[0], [0, 1]].map((excluded) => {
     const client = harness.client();
     client.subscribe({ at: 'beginning' }, 1000, [], true, excluded);
@@ -628,8 +517,8 @@ test('excluded partitions are left out, and a subscription that excludes all of 
     expect(events.map(({ detail, partition }) => `${detail.kind} ${partition}`)).toEqual(['added 2']);
 });
 
-test('a revoked subscription gets no later batch, even from a delegated feed, and the others continue', async () => {
-  const harness = new Harness({ partitions: 1, budget: 1e6, directMax: 0, round: 4000, isDelegated: true });
+test('a revoked subscription gets no later batch, and the others continue', async () => {
+  const harness = new Harness({ partitions: 1, budget: 1e6, round: 4000 });
   const [revoked, kept, starting] = [harness.client(), harness.client(), harness.client()];
   const failure = { error: 'topic-authorization-failed' } as const;
   starting.subscribe({ at: 'beginning' }, 1e6, [], true);
@@ -638,7 +527,7 @@ test('a revoked subscription gets no later batch, even from a delegated feed, an
   await harness.settle();
   harness.store(0, 1, 30);
   await harness.settle();
-  expect(harness.delegations).toBeGreaterThan(0);
+  expect(harness.subscriptions.cursors.native.takeCounters().deliveries).toBeGreaterThan(0);
   revoked.subscriptions.revoke(() => failure);
   kept.subscriptions.revoke(() => undefined);
   // `Client.send` fails on a push for a failed partition.
@@ -646,40 +535,29 @@ test('a revoked subscription gets no later batch, even from a delegated feed, an
   harness.cluster.grow('t', 3);
   await harness.settle();
   expect(revoked.events).toMatchObject([{ partition: 0, detail: { kind: 'failed', failure } }]);
-  expect([revoked.channels.size, starting.state, kept.expected.get(0), harness.subscriptions.count]).toEqual([0, 'failed', 2, 1]);
+  expect([starting.state, kept.expected.get(0), harness.subscriptions.count]).toEqual(['failed', 2, 1]);
 });
 
-async function delegatedTwice() {
-  const harness = new Harness({ partitions: 2, budget: 1e6, directMax: 0, round: 4000, isDelegated: true });
+test('a busy partition gets all the credit that an idle one does not use', async () => {
+  const harness = new Harness({ partitions: 2, budget: 1e6, round: 4000 });
   const client = harness.client();
   client.subscribe({ at: 'beginning' }, 1200, []);
   await harness.settle();
   for (const partition of [0, 1]) harness.store(partition, 1, 10);
   await harness.settle();
-  expect(harness.delegations).toBe(2);
-  return { harness, client };
-}
-
-test('a busy partition gets the credit that the delegated feed of an idle one holds', async () => {
-  const { harness, client } = await delegatedTwice();
   for (let count = 0; count < 118; count++) harness.store(0, 1, 10);
   await harness.settle();
   expect([client.expected.get(0), client.credit]).toEqual([119, 0]);
 });
 
-test('a feed that is recalled before native code has published its batches publishes them itself', async () => {
-  const { harness, client } = await delegatedTwice();
-  harness.delegate.setLagging(true);
-  harness.store(0, 1, 10);
-  await harness.settle();
-  expect([...harness.subscriptions.feeds].map(({ next }) => next)).toEqual([1, 1]);
-  await harness.settle();
-  expect(client.expected.get(0)).toBe(2);
-});
-
-test('subscriptions to many partitions do not shrink the advance grants of a subscription to one', async () => {
-  const harness = new Harness({ partitions: 100, budget: 1e6, directMax: 0, round: 4000, isDelegated: true });
-  for (const partitions of [[0], [], [], []]) harness.client().subscribe({ at: 'end' }, 1e6, partitions);
-  await harness.settle();
-  expect([harness.sendBudget.aheadSize('sole'), harness.sendBudget.aheadSize('shared')]).toEqual([4000, 0]);
+test('partitions take turns when each credit covers only one batch', async () => {
+  const harness = new Harness({ partitions: 3, budget: 1e6, round: 4000 });
+  for (let count = 0; count < 30; count++) harness.store(count, 1, 100);
+  const client = harness.client();
+  client.subscribe({ at: 'beginning' }, 0, []);
+  for (let count = 0; count < 9; count++) {
+    client.addCredit(100);
+    await harness.settle();
+  }
+  expect([...client.expected.values()]).toEqual([3, 3, 3]);
 });

@@ -9,10 +9,6 @@ import type { Failure } from '@millrace/protocol/errors';
 import { emptyAborted } from '@millrace/protocol/records/aborted';
 import type { ReadResult } from '../../model/ports.js';
 
-export function hasAborted({ aborted }: Pick<ReadResult, 'aborted'>): boolean {
-  return aborted !== undefined && aborted.length > 0;
-}
-
 /** Empties the aborted batches of a committed read. If there are any, the batches are copied. */
 export function withoutAborted<R extends ReadResult>(read: R): Result<R, Failure> {
   const { batches, aborted = [] } = read;

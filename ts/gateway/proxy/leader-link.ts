@@ -50,6 +50,14 @@ export class LeaderLink {
     return this.#link;
   }
 
+  /** Returns the leader's shard if there is a link to it, and otherwise starts to dial. */
+  connect(window: Window): PeerShard | undefined {
+    if (this.#link === undefined || window !== this.#window) this.#open(window);
+    if (this.#link !== undefined) return this.#leader;
+    this.#cancelDial ??= this.#dial();
+    return undefined;
+  }
+
   append(
     target: Target,
     fields: AppendFields,
@@ -59,11 +67,8 @@ export class LeaderLink {
   ): 'accepted' | 'full' | 'disconnected' {
     if (this.#isFailingWaiters) return 'disconnected';
     const { native, wake } = this.#ports;
-    if (this.#link === undefined || window !== this.#window) this.#open(window);
-    if (this.#link === undefined) {
-      this.#cancelDial ??= this.#dial();
-      return 'full';
-    }
+    this.connect(window);
+    if (this.#link === undefined) return 'full';
     const context = (fields.transaction ?? fields.expectedEnd) === undefined ? '' : JSON.stringify(fields);
     if (!native.forward(this.#link, ++lastRequestId, target, context, batch)) return 'full';
     this.#pending.set(lastRequestId, done);

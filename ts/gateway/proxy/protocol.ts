@@ -67,6 +67,8 @@ const window = object({
   batchSizeMax: count,
   /** Appends may take the replication link instead, within the same limits. See leader-link.ts. */
   hasLinkAppends: optional(boolean),
+  /** Subscribers' feeds may fetch on the replication link instead of watching here. */
+  hasLinkFetches: optional(boolean),
   /** The leader understands `idle`. */
   allowsIdle: optional(boolean),
 });

@@ -16,6 +16,7 @@ import type {
   SubmitStatus,
   Tail,
 } from '../../model/ports.js';
+import type { PeerShard } from '../../native/replication.js';
 import { PendingRequests } from '../../rpc/pending-requests.js';
 import type { Deadlines } from '../deadlines.js';
 import { offsetsOf } from '../isolation.js';
@@ -244,6 +245,11 @@ export class RemoteShard implements RemoteShardPort {
     this.#watchesByHandle.set(handle, watch);
     this.#watchesById.set(id, watch);
     return status;
+  }
+
+  linkForFeeds(): PeerShard | undefined {
+    const window = this.#connection?.window;
+    return window?.hasLinkFetches === true ? this.#link?.connect(window) : undefined;
   }
 
   unwatch(handle: number): void {

@@ -78,7 +78,6 @@ export class ServedWatches {
 
   #onTail(watch: Watch, tail: Tail): void {
     const { batches } = tail;
-    // The watch may have opened with offsets from the fast path, which runs ahead of the tails.
     if (watch.known === undefined || !hasAdvanced(tail, watch.known)) return;
     const isNext = batches?.base === watch.known.highWatermark;
     watch.known = offsetsOf(tail);

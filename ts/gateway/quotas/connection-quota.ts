@@ -66,8 +66,14 @@ export class ConnectionQuota {
     if (bucket === undefined) return;
     this.#recall(quota);
     bucket.charge(size);
-    const allowance = Math.min(bucket.tokensOf(allowanceMs), unlimitedSize);
-    if (this.#mayUseFastPath && bucket.tryTake(allowance, keptFraction)) this.#replaceAllowance?.(accessOf[quota], allowance);
+    if (this.#mayUseFastPath) this.#replaceAllowance?.(accessOf[quota], this.prepay(quota, unlimitedSize));
+  }
+
+  /** Charges an allowance of at most this size in advance, and returns its size. That is 0 if the bucket cannot spare it. */
+  prepay(quota: ByteQuota, sizeMax: number): number {
+    const bucket = this.meter?.buckets[quota];
+    const size = Math.min(bucket?.tokensOf(allowanceMs) ?? 0, sizeMax);
+    return bucket?.tryTake(size, keptFraction) === true ? size : 0;
   }
 
   close(): void {

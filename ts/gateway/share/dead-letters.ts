@@ -14,8 +14,8 @@ import type { ClusterView, PartitionDescription, SystemClock, TopicRoute } from 
 import type { Produce, ProduceResult } from '../operations/produce.js';
 import { SerialTasks } from '../operations/serial-tasks.js';
 import type { RoutedPartition, Routing } from '../routing.js';
-import { bytesPerCost, type ScannedRecord, type Scanner } from '../subscriptions/filtered/scanner.js';
-import { runSteps, Semaphore, type Steps, type Turns, waitFor } from '../subscriptions/filtered/steps.js';
+import { bytesPerCost, type ScannedRecord, type Scanner } from '../subscriptions/scanner.js';
+import { runSteps, Semaphore, type Steps, type Turns, waitFor } from '../subscriptions/steps.js';
 import type { QueueEvents } from './queue-events.js';
 import type { ArchivingRange } from './window.js';
 

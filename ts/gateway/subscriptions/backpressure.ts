@@ -4,19 +4,18 @@ import type { Deadline, Deadlines } from '../deadlines.js';
 import type { Frame } from '../frame.js';
 
 // Back-pressure for WebSocket connections: bounds how much sent data can remain buffered in this process. Each connection is
-// charged for what may be in its send buffer, which is the size last observed there plus everything granted since. All
+// charged for what may be in its send buffer, which is the size last observed there plus the grant for its read. All
 // charges count against one shared budget.
 
 /** The sending side of a connection's socket. */
 export interface SocketWriter {
   /** Whether the socket can send a file region now. */
   readonly canSendFile: boolean;
+  /** The socket's number, if the fast path can push to it. */
+  readonly nativeNumber?: number | undefined;
   send(frame: Frame): void;
   /** Bytes that the kernel has not accepted yet. */
   bufferedSize(): number;
-  /** Subscribes the socket to frames published on `channel`. */
-  follow(channel: number): void;
-  unfollow(channel: number): void;
   /** Closes the connection immediately. A client that is not reading could not receive a close message. */
   terminate(): void;
 }
@@ -31,12 +30,6 @@ export interface SendBudgetSettings {
   /** A connection must be stalled for at least this long before it may be closed. */
   readonly stallMsMin: number;
 }
-
-/**
- * Whether a reader is the only one of its subscription. Each kind has its own share of the budget, so that a subscription to
- * many partitions does not shrink the grants of the other kind.
- */
-export type ReaderKind = 'sole' | 'shared';
 
 const roundSizeMin = 1024;
 /** A catch-up read takes at most 1/16 of the remaining budget. */
@@ -57,6 +50,10 @@ export interface PushQuota {
    */
   mayPush(isFiltered?: boolean): boolean;
   chargeSent(size: number): void;
+  /** Charges up to this many bytes in advance if the quota can spare them, and returns how many. */
+  prepay?(sizeMax: number): number;
+  /** Time for matching live records is charged in steps of this size. Absent if it is not limited. */
+  readonly filteringStepMs?: number | undefined;
   chargeFiltering?(durationMs: number): void;
 }
 
@@ -124,8 +121,6 @@ export class SendBudget implements Deadline {
   #tick: number | undefined;
   /** The number of connections closed for stalling. */
   terminatedCount = 0;
-  /** The number of live readers, which may hold grants for future publishes. */
-  readonly liveCounts: Record<ReaderKind, number> = { sole: 0, shared: 0 };
 
   constructor(settings: SendBudgetSettings, clock: Clock, deadlines: Deadlines) {
     this.#settings = settings;
@@ -137,31 +132,16 @@ export class SendBudget implements Deadline {
     return this.#used;
   }
 
+  get left(): number {
+    return Math.max(0, this.#settings.sizeMax - this.#used);
+  }
+
   get stalledCount(): number {
     return this.#stalled.size;
   }
 
   get #roundSize(): number {
-    return this.#shareAmong(this.#flows.size);
-  }
-
-  /**
-   * Each live reader's share for advance grants. Idle and stalled connections are not counted, which leaves more for the
-   * others.
-   */
-  aheadSize(kind: ReaderKind): number {
-    const size = this.#shareAmong(this.liveCounts[kind]);
-    // At the minimum, shares no longer shrink with the number of readers, and one connection can have thousands.
-    return kind === 'shared' && size === roundSizeMin ? 0 : size;
-  }
-
-  /** Limits the advance grants of all readers of one subscription, which a blocked socket has to buffer. */
-  get sharedAheadSize(): number {
-    return this.#settings.unreadSizeMax / 4;
-  }
-
-  #shareAmong(count: number): number {
-    const share = Math.floor(this.#settings.sizeMax / 4 / Math.max(1, count));
+    const share = Math.floor(this.#settings.sizeMax / 4 / Math.max(1, this.#flows.size));
     return Math.max(roundSizeMin, Math.min(this.#settings.roundSizeMax, share));
   }
 
@@ -176,16 +156,8 @@ export class SendBudget implements Deadline {
     this.#charge(flow, 0);
   }
 
-  /** Reserves bytes for a later send. Returns false if the socket is blocked or the budget is exhausted. */
-  grant(flow: Flow, size: number): boolean {
-    if (!this.#isWritable(flow, size)) return false;
-    if (this.#used + size > this.#settings.sizeMax && this.#used > 0) return false;
-    this.#charge(flow, flow.charged + size);
-    return true;
-  }
-
   /**
-   * Like `grant`, but reserves as much as possible up to `sizeMax` and returns that amount, which may be 0.
+   * Reserves up to `sizeMax` bytes for a read, and returns that amount. It is 0 if the socket is blocked or the budget is exhausted.
    *
    * Each grant takes only a fraction of the remaining budget, so under pressure readers get a little at a time instead of
    * nothing for long periods. A reader that needs `sizeMin` bytes for one batch gets them even if less remains. The budget
@@ -193,7 +165,7 @@ export class SendBudget implements Deadline {
    */
   grantUpTo(flow: Flow, sizeMax: number, sizeMin: number): number {
     if (!this.#isWritable(flow, sizeMax)) return 0;
-    const left = Math.max(0, this.#settings.sizeMax - this.#used);
+    const { left } = this;
     const size = Math.min(sizeMax, Math.max(this.#roundSize, Math.floor(left / remainingBudgetDivisor)));
     if (size > left && this.#used > 0) return 0;
     flow.readReservation = Math.max(size, sizeMin);
@@ -241,7 +213,7 @@ export class SendBudget implements Deadline {
     this.#tick ??= this.#deadlines.add(0, this);
   }
 
-  /** Sends a frame now. The socket implementation keeps it after any frames published earlier. */
+  /** Sends a frame now. */
   send(flow: Flow, frame: Frame): void {
     if (flow.isClosed) return;
     this.recordBuffered(flow, frame.size);

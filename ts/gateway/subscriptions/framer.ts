@@ -26,7 +26,7 @@ export class Framer {
   }
 
   /** Builds the Push message for these batches. */
-  push(routed: RoutedPartition, batches: Batches, ends: PartitionOffsets, tag?: PushTag): Frame {
+  push(routed: RoutedPartition, batches: Batches, ends: Pick<PartitionOffsets, 'highWatermark'>, tag?: PushTag): Frame {
     const { base: baseOffset, next: nextOffset, leaderEpoch, size, file: chunk } = batches;
     const { topic, route } = routed;
     // A read can return batches beyond the high watermark that the shard reported last.

@@ -15,10 +15,11 @@ import type { Deadline } from '../deadlines.js';
 import { runningQueue } from '../requests/queue.js';
 import type { RoutedPartition, Routing } from '../routing.js';
 import { Flow, type SocketWriter } from './backpressure.js';
-import { ScannedRecord } from './filtered/scanner.js';
-import { bodyOf, selectionOf } from './filtered/selection.js';
-import { runSteps, type Steps } from './filtered/steps.js';
+import { Outlet } from './outlet.js';
 import type { Push, SubscriberEvent } from './ports.js';
+import { ScannedRecord } from './scanner.js';
+import { selectionOf } from './selection.js';
+import { runSteps, type Steps } from './steps.js';
 import type { Subscription, SubscriptionOwner } from './subscription.js';
 import type { Subscriptions } from './subscriptions.js';
 
@@ -74,8 +75,6 @@ const noSocket: SocketWriter = {
   canSendFile: false,
   send: nothing,
   bufferedSize: () => 0,
-  follow: nothing,
-  unfollow: nothing,
   terminate: nothing,
 };
 
@@ -100,6 +99,7 @@ interface PartitionRecord extends SparseRecord {
 
 class Lookup implements SubscriptionOwner, Deadline {
   readonly flow: Flow;
+  readonly outlet: Outlet;
   readonly ports: Subscriptions;
   readonly creditMax = Number.MAX_SAFE_INTEGER;
   readonly #isAbandoned: LookupRequest['isAbandoned'];
@@ -120,6 +120,7 @@ class Lookup implements SubscriptionOwner, Deadline {
     this.#isAbandoned = isAbandoned;
     this.ports = all;
     this.flow = flow;
+    this.outlet = new Outlet(all.cursors, flow);
     this.#done = done;
     this.#startedMs = all.leaders.clock.monotonicMs();
     this.#tick = all.deadlines.add(pollMs, this);
@@ -181,14 +182,14 @@ class Lookup implements SubscriptionOwner, Deadline {
       this.#finish(ok(undefined));
       return;
     }
-    const { filtered, leaders } = this.ports;
+    const { feedPorts, leaders } = this.ports;
     const { topic, route } = record.routed;
-    const batch = sparseBatch([record], (record.offset + 1) as Offset, record.leaderEpoch, filtered.crc32c);
+    const batch = sparseBatch([record], (record.offset + 1) as Offset, record.leaderEpoch, feedPorts.records.crc32c);
     const found = ok({ partition: route.partition, batch });
     const { view } = this.routing;
     const retentionMs = Number(effectiveConfig(view.configsOf(topic.name) ?? {}, 'delete.retention.ms', view.topicDefaults));
     if (!this.#isCompacted || leaders.clock.monotonicMs() - this.#startedMs < retentionMs) this.#finish(found);
-    else runSteps(this.#queue ?? filtered.turns, this.#finishIfStored(record, found), () => this.#finish(failed(logChanged)));
+    else runSteps(this.#queue ?? feedPorts.turns, this.#finishIfStored(record, found), () => this.#finish(failed(logChanged)));
   }
 
   /**
@@ -196,7 +197,7 @@ class Lookup implements SubscriptionOwner, Deadline {
    * later than its tombstone, so a record that is still in the log was not deleted that way.
    */
   *#finishIfStored({ routed, offset }: PartitionRecord, found: Result<FoundRecord, Failure>): Steps {
-    const { scanner } = this.ports.filtered;
+    const { scanner } = this.ports.feedPorts;
     const read = yield* scanner.read(routed, offset, 1, 'read_committed');
     let isStored = false;
     const visit = (record: ScannedRecord) => {
@@ -214,7 +215,14 @@ class Lookup implements SubscriptionOwner, Deadline {
       const offset = record.offset as Offset;
       const isTombstone = record.valueEnd === absent;
       const { timestamp } = record;
-      this.#latest.set(routed.route.partition, { routed, offset, timestamp, body: bodyOf(record), isTombstone, leaderEpoch });
+      this.#latest.set(routed.route.partition, {
+        routed,
+        offset,
+        timestamp,
+        body: record.slice(record.bodyFrom, record.recordEnd),
+        isTombstone,
+        leaderEpoch,
+      });
     }
   }
 
@@ -229,10 +237,15 @@ class Lookup implements SubscriptionOwner, Deadline {
 
   /** The connection keeps no list of its lookups, so each lookup polls whether the connection has closed or has become writable. */
   onDeadline(): void {
+    // An earlier deadline of the same tick may have finished it.
+    if (this.#done === undefined) return;
     const isLate = this.ports.leaders.clock.monotonicMs() - this.#startedMs >= timeoutMs;
     this.#tick = this.ports.deadlines.add(pollMs, this);
     if (isLate || this.flow.isClosed || this.#isAbandoned?.() === true) this.#finish(failed(timedOut));
-    else this.#subscription?.advance();
+    else {
+      this.outlet.resume();
+      this.#subscription?.advance();
+    }
   }
 
   #finish(result: Parameters<Done>[0]): void {
@@ -245,6 +258,7 @@ class Lookup implements SubscriptionOwner, Deadline {
     queueMicrotask(() => {
       subscription?.close();
       if (subscription !== undefined) this.ports.remove(subscription);
+      this.outlet.close();
     });
     done(result);
   }

@@ -3,14 +3,14 @@ import { ok, type Result } from '@millrace/common/result';
 import { errorRow, type Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Isolation, Offset } from '@millrace/protocol/offset';
-import type { Batches, PartitionDescription, PartitionOffsets, TopicRoute } from '../../model/ports.js';
+import type { PartitionDescription, PartitionOffsets, TopicRoute } from '../../model/ports.js';
+import type { CursorEvent, CursorPosition } from '../../native/cursors.js';
 import type { CancelHandle } from '../call-queue.js';
 import type { Deadline } from '../deadlines.js';
 import { isAtFollower } from '../follower-reads.js';
-import type { Frame } from '../frame.js';
 import { hasAdvanced, offsetsOf, visibleEndOf } from '../isolation.js';
 import { isLeaderFailure, leaderWaitMs } from '../leader-waits.js';
-import { mustWait, waitKeyOf } from '../leaders.js';
+import { mustWait, remoteShard, waitKeyOf } from '../leaders.js';
 import {
   type Divergence,
   findStart,
@@ -21,20 +21,22 @@ import {
   type Start,
 } from '../operations/start.js';
 import type { RoutedPartition } from '../routing.js';
-import type { CatchUpReader, Flow, ReaderKind } from './backpressure.js';
-import type { CatchUpRead, FeedMember, ReaderFeed } from './feed.js';
-import type { Selection } from './filtered/selection.js';
-import type { Turns } from './filtered/steps.js';
+import type { CatchUpReader, Flow } from './backpressure.js';
+import type { CursorEventTarget } from './cursors.js';
+import { type CatchUpRead, contentOf, type Feed, type FeedMember } from './feed.js';
+import type { Outlet } from './outlet.js';
 import type { Push, SubscriptionsPorts } from './ports.js';
+import type { Selection } from './selection.js';
+import type { Turns } from './steps.js';
 
 type State =
   /** Without a feed, waiting for the partition to have a leader that can be reached. */
   | 'waiting-for-leader'
   /** Resolving its start offset. */
   | 'starting'
-  /** Waiting for credit, for the socket, for the feed, or for the subscribe response to be sent. */
+  /** Its cursor has stopped, and waits for the socket, the quota, the feed, or the subscribe response. */
   | 'idle'
-  | 'live'
+  | 'running'
   /** Queued for a catch-up read. */
   | 'queued'
   | 'reading'
@@ -55,35 +57,20 @@ const retryMs = 100;
  */
 const refreshesMax = 50;
 
-/**
- * Upper bounds on framing: the bytes that a Push message adds to its batches, and the ratio of message size to batch size
- * for the smallest batch.
- */
+/** The most bytes that a Push message adds to its batches. */
 const frameOverhead = 112;
-const frameFactorMax = 3;
 
 /** The interface through which readers call their subscription. */
 export interface ReaderOwner {
+  /** Its id in native code, which keeps its credit. */
+  readonly nativeId: number;
   readonly flow: Flow;
+  readonly outlet: Outlet;
   readonly isolation: Isolation;
   readonly selection: Selection | undefined;
-  readonly isTagged: boolean;
-  readonly client: FeedMember['client'];
   readonly turns: Turns | undefined;
-  /** Bytes of credit not yet granted to a reader. Negative after a batch larger than the remaining credit. */
-  credit: number;
   /** Whether the subscribe response has been sent, so that pushes may follow. */
   readonly isStarted: boolean;
-  readonly readers: readonly Reader[];
-  /** The most credit that one live reader may hold for future publishes. */
-  readonly advanceCreditMax: number;
-  /** Set when a reader takes credit in advance. */
-  hasAdvanceCredit: boolean;
-  /** Must not be called during a publish. */
-  reclaimAdvanceCredit(): void;
-  /** Called when a reader found no credit, so that it is woken when some is returned. */
-  onStarved(): void;
-  onCreditReturned(): void;
   push(push: Push): void;
   onStarted(reader: Reader, divergence: Divergence | undefined): void;
   onWaitingForLeader(failure: Failure): void;
@@ -92,20 +79,18 @@ export interface ReaderOwner {
 }
 
 /**
- * Delivers one partition of one subscription. It is either live, receiving its feed's publishes, or catching up by reading
- * from its own offset.
+ * Makes the decisions for one native cursor, which delivers one partition of one subscription: where it starts, which replica it
+ * follows, and what happens after an error. When the cursor finds no batches in memory, the reader reads the log for it.
  *
  * It reads from this node's replica if that is in sync, and otherwise from the leader. When that or the leader changes, it
  * starts again from its position, as a client would with a resume token.
  */
-export class Reader implements FeedMember, CatchUpReader, Deadline {
+export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Deadline {
   readonly subscription: ReaderOwner;
   readonly flow: Flow;
   readonly partition: number;
   #topic: Pick<TopicRoute, 'name' | 'topicId'>;
-  #attachedFeed: ReaderFeed | undefined;
-  /** A committed reader of all records uses the shared feed until that finds a transaction. */
-  #feedIsolation: Isolation;
+  #attachedFeed: Feed | undefined;
   readonly #ports: SubscriptionsPorts;
   #state: State = 'waiting-for-leader';
   #leaderWait: CancelHandle | undefined;
@@ -121,29 +106,27 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   #leaderEpoch: number | undefined;
   /** The partition's offsets when the reader last started. */
   #startEnds: PartitionOffsets | undefined;
-  /** As of the time it became live. */
-  #kind: ReaderKind = 'sole';
+  /** While the cursor runs, these two are out of date. */
   #next = 0 as Offset;
   pushedNext = 0 as Offset;
-  /** Credit reserved for the read in flight. */
-  #reserved = 0;
+  cursor = 0;
+  /** The size that the cursor has asked to read. */
+  #readSize = 0;
   sizeMin = 0;
   #readNumber = 0;
   #refreshes = 0;
-  liveIndex = -1;
 
   constructor(subscription: ReaderOwner, topic: TopicRoute, partition: number, start: Start, ports: SubscriptionsPorts) {
     this.subscription = subscription;
     this.flow = subscription.flow;
     this.partition = partition;
     this.#topic = topic;
-    this.#feedIsolation = subscription.selection === undefined ? 'read_uncommitted' : subscription.isolation;
     this.#start = start;
     this.#ports = ports;
     this.#syncMark = ports.leaders.syncMark;
   }
 
-  get #feed(): ReaderFeed {
+  get #feed(): Feed {
     assert(this.#attachedFeed !== undefined, () => `a reader that is ${this.#state} has no feed`);
     return this.#attachedFeed;
   }
@@ -152,20 +135,12 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     return this.#topic.topicId;
   }
 
-  get isolation(): Isolation {
-    return this.subscription.isolation;
+  get wantsLatest(): boolean {
+    return this.subscription.selection?.isLatest === true;
   }
 
-  get selection(): Selection | undefined {
-    return this.subscription.selection;
-  }
-
-  get isTagged(): boolean {
-    return this.subscription.isTagged;
-  }
-
-  get client(): FeedMember['client'] {
-    return this.subscription.client;
+  get #isFiltered(): boolean {
+    return this.subscription.selection !== undefined;
   }
 
   get turns(): Turns | undefined {
@@ -173,16 +148,14 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   }
 
   get startEnd(): Offset {
-    return this.#startEnds === undefined ? this.#next : visibleEndOf(this.#startEnds, this.isolation);
+    return this.#startEnds === undefined ? this.#next : visibleEndOf(this.#startEnds, this.subscription.isolation);
   }
 
   /** The newest known offsets of the partition. `undefined` if the reader has never reached its leader. */
   get ends(): PartitionOffsets | undefined {
-    const [feed, atStart] = [this.#attachedFeed, this.#startEnds];
-    // A follower may not have reached the offsets that the leader reported at the start.
-    const isBehind =
-      feed?.ends !== undefined && atStart !== undefined && isAtFollower(feed.routed) && hasAdvanced(atStart, feed.ends);
-    return isBehind ? atStart : (feed?.ends ?? atStart);
+    const [current, atStart] = [this.#attachedFeed?.ends, this.#startEnds];
+    // The feed may not have reached the offsets that the leader reported at the start.
+    return current === undefined || (atStart !== undefined && hasAdvanced(atStart, current)) ? atStart : current;
   }
 
   /** Where the reader will start. `undefined` while it is running. */
@@ -190,20 +163,16 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     return this.#start;
   }
 
-  /** The next offset to deliver. While the reader is live, the feed tracks it. */
+  /** The offset at which the cursor last started or stopped. */
   get next(): Offset {
-    return this.#state === 'live' ? (Math.max(this.#next, this.#feed.positionOf(this)) as Offset) : this.#next;
-  }
-
-  get state(): State {
-    return this.#state;
+    return this.#next;
   }
 
   /** Attaches to the partition's feed, or waits for a leader. */
   open(): void {
     if (this.#state !== 'waiting-for-leader') return;
     const found = this.#findReplica();
-    if (found.ok) this.#attach(this.#ports.acquire(found.value, this.#feedIsolation, this.selection !== undefined));
+    if (found.ok) this.#attach(this.#ports.acquire(found.value, this.subscription.isolation, this.#isFiltered));
     else this.fail(found.error);
   }
 
@@ -212,21 +181,11 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     return follower === undefined ? this.#ports.leaders.find(this.#topic.name, this.partition) : ok(follower);
   }
 
-  #attach(feed: ReaderFeed): void {
+  #attach(feed: Feed): void {
     this.#attachedFeed = feed;
     this.#state = 'starting';
     feed.attach(this);
-    if (feed.hasTransactions) this.onTransactionFound();
     this.onOpened();
-  }
-
-  onTransactionFound(): void {
-    if (this.subscription.isolation === this.#attachedFeed?.isolation || this.#attachedFeed === undefined) return;
-    this.#feedIsolation = 'read_committed';
-    // The new feed opens first, so that the partition stays watched.
-    const feed = this.#ports.acquire(this.#feed.routed, this.#feedIsolation, false);
-    this.#suspend();
-    this.#attach(feed);
   }
 
   /** Called once the feed knows the partition's offsets, so that the start offset can be resolved. */
@@ -249,11 +208,11 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
       if (result.ok) this.#onStart(start, result.value, log);
       else this.fail(result.error);
     };
-    // A follower's high watermark lags, and a new subscriber must learn of every record that was acknowledged before it came.
-    const needsLeader = isAtFollower(routed) && !(this.subscription.isStarted && isStartWithin(start, ends));
+    // A copy of the high watermark lags, and a new subscriber must learn of every record that was acknowledged before it came.
+    const mayLag = isAtFollower(routed) || (routed.route.shard === remoteShard && this.#feed.isNative);
+    const needsLeader = mayLag && !(this.subscription.isStarted && isStartWithin(start, ends));
     // Latest values stay in memory after retention has deleted their records, so their reader needs the current log start offset.
-    if (needsLeader || (this.selection?.isLatest === true && !isAtFollower(routed)))
-      findStartAtLeader(this.#ports.leaders, lookup, done);
+    if (needsLeader || (this.wantsLatest && !isAtFollower(routed))) findStartAtLeader(this.#ports.leaders, lookup, done);
     else findStart(lookup, ends, done);
   }
 
@@ -271,138 +230,43 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     this.#next = offset;
     if (!this.subscription.isStarted || offset !== suspendedAt) this.pushedNext = offset;
     this.#state = 'idle';
+    const { cursors } = this.#ports;
+    this.cursor = cursors.newId(this);
+    cursors.native.openCursor(this.cursor, this.subscription.nativeId, this.#feed.id, this.startEnd);
     this.subscription.onStarted(this, divergence);
   }
 
-  /** Takes the next possible step. If the reader is blocked, whatever unblocks it calls this again. */
+  /** Starts the cursor if it has stopped. If the reader is blocked, whatever unblocks it calls this again. */
   advance(): void {
     if (this.#state !== 'idle' || !this.subscription.isStarted || this.flow.isClosed || this.flow.isBlocked) return;
     if (!this.#mayPush()) return;
-    if (this.subscription.credit <= 0) this.subscription.onStarved();
-    else if (this.#feed.mustWait(this)) this.#feed.waitFor(this);
-    else if (this.#next >= this.#feed.next) {
-      this.#state = 'live';
-      this.#raiseEpoch();
-      this.#kind = this.subscription.readers.length === 1 ? 'sole' : 'shared';
-      if (this.selection === undefined) this.#ports.sendBudget.liveCounts[this.#kind] += 1;
-      this.#feed.join(this);
-    } else {
-      this.#state = 'queued';
-      this.#ports.readScheduler.request(this.flow, this);
-    }
-  }
-
-  // Live delivery.
-
-  /**
-   * A reader takes a grant for several publishes at once. Under a quota it cannot, because each publish is charged. A tagged reader
-   * does not, because one socket can have thousands.
-   */
-  get aheadMax(): number {
-    if (this.isTagged || this.#quotaSizeMax !== Number.POSITIVE_INFINITY) return 0;
-    return Math.floor(
-      Math.min(this.#ports.sendBudget.aheadSize(this.#kind) / frameFactorMax, this.subscription.advanceCreditMax),
-    );
+    this.#state = 'running';
+    this.#ports.cursors.change().startCursor(this.cursor, this.#next, this.pushedNext);
   }
 
   #mayPush(): boolean {
-    return this.flow.quota?.mayPush(this.selection !== undefined) !== false;
-  }
-
-  chargeFiltering(durationMs: number): void {
-    this.flow.quota?.chargeFiltering?.(durationMs);
-  }
-
-  get #quotaSizeMax(): number {
-    return this.flow.quota?.pushSizeMax ?? Number.POSITIVE_INFINITY;
-  }
-
-  renew(unused: number, size: number): number {
-    const { subscription } = this;
-    subscription.credit += unused;
-    if (subscription.credit < size || !this.#mayPush()) return 0;
-    const ahead = Math.min(subscription.credit, this.aheadMax);
-    if (ahead > size && this.#grant(ahead * frameFactorMax)) return this.#deductAdvanceCredit(ahead, size);
-    // If the shared budget is low, it may still cover this one publish.
-    if (!this.#grant(size + frameOverhead)) return 0;
-    this.flow.quota?.chargeSent(size);
-    return this.#deductCredit(size);
-  }
-
-  renewAhead(unused: number): number {
-    const { subscription } = this;
-    subscription.credit += unused;
-    const ahead = Math.min(subscription.credit, this.aheadMax);
-    return this.#deductAdvanceCredit(ahead > unused && this.#grant(ahead * frameFactorMax) ? ahead : unused, 0);
-  }
-
-  #grant(charge: number): boolean {
-    return this.#ports.sendBudget.grant(this.flow, charge);
-  }
-
-  /** A grant from the send budget can start another reader's read, so less credit may be left than before it. */
-  #deductAdvanceCredit(size: number, sizeMin: number): number {
-    this.subscription.hasAdvanceCredit = true;
-    return this.#deductCredit(Math.max(sizeMin, Math.min(size, this.subscription.credit)));
-  }
-
-  #deductCredit(size: number): number {
-    this.subscription.credit -= size;
-    return size;
-  }
-
-  refund(unused: number): void {
-    this.#ports.sendBudget.liveCounts[this.#kind] -= 1;
-    this.subscription.credit += unused;
-  }
-
-  sendLive(frame: Frame): void {
-    this.#ports.sendBudget.send(this.flow, frame);
-  }
-
-  sendTagged(batches: Batches, ends: PartitionOffsets): void {
-    if (this.#state === 'live') this.subscription.push({ routed: this.#feed.routed, batches, ends, isBehind: false });
-  }
-
-  canAccept(size: number): boolean {
-    const hasCredit = this.subscription.credit >= (this.selection?.isLatest === true ? 1 : size);
-    return hasCredit && !this.flow.isBlocked && this.#mayPush();
-  }
-
-  pushSelected(pushes: readonly Batches[]): boolean {
-    const size = sizeOf(pushes);
-    if (!this.canAccept(size) || !this.#grant(size + pushes.length * frameOverhead)) return false;
-    if (this.#state === 'live') this.#send(pushes, this.#feed.ends as PartitionOffsets, false, size);
-    return true;
+    return this.flow.quota?.mayPush(this.#isFiltered) !== false;
   }
 
   flush(): void {
-    if (this.#state === 'live') this.#feed.flush?.(this);
+    if (this.#state === 'running' && this.#isFiltered) this.#ports.cursors.change().flushCursor(this.cursor);
   }
 
-  #send(pushes: readonly Batches[], ends: PartitionOffsets, isBehind: boolean, chargedSize: number): void {
-    const { routed, lagMs, compactedBelow = 0 } = this.#feed;
-    const isCompacted = this.pushedNext < compactedBelow;
-    const last = pushes.at(-1) as Batches;
-    this.subscription.credit -= sizeOf(pushes);
-    this.#next = last.next;
-    this.pushedNext = last.next;
-    this.flow.quota?.chargeSent(chargedSize);
-    for (const batches of pushes)
-      this.subscription.push({ routed, batches, ends, isBehind: isBehind || batches !== last, lagMs, isCompacted });
+  onEvent({ position, value, push }: CursorEvent): void {
+    const { routed } = this.#feed;
+    if (push !== undefined)
+      this.subscription.push({ ...contentOf(push), routed, ends: { highWatermark: push.highWatermark as Offset } });
+    if (position === undefined) return;
+    this.#onStopped(position);
+    this.#state = 'queued';
+    this.#readSize = value;
+    if (this.#feed.delaysRead(this)) this.#endRead(0);
+    else this.#ports.readScheduler.request(this.flow, this);
   }
 
-  returnAdvanceCredit(): void {
-    if (this.#state === 'live') this.subscription.credit += this.#feed.takeBackGrant?.(this) ?? 0;
-  }
-
-  /** Called after leaving the live set. `next` is the feed's offset at that point. */
-  onLeftLive(next: Offset): void {
-    if (this.#state !== 'live') return;
-    this.#raiseEpoch();
-    this.#next = next;
-    this.#state = 'idle';
-    this.advance();
+  #onStopped({ next, pushedNext, leaderEpoch }: CursorPosition): void {
+    if (next > this.#next) this.#raiseEpoch(leaderEpoch);
+    [this.#next, this.pushedNext] = [next as Offset, pushedNext as Offset];
   }
 
   // Catch-up reads.
@@ -412,82 +276,69 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   }
 
   sizeWanted(): number {
-    return this.subscription.credit > 0 && this.#mayPush() ? this.#sizeAllowed + frameOverhead : 0;
+    return this.#mayPush() ? this.#sizeAllowed + frameOverhead : 0;
   }
 
-  /**
-   * A read of latest values may exceed the credit. A frequently updated key is always near the end of the partition, so reads that
-   * stopped at the credit would never reach it.
-   */
   get #sizeAllowed(): number {
-    const credit = this.selection?.isLatest === true ? Number.POSITIVE_INFINITY : this.subscription.credit;
-    return Math.min(credit, this.#ports.frameSizeMax, this.#quotaSizeMax);
+    return Math.min(this.#readSize, this.flow.quota?.pushSizeMax ?? Number.POSITIVE_INFINITY);
   }
 
   read(granted: number): void {
     if (granted === 0) {
-      this.#state = 'idle';
+      this.#endRead(0);
       this.advance();
       return;
     }
-    const sizeMax = Math.min(this.#sizeAllowed, Math.max(1, granted - frameOverhead));
     this.#state = 'reading';
     this.sizeMin = 0;
-    this.#reserved = this.selection?.isLatest === true ? 0 : sizeMax;
-    this.subscription.credit -= this.#reserved;
     const number = ++this.#readNumber;
-    this.#feed.read(this, sizeMax, (result) => this.#onRead(number, result));
+    this.#feed.readFor(this, Math.max(1, Math.min(this.#sizeAllowed, granted - frameOverhead)), (result) =>
+      this.#onRead(number, result),
+    );
+  }
+
+  #endRead(sentSize: number): void {
+    this.#state = 'idle';
+    this.#ports.cursors.change().endRead(this.cursor, sentSize);
   }
 
   #onRead(number: number, result: Result<CatchUpRead, Failure>): void {
-    const isWanted = this.#state === 'reading' && number === this.#readNumber;
-    if (!isWanted && result.ok) release(result.value.pushes);
-    if (isWanted) {
-      this.subscription.credit += this.#reserved;
-      this.#reserved = 0;
-      this.#state = 'idle';
-      if (result.ok) this.#deliver(result.value);
-    }
+    const isWanted = () => number === this.#readNumber;
+    const sentSize = result.ok && isWanted() ? this.#deliver(result.value) : 0;
+    if (result.ok && sentSize === 0) for (const { batches } of result.value.pushes) batches.file?.release();
     // Finish the scheduled read before handling a failure, so that it covers only the batches sent.
     this.#ports.sendBudget.endRead(this.flow);
     this.#ports.sendBudget.refresh(this.flow);
     this.#ports.readScheduler.readEnded(this.flow);
-    if (!isWanted || this.#attachedFeed === undefined) return;
+    if (!isWanted()) return;
+    this.#endRead(sentSize);
     if (result.ok) this.advance();
     else this.#onReadFailed(result.error);
-    this.subscription.onCreditReturned();
   }
 
-  #deliver(result: CatchUpRead): void {
-    this.#refreshes = 0;
-    const { pushes, logStart, scannedSize } = result;
-    const last = pushes.at(-1);
-    this.#raiseEpoch(last?.leaderEpoch);
-    if (logStart > this.#next) {
-      release(pushes);
-      this.#onBelowLogStart(logStart);
-      return;
-    }
-    if (last === undefined) {
-      // There are no batches between the reader's offset and the end.
-      this.#next = Math.max(this.#next, visibleEndOf(result, this.subscription.isolation)) as Offset;
-      return;
-    }
-    const size = sizeOf(pushes);
+  /** Returns the bytes sent. */
+  #deliver(read: CatchUpRead): number {
+    const [{ pushes, logStart, scannedSize }, { routed }] = [read, this.#feed];
+    const last = pushes.at(-1)?.batches;
+    const size = pushes.reduce((sum, { batches }) => sum + batches.size, 0);
     const framedSize = size + pushes.length * frameOverhead;
-    if (!this.#ports.sendBudget.tryExtendRead(this.flow, framedSize)) {
-      // Drop the batches and read them again once the budget can cover them.
-      this.sizeMin = framedSize;
-      release(pushes);
-      return;
+    this.#refreshes = 0;
+    this.#raiseEpoch(last?.leaderEpoch);
+    if (logStart > this.#next) this.#onBelowLogStart(logStart);
+    // There are no batches between the reader's offset and the end.
+    else if (last === undefined) this.#next = Math.max(this.#next, visibleEndOf(read, this.subscription.isolation)) as Offset;
+    // The batches are read again once the budget can cover them.
+    else if (!this.#ports.sendBudget.tryExtendRead(this.flow, framedSize)) this.sizeMin = framedSize;
+    else {
+      this.#ports.countCaughtUp(size);
+      this.#ports.sendBudget.endRead(this.flow);
+      [this.#next, this.pushedNext] = [last.next, last.next];
+      this.flow.quota?.chargeSent(Math.max(size, scannedSize));
+      for (const push of pushes)
+        this.subscription.push({ ...push, routed, ends: read, isBehind: push.isBehind === true || last.next < this.startEnd });
+      return size;
     }
-    // A connection has only one read in flight, and live readers never exceed the credit. So the credit is overdrawn by at
-    // most one read.
-    if (size > this.subscription.credit) this.subscription.reclaimAdvanceCredit();
-    this.#ports.countCaughtUp(size);
-    this.#ports.sendBudget.endRead(this.flow);
-    const isBehind = this.selection !== undefined && last.next < Math.max(this.#feed.next, this.startEnd);
-    this.#send(pushes, result, isBehind, Math.max(size, scannedSize));
+    return 0;
   }
 
   #onReadFailed(failure: Failure): void {
@@ -565,26 +416,9 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     } else this.#moveTo({ kind: 'offset-out-of-range', requested: this.#next, offset: logStart });
   }
 
-  onTruncated(highWatermark: Offset): void {
-    if (this.#attachedFeed === undefined || this.#state === 'starting' || this.#state === 'out-of-range') return;
-    if (this.next <= highWatermark) return;
-    this.#dropRead();
-    this.#moveTo({ kind: 'truncated', requested: this.next, offset: highWatermark });
-    this.advance();
-  }
-
   #moveTo(divergence: Divergence): void {
     this.#next = divergence.offset;
     this.subscription.notifyDivergence(this, divergence);
-  }
-
-  /** Discards the result of the read in flight. That read still releases its scheduler slot when it completes. */
-  #dropRead(): void {
-    this.#readNumber += 1;
-    this.subscription.credit += this.#reserved;
-    this.#reserved = 0;
-    if (this.#state === 'reading' || this.#state === 'queued') this.#state = 'idle';
-    this.subscription.onCreditReturned();
   }
 
   /** Restarts from the beginning after the topic was recreated. */
@@ -621,7 +455,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
     };
     const key = waitKeyOf(name, this.partition);
     // A table takes silence to mean that it is current, so it must be told when the wait outlasts a failover.
-    const isLimited = this.selection?.isLatest === true && this.subscription.isStarted;
+    const isLimited = this.wantsLatest && this.subscription.isStarted;
     const limit = { waitMs: leaderWaitMs, size: 0, onExpired: () => this.#end(failure) };
     this.#leaderWait = leaders.reads.add(key, isLimited ? { resume, limit } : { resume }) ?? leaders.reads.add(key, { resume });
     this.subscription.onWaitingForLeader(failure);
@@ -630,8 +464,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   /** Leaves the feed, to start again from the same position on another. */
   #suspend(): void {
     const { topicId } = this.#topic;
-    this.#next = this.next;
-    if (this.#state === 'live') this.#raiseEpoch();
+    this.#closeCursor();
     if (this.#start === undefined && this.#attachedFeed !== undefined) this.#adoptNextEpoch(this.#attachedFeed.routed);
     if (this.#start === undefined) this.#syncMark = this.#ports.leaders.syncMark;
     this.#start ??= { at: 'position', position: { topicId, offset: this.#next, leaderEpoch: this.#leaderEpoch } };
@@ -639,7 +472,7 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
   }
 
   #raiseEpoch(batchEpoch = -1): void {
-    this.#leaderEpoch = Math.max(this.#leaderEpoch ?? -1, this.#feed.leaderEpoch, batchEpoch);
+    this.#leaderEpoch = Math.max(this.#leaderEpoch ?? -1, this.#feed.routed.route.leaderEpoch, batchEpoch);
   }
 
   /**
@@ -653,28 +486,32 @@ export class Reader implements FeedMember, CatchUpReader, Deadline {
       this.#leaderEpoch = now.leaderEpoch;
   }
 
-  /** The state changes first, because returning credit wakes all of the subscription's readers. */
+  #closeCursor(): void {
+    const [{ cursors }, { cursor }] = [this.#ports, this];
+    if (cursor === 0) return;
+    const position = cursors.change().closeCursor(cursor);
+    this.cursor = 0;
+    cursors.forget(cursor);
+    if (this.#state !== 'running') return;
+    this.#onStopped(position);
+    if (!this.subscription.outlet.isNative) for (const event of cursors.pendingPushesOf(cursor)) this.onEvent(event);
+  }
+
+  /** A read in flight is discarded. It still releases its scheduler slot when it completes. */
   #leaveFeed(state: 'waiting-for-leader' | 'closed'): void {
+    this.#closeCursor();
     const feed = this.#attachedFeed;
     this.#state = state;
     this.#attachedFeed = undefined;
     this.#isResolvingStart = false;
+    this.#readNumber += 1;
     this.#leaderWait?.cancel();
     this.#leaderWait = undefined;
     feed?.detach(this);
     if (feed !== undefined) this.#ports.release(feed);
-    this.#dropRead();
   }
 
   close(): void {
     if (this.#state !== 'closed') this.#leaveFeed('closed');
   }
-}
-
-function sizeOf(pushes: readonly Batches[]): number {
-  return pushes.reduce((sum, { size }) => sum + size, 0);
-}
-
-function release(pushes: readonly Batches[]): void {
-  for (const { file } of pushes) file?.release();
 }

@@ -10,10 +10,11 @@ import type { Divergence, Start } from '../operations/start.js';
 import { onPartitions, runningQueue } from '../requests/queue.js';
 import type { Routing } from '../routing.js';
 import type { Flow } from './backpressure.js';
-import type { Selection } from './filtered/selection.js';
-import type { Turns } from './filtered/steps.js';
+import type { Outlet } from './outlet.js';
 import type { Push, SubscriberEvent, SubscriptionsPorts } from './ports.js';
 import { Reader, type ReaderOwner } from './reader.js';
+import type { Selection } from './selection.js';
+import type { Turns } from './steps.js';
 
 interface RequestedPartition {
   readonly partition: number;
@@ -66,6 +67,7 @@ export function partitionsToRead(request: SubscribeRequest, topic: TopicRoute): 
 /** The interface through which subscriptions call their connection. */
 export interface SubscriptionOwner {
   readonly flow: Flow;
+  readonly outlet: Outlet;
   readonly routing: Routing;
   readonly ports: SubscriptionsPorts;
   readonly creditMax: number;
@@ -77,22 +79,34 @@ export interface SubscriptionOwner {
 
 const cancelled: Failure = { error: 'invalid-request', message: 'the subscription was cancelled before it started' };
 
-/** One subscription on a connection. Holds its credit and one reader per partition. */
+function openNative(request: SubscribeRequest, { ports: { cursors }, outlet, creditMax }: SubscriptionOwner): number {
+  const [id, { credit, selection, subject }] = [cursors.newId(), request];
+  const client = subject === undefined ? `connection ${outlet.id}` : `subject ${subject}`;
+  const spec = { outlet: outlet.id, number: request.id, isTagged: isTagged(request), credit, creditMax, client };
+  const selected = selection && {
+    ...selection.filter.keys,
+    ...(selection.isLatest && { intervalMs: selection.intervalMs }),
+    name: selection.id,
+    headers: selection.filter.headers,
+  };
+  cursors.native.openSubscription(id, spec, selected);
+  return id;
+}
+
+/** One subscription on a connection. Holds one reader per partition. */
 export class Subscription implements ReaderOwner, Deadline {
   readonly id: number;
   readonly name: string;
   readonly isolation: Isolation;
   readonly selection: Selection | undefined;
   readonly isTagged: boolean;
-  readonly client: string | Flow;
   readonly turns: Turns | undefined;
-  credit: number;
+  readonly nativeId: number;
+  readonly outlet: Outlet;
   isStarted = false;
   /** Gives back the memory that its partitions are charged with. */
   release: (() => void) | undefined;
-  hasAdvanceCredit = false;
-  #isStarved = false;
-  #lastPushedPartition = -1;
+  #isClosed = false;
   readonly #owner: SubscriptionOwner;
   readonly #includesNew: boolean;
   readonly #excluded: readonly number[] | undefined;
@@ -119,9 +133,9 @@ export class Subscription implements ReaderOwner, Deadline {
     this.isolation = request.isolation ?? 'read_uncommitted';
     this.selection = request.selection;
     this.isTagged = isTagged(request);
-    this.client = request.subject ?? owner.flow;
     this.turns = runningQueue();
-    this.credit = Math.min(request.credit, owner.creditMax);
+    this.outlet = owner.outlet;
+    this.nativeId = openNative(request, owner);
     this.#owner = owner;
     this.#topicId = topic.topicId;
     this.#includesNew = request.includesNew;
@@ -142,13 +156,6 @@ export class Subscription implements ReaderOwner, Deadline {
 
   get partitions(): readonly { readonly partition: number }[] {
     return this.#unopened ?? this.#readers;
-  }
-
-  /** Several readers share half of the credit, so that some is left for large batches and for readers that are catching up. */
-  get advanceCreditMax(): number {
-    const count = this.#readers.length;
-    if (count === 1) return Number.POSITIVE_INFINITY;
-    return Math.max(0, Math.min(this.credit / 2, this.#owner.ports.sendBudget.sharedAheadSize)) / count;
   }
 
   /**
@@ -200,43 +207,11 @@ export class Subscription implements ReaderOwner, Deadline {
   }
 
   addCredit(size: number): void {
-    this.credit = Math.min(this.credit + size, this.#owner.creditMax);
-    this.advance();
+    this.#owner.ports.cursors.change().addCredit(this.nativeId, size);
   }
 
-  onStarved(): void {
-    if (!this.#isStarved) this.#scheduleReclaim();
-    this.#isStarved = true;
-  }
-
-  /** The readers of idle partitions may hold the missing credit. A publish may be in progress, so they return it afterwards. */
-  #scheduleReclaim(): void {
-    if (!this.hasAdvanceCredit) return;
-    queueMicrotask(() => {
-      // A read in flight returns the credit that it does not use, which is cheaper than recalling every feed.
-      if (!this.#isStarved || this.#readers.some(({ state }) => state === 'reading')) return;
-      this.reclaimAdvanceCredit();
-      this.onCreditReturned();
-    });
-  }
-
-  reclaimAdvanceCredit(): void {
-    if (!this.hasAdvanceCredit) return;
-    this.hasAdvanceCredit = false;
-    for (const reader of this.#readers) reader.returnAdvanceCredit();
-  }
-
-  onCreditReturned(): void {
-    if (!this.#isStarved) return;
-    if (this.credit > 0) this.advance();
-    else this.#scheduleReclaim();
-  }
-
-  /** The readers take turns, so that a busy partition cannot use up all credit each time. */
   advance(): void {
-    this.#isStarved = false;
-    const first = this.#readers.findIndex(({ partition }) => partition === this.#lastPushedPartition) + 1;
-    for (const reader of [...this.#readers.slice(first), ...this.#readers.slice(0, first)]) reader.advance();
+    for (const reader of [...this.#readers]) reader.advance();
   }
 
   flush(): void {
@@ -248,8 +223,7 @@ export class Subscription implements ReaderOwner, Deadline {
   }
 
   push(push: Push): void {
-    this.#lastPushedPartition = push.routed.route.partition;
-    this.#owner.push(this, push);
+    if (!this.#isClosed) this.#owner.push(this, push);
   }
 
   /** Closes the subscription. If it has not started yet, its pending subscribe request fails. */
@@ -259,7 +233,9 @@ export class Subscription implements ReaderOwner, Deadline {
     this.#stopStarting();
     const readers = this.#readers;
     this.#readers = [];
+    this.#isClosed = true;
     for (const reader of readers) reader.close();
+    this.#owner.ports.cursors.native.closeSubscription(this.nativeId);
     done?.(failed(cancelled));
   }
 
@@ -419,6 +395,8 @@ export class Subscription implements ReaderOwner, Deadline {
       ...(this.#excluded ?? []),
     ]);
     for (const { partition } of topic.partitions) {
+      // Sending an event or the subscribe response can close the connection.
+      if (this.#isClosed) return;
       if (known.has(partition) || this.#openReader(topic, partition, { at: 'beginning' }) !== undefined) continue;
       const reader = this.#readers.at(-1) as Reader;
       this.#added ??= new Set();

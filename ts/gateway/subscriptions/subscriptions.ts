@@ -2,6 +2,7 @@ import { failed, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Isolation } from '@millrace/protocol/offset';
 import { matchAll, type RecordFilter } from '@millrace/protocol/record-filter';
+import type { RecordProcessor } from '../../model/ports.js';
 import type { Deadlines } from '../deadlines.js';
 import { type FollowerReads, isAtFollower } from '../follower-reads.js';
 import type { Frame } from '../frame.js';
@@ -10,12 +11,15 @@ import { runningQueue } from '../requests/queue.js';
 import type { RoutedPartition, Routing } from '../routing.js';
 import type { Tails } from '../tails.js';
 import type { Flow, SendBudget } from './backpressure.js';
-import { Feed, type FeedPorts, type ReaderFeed } from './feed.js';
-import { FilteredFeed } from './filtered/feed.js';
-import { FilteredFeeds, type FilteredFeedsOptions } from './filtered/feeds.js';
-import { filterSize } from './filtered/selection.js';
+import { Cursors, type CursorsOptions } from './cursors.js';
+import { Feed, type FeedPorts, feedName } from './feed.js';
+import { FilteredFeed } from './filtered-feed.js';
+import type { Framer } from './framer.js';
+import { Outlet } from './outlet.js';
 import type { Push, SubscriberEvent, SubscriptionsPorts } from './ports.js';
 import { ReadScheduler } from './read-scheduler.js';
+import { Scanner } from './scanner.js';
+import { filterSize } from './selection.js';
 import {
   coversAllPartitions,
   isTagged,
@@ -35,22 +39,26 @@ export interface SubscriptionLimits {
   readonly readsMax: number;
 }
 
-export interface SubscriptionsOptions {
+export interface SubscriptionsOptions extends CursorsOptions {
+  /** The shard of this thread. */
+  readonly shard: number;
   readonly leaders: Leaders;
   readonly followerReads: FollowerReads;
   readonly tails: Tails;
-  readonly sendBudget: SendBudget;
-  readonly deadlines: Deadlines;
-  readonly feeds: FeedPorts;
-  readonly filtered: FilteredFeedsOptions;
+  readonly records: RecordProcessor;
+  /** Builds a push message that TypeScript sends. The frame is valid only during the current call. */
+  readonly frame: Framer['push'];
   /** Milliseconds since the Unix epoch. */
   readonly wallMs: () => number;
   readonly limits: SubscriptionLimits;
   readonly countCaughtUp: (size: number) => void;
+  readonly countScanned: (size: number) => void;
 }
 
 /** The memory that a selection adds for each partition. */
 const audienceSize = 256;
+
+const moved: Failure = { error: 'not-leader' };
 
 /** All subscriptions on this gateway, and the feeds that serve them. */
 export class Subscriptions implements SubscriptionsPorts {
@@ -60,12 +68,11 @@ export class Subscriptions implements SubscriptionsPorts {
   readonly readScheduler: ReadScheduler;
   readonly deadlines: Deadlines;
   readonly limits: SubscriptionLimits;
-  readonly filtered: FilteredFeeds;
+  readonly cursors: Cursors;
+  readonly feedPorts: FeedPorts & Pick<SubscriptionsOptions, 'records'>;
   readonly #options: SubscriptionsOptions;
-  readonly #feeds = new Map<string, ReaderFeed>();
-  readonly #byChannel = new Map<number, Feed>();
+  readonly #feeds = new Map<string, Feed>();
   readonly #byTopic = new Map<string, Set<Subscription>>();
-  #channels = 0;
   #count = 0;
 
   constructor(options: SubscriptionsOptions) {
@@ -76,69 +83,54 @@ export class Subscriptions implements SubscriptionsPorts {
     this.deadlines = options.deadlines;
     this.limits = options.limits;
     this.readScheduler = new ReadScheduler(options.sendBudget, options.limits.readsMax);
-    this.filtered = new FilteredFeeds(options.filtered, {
-      clock: options.leaders.clock,
-      deadlines: options.deadlines,
-      pushSizeMax: options.feeds.frameSizeMax,
-      countPublished: options.feeds.countPublished,
-      release: (feed) => this.release(feed),
-    });
+    const { clock } = options.leaders;
+    this.cursors = new Cursors(options, clock);
+    const [scanner, { pushSizeMax }] = [new Scanner(options.records), options.settings];
+    this.feedPorts = { ...options, clock, scanner, pushSizeMax, cursors: this.cursors, release: (feed) => this.release(feed) };
   }
 
   get count(): number {
     return this.#count;
   }
 
-  get feeds(): Iterable<ReaderFeed> {
+  get feeds(): Iterable<Feed> {
     return this.#feeds.values();
   }
 
-  /** Recalls all delegated feeds, so that what native code published for them appears in the metrics. */
-  recallFeeds(): void {
-    for (const feed of this.#feeds.values()) void feed.ends;
-  }
-
-  onRecallRequested(channel: number): void {
-    this.#byChannel.get(channel)?.onRecallRequested();
-  }
-
-  get frameSizeMax(): number {
-    return this.#options.feeds.frameSizeMax;
-  }
-
   frame({ id: subscriptionId, isTagged, selection }: Subscription, push: Push): Frame {
-    const { routed, batches, ends, isBehind, lagMs = 0, isCompacted = false } = push;
+    const { routed, batches, ends, isBehind = false, lagMs = 0, isCompacted = false } = push;
     const tag =
       selection?.isLatest === true
         ? { subscriptionId, isBehind, lagMs, isCompacted, sentAtMs: this.#options.wallMs() }
         : { subscriptionId };
-    return this.#options.feeds.frame(routed, batches, ends, isTagged ? tag : undefined);
+    return this.#options.frame(routed, batches, ends, isTagged ? tag : undefined);
   }
 
   countCaughtUp(size: number): void {
     this.#options.countCaughtUp(size);
   }
 
-  acquire(routed: RoutedPartition, isolation: Isolation, isFiltered: boolean): ReaderFeed {
-    const key = feedKey(routed, isolation, isFiltered);
-    const existing = this.#feeds.get(key);
-    if (existing !== undefined) return existing;
-    // Channel numbers are never reused, so a publish cannot reach the subscribers of another feed.
-    const feed = isFiltered
-      ? new FilteredFeed(routed, isolation, this.filtered)
-      : new Feed(routed, isolation, ++this.#channels, this.#options.feeds);
-    this.#feeds.set(key, feed);
-    if (feed instanceof Feed) this.#byChannel.set(feed.channel, feed);
+  /** Counts the bytes of records that a search has decoded. Native code counts those of filters. */
+  countScanned(size: number): void {
+    this.#options.countScanned(size);
+  }
+
+  acquire(routed: RoutedPartition, isolation: Isolation, isFiltered: boolean): Feed {
+    const name = feedName(routed, isolation, isFiltered);
+    const existing = this.#feeds.get(name);
+    if (existing?.routed.route.handle === routed.route.handle) return existing;
+    // A remote partition gets a new handle when its leader registers again.
+    existing?.fail(moved);
+    const feed = new (isFiltered ? FilteredFeed : Feed)(name, routed, isolation, this.feedPorts);
+    this.#feeds.set(name, feed);
     this.#options.tails.follow(routed, feed);
     return feed;
   }
 
-  release(feed: ReaderFeed): void {
+  release(feed: Feed): void {
     if (feed.isInUse || feed.isClosed) return;
+    this.#feeds.delete(feed.name);
     feed.close();
-    this.#feeds.delete(feedKey(feed.routed, feed.isolation, feed instanceof FilteredFeed));
-    if (feed instanceof Feed) this.#byChannel.delete(feed.channel);
-    this.#options.tails.unfollow(feed.routed, feed);
   }
 
   /** Called when topics were created, changed or deleted in the cluster view. */
@@ -151,7 +143,7 @@ export class Subscriptions implements SubscriptionsPorts {
   }
 
   /**
-   * Ends the feeds that no longer read from the nearest replica: of these topics, or of all. Their readers continue on a new
+   * Ends the feeds that no longer read the nearest replica in its current epoch: of these topics, or of all. Their readers continue on a new
    * feed, as after a change of leader.
    */
   moveFeeds(names?: ReadonlySet<string>): void {
@@ -159,7 +151,7 @@ export class Subscriptions implements SubscriptionsPorts {
       const { topic, route } = feed.routed;
       if (feed.isClosed || names?.has(topic.name) === false) continue;
       const hasFollower = this.followerReads.findForSubscribers(topic.name, route.partition) !== undefined;
-      if (hasFollower !== isAtFollower(feed.routed)) feed.onOpened(failed({ error: 'not-leader' }));
+      if (hasFollower !== isAtFollower(feed.routed) || (feed.isNative && !this.leaders.isCurrent(feed.routed))) feed.fail(moved);
     }
   }
 
@@ -205,10 +197,6 @@ export class Subscriptions implements SubscriptionsPorts {
   }
 }
 
-function feedKey({ topic, route }: RoutedPartition, isolation: Isolation, isFiltered: boolean): string {
-  return `${topic.topicId}/${route.shard}/${route.handle}/${isolation}/${isFiltered}`;
-}
-
 /** Receives the events of a connection's subscriptions. */
 export interface Subscriber {
   onEvent(event: SubscriberEvent): void;
@@ -223,11 +211,17 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
   readonly #subscriber: Subscriber;
   // An array is enough, because there is usually one subscription, and an idle connection should be small.
   #subscriptions = none;
+  #outlet: Outlet | undefined;
 
   constructor(all: Subscriptions, flow: Flow, subscriber: Subscriber) {
     this.flow = flow;
     this.#all = all;
     this.#subscriber = subscriber;
+  }
+
+  get outlet(): Outlet {
+    this.#outlet ??= new Outlet(this.#all.cursors, this.flow, this.flow.socket.nativeNumber);
+    return this.#outlet;
   }
 
   get routing(): Routing {
@@ -244,6 +238,7 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
 
   push(subscription: Subscription, push: Push): void {
     this.#all.sendBudget.send(this.flow, this.#all.frame(subscription, push));
+    this.#outlet?.onSent();
   }
 
   emit(event: SubscriberEvent): void {
@@ -278,7 +273,7 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
   }
 
   /**
-   * Ends each subscription for which `denialOf` returns an error. Leaving a feed recalls it from native code, so no later
+   * Ends each subscription for which `denialOf` returns an error. That closes its cursors, so no later
    * batch reaches this connection.
    */
   revoke(denialOf: (topic: string, filter: RecordFilter) => Failure | undefined): void {
@@ -299,6 +294,7 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
 
   /** Called when the socket becomes writable again. */
   onWritable(): void {
+    this.#outlet?.resume();
     for (const subscription of this.#subscriptions) subscription.advance();
   }
 
@@ -307,6 +303,8 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
       subscription.close();
       this.#forget(subscription);
     }
+    this.#outlet?.close();
+    this.#outlet = undefined;
   }
 
   #find(id: number): Subscription | undefined {

@@ -268,7 +268,9 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
       onWritable: () => this.onWritable(),
     });
     this.flow.quota = this.#throttle;
-    return quota.identify(this.identity.caller.principal, this.client ?? '', isOpen) ? undefined : tooManyConnections;
+    const isAdmitted = quota.identify(this.identity.caller.principal, this.client ?? '', isOpen);
+    this.onWritable();
+    return isAdmitted ? undefined : tooManyConnections;
   }
 
   onQuotasChanged(): void {
@@ -358,8 +360,9 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     this.flow.isClosed = true;
     this.#requests.close();
     this.identity.close();
-    this.#throttle?.close();
+    // The subscriptions return their unused allowance to the quota.
     this.subscriptions.close();
+    this.#throttle?.close();
     this.#members?.close(!this.#isClosedByNode);
     this.#queues?.close();
     this.#ports.subscriptions.sendBudget.close(this.flow);
@@ -393,7 +396,8 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
 
   /** Responds to a produce request that the fast path started and rejected. */
   onFastPathRejection(requestId: number, results: readonly AppendResult[]): void {
-    this.respond(requestId, { produce: { results: results.map(wireResult) } });
+    // The session does not know this request, and may have another with the same id.
+    this.#queueResponse(requestId, { produce: { results: results.map(wireResult) } });
   }
 
   #onResponded(requestId: number): void {
@@ -409,6 +413,10 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
 
   respond(requestId: number, reply: Draft<ServerMessage>): void {
     this.#onResponded(requestId);
+    this.#queueResponse(requestId, reply);
+  }
+
+  #queueResponse(requestId: number, reply: Draft<ServerMessage>): void {
     if (this.flow.isClosed || this.#session.isClosing) return;
     const frame = encodeReply(requestId, reply);
     if (this.#throttle !== undefined && 'acquire' in reply) this.#throttle.chargeSent(frame.length);

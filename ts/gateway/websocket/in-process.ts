@@ -8,40 +8,16 @@ import { type Frame, frameOf } from '../frame.js';
 import type { Socket } from './connection.js';
 import type { SocketEvents } from './listener.js';
 
-export class InProcessSockets {
-  readonly #sockets = new Set<InProcessSocket>();
-  readonly #copy: CopyInto;
-
-  constructor(copy: CopyInto) {
-    this.#copy = copy;
-  }
-
-  accept(port: MessagePort, open: (socket: Socket) => SocketEvents): void {
-    const socket = new InProcessSocket(port, this.#copy);
-    const events = open(socket);
-    this.#sockets.add(socket);
-    port.on('message', (bytes: Uint8Array) => events.onMessage(bytes, true));
-    port.on('close', () => {
-      this.#sockets.delete(socket);
-      events.onClosed();
-    });
-  }
-
-  publish(channel: number, frame: Frame): void {
-    for (const socket of this.#sockets) if (socket.channels.has(channel)) socket.send(frame);
-  }
-
-  hasFollower(channel: number): boolean {
-    for (const socket of this.#sockets) if (socket.channels.has(channel)) return true;
-    return false;
-  }
+export function acceptInProcess(port: MessagePort, copy: CopyInto, open: (socket: Socket) => SocketEvents): void {
+  const events = open(new InProcessSocket(port, copy));
+  port.on('message', (bytes: Uint8Array) => events.onMessage(bytes, true));
+  port.on('close', () => events.onClosed());
 }
 
 class InProcessSocket implements Socket {
   readonly transport = inProcessTransport;
   readonly address = inProcessTransport.host;
   readonly canSendFile = false;
-  readonly channels = new Set<number>();
   readonly #port: MessagePort;
   readonly #copy: CopyInto;
 
@@ -67,14 +43,6 @@ class InProcessSocket implements Socket {
   /** The port accepts everything. The service's requests in flight and its subscription credit bound what waits there. */
   bufferedSize(): number {
     return 0;
-  }
-
-  follow(channel: number): void {
-    this.channels.add(channel);
-  }
-
-  unfollow(channel: number): void {
-    this.channels.delete(channel);
   }
 
   close(code: number, reason: string): void {

@@ -1,6 +1,5 @@
 import { formatAddress } from '@millrace/common/quantities';
 import type { ClientTransport, ListenerKind } from '../../model/config/listeners.js';
-import type { Frame } from '../frame.js';
 import type { AdmissionResult } from '../http/admission.js';
 import type { HttpRequest, HttpResponse, HttpServer } from '../http/message.js';
 import type { NetCounters } from '../kafka/server.js';
@@ -16,8 +15,6 @@ export const subprotocol = 'millrace.v1';
 
 /** The listener for WebSocket and HTTP clients. Implemented with uWebSockets.js and with native sockets. */
 export interface WebSocketListener extends HttpServer {
-  /** Sends the frame to every socket subscribed to the channel. */
-  publish(channel: number, frame: Frame): void;
   /** Bytes copied while sending: into frames, and by the transport. */
   readonly copied: { readonly frame: number; readonly library: number };
   /** Socket counters. Present only for native sockets. */
@@ -60,8 +57,6 @@ export interface WebSocketListenerPorts {
   rejected(rejection: Rejection): void;
   /** Counts a rejection that the caller logs itself. */
   countRejection(by: Rejection['by']): void;
-  /** Called when native code, which is publishing for the channel, asks for the feed to be recalled. */
-  onRecallRequested?(channel: number): void;
   /** Called on an exception in a handshake or an HTTP request. The caller closes the connection. */
   onException(error: unknown, address: string | undefined): void;
   /** Called on an internal error in any other callback. The process must not continue. */

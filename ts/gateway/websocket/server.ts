@@ -118,14 +118,6 @@ class UwsSocket implements Socket {
     return this.#ws?.getBufferedAmount() ?? 0;
   }
 
-  follow(channel: number): void {
-    this.#ws?.subscribe(`${channel}`);
-  }
-
-  unfollow(channel: number): void {
-    this.#ws?.unsubscribe(`${channel}`);
-  }
-
   terminate(): void {
     this.#ws?.close();
   }
@@ -149,12 +141,6 @@ function formatIp(bytes: Buffer): string {
 }
 
 const mappedIpv4Prefix = '00000000000000000000ffff';
-
-/**
- * Every socket subscribes to this channel. When a socket has no channels left, the library frees its publish state,
- * including messages published to it in the current event loop iteration.
- */
-const keepAliveChannel = 'all';
 
 export interface ServerOptions {
   /** The loaded library. It is injected because it does not load on every system. */
@@ -241,13 +227,6 @@ export class UwsServer implements WebSocketListener {
     });
   }
 
-  publish(channel: number, frame: Frame): void {
-    if (this.#isClosed) return;
-    const name = `${channel}`;
-    this.#sendState.size += frame.size * this.#app.numSubscribers(name);
-    this.#app.publish(name, this.#sendState.joiner.join(frame), true);
-  }
-
   get copied(): { readonly frame: number; readonly library: number } {
     return { frame: this.#sendState.joiner.copiedSize, library: this.#sendState.size };
   }
@@ -323,7 +302,6 @@ export class UwsServer implements WebSocketListener {
     }
     socket.events = events;
     ws.getUserData().socket = socket;
-    ws.subscribe(keepAliveChannel);
     // The library delivers all messages that it has read at once, and cannot pause a socket. The relay therefore paces its input.
     ws.getUserData().client.input?.pace((read) => events.readInTurn(read));
   }

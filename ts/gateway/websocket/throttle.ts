@@ -26,6 +26,8 @@ const holdMsMax = 10_000;
 /** One connection may hold a message of any size, but no further ones beyond this. */
 const heldSizeMax = 4 << 20;
 const messageOverhead = 256;
+/** The time for matching about a thousand small records. */
+const filteringStepMs = 0.25;
 
 const byteQuotas: Readonly<Partial<Record<RequestName, ByteQuota>>> = {
   produce: 'producer_byte_rate',
@@ -33,7 +35,7 @@ const byteQuotas: Readonly<Partial<Record<RequestName, ByteQuota>>> = {
   acquire: 'consumer_byte_rate',
 };
 
-/** These keep a connection and its memberships alive. They are charged, but never held. */
+/** These keep a connection and its memberships alive. Those that reach TypeScript are charged, but never held. */
 const neverHeld: ReadonlySet<RequestName> = new Set<RequestName>(['ping', 'credit', 'groupHeartbeat', 'refreshLogin']);
 
 interface HeldMessage {
@@ -168,7 +170,14 @@ export class MessageThrottle implements PushQuota {
     return false;
   }
 
-  /** No allowance is needed, because the fast path serves no WebSocket fetch and pushes only what readers have granted. */
+  get filteringStepMs(): number | undefined {
+    return this.quota.meter?.buckets.request_percentage && filteringStepMs;
+  }
+
+  prepay(sizeMax: number): number {
+    return this.quota.prepay('consumer_byte_rate', sizeMax);
+  }
+
   chargeSent(size: number): void {
     this.quota.meter?.buckets.consumer_byte_rate?.charge(size);
   }

@@ -70,6 +70,8 @@ export interface Addon {
   findRecordsWithSchemaIds(batch: Uint8Array, wanted: ReadonlyArray<SchemaUse>, countMax: number): ReadonlyArray<SchemaUse> | Failure
   /** Lists the distinct schema IDs in a batch. Stops once it has more than `count_max`. */
   findSchemaUses(batch: Uint8Array, ofKeys: boolean, ofValues: boolean, countMax: number): ReadonlyArray<SchemaUse> | Failure
+  /** Whether compaction has removed records between `from` and the end of the batches. */
+  hasGaps(batches: Uint8Array, from: number): boolean
   /** Creates an empty file that holds `size` bytes of disk space. Returns false if it cannot. */
   holdDiskSpace(path: string, size: number): boolean
   /**
@@ -91,6 +93,7 @@ export interface Addon {
   notifySystemd(socket: string, message: string): string | null
   /** Opens a limiter created by another thread. Returns `None` once all its holders are gone. */
   openConnectionLimiter(id: number): BindingConnectionLimiter | null
+  openCursors(settings: CursorSettings): BindingCursors
   /** Opens and recovers a data directory. Blocks until recovery has finished. */
   openDataDirectory(options: BindingOpenOptions, trace?: BindingTrace | undefined | null): BindingDataDirectory | Failure
   /** Opens another thread's doorbell. Returns `None` once all its holders are gone. */
@@ -165,6 +168,13 @@ export interface Appended {
   readonly isDuplicate: boolean
 }
 
+/** The offsets of consecutive batches, and the leader epoch of the last. */
+export interface BatchRange {
+  readonly base: number
+  readonly next: number
+  readonly leaderEpoch: number
+}
+
 export interface BindingConnectionLimiter {
   get id(): number
   /** The requested limit, or the number of sockets this process may have if that is lower. */
@@ -224,6 +234,43 @@ export interface BindingConsensus {
   close(): Failure | null
   /** Releases the data directory without another write, as a crash does. */
   release(): void
+}
+
+export interface BindingCursors {
+  openOutlet(id: number, socket?: number | undefined | null): void
+  closeOutlet(id: number): void
+  setPaused(outlet: number, isPaused: boolean): void
+  setQuota(outlet: number, pushSizeMax?: number | undefined | null, matchingCostMax?: number | undefined | null): number
+  addAllowance(outlet: number, size: number): void
+  openSubscription(id: number, spec: SubscriptionSpec, selection?: SelectionSpec | undefined | null): void
+  closeSubscription(id: number): void
+  addCredit(subscription: number, size: number): void
+  openFeed(id: number, of: FeedPartition, ends: FeedEnds, matcher?: MatcherSpec | undefined | null): void
+  /** Lets the fast path follow a replica of this node. Returns false if JavaScript must go on supplying its tails. */
+  watchLocal(feed: number, of: FeedPartition, shard: number, handle: number): boolean
+  /** Like `watch_local`, for a leader on another node. It needs a replication link to that shard. */
+  watchRemote(feed: number, of: FeedPartition, leader: PeerShard): boolean
+  closeFeed(id: number): void
+  ends(feed: number): FeedEnds
+  setEnds(feed: number, ends: FeedEnds): void
+  /** Supplies the batches that follow `from`. They are copied. */
+  addBatches(feed: number, from: number, range: BatchRange, bytes: Uint8Array): void
+  endFeedRead(feed: number, hasFailed: boolean): void
+  breakFeed(id: number): void
+  setLatestUse(feed: number, name: 'none' | 'idle' | 'active'): void
+  openCursor(id: number, subscription: number, feed: number, startEnd: number): void
+  startCursor(id: number, next: number, pushedNext: number): void
+  endRead(cursor: number, sentSize: number): void
+  flushCursor(id: number): void
+  closeCursor(id: number): CursorPosition
+  isCovered(cursor: number): boolean
+  scanForFeed(feed: number): BindingScan
+  scanOlder(feed: number, fromMin: number, span: number): BindingScan
+  scanForCursor(cursor: number, sizeMax: number): BindingScan
+  /** Only for cursors without a fast path. Returns when it must be called again, if at all: `now_ms` means that work is left. */
+  run(nowMs: number, room: number): number | null
+  takeEvents(): ReadonlyArray<CursorEvent>
+  takeCounters(): CursorCounters
 }
 
 export interface BindingDataDirectory {
@@ -300,6 +347,8 @@ export interface BindingDoorbell {
 }
 
 export interface BindingFastPath {
+  /** `unsent_size_max` is the most bytes that the thread's WebSockets may leave unsent. */
+  openCursors(settings: CursorSettings, unsentSizeMax: number): BindingCursors
   /** Installs the topics' policies, replacing earlier ones. Returns an error message if a topic id is invalid. */
   setPolicies(policies: ReadonlyArray<TopicPolicy>): string | null
   removePolicy(topic: string): void
@@ -351,9 +400,6 @@ export interface BindingFastPath {
   watch(callback: () => void): BindingWakeup | string
   /** Calls back when a result or batch from another thread needs JavaScript. */
   watchMailbox(callback: () => void): BindingWakeup | string
-  /** Delegates a feed to the fast path. Returns false if the fast path cannot push from the feed's offset now. */
-  delegateFeed(feed: DelegatedFeed): boolean
-  recallFeed(channel: number): FeedProgress | null
   /** Passes a Fetch request of the slow path through the connection's session. Returns a Kafka error code if that fails. */
   acceptFetch(connection: number, frame: Uint8Array): SessionFetch | number
   /**
@@ -630,6 +676,18 @@ export interface BindingRoundTrip {
   readonly error: string
   readonly p50Us: number
   readonly p99Us: number
+}
+
+export interface BindingScan {
+  /** Returns `None` for a pause. `decompressed` matters only after the step that asked for it. */
+  step(batches: Uint8Array, decompressed: Uint8Array): ScanStep | null
+  onRead(range: BatchRange, size: number, hasGaps: boolean): void
+  onEmptyRead(end: number): void
+  nextSpan(): number | null
+  /** `pushed_next` is where the cursor's last push ended. */
+  caughtUp(pushedNext: number, nowMs: number): CaughtUp
+  /** Frees the scan's memory without waiting for the garbage collector. */
+  close(): void
 }
 
 export interface BindingSend {
@@ -945,6 +1003,11 @@ export type BindingWhenFull =
   | 'keep-up'
   | 'catch-up';
 
+export interface CaughtUp {
+  readonly pushes: ReadonlyArray<CursorPush>
+  readonly scannedSize: number
+}
+
 export interface CleaningPlan {
   /** Valid on every thread of the process. */
   readonly planId: number
@@ -1007,20 +1070,47 @@ export interface ConsensusState {
   readonly hasOutdatedSnapshot: boolean
 }
 
-/** A partition whose new batches the fast path is to push to subscribers. */
-export interface DelegatedFeed {
-  readonly channel: number
-  /** The topic id as 32 hexadecimal digits. */
-  readonly topic: string
-  readonly partition: number
-  readonly shard: number
-  readonly handle: number
-  readonly isolation: 'read_uncommitted' | 'read_committed' | 'mixed'
+/** The counts since the last call, and the current size of the whole node's latest values. */
+export interface CursorCounters {
+  readonly publishes: number
+  readonly publishedSize: number
+  readonly deliveries: number
+  readonly caughtUpSize: number
+  readonly scannedSize: number
+  readonly evictedSize: number
+  readonly latestValuesSize: number
+}
+
+export interface CursorEvent {
+  readonly kind: 'cursor-read' | 'feed-read' | 'feed-broken' | 'feed-unwatched' | 'allowance' | 'matching-cost' | 'push'
+  /** The id of the cursor, the feed or the outlet. */
+  readonly id: number
+  /** The event's size, offset or cost. */
+  readonly value: number
+  readonly position?: CursorPosition
+  readonly push?: CursorPush
+}
+
+export interface CursorPosition {
   readonly next: number
-  /** Bytes of credit that every subscriber has been granted. */
-  readonly credit: number
-  /** JavaScript is notified when the credit falls below this. */
-  readonly creditMin: number
+  readonly pushedNext: number
+  readonly leaderEpoch: number
+}
+
+export interface CursorPush {
+  readonly range: BatchRange
+  readonly bytes: Uint8Array
+  readonly highWatermark: number
+  readonly isBehind: boolean
+  readonly lagMs: number
+  readonly isCompacted: boolean
+}
+
+export interface CursorSettings {
+  readonly pushSizeMax: number
+  readonly roundSize: number
+  readonly latestValuesSizeMax: number
+  readonly stepCost: number
 }
 
 /** A connection detached from the native socket layer. */
@@ -1104,18 +1194,18 @@ export interface FastPathCounters {
   readonly times: ReadonlyArray<number>
 }
 
-/** Progress of a feed since it was delegated. */
-export interface FeedProgress {
-  readonly next: number
+export interface FeedEnds {
+  readonly logStart: number
   readonly highWatermark: number
   readonly lastStable: number
-  readonly logStart: number
-  /** Batch bytes pushed, counted once regardless of the number of subscribers. */
-  readonly size: number
-  /** The leader epoch of the last batch pushed. */
+}
+
+export interface FeedPartition {
+  /** 32 hexadecimal digits. */
+  readonly topicId: string
+  readonly partition: number
   readonly leaderEpoch: number
-  readonly pushes: number
-  readonly deliveries: number
+  readonly isCommitted: boolean
 }
 
 export interface Finding {
@@ -1230,6 +1320,12 @@ export interface LogTuning {
   readonly writesInline?: boolean
 }
 
+export interface MatcherSpec {
+  readonly name: string
+  readonly topicName: string
+  readonly hasPartition: boolean
+}
+
 export type MemberChangeKind =
   | 'add-learner'
   | 'promote'
@@ -1243,8 +1339,6 @@ export interface MessageLimits {
   /** Maximum number of in-flight requests. The next field limits their total size. */
   readonly requestsMax: number
   readonly inFlightSizeMax: number
-  /** Maximum batch bytes in one push. */
-  readonly pushSizeMax: number
 }
 
 /** Cumulative counters since the sockets were opened. Sizes are in bytes. */
@@ -1505,6 +1599,15 @@ export interface Role {
   readonly uncleanEpoch: number
 }
 
+/** See `ScanStep`. */
+export interface ScanStep {
+  readonly kind: 'read' | 'decompress' | 'done' | 'full' | 'damaged' | 'too-large'
+  /** An offset, or the position of the batch to decompress. */
+  readonly at: number
+  readonly size: number
+  readonly reason: string
+}
+
 /** A record whose key, or value, has a schema ID. */
 export interface SchemaUse {
   readonly index: number
@@ -1530,6 +1633,16 @@ export interface SegmentDamage {
 export interface SegmentExtent {
   readonly base: number
   readonly size: number
+}
+
+/** The strings of a filter have one character for each byte. */
+export interface SelectionSpec {
+  readonly name: string
+  /** Both are absent if every key matches. */
+  readonly keys?: ReadonlyArray<string>
+  readonly prefixes?: ReadonlyArray<string>
+  readonly headers: ReadonlyArray<string>
+  readonly intervalMs?: number
 }
 
 /** A Fetch request that its session has accepted. */
@@ -1570,6 +1683,15 @@ export interface StoreCounters {
   readonly isrExpands: number
   /** Acknowledgements that currently wait for followers. */
   readonly heldAcks: number
+}
+
+export interface SubscriptionSpec {
+  readonly outlet: number
+  readonly number: number
+  readonly isTagged: boolean
+  readonly credit: number
+  readonly creditMax: number
+  readonly client: string
 }
 
 export interface SuspectSegment {

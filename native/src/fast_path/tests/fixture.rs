@@ -2,7 +2,6 @@
 //! for JavaScript records what it is handed.
 
 use super::frames::{decode_fetch_response, decode_produce_response, Fetched, Produced};
-use crate::fast_path::feeds::{Feed, FeedProgress};
 use crate::fast_path::forwarder::Window;
 use crate::fast_path::routing::{PartitionRoute, ProducePolicy, TopicPolicy};
 use crate::fast_path::{FastPath, FastPathSettings, Link, Links, Mailbox, ReadErrorCodes};
@@ -10,7 +9,7 @@ use crate::io::disk::sim::SimDisk;
 use crate::io::socket::sim::{SimPeer, SimSockets};
 use crate::io::AlignedBuffer;
 use crate::latency_histogram::LatencyHistogram;
-use crate::net::{ChannelNumber, ConnectionNumber, Net, NetEvent, NetSettings, RecvBufferId};
+use crate::net::{ConnectionNumber, Net, NetEvent, NetSettings, RecvBufferId};
 use crate::protocol::records::rules::TopicRules;
 use crate::ring::OwnedRing;
 use crate::storage::log::config::LogConfig;
@@ -228,14 +227,6 @@ impl Fixture {
     /// Serves the WebSocket sockets. Call after `run`.
     pub fn serve_messages(&mut self, net: &mut Net<SimSockets>) {
         self.fast_path.serve_messages(net);
-    }
-
-    pub fn delegate(&mut self, feed: Feed) -> bool {
-        self.fast_path.delegate_feed(feed)
-    }
-
-    pub fn recall(&mut self, channel: ChannelNumber) -> Option<FeedProgress> {
-        self.fast_path.messages.feeds.recall(channel)
     }
 
     fn run_fast_path(&mut self, now: Now) {

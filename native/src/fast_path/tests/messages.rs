@@ -1,38 +1,31 @@
 //! Tests which WebSocket messages the fast path serves without JavaScript, and what JavaScript is handed for the rest.
 
 use super::fixture::{Fixture, TOPIC};
-use super::replicated::{elect, following, receive};
-use super::threads::Pair;
-use crate::fast_path::feeds::{Feed, FeedIsolation};
-use crate::fast_path::{Access, MessageLimits, Outcome, PartitionKey, Protocol};
+use crate::fast_path::{Access, MessageLimits, Outcome, Protocol};
 use crate::io::socket::sim::{SimPeer, SimSockets};
 use crate::io::AlignedBuffer;
 use crate::net::{ConnectionNumber, Framing, Net, NetEvent, NetSettings, RecvBufferId, SlowPathState};
 use crate::protocol::records::masked::Mask;
 use crate::protocol::websocket::{write_client_message, ProduceEntry, ProduceMessage};
-use crate::storage::types::Offset;
 use crate::testing::sim::tests::fixture::batch_of;
-use crate::testing::sim::tests::replica_fixture::leaders_batch;
-use crate::testing::sim::tests::transactions::{data, marker};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 const POOL: usize = 4 << 20;
-const CHANNEL: u32 = 5;
 
 pub struct WebSocketFixture {
     pub fixture: Fixture,
-    sim: SimSockets,
+    pub sim: SimSockets,
     net: Net<SimSockets>,
     address: SocketAddr,
     _memory: AlignedBuffer,
     /// Frames handed to JavaScript that it has not processed yet. The last element is the request id.
     pub js_frames: Vec<(ConnectionNumber, RecvBufferId, u8)>,
-    events: Vec<NetEvent>,
+    pub events: Vec<NetEvent>,
 }
 
 pub struct WebSocketClient {
-    peer: SimPeer,
+    pub peer: SimPeer,
     pub number: ConnectionNumber,
 }
 
@@ -41,9 +34,8 @@ impl WebSocketFixture {
         Self::over(Fixture::standard(seed), seed)
     }
 
-    fn over(mut fixture: Fixture, seed: u64) -> Self {
-        fixture.fast_path.messages.limits =
-            MessageLimits { size_max: 1 << 20, requests_max: 8, in_flight_size_max: 1 << 20, push_size_max: 1 << 20 };
+    pub fn over(mut fixture: Fixture, seed: u64) -> Self {
+        fixture.fast_path.messages.limits = MessageLimits { size_max: 1 << 20, requests_max: 8, in_flight_size_max: 1 << 20 };
         let sim = SimSockets::seeded(seed);
         let memory = AlignedBuffer::new(POOL);
         let settings = NetSettings { framing: Framing::WebSocket, chunk_size: 4096, ..NetSettings::default() };
@@ -95,19 +87,6 @@ impl WebSocketFixture {
             self.net.on_frame_processed(number);
         }
     }
-
-    fn delegate(&mut self, client: &WebSocketClient, next: u64, credit: usize) {
-        self.net.subscribe(client.number, CHANNEL);
-        let handle = self.fixture.handles[0];
-        let feed = Feed { next, credit, ..feed_of(0, handle) };
-        self.fixture.store().set_watchers_count(handle, 1);
-        assert!(self.fixture.delegate(feed));
-    }
-}
-
-fn feed_of(shard: u32, handle: u32) -> Feed {
-    let (key, isolation) = (PartitionKey { shard, handle }, FeedIsolation::Mixed);
-    Feed { channel: CHANNEL, topic: TOPIC, partition: 0, key, isolation, next: 0, credit: 1 << 16, credit_min: 1000 }
 }
 
 pub fn message(request_id: u32, batches: &[(u32, Vec<u8>)]) -> Vec<u8> {
@@ -296,144 +275,6 @@ fn messages_beyond_the_in_flight_limit_take_the_slow_path() {
     assert_eq!((server.fixture.fast_path.messages.in_flight_count(), server.js_frames.len()), (8, 1));
     let usage = server.fixture.fast_path.messages.in_flight_usage(client.number, 3);
     assert!(usage.has_id && usage.count == 8);
-}
-
-#[test]
-fn delegated_feed_is_pushed_until_recalled() {
-    let mut server = WebSocketFixture::seeded(6);
-    let (writer, reader) = (server.connect(), server.connect());
-    server.delegate(&reader, 0, 1 << 16);
-    for content in 0..20 {
-        writer.send(&message(1, &[(0, batch(content))]));
-        server.settle();
-    }
-    let pushes = reader.messages();
-    assert!(pushes.iter().enumerate().all(|(content, push)| push.ends_with(&batch(content as u64)[61..])));
-    assert_eq!((pushes.len(), writer.messages().len()), (20, 20));
-    assert!(!server.fixture.fast_path.has_js_events() && server.fixture.store_events.is_empty(), "JavaScript is not woken");
-    let progress = server.fixture.recall(CHANNEL).expect("the feed was delegated");
-    assert_eq!((progress.next, progress.high_watermark, progress.pushes, progress.deliveries), (20, 20, 20, 20));
-    writer.send(&message(1, &[(0, batch(20))]));
-    server.settle();
-    assert!(reader.messages().is_empty());
-    assert!(
-        matches!(server.fixture.store_events[..], [crate::storage::Event::HighWatermark { .. }]),
-        "the partition has a watcher"
-    );
-}
-
-#[test]
-fn a_follower_pushes_committed_batches_until_its_leader_epoch_ends() {
-    let mut server = WebSocketFixture::over(following(4), 4);
-    let (reader, handle) = (server.connect(), server.fixture.handles[0]);
-    server.delegate(&reader, 0, 1 << 16);
-    (0..2).for_each(|offset| receive(&mut server.fixture, offset));
-    server.settle();
-    assert!(reader.messages().is_empty());
-    server.fixture.store().on_leader_offsets(handle, 2, Offset(1), Offset(0));
-    server.settle();
-    assert!(matches!(&reader.messages()[..], [push] if push.ends_with(&leaders_batch(0, 2, 200))));
-    let is_returned = |server: &WebSocketFixture| server.events.iter().any(|event| matches!(event, NetEvent::FeedWanted { .. }));
-    assert!(!is_returned(&server));
-    elect(&mut server.fixture, 2, 3);
-    server.fixture.store().on_leader_offsets(handle, 3, Offset(2), Offset(0));
-    server.settle();
-    assert!(reader.messages().is_empty() && is_returned(&server));
-}
-
-#[test]
-fn a_feed_pushes_neither_open_nor_aborted_transactions() {
-    for (ending, pushes_count) in [(None, 0), (Some(false), 0), (Some(true), 1)] {
-        let mut server = WebSocketFixture::seeded(9);
-        let reader = server.connect();
-        server.delegate(&reader, 0, 1 << 16);
-        let batches: Vec<_> = [data((1, 0), 0)].into_iter().chain(ending.map(|is_commit| marker((1, 0), is_commit, 0))).collect();
-        server.fixture.append_in_transactions(&batches);
-        server.settle();
-        let is_returned = server.events.iter().any(|event| matches!(event, NetEvent::FeedWanted { channel: CHANNEL }));
-        assert_eq!((reader.messages().len(), is_returned), (pushes_count, pushes_count == 0), "{ending:?}");
-        let (next, handle) = (server.fixture.recall(CHANNEL).unwrap().high_watermark, server.fixture.handles[0]);
-        let feed = Feed { next, ..feed_of(0, handle) };
-        assert_eq!(server.fixture.delegate(feed), ending.is_some());
-    }
-}
-
-/// Returns the thread of a subscriber, the thread of the partition that it follows, and the subscriber.
-fn feed_of_another_shard(isolation: FeedIsolation) -> (WebSocketFixture, Fixture, WebSocketClient) {
-    let Pair([first, mut owner]) = Pair::seeded(10);
-    let (mut server, handle) = (WebSocketFixture::over(first, 10), owner.handles[0]);
-    let reader = server.connect();
-    server.net.subscribe(reader.number, CHANNEL);
-    owner.store().set_watchers_count(handle, 1);
-    assert!(server.fixture.delegate(Feed { isolation, ..feed_of(1, handle) }));
-    (server, owner, reader)
-}
-
-#[test]
-fn a_feed_of_another_shard_wakes_javascript_on_neither_thread_until_it_is_recalled() {
-    let (mut server, mut owner, reader) = feed_of_another_shard(FeedIsolation::Mixed);
-    for content in 0..5 {
-        server.settle();
-        owner.append_in_transactions(&[batch(content)]);
-        owner.run();
-    }
-    let is_advance = |event: &crate::storage::Event| matches!(event, crate::storage::Event::HighWatermark { .. });
-    assert!(!owner.store_events.iter().any(is_advance));
-    // The last batch has not been pushed yet, so the recall must reveal it.
-    let progress = server.fixture.recall(CHANNEL).unwrap();
-    assert_eq!((reader.messages().len(), progress.next, progress.high_watermark), (4, 4, 5));
-    owner.append_in_transactions(&[batch(5)]);
-    owner.run();
-    assert!(owner.store_events.iter().any(is_advance));
-    assert!(server.fixture.delegate(Feed { next: 4, ..feed_of(1, owner.handles[0]) }));
-    server.settle();
-    assert_eq!(server.fixture.recall(CHANNEL).unwrap().next, 6);
-    assert!(!server.events.iter().any(|event| matches!(event, NetEvent::FeedWanted { .. })));
-}
-
-#[test]
-fn a_committed_feed_waits_for_the_marker_and_stops_at_an_abort() {
-    for (isolation, expected) in [(FeedIsolation::Committed, [0, 1, 0, 0]), (FeedIsolation::Uncommitted, [1; 4])] {
-        let (mut server, mut owner, reader) = feed_of_another_shard(isolation);
-        let pushes = [data((1, 0), 0), marker((1, 0), true, 0), data((2, 0), 0), marker((2, 0), false, 0)].map(|batch| {
-            owner.append_in_transactions(&[batch]);
-            owner.run();
-            server.settle();
-            reader.messages().len()
-        });
-        let is_returned = server.events.iter().any(|event| matches!(event, NetEvent::FeedWanted { .. }));
-        assert_eq!((pushes, is_returned), (expected, isolation == FeedIsolation::Committed));
-    }
-}
-
-#[test]
-fn low_credit_is_reported_once_and_never_exceeded() {
-    let mut server = WebSocketFixture::seeded(7);
-    let (writer, reader) = (server.connect(), server.connect());
-    let size = batch(0).len();
-    server.delegate(&reader, 0, 1000 + 2 * size);
-    let mut pushed = Vec::new();
-    for content in 0..20 {
-        writer.send(&message(1, &[(0, batch(content))]));
-        server.settle();
-        pushed.extend(reader.messages());
-    }
-    assert_eq!(pushed.len(), (1000 + 2 * size) / size);
-    let notifications = server.events.iter().filter(|event| matches!(event, NetEvent::FeedWanted { channel: CHANNEL }));
-    assert_eq!(notifications.count(), 1);
-}
-
-#[test]
-fn stalled_subscriber_is_reported_to_javascript() {
-    let mut server = WebSocketFixture::seeded(8);
-    let (writer, reader) = (server.connect(), server.connect());
-    server.delegate(&reader, 0, 1 << 16);
-    server.sim.set_send_buffer_size(10);
-    writer.send(&message(1, &[(0, batch(1))]));
-    server.settle();
-    let is_reported =
-        |event: &NetEvent| matches!(event, NetEvent::Drained { connection, unsent: 1.. } if *connection == reader.number);
-    assert!(server.events.iter().any(is_reported));
 }
 
 #[test]

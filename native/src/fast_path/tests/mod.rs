@@ -1,6 +1,7 @@
 mod acks_zero;
 mod allowances;
 mod fake_javascript;
+mod feeds;
 mod fetch;
 mod fetch_sessions;
 mod fixture;

@@ -129,10 +129,7 @@ impl Harness {
             }
             NetEvent::ProtocolViolation { connection, broken } => drop(self.violations.insert(connection, broken)),
             NetEvent::Drained { .. } | NetEvent::SendfileInterrupted { .. } => {}
-            NetEvent::Writable { .. }
-            | NetEvent::PeerShutdown { .. }
-            | NetEvent::Rejected { .. }
-            | NetEvent::FeedWanted { .. } => {}
+            NetEvent::Writable { .. } | NetEvent::PeerShutdown { .. } | NetEvent::Rejected { .. } => {}
         }
     }
 

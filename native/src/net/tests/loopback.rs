@@ -68,10 +68,7 @@ fn echo(net: &mut Net<Box<dyn Sockets>>, pool: &AlignedBuffer, closes: usize) {
                 }
                 NetEvent::Closed { .. } => closed += 1,
                 NetEvent::Accepted { .. } | NetEvent::PeerShutdown { .. } | NetEvent::Rejected { .. } => {}
-                NetEvent::ProtocolViolation { .. }
-                | NetEvent::Drained { .. }
-                | NetEvent::SendfileInterrupted { .. }
-                | NetEvent::FeedWanted { .. } => {
+                NetEvent::ProtocolViolation { .. } | NetEvent::Drained { .. } | NetEvent::SendfileInterrupted { .. } => {
                     unreachable!("these events occur only on WebSocket connections")
                 }
             }

@@ -255,29 +255,3 @@ fn a_revoked_file_is_not_sent_even_though_it_is_still_open() {
     }
     assert_eq!(peer.read(1000).len(), 0);
 }
-
-#[test]
-fn a_channel_reaches_its_subscribers_in_order_with_other_output() {
-    let mut harness = Harness::new(3, websocket_settings(), 64);
-    let connections: Vec<_> = (0..5).map(|_| connect_with_handshake(&mut harness)).collect();
-    let channel = |harness: &mut Harness, bytes: &[u8]| {
-        let (memory, mut chunks, mut unfinished) = (buffer_of(bytes), Vec::new(), Vec::new());
-        harness.net.fan_out(7, &memory.io_slice(0, bytes.len()), &mut chunks);
-        harness.net.send_buffered(&chunks, &mut unfinished);
-        chunks.len()
-    };
-    assert_eq!(channel(&mut harness, b"nobody"), 0);
-    connections.iter().for_each(|(_, number)| harness.net.subscribe(*number, 7));
-    harness.net.subscribe(connections[0].1, 7);
-    assert_eq!(channel(&mut harness, b"all"), 5);
-    let own = buffer_of(b"own");
-    send_buffered(&mut harness, connections[1].1, &[&own], &[3]);
-    harness.net.unsubscribe(connections[0].1, 7);
-    harness.net.abort(connections[4].1);
-    assert_eq!(channel(&mut harness, b"some"), 3);
-    harness.ticks(50);
-    let read: Vec<Vec<u8>> = connections.iter().map(|(peer, _)| peer.read(100)).collect();
-    assert_eq!(read, [&b"all"[..], b"allownsome", b"allsome", b"allsome", b"all"]);
-    connections[1..4].iter().for_each(|(_, number)| harness.net.abort(*number));
-    assert_eq!(channel(&mut harness, b"nobody"), 0);
-}

@@ -1,4 +1,4 @@
-//! Builds record batches the way a client would. Used by `log append`, benchmarks, fuzz seeds and tests.
+//! Builds record batches the way a client would. Used by filtered pushes, `log append`, benchmarks, fuzz seeds and tests.
 
 use super::batch::{Attributes, BatchHeader, HEADER_SIZE, NO_PRODUCER_ID, NO_TIMESTAMP, PREFIX_SIZE};
 use super::compression::{compress, Compression};
@@ -98,15 +98,27 @@ impl BatchBuilder {
 
     /// Adds a record at the given offset delta. This can leave an offset gap before it, as compaction does.
     pub fn push_at(&mut self, offset_delta: i32, record: &NewRecord<'_>) {
+        let timestamp_delta = self.count_record(offset_delta, record.timestamp);
+        write_record(&mut self.records, timestamp_delta, offset_delta, record);
+    }
+
+    /// Like `push_at`, for a record whose key, value and headers are encoded already.
+    pub fn push_encoded(&mut self, offset_delta: i32, timestamp: i64, body: &[u8]) {
+        let timestamp_delta = self.count_record(offset_delta, timestamp);
+        write_record_head(&mut self.records, timestamp_delta, offset_delta, body.len());
+        self.records.extend_from_slice(body);
+    }
+
+    /// Returns the record's timestamp delta.
+    fn count_record(&mut self, offset_delta: i32, timestamp: i64) -> i64 {
         assert!(offset_delta > self.header.last_offset_delta, "offset deltas must be strictly increasing");
         if self.header.records_count == 0 {
-            self.header.first_timestamp = record.timestamp;
+            self.header.first_timestamp = timestamp;
         }
-        self.header.max_timestamp = self.header.max_timestamp.max(record.timestamp);
+        self.header.max_timestamp = self.header.max_timestamp.max(timestamp);
         self.header.last_offset_delta = offset_delta;
         self.header.records_count += 1;
-        let timestamp_delta = record.timestamp - self.header.first_timestamp;
-        write_record(&mut self.records, timestamp_delta, offset_delta, record);
+        timestamp.wrapping_sub(self.header.first_timestamp)
     }
 
     /// Extends the batch's offset range past its last record, as if compaction had removed the trailing records.
@@ -169,19 +181,17 @@ fn write_nullable(target: &mut Vec<u8>, bytes: Option<&[u8]>) {
     target.extend_from_slice(bytes.unwrap_or_default());
 }
 
-fn write_record(target: &mut Vec<u8>, timestamp_delta: i64, offset_delta: i32, record: &NewRecord<'_>) {
-    let headers_size: usize = record.headers.iter().map(|&(name, value)| nullable_size(Some(name)) + nullable_size(value)).sum();
-    let size = 1
-        + varint_size(timestamp_delta)
-        + varint_size(i64::from(offset_delta))
-        + nullable_size(record.key)
-        + nullable_size(record.value)
-        + varint_size(record.headers.len() as i64)
-        + headers_size;
-    write_varint(target, size as i64);
+fn write_record_head(target: &mut Vec<u8>, timestamp_delta: i64, offset_delta: i32, body_size: usize) {
+    write_varint(target, (1 + varint_size(timestamp_delta) + varint_size(i64::from(offset_delta)) + body_size) as i64);
     target.push(0);
     write_varint(target, timestamp_delta);
     write_varint(target, i64::from(offset_delta));
+}
+
+fn write_record(target: &mut Vec<u8>, timestamp_delta: i64, offset_delta: i32, record: &NewRecord<'_>) {
+    let headers_size: usize = record.headers.iter().map(|&(name, value)| nullable_size(Some(name)) + nullable_size(value)).sum();
+    let size = nullable_size(record.key) + nullable_size(record.value) + varint_size(record.headers.len() as i64) + headers_size;
+    write_record_head(target, timestamp_delta, offset_delta, size);
     write_nullable(target, record.key);
     write_nullable(target, record.value);
     write_varint(target, record.headers.len() as i64);

@@ -19,6 +19,16 @@ impl KeySet {
         Self { keys, prefixes }
     }
 
+    #[must_use]
+    pub fn keys(&self) -> &[Box<[u8]>] {
+        &self.keys
+    }
+
+    #[must_use]
+    pub fn prefixes(&self) -> &[Box<[u8]>] {
+        &self.prefixes
+    }
+
     /// The result is the same if the key is cut off after `KEY_SIZE_MAX + 1` bytes.
     #[must_use]
     pub fn contains(&self, key: &[u8]) -> bool {

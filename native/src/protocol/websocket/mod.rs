@@ -1,4 +1,4 @@
-//! Byte-level codecs for the Produce and Push messages of the WebSocket protocol, which let the fast path serve produce
+//! Byte-level codecs for the Produce, Credit and Push messages of the WebSocket protocol, which let the fast path serve produce
 //! messages and push batches without waking JavaScript. All functions are pure.
 //!
 //! ```text
@@ -12,5 +12,5 @@ mod fields;
 mod produce_message;
 mod replies;
 
-pub use produce_message::{write_client_message, ProduceEntry, ProduceMessage};
-pub use replies::{write_produce_reply, write_push_head, Push, StoredBatch};
+pub use produce_message::{read_credit, write_client_message, ProduceEntry, ProduceMessage};
+pub use replies::{write_produce_reply, write_push_head, Freshness, Push, StoredBatch};

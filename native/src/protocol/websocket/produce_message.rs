@@ -1,7 +1,8 @@
-//! Decodes a ClientMessage that carries a produce request. The fields are documented in proto/millrace/v1.
+//! Decodes a ClientMessage that carries a produce request or credit. The fields are documented in proto/millrace/v1.
 //!
 //! ```text
 //!   1 request id · 10 produce: 1 acks · 2 timeout · 3 minimum durability · 4 entries: 1 topic · 2 partition · 3 batch
+//!   22 credit: 1 subscription id · 2 size
 //! ```
 
 use super::fields::{FieldReader, FieldWriter};
@@ -71,6 +72,23 @@ impl ProduceMessage {
             Some(())
         })
     }
+}
+
+/// Returns the subscription's id and the bytes to add. Declines a message that asks for a flush.
+#[must_use]
+pub fn read_credit(message: Masked) -> Option<(u32, u32)> {
+    let (mut body, mut credit, mut seen) = (None, (0, 0), SeenFields::default());
+    FieldReader::new(message, 0..message.size())
+        .for_each(|field, value| (field == 22 && body.replace(value.bytes()?).is_none()).then_some(()))?;
+    FieldReader::new(message, body?).for_each(|field, value| {
+        match field {
+            1 => credit.0 = value.u32()?,
+            2 => credit.1 = value.u32()?,
+            _ => return None,
+        }
+        seen.insert(field)
+    })?;
+    Some(credit)
 }
 
 /// Encodes the message as a client would, for tests and for inspecting what was decoded. `bytes` is the buffer that

@@ -215,7 +215,8 @@ impl Follower {
             return self.open(cx, partition);
         }
         let leader = self.links.get_mut(&session.link).expect("a link outlives its sessions");
-        let has_consumers = leader.link.peer.version >= HAS_CONSUMERS_SINCE && cx.store.watchers_count(partition) > 0;
+        let has_consumers = leader.link.peer.version >= HAS_CONSUMERS_SINCE
+            && cx.store.partition(partition).is_some_and(|state| state.readers().has_consumers());
         let Some((ack, size)) = session.acknowledge(&status, has_consumers) else { return };
         *is_failing &= size == 0;
         leader.settled_size += size as u64;
@@ -372,7 +373,8 @@ impl Follower {
             }
             Frame::Heartbeat => {}
             Frame::Appended { id, result } => cx.report.link_events.push((link, LinkEvent::Appended { id, result })),
-            Frame::Open(_) | Frame::Append { .. } | Frame::Ack { .. } | Frame::Credit { .. } => {
+            Frame::Fetched { id, fetched } => cx.report.link_events.push((link, LinkEvent::Fetched { id, fetched })),
+            Frame::Open(_) | Frame::Append { .. } | Frame::Fetch { .. } | Frame::Ack { .. } | Frame::Credit { .. } => {
                 return Err(LinkError::Protocol("sent a follower's frame as a leader"))
             }
         }

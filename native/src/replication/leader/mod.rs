@@ -133,7 +133,8 @@ impl Leader {
                 self.follower(id).link.unanswered_count += 1;
                 cx.report.link_events.push((id, LinkEvent::Append { id: append_id, append }));
             }
-            Frame::Appended { .. } | Frame::Truncate { .. } | Frame::Batches { .. } => {
+            Frame::Fetch { id: feed, fetch } => cx.report.link_events.push((id, LinkEvent::Fetch { id: feed, fetch })),
+            Frame::Appended { .. } | Frame::Fetched { .. } | Frame::Truncate { .. } | Frame::Batches { .. } => {
                 return Err(LinkError::Protocol("sent a leader's frame as a follower"))
             }
         }

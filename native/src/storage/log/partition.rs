@@ -75,6 +75,14 @@ pub struct Readers {
     pub has_parked_requests: bool,
     /// Number of readers outside the fast path that wait for the high watermark.
     pub watchers_count: u32,
+    /// Whether the fast path of some thread pushes the partition to subscribers.
+    pub has_feeds: bool,
+}
+
+impl Readers {
+    pub fn has_consumers(&self) -> bool {
+        self.watchers_count > 0 || self.has_feeds
+    }
 }
 
 /// What recovery and repair know about damage to the partition.

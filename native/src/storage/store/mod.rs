@@ -265,6 +265,12 @@ impl Store {
         }
     }
 
+    pub fn set_has_feeds(&mut self, partition: u32, has_feeds: bool) {
+        if let Some(state) = self.partitions.get_mut(partition) {
+            state.readers_mut().has_feeds = has_feeds;
+        }
+    }
+
     #[must_use]
     pub fn watchers_count(&self, partition: u32) -> u32 {
         self.partitions.get(partition).map_or(0, |state| state.readers().watchers_count)

@@ -70,7 +70,6 @@ fn run_as(framing: Framing, bytes: &[u8]) {
                 NetEvent::Accepted { .. }
                 | NetEvent::Drained { .. }
                 | NetEvent::SendfileInterrupted { .. }
-                | NetEvent::FeedWanted { .. }
                 | NetEvent::Writable { .. }
                 | NetEvent::PeerShutdown { .. }
                 | NetEvent::Rejected { .. } => {}

@@ -1,21 +1,26 @@
-//! Fuzzes the WebSocket produce message decoder. Decoded ranges must lie within the message, and re-encoding must give an
+//! Fuzzes the WebSocket produce and credit decoders. Decoded ranges must lie within the message, and re-encoding must give an
 //! equivalent message.
 
 use super::{seed, Seed};
 use crate::protocol::records::masked::{Mask, Masked};
-use crate::protocol::websocket::{write_client_message, ProduceMessage};
+use crate::protocol::websocket::{read_credit, write_client_message, ProduceMessage};
 
 pub fn run(bytes: &[u8]) {
     let mut message = ProduceMessage::default();
+    let (mut masked, mask) = (bytes.to_vec(), Mask([0x37, 0xfa, 0x21, 0x3d]));
+    mask.toggle(&mut masked);
+    let credit = read_credit(Masked::unmasked(bytes));
+    assert_eq!(read_credit(Masked::new(&masked, mask)), credit);
     if !message.read(Masked::unmasked(bytes)) {
         return;
     }
+    assert_eq!(credit, None);
     for entry in &message.entries {
         assert!(entry.topic.end <= bytes.len() && entry.batch.end <= bytes.len());
     }
     let encoded = write_client_message(bytes, &message);
     let mut decoded = ProduceMessage::default();
-    let (mut masked, mask) = (encoded.clone(), Mask([0x37, 0xfa, 0x21, 0x3d]));
+    let mut masked = encoded.clone();
     mask.toggle(&mut masked);
     assert!(decoded.read(Masked::new(&masked, mask)), "a re-encoded and masked message must decode");
     assert_eq!(write_client_message(&encoded, &decoded), encoded);
@@ -42,6 +47,7 @@ pub fn seeds() -> Vec<Seed> {
         seed("unknown-field", message(&[0x28, 1], &[&entry])),
         seed("twice", [message(&[], &[&entry]), message(&[], &[&entry])].concat()),
         seed("ping", vec![8, 7, 0x1a, 0]),
+        seed("credit", vec![0xb2, 1, 5, 8, 7, 0x10, 0xff, 0x7f]),
     ]
 }
 
@@ -53,6 +59,6 @@ mod tests {
     fn accepts_ordinary_seeds_and_declines_unusual_ones() {
         let mut message = ProduceMessage::default();
         let read: Vec<bool> = seeds().iter().map(|(_, bytes)| message.read(Masked::unmasked(bytes))).collect();
-        assert_eq!(read, [true, true, true, false, false, false]);
+        assert_eq!(read, [true, true, true, false, false, false, false]);
     }
 }

@@ -1,13 +1,16 @@
 //! Fuzzes record decoding with every compression codec. Records that decode must round-trip through the batch builder,
-//! and produce validation must accept exactly the batches that decode.
+//! produce validation must accept exactly the batches that decode, and filters must see the same records.
 
 use super::batch_header::fix_checksums;
 use super::{seed, Seed};
+use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::build::{BatchBuilder, NewRecord};
 use crate::protocol::records::compression::{decompress, Compression};
 use crate::protocol::records::decode::{Record, Records};
 use crate::protocol::records::key_set::KEY_SIZE_MAX;
 use crate::protocol::records::scan::RecordScanner;
+use crate::push::walk::{has_gaps, Input, Step, Walk};
+use crate::storage::types::Offset;
 
 /// Small enough that a campaign does not waste its time on decompression bombs, but large enough to encounter them.
 /// It spans several of the decompressor's chunks.
@@ -25,7 +28,29 @@ pub fn run(bytes: &[u8]) {
     }
 }
 
+/// Walks the first batch in small steps, and describes each record as `describe` does.
+fn walk(batches: &[u8]) -> (Step, Vec<String>) {
+    let first = BatchHeader::parse(batches).ok().and_then(|header| batches.get(..header.size as usize)).unwrap_or(batches);
+    let (mut walk, mut visited) = (Walk::new(Offset(0)..Offset::MAX), Vec::new());
+    std::hint::black_box(has_gaps(batches, Offset(0)));
+    loop {
+        let step = walk.step(Input { batches: first, decompressed: None }, &mut 3, |record| {
+            visited.push(format!("{:?}", (record.offset.0, record.timestamp, record.key, record.headers().collect::<Vec<_>>())));
+            Some(0)
+        });
+        if step != Step::Paused {
+            return (step, visited);
+        }
+    }
+}
+
+fn describe(record: &Record) -> String {
+    let headers: Vec<_> = record.headers.iter().map(|header| (header.name, header.value)).collect();
+    format!("{:?}", (record.offset, record.timestamp, record.key, headers))
+}
+
 fn read(batch: &[u8]) {
+    let walked = walk(batch);
     let is_valid = RecordScanner::new(batch, SIZE_MAX).is_ok_and(|mut scanner| scanner.validate().is_ok());
     assert_eq!(is_valid, Records::open(batch, SIZE_MAX).is_ok_and(|opened| opened.iter().all(|record| record.is_ok())));
     let Ok(opened) = Records::open(batch, SIZE_MAX) else { return };
@@ -34,6 +59,9 @@ fn read(batch: &[u8]) {
     assert!(records.windows(2).all(|pair| pair[0].offset < pair[1].offset));
     assert!(records.last().is_none_or(|last| last.offset <= opened.header().last_offset()));
     check_keys(batch, &records);
+    if walked.0 != Step::Damaged("its CRC is wrong".to_owned()) && !opened.header().attributes.is_control() {
+        assert_eq!(walked, (Step::Done, records.iter().map(describe).collect()));
+    }
     check_round_trip(opened.header().base_offset, &records);
 }
 

@@ -2,7 +2,9 @@
 
 use super::{seed, Seed};
 use crate::replication::divergence::{continuation, Continuation, LeaderLog};
-use crate::replication::frame::{Append, Appended, BatchesHeader, FollowerTerms, Frame, LeaderOffsets, Open, SessionId};
+use crate::replication::frame::{
+    Append, Appended, BatchesHeader, Fetch, Fetched, FollowerTerms, Frame, LeaderOffsets, Open, SessionId,
+};
 use crate::storage::log::leader_epochs::LeaderEpochs;
 use crate::storage::types::{Offset, PartitionId};
 
@@ -71,7 +73,13 @@ pub fn seeds() -> Vec<Seed> {
     let appended = Appended { base, next, log_start, timestamp: -1, leader_epoch: -1, is_buffered: true, is_duplicate: true };
     let [stored, failed] =
         [Ok(appended), Err(r#"{"error":"not-leader"}"#.to_owned())].map(|result| Frame::Appended { id: 2, result });
+    let fetches = [Some(Fetch { partition, leader_epoch: 7, is_committed: true, from: base }), None]
+        .map(|fetch| Frame::Fetch { id: 2, fetch });
+    let fetched =
+        Fetched { log_start, high_watermark: next, last_stable: next, base, next, leader_epoch: 7, batches: vec![7; 70] };
+    let responses = [Some(fetched), None].map(|fetched| Frame::Fetched { id: 2, fetched });
     vec![
+        seed("fetched", encoded(&[fetches, responses].concat())),
         seed("forwarded", encoded(&[Frame::Append { id: 2, append }, stored, failed])),
         seed("follower", encoded(&[open, Frame::Credit { limit: 1 << 20 }, ack, Frame::Close { session }])),
         seed(

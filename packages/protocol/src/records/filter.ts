@@ -3,7 +3,7 @@ import { headersAt } from './iterate.js';
 import type { RecordScan } from './scan.js';
 
 /** The headers of the scan's current record, in the form that filters use. */
-export function headerTermsAt(scan: RecordScan): ReadonlySet<string> {
+function headerTermsAt(scan: RecordScan): ReadonlySet<string> {
   const { recordHeadersMax, headerSizeMax } = filterLimits;
   const terms = new Set<string>();
   for (const header of headersAt(scan, recordHeadersMax)) {

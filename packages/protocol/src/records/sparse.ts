@@ -15,13 +15,11 @@ export interface SparseRecord {
 }
 
 /** The most that a record's length, attributes, timestamp delta and offset delta add to its body. */
-export const recordOverheadMax = 20;
-/** The offset delta is an int32. */
-export const offsetSpanMax = 2 ** 31;
+const recordOverheadMax = 20;
 
 /**
  * Encodes an uncompressed batch without a producer, whose last offset is `next - 1`. The records are in offset order, and the first
- * is less than `offsetSpanMax` before `next`.
+ * is less than 2^31 before `next`.
  */
 export function sparseBatch(records: readonly SparseRecord[], next: Offset, leaderEpoch: number, crc32c: Crc32c): Uint8Array {
   const { offset: base = next - 1, timestamp: firstTimestamp = noTimestamp } = records[0] ?? {};

@@ -12,7 +12,7 @@ import type { StateStore } from '../../../../ts/gateway/share/durable-state.js';
 import { QueueEvents } from '../../../../ts/gateway/share/queue-events.js';
 import { type HostLimits, hostLimitsWithin, SharePartitions } from '../../../../ts/gateway/share/share-partitions.js';
 import { Shares } from '../../../../ts/gateway/share/shares.js';
-import { Scanner } from '../../../../ts/gateway/subscriptions/filtered/scanner.js';
+import { Scanner } from '../../../../ts/gateway/subscriptions/scanner.js';
 import { Tails } from '../../../../ts/gateway/tails.js';
 import { defaultGroupConfig, type GroupConfig } from '../../../../ts/model/config/group-config.js';
 import type { GroupOperation, GroupOperations } from '../../../../ts/model/groups/group-requests.js';
@@ -74,7 +74,7 @@ export class Leader {
         missing: new MissingTopics(routing, this.cluster, 1 << 20),
         node: { produceRejection: () => undefined },
       }),
-      scanner: new Scanner(recordWork, () => undefined),
+      scanner: new Scanner(recordWork),
       turns: { run: (work) => void work(), mustYield: false, continueLater: (work) => work() },
       clock,
       events: this.events,

@@ -7,6 +7,9 @@ import { isMainThread, parentPort, Worker } from 'node:worker_threads';
 
 const dist = new URL('../../../../dist/gateway/', import.meta.url).href;
 
+/** @type {import('../../../../ts/gateway/websocket/connection.js').Socket[]} */
+const sockets = [];
+
 if (isMainThread) {
   for (const clients of [0, 1, 20]) {
     const worker = new Worker(new URL(import.meta.url));
@@ -42,7 +45,7 @@ if (isMainThread) {
     elementQuotaOf: () => ({ charge: () => undefined, debtMs: 0 }),
     admit: () => ({ isAdmitted: true }),
     open: (socket) => {
-      socket.follow(1);
+      sockets.push(socket);
       const noop = () => undefined;
       return {
         onMessage: noop,
@@ -82,8 +85,8 @@ if (isMainThread) {
   });
   const port = await server.listen();
   parentPort?.once('message', () => {
-    for (let index = 0; index < 200; index++) server.publish(1, frameOf(new Uint8Array(100_000)));
-    for (let index = 0; index < 10; index++) server.publish(1, frameOf(new Uint8Array(100)));
+    for (let index = 0; index < 200; index++) for (const socket of sockets) socket.send(frameOf(new Uint8Array(100_000)));
+    for (let index = 0; index < 10; index++) for (const socket of sockets) socket.send(frameOf(new Uint8Array(100)));
     server.close();
     server.close();
     parentPort?.unref();

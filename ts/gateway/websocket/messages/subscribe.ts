@@ -6,7 +6,7 @@ import type { Draft } from '@millrace/protocol/proto/messages';
 import { parseFilter } from '@millrace/protocol/record-filter';
 import type { Access } from '../../authorization/access.js';
 import { senderOf } from '../../requests/scheduler.js';
-import { type Selection, selectionOf } from '../../subscriptions/filtered/selection.js';
+import { type Selection, selectionOf } from '../../subscriptions/selection.js';
 import type { Subscribed, SubscribeRequest } from '../../subscriptions/subscription.js';
 import type { MessageHandler } from './handler.js';
 import { isolationOf, startOf } from './starts.js';

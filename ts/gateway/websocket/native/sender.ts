@@ -51,21 +51,6 @@ export class Sender {
     this.#ports.scheduleTick();
   }
 
-  publish(channel: number, frame: Frame): void {
-    this.#net.posts.publish(channel, withHeader(frame));
-    this.flush();
-  }
-
-  follow(connection: number, channel: number): void {
-    this.#net.posts.follow(connection, channel);
-    this.#scheduleFlush();
-  }
-
-  unfollow(connection: number, channel: number): void {
-    this.#net.posts.unfollow(connection, channel);
-    this.#scheduleFlush();
-  }
-
   /** Closes the connection after the data already sent. */
   closeConnection(connection: number): void {
     this.#net.close(connection);

@@ -3,24 +3,19 @@ import { isIP, Socket } from 'node:net';
 import type { Clock } from '@millrace/common/clock';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { ErrorName } from '@millrace/protocol/errors';
-import { type Offset, offset } from '@millrace/protocol/offset';
 import { type ClientTransport, usesTls } from '../../../model/config/listeners.js';
 import type { ConnectionUsage, DebugLog } from '../../../model/ports.js';
 import { type Net, type NetCounters, type NetEvents, parseRequestHead } from '../../../native/net.js';
 import { type CloseCode, handshakeHead, type PartialFrame, type RejectCode } from '../../../native/net-abi.js';
-import type { Frame } from '../../frame.js';
 import type { HttpServer } from '../../http/message.js';
 import type { RelayedClients } from '../../http/relayed-clients.js';
 import { headSizeMax } from '../../http/server.js';
-import { remoteShard } from '../../leaders.js';
 import type { ReceiveBuffer } from '../../requests/queue.js';
-import type { RoutedPartition } from '../../routing.js';
 import type { SocketBuffers } from '../../settings.js';
 import { tooManyFromAddress } from '../../sockets/client-addresses.js';
 import { logHandshakeFailure, transportOf } from '../../sockets/client-transport.js';
 import { type FastPathSockets, resultsOf } from '../../sockets/fast-path-results.js';
 import { OversizeBuffers } from '../../sockets/oversize-buffers.js';
-import type { DelegationProgress, FeedIsolation } from '../../subscriptions/feed.js';
 import { busiestMax, type TrafficSource } from '../../traffic.js';
 import { closeCodes } from '../frames.js';
 import { listenErrorMessage, type WebSocketListener, type WebSocketListenerPorts } from '../listener.js';
@@ -58,12 +53,12 @@ export interface NativeWebSocketServerOptions extends WebSocketSockets {
   readonly allowsZeroCopy: boolean;
   /** Counts a batch that the fast path rejected. */
   readonly countRejected: (error: ErrorName) => void;
+  /** Called when the fast path's cursors may have events. */
+  readonly onCursorEvents: () => void;
   readonly clock: Clock;
   readonly log: DebugLog;
 }
 
-/** A feed with fewer granted bytes than this is not delegated, or is recalled. */
-export const delegatedSizeMin = 4096;
 /** How long a new connection may take to send its HTTP request head. */
 const handshakeMsMax = 10_000;
 /** How long clients get to read their final responses at shutdown. */
@@ -183,7 +178,11 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
     // Responses sent during this tick may set `#isWoken` again.
     if (this.#net.tick(nowMs, this)) this.#isWoken = true;
     // Defer until after this tick. If the log has failed, it will have reported the cause by then.
-    if (this.#net.rejectionsCount > 0) queueMicrotask(() => this.#respondToRejections());
+    if (this.#net.rejectionsCount > 0)
+      queueMicrotask(() => {
+        this.#respondToRejections();
+        this.#guard(this.#options.onCursorEvents);
+      });
     return this.#isWoken;
   }
 
@@ -205,45 +204,6 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
   #scheduleTick(): void {
     this.#isWoken = true;
     this.#options.wake();
-  }
-
-  publish(channel: number, frame: Frame): void {
-    (this.#options.webSocketBackend ?? this.#sender).publish(channel, frame);
-  }
-
-  // Delegation of feeds to native code.
-
-  delegateFeed(
-    { topic, route }: RoutedPartition,
-    channel: number,
-    next: Offset,
-    grantedSize: number,
-    isolation: FeedIsolation,
-  ): boolean {
-    const { fastPath } = this.#options;
-    if (fastPath === undefined || route.shard === remoteShard || this.#isClosed) return false;
-    // Flush first, so that native code knows the channel's current subscribers.
-    this.#sender.flush();
-    const { partition, shard, handle } = route;
-    return fastPath.fastPath.delegateFeed({
-      channel,
-      topic: topic.topicId,
-      partition,
-      shard,
-      handle,
-      isolation,
-      next,
-      credit: grantedSize,
-      creditMin: delegatedSizeMin,
-    });
-  }
-
-  recall(channel: number): DelegationProgress | undefined {
-    const progress = this.#options.fastPath?.fastPath.recallFeed(channel);
-    if (progress === undefined) return undefined;
-    const { next, highWatermark, lastStable, logStart } = progress;
-    const ends = { highWatermark: offset(highWatermark), lastStable: offset(lastStable), logStart: offset(logStart) };
-    return { ...progress, ...ends, next: offset(next) };
   }
 
   #onBuffered(number: number, bufferedSize: number): void {
@@ -404,10 +364,6 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
 
   sendInterrupted(number: number, leftSize: number): void {
     this.#guard(() => this.#sockets.get(number)?.onSendInterrupted(leftSize));
-  }
-
-  feedNeedsAttention(channel: number): void {
-    this.#guard(() => this.#ports.onRecallRequested?.(channel));
   }
 
   /** Revokes pending zero-copy sends from a file. Must be called before the file is changed. */

@@ -83,6 +83,10 @@ export class NativeSocket implements Socket, ConnectionFastPath {
     return this.#fastPath && this;
   }
 
+  get nativeNumber(): number | undefined {
+    return this.#fastPath && this.number;
+  }
+
   get address(): string | undefined {
     if (this.transport.isForwarded) return this.transport.host;
     return this.#ports.addressOf(this.number);
@@ -180,14 +184,6 @@ export class NativeSocket implements Socket, ConnectionFastPath {
 
   bufferedSize(): number {
     return this.#bufferedSize;
-  }
-
-  follow(channel: number): void {
-    this.#sender.follow(this.number, channel);
-  }
-
-  unfollow(channel: number): void {
-    this.#sender.unfollow(this.number, channel);
   }
 
   terminate(): void {

@@ -1,7 +1,7 @@
 // Work that reads every record is written as a generator, so that it can give up the thread between steps and still continue
 // inside a shard's callback, which a promise cannot.
 
-import type { RequestQueue } from '../../requests/queue.js';
+import type { RequestQueue } from '../requests/queue.js';
 
 /** Starts an asynchronous operation, such as a read, and calls `resume` when it completes. */
 type Wait = (resume: () => void) => void;

@@ -1,13 +1,13 @@
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Isolation, Offset } from '@millrace/protocol/offset';
-import type { ByteString } from '@millrace/protocol/record-filter';
-import { wholeBatchesOf } from '@millrace/protocol/records/batches';
+import { type ByteString, filterLimits } from '@millrace/protocol/record-filter';
 import { BatchHeader, hasValidCrc, recordsOf } from '@millrace/protocol/records/header';
 import { absent, RecordScan } from '@millrace/protocol/records/scan';
-import type { Batches, Decompressed, ReadResult, RecordProcessor } from '../../../model/ports.js';
-import { withoutAborted } from '../../operations/aborted-batches.js';
-import type { RoutedPartition } from '../../routing.js';
+import type { Batches, Decompressed, PartitionOffsets, ReadResult, RecordProcessor } from '../../model/ports.js';
+import { hasGaps, type NativeScan } from '../../native/cursors.js';
+import { withoutAborted } from '../operations/aborted-batches.js';
+import type { RoutedPartition } from '../routing.js';
 import { Semaphore, type Steps, waitFor } from './steps.js';
 
 /** A private copy of consecutive batches. The batches of aborted transactions are empty. */
@@ -23,12 +23,16 @@ export interface ChunkRead extends Omit<ReadResult, 'batches' | 'aborted'> {
   readonly chunk: Chunk | undefined;
 }
 
+/** Why a native scan has stopped. */
+export type ScanEnd =
+  | { readonly kind: 'done' | 'full' | 'cancelled' }
+  | { readonly kind: 'no-batches'; readonly offsets: PartitionOffsets }
+  | { readonly kind: 'failed'; readonly failure: Failure };
+
+type ReadStep = { readonly kind: 'read'; readonly from: Offset; readonly sizeMax: number };
+
 export interface ScanOptions {
   readonly from: Offset;
-  /** Records at and after this offset are not visited. */
-  readonly until?: Offset;
-  /** The scan ends after the batch with which it has decoded this many bytes. */
-  readonly sizeMax?: number;
   /** Returns the estimated cost of the visit, in units of about 100 ns, or `stop` to end the scan before the record. */
   visit(record: ScannedRecord): number | 'stop';
   /** Runs between records, every few hundred of them. */
@@ -56,6 +60,8 @@ const inlineSizeMax = 256 << 10;
  */
 const pooledSizesMax = [4 << 20, 192 << 20];
 const chunksSizeMax = 8 << 20;
+const tooManyBytes = 'it decompresses to too many bytes';
+const noBytes = new Uint8Array(0);
 
 /** A `RecordScan` that can also return parts of its current record as strings. */
 export class ScannedRecord extends RecordScan {
@@ -78,14 +84,12 @@ export class ScannedRecord extends RecordScan {
 /** Reads and decodes batches for one gateway thread, in short steps and within bounded memory. */
 export class Scanner {
   readonly #records: RecordProcessor;
-  readonly countScanned: (size: number) => void;
   readonly #chunks = new Semaphore(chunksSizeMax);
   readonly #pooled = pooledSizesMax.map((sizeMax) => ({ sizeMax, lock: new Semaphore(1) }));
   #inline: Buffer | undefined;
 
-  constructor(records: RecordProcessor, countScanned: (size: number) => void) {
+  constructor(records: RecordProcessor) {
     this.#records = records;
-    this.countScanned = countScanned;
   }
 
   /** Reads the batches at `from`. Memory is reserved only when they arrive, so that a slow disk or leader holds none. */
@@ -99,7 +103,7 @@ export class Scanner {
       const result = yield* waitFor<Result<ChunkRead, Failure> | undefined>((done) =>
         calls.call<ReadResult>(
           (port, callback) => port.read(route.handle, from, sizeMax, callback, false, isolation),
-          (read) => done(read.ok ? this.tryCopy(read.value, from) : read),
+          (read) => done(read.ok ? this.#tryCopy(read.value, from) : read),
         ),
       );
       if (result !== undefined) return result;
@@ -108,7 +112,7 @@ export class Scanner {
   }
 
   /** Copies batches out of the shard's memory. Returns `undefined` if too many copies exist. */
-  tryCopy(read: ReadResult, from: Offset): Result<ChunkRead, Failure> | undefined {
+  #tryCopy(read: ReadResult, from: Offset): Result<ChunkRead, Failure> | undefined {
     const { batches, logStart, highWatermark, lastStable } = read;
     if (batches === undefined) return ok({ logStart, highWatermark, lastStable, chunk: undefined });
     const stored = Buffer.concat(batches.parts);
@@ -127,14 +131,56 @@ export class Scanner {
     return ok({ logStart, highWatermark, lastStable, chunk });
   }
 
-  /** Visits the records of the chunk, apart from transaction markers, and releases it. */
+  /** Makes the reads that a native scan asks for, and runs its steps, while `isWanted`. */
+  *run(
+    scan: NativeScan,
+    source: { readonly routed: RoutedPartition; readonly isolation: Isolation },
+    isWanted: () => boolean,
+  ): Steps<ScanEnd> {
+    let step = yield* this.#runOn(scan, undefined, isWanted);
+    while (step.kind === 'read') {
+      const read = yield* this.read(source.routed, step.from, step.sizeMax, source.isolation);
+      if (!read.ok) return { kind: 'failed', failure: read.error };
+      const { chunk, ...offsets } = read.value;
+      try {
+        if (chunk === undefined || offsets.logStart > step.from) return { kind: 'no-batches', offsets };
+        scan.onRead(chunk, chunk.bytes.length, chunk.hasGaps);
+        step = yield* this.#runOn(scan, chunk, isWanted);
+      } finally {
+        chunk?.release();
+      }
+    }
+    return step;
+  }
+
+  *#runOn(scan: NativeScan, chunk: Chunk | undefined, isWanted: () => boolean): Steps<ScanEnd | ReadStep> {
+    const bytes = chunk?.bytes ?? noBytes;
+    let [records, release]: [Decompressed, (() => void)?] = [ok(noBytes)];
+    try {
+      while (records.ok && records.value !== undefined) {
+        yield;
+        if (!isWanted()) return { kind: 'cancelled' };
+        const step = scan.step(bytes, records.value);
+        if (step === null) continue;
+        if (step.kind !== 'decompress') return endOf(step);
+        release?.();
+        [records, release] = [ok(noBytes), undefined];
+        [records, release] = yield* this.#decompressInPool(bytes.subarray(step.at, step.at + step.size));
+      }
+      return { kind: 'failed', failure: damaged(chunk?.base ?? 0, records.ok ? tooManyBytes : records.error.message) };
+    } finally {
+      release?.();
+    }
+  }
+
+  /** Visits the records of the chunk in JavaScript, apart from transaction markers, and releases it. */
   *scan(chunk: Chunk, options: ScanOptions): Steps<Result<Scanned, Failure>> {
     const { bytes } = chunk;
-    const { from, until = chunk.next, sizeMax = Number.POSITIVE_INFINITY } = options;
+    const { from } = options;
     const progress = { cost: 0, size: 0, stoppedAt: undefined as Offset | undefined };
     let next = from;
     try {
-      for (let at = 0; at < bytes.length && next < until && progress.size < sizeMax; ) {
+      for (let at = 0; at < bytes.length; ) {
         const parsed = BatchHeader.parse(bytes.subarray(at));
         if (!parsed.ok) return failed(damaged(next, `its header is invalid (${parsed.error})`));
         const header = parsed.value;
@@ -143,13 +189,12 @@ export class Scanner {
         if (header.lastOffset < from) continue;
         const problem = yield* this.#scanBatch(header, batch, options, progress);
         if (problem !== undefined) return failed(damaged(header.baseOffset, problem));
-        next = progress.stoppedAt ?? (Math.min(header.lastOffset + 1, until) as Offset);
+        next = progress.stoppedAt ?? ((header.lastOffset + 1) as Offset);
         if (progress.stoppedAt !== undefined) break;
       }
       return ok({ next, size: progress.size });
     } finally {
       chunk.release();
-      this.countScanned(progress.size);
     }
   }
 
@@ -159,18 +204,11 @@ export class Scanner {
     const hasRecords = !header.isControl && header.recordsCount > 0;
     let records: Decompressed = ok(hasRecords ? recordsOf(batch, header) : new Uint8Array(0));
     if (hasRecords && header.compression !== 'none') records = this.#decompressInline(batch);
-    let held: Semaphore | undefined;
+    let release: (() => void) | undefined;
+    if (records.ok && records.value === undefined) [records, release] = yield* this.#decompressInPool(batch);
     try {
-      for (const { sizeMax, lock } of this.#pooled) {
-        if (!records.ok || records.value !== undefined) break;
-        held?.release(1);
-        held = undefined;
-        while (!lock.tryAcquire(1)) yield* lock.waitForRelease();
-        held = lock;
-        records = yield* waitFor<Decompressed>((done) => void this.#records.decompressInPool(batch, sizeMax).then(done));
-      }
       if (!records.ok) return records.error.message;
-      if (records.value === undefined) return 'it decompresses to too many bytes';
+      if (records.value === undefined) return tooManyBytes;
       progress.size += records.value.length;
       progress.cost += 8 + (records.value.length * (header.compression === 'none' ? 1 : 8)) / bytesPerCost;
       if (progress.cost >= stepCost) yield* pause(options, progress);
@@ -179,8 +217,20 @@ export class Scanner {
       while (visitSome(record, options, progress)) yield* pause(options, progress);
       return record.problem && `its records are invalid (${record.problem})`;
     } finally {
-      held?.release(1);
+      release?.();
     }
+  }
+
+  /** Also returns the function that gives the memory back. */
+  *#decompressInPool(batch: Uint8Array): Steps<[Decompressed, () => void]> {
+    for (const { sizeMax, lock } of this.#pooled) {
+      while (!lock.tryAcquire(1)) yield* lock.waitForRelease();
+      const records = yield* waitFor<Decompressed>((done) => void this.#records.decompressInPool(batch, sizeMax).then(done));
+      if (records.ok && records.value !== undefined) return [records, () => lock.release(1)];
+      lock.release(1);
+      if (!records.ok) return [records, () => undefined];
+    }
+    return [ok(undefined), () => undefined];
   }
 
   #decompressInline(batch: Buffer): Decompressed {
@@ -199,11 +249,11 @@ interface Progress {
 }
 
 /** Returns true if it stopped only for a pause. It is not a generator, because V8 optimizes loops in those poorly. */
-function visitSome(record: ScannedRecord, { from, until, visit }: ScanOptions, progress: Progress): boolean {
+function visitSome(record: ScannedRecord, { from, visit }: ScanOptions, progress: Progress): boolean {
   while (record.next()) {
-    const cost = record.offset < from ? 0 : until !== undefined && record.offset >= until ? 'stop' : visit(record);
+    const cost = record.offset < from ? 0 : visit(record);
     if (cost === 'stop') {
-      progress.stoppedAt = Math.min(record.offset, until ?? record.offset) as Offset;
+      progress.stoppedAt = record.offset as Offset;
       return false;
     }
     progress.cost += 1 + cost;
@@ -218,19 +268,13 @@ function* pause(options: ScanOptions, progress: Progress): Steps {
   yield;
 }
 
-function hasGaps(bytes: Uint8Array, from: Offset): boolean {
-  let next: number = from;
-  try {
-    for (const { header } of wholeBatchesOf(bytes)) {
-      if (header.baseOffset > next || header.recordsCount <= header.lastOffsetDelta) return true;
-      next = header.lastOffset + 1;
-    }
-  } catch {
-    // The scan reports the damaged batch.
-  }
-  return false;
+function endOf({ kind, at, size, reason }: NonNullable<ReturnType<NativeScan['step']>>): ScanEnd | ReadStep {
+  if (kind === 'read') return { kind, from: at as Offset, sizeMax: size };
+  if (kind === 'done' || kind === 'full') return { kind };
+  const message = `the record at offset ${at} has more than ${filterLimits.recordSizeMax} bytes; skip it, or read it without a filter`;
+  return { kind: 'failed', failure: kind === 'damaged' ? damaged(at, reason) : { error: 'limit-exceeded', message } };
 }
 
-function damaged(offset: Offset, reason: string): Failure {
+function damaged(offset: number, reason: string): Failure {
   return { error: 'corrupt-log', message: `the batch at offset ${offset} cannot be filtered: ${reason}` };
 }

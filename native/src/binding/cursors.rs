@@ -1,0 +1,548 @@
+//! Exports a thread's cursors (`push/`). With a fast path, they run with it. Without one, JavaScript calls `run`, supplies all tails
+//! and sends all pushes. `push/cursors.rs` describes the calls, and `push/mod.rs` their arguments.
+
+use super::codec::latin1;
+use super::fast_path::{BindingFastPath, FastPathDriver};
+use super::guarded;
+use super::replication::BindingPeerShard;
+use crate::fast_path::feeds::Feeds;
+use crate::fast_path::{Environment, FastPath, PartitionKey};
+use crate::protocol::records::key_set::KeySet;
+use crate::push::filter::Filter;
+use crate::push::walk::{self, Input};
+use crate::push::{
+    Chunk, CursorId, Cursors, Ends, Event, FeedId, FeedSpec, LatestUse, MatcherSpec, NoHost, OutletId, Payload, Position, Quota,
+    Scan, ScanStep, SelectionSpec, Settings, SubscriptionId, SubscriptionSpec,
+};
+use crate::replication::frame::Fetch;
+use crate::storage::types::{Offset, PartitionId, TopicId};
+use crate::storage::Now;
+use napi::bindgen_prelude::{Either, Uint8Array};
+use napi_derive::napi;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::rc::Rc;
+use std::sync::Arc;
+
+#[napi(object, js_name = "CursorSettings")]
+pub struct BindingCursorSettings {
+    pub push_size_max: u32,
+    pub round_size: u32,
+    pub latest_values_size_max: i64,
+    pub step_cost: u32,
+}
+
+impl From<BindingCursorSettings> for Settings {
+    fn from(settings: BindingCursorSettings) -> Self {
+        Self {
+            push_size_max: settings.push_size_max as usize,
+            round_size: settings.round_size as usize,
+            latest_values_size_max: settings.latest_values_size_max as usize,
+            step_cost: settings.step_cost as usize,
+        }
+    }
+}
+
+#[napi(object, js_name = "FeedEnds")]
+pub struct BindingEnds {
+    pub log_start: i64,
+    pub high_watermark: i64,
+    pub last_stable: i64,
+}
+
+impl From<BindingEnds> for Ends {
+    fn from(ends: BindingEnds) -> Self {
+        Self { log_start: at(ends.log_start), high_watermark: at(ends.high_watermark), last_stable: at(ends.last_stable) }
+    }
+}
+
+#[napi(object, js_name = "FeedPartition")]
+pub struct BindingFeedPartition {
+    /// 32 hexadecimal digits.
+    pub topic_id: String,
+    pub partition: u32,
+    pub leader_epoch: i32,
+    pub is_committed: bool,
+}
+
+impl BindingFeedPartition {
+    fn id(&self) -> PartitionId {
+        PartitionId { topic: TopicId::from_hex(&self.topic_id).expect("a valid topic id"), index: self.partition }
+    }
+
+    fn fetch_after(&self, ends: Ends) -> Fetch {
+        let Self { leader_epoch, is_committed, .. } = *self;
+        Fetch { partition: self.id(), leader_epoch, is_committed, from: ends.visible(is_committed) }
+    }
+}
+
+#[napi(object, js_name = "MatcherSpec")]
+pub struct BindingMatcherSpec {
+    pub name: String,
+    pub topic_name: String,
+    pub has_partition: bool,
+}
+
+/// The strings of a filter have one character for each byte.
+#[napi(object, js_name = "SelectionSpec")]
+pub struct BindingSelectionSpec {
+    pub name: String,
+    /// Both are absent if every key matches.
+    pub keys: Option<Vec<String>>,
+    pub prefixes: Option<Vec<String>>,
+    pub headers: Vec<String>,
+    pub interval_ms: Option<u32>,
+}
+
+#[napi(object, js_name = "SubscriptionSpec")]
+pub struct BindingSubscriptionSpec {
+    pub outlet: i64,
+    pub number: u32,
+    pub is_tagged: bool,
+    pub credit: i64,
+    pub credit_max: i64,
+    pub client: String,
+}
+
+#[napi(object, js_name = "CursorPosition")]
+pub struct BindingPosition {
+    pub next: i64,
+    pub pushed_next: i64,
+    pub leader_epoch: i32,
+}
+
+impl From<Position> for BindingPosition {
+    fn from(Position { next, pushed_next, leader_epoch }: Position) -> Self {
+        Self { next: next.signed(), pushed_next: pushed_next.signed(), leader_epoch }
+    }
+}
+
+/// The offsets of consecutive batches, and the leader epoch of the last.
+#[napi(object, js_name = "BatchRange")]
+pub struct BindingBatchRange {
+    pub base: i64,
+    pub next: i64,
+    pub leader_epoch: i32,
+}
+
+#[napi(object, js_name = "CursorPush")]
+pub struct BindingPush {
+    pub range: BindingBatchRange,
+    pub bytes: Uint8Array,
+    pub high_watermark: i64,
+    pub is_behind: bool,
+    pub lag_ms: i64,
+    pub is_compacted: bool,
+}
+
+#[napi(object, js_name = "CursorEvent")]
+pub struct BindingCursorEvent {
+    #[napi(ts_type = "'cursor-read' | 'feed-read' | 'feed-broken' | 'feed-unwatched' | 'allowance' | 'matching-cost' | 'push'")]
+    pub kind: String,
+    /// The id of the cursor, the feed or the outlet.
+    pub id: i64,
+    /// The event's size, offset or cost.
+    pub value: f64,
+    pub position: Option<BindingPosition>,
+    pub push: Option<BindingPush>,
+}
+
+impl From<Event> for BindingCursorEvent {
+    fn from(event: Event) -> Self {
+        let plain =
+            |kind: &str, id: u64, value: f64| Self { kind: kind.to_owned(), id: id as i64, value, position: None, push: None };
+        match event {
+            Event::CursorRead { cursor, position, size_max } => {
+                Self { position: Some(position.into()), ..plain("cursor-read", cursor.0, size_max as f64) }
+            }
+            Event::FeedRead { feed, from } => plain("feed-read", feed.0, from.0 as f64),
+            Event::FeedBroken(feed) => plain("feed-broken", feed.0, 0.0),
+            Event::FeedUnwatched(feed) => plain("feed-unwatched", feed.0, 0.0),
+            Event::Allowance { outlet, size } => plain("allowance", outlet.0, size as f64),
+            Event::MatchingCost { outlet, cost } => plain("matching-cost", outlet.0, cost),
+            Event::Push { cursor, head, batches } => {
+                let push = BindingPush {
+                    range: BindingBatchRange { base: head.base as i64, next: head.next as i64, leader_epoch: head.leader_epoch },
+                    bytes: batches.into(),
+                    high_watermark: head.high_watermark as i64,
+                    is_behind: head.freshness.is_behind,
+                    lag_ms: head.freshness.lag_ms as i64,
+                    is_compacted: head.freshness.is_compacted,
+                };
+                Self { push: Some(push), ..plain("push", cursor.0, 0.0) }
+            }
+        }
+    }
+}
+
+/// The counts since the last call, and the current size of the whole node's latest values.
+#[napi(object, js_name = "CursorCounters")]
+pub struct BindingCursorCounters {
+    pub publishes: i64,
+    pub published_size: i64,
+    pub deliveries: i64,
+    pub caught_up_size: i64,
+    pub scanned_size: i64,
+    pub evicted_size: i64,
+    pub latest_values_size: i64,
+}
+
+fn at(offset: i64) -> Offset {
+    Offset(offset as u64)
+}
+
+#[napi]
+pub struct BindingCursors {
+    owner: Either<Box<Cursors>, Rc<FastPathDriver>>,
+}
+
+#[napi]
+pub fn open_cursors(settings: BindingCursorSettings) -> BindingCursors {
+    guarded(|| BindingCursors { owner: Either::A(Box::new(Cursors::new(settings.into(), Arc::default(), None))) })
+}
+
+#[napi]
+impl BindingFastPath {
+    /// `unsent_size_max` is the most bytes that the thread's WebSockets may leave unsent.
+    #[napi]
+    pub fn open_cursors(&self, settings: BindingCursorSettings, unsent_size_max: i64) -> BindingCursors {
+        guarded(|| {
+            let FastPath { env, messages, .. } = &mut *self.driver.fast_path.borrow_mut();
+            messages.feeds = Some(Feeds::new(env, settings.into(), unsent_size_max as usize));
+            BindingCursors { owner: Either::B(Rc::clone(&self.driver)) }
+        })
+    }
+}
+
+impl BindingCursors {
+    fn with<T>(&mut self, act: impl FnOnce(&mut Cursors) -> T) -> T {
+        guarded(|| match &mut self.owner {
+            Either::A(cursors) => act(cursors),
+            Either::B(driver) => act(&mut driver.fast_path.borrow_mut().messages.feeds.as_mut().expect("open cursors").cursors),
+        })
+    }
+
+    /// Returns `None` if there is no fast path, or it has stopped.
+    fn with_feeds<T>(&self, act: impl FnOnce(&FastPathDriver, &mut Feeds, &mut Environment) -> Option<T>) -> Option<T> {
+        let Either::B(driver) = &self.owner else { return None };
+        guarded(|| {
+            let FastPath { env, messages, .. } = &mut *driver.fast_path.borrow_mut();
+            act(driver, messages.feeds.as_mut().filter(|_| env.has_links())?, env)
+        })
+    }
+}
+
+#[napi]
+impl BindingCursors {
+    #[napi]
+    pub fn open_outlet(&mut self, id: i64, socket: Option<i64>) {
+        self.with(|cursors| cursors.open_outlet(OutletId(id as u64), socket.map(i64::cast_unsigned)));
+    }
+
+    #[napi]
+    pub fn close_outlet(&mut self, id: i64) {
+        self.with(|cursors| cursors.close_outlet(OutletId(id as u64)));
+    }
+
+    #[napi]
+    pub fn set_paused(&mut self, outlet: i64, is_paused: bool) {
+        self.with(|cursors| cursors.set_paused(OutletId(outlet as u64), is_paused));
+    }
+
+    #[napi]
+    pub fn set_quota(&mut self, outlet: i64, push_size_max: Option<f64>, matching_cost_max: Option<f64>) -> i64 {
+        let quota = Quota { push_size_max: push_size_max.map(|size| size as usize), matching_cost_max };
+        self.with(|cursors| cursors.set_quota(OutletId(outlet as u64), quota) as i64)
+    }
+
+    #[napi]
+    pub fn add_allowance(&mut self, outlet: i64, size: i64) {
+        self.with(|cursors| cursors.add_allowance(OutletId(outlet as u64), size as usize));
+    }
+
+    #[napi]
+    pub fn open_subscription(&mut self, id: i64, spec: BindingSubscriptionSpec, selection: Option<BindingSelectionSpec>) {
+        let selection = selection.map(|BindingSelectionSpec { name, keys, prefixes, headers, interval_ms }| {
+            let keys = keys.zip(prefixes).map(|(keys, prefixes)| KeySet::new(latin1(&keys), latin1(&prefixes)));
+            SelectionSpec { name, filter: Filter { keys, headers: latin1(&headers) }, interval_ms: interval_ms.map(u64::from) }
+        });
+        let (BindingSubscriptionSpec { number, is_tagged, credit, credit_max, .. }, mut hasher) = (&spec, DefaultHasher::new());
+        spec.client.hash(&mut hasher);
+        let (outlet, client) = (OutletId(spec.outlet as u64), hasher.finish());
+        let spec = SubscriptionSpec {
+            outlet,
+            number: *number,
+            is_tagged: *is_tagged,
+            credit: *credit,
+            credit_max: *credit_max,
+            client,
+            selection,
+        };
+        self.with(|cursors| cursors.open_subscription(SubscriptionId(id as u64), spec));
+    }
+
+    #[napi]
+    pub fn close_subscription(&mut self, id: i64) {
+        self.with(|cursors| cursors.close_subscription(SubscriptionId(id as u64)));
+    }
+
+    #[napi]
+    pub fn add_credit(&mut self, subscription: i64, size: i64) {
+        self.with(|cursors| cursors.add_credit(SubscriptionId(subscription as u64), size));
+    }
+
+    #[napi]
+    pub fn open_feed(&mut self, id: i64, of: BindingFeedPartition, ends: BindingEnds, matcher: Option<BindingMatcherSpec>) {
+        let matcher =
+            matcher.map(|BindingMatcherSpec { name, topic_name, has_partition }| MatcherSpec { name, topic_name, has_partition });
+        let BindingFeedPartition { leader_epoch, is_committed, .. } = of;
+        self.with(|cursors| {
+            cursors.open_feed(
+                FeedId(id as u64),
+                FeedSpec { partition: of.id(), leader_epoch, is_committed, ends: ends.into(), matcher },
+            );
+        });
+    }
+
+    /// Lets the fast path follow a replica of this node. Returns false if JavaScript must go on supplying its tails.
+    #[napi]
+    pub fn watch_local(&self, feed: i64, of: BindingFeedPartition, shard: u32, handle: u32) -> bool {
+        let watched = self.with_feeds(|_, feeds, env| {
+            let fetch = of.fetch_after(feeds.cursors.ends(FeedId(feed as u64)));
+            feeds.watch_local(env, FeedId(feed as u64), PartitionKey { shard, handle }, fetch).then_some(())
+        });
+        watched.is_some()
+    }
+
+    /// Like `watch_local`, for a leader on another node. It needs a replication link to that shard.
+    #[napi]
+    pub fn watch_remote(&self, feed: i64, of: BindingFeedPartition, leader: BindingPeerShard) -> bool {
+        let watched = self.with_feeds(|driver, feeds, _| {
+            let link = driver.replication.link_for_appends(leader.node_id, leader.shard)?;
+            feeds.watch_remote(FeedId(feed as u64), link, of.fetch_after(Ends::default()));
+            Some(())
+        });
+        watched.is_some()
+    }
+
+    #[napi]
+    pub fn close_feed(&mut self, id: i64) {
+        self.with_feeds(|_, feeds, env| {
+            feeds.unwatch(env, FeedId(id as u64));
+            Some(())
+        });
+        self.with(|cursors| cursors.close_feed(FeedId(id as u64)));
+    }
+
+    #[napi]
+    pub fn ends(&mut self, feed: i64) -> BindingEnds {
+        let published = self.with_feeds(|_, feeds, _| feeds.published_ends(FeedId(feed as u64))).unwrap_or_default();
+        let Ends { log_start, high_watermark, last_stable } =
+            self.with(|cursors| cursors.ends(FeedId(feed as u64))).max(published);
+        BindingEnds { log_start: log_start.signed(), high_watermark: high_watermark.signed(), last_stable: last_stable.signed() }
+    }
+
+    #[napi]
+    pub fn set_ends(&mut self, feed: i64, ends: BindingEnds) {
+        self.with(|cursors| cursors.on_tail(FeedId(feed as u64), ends.into(), None));
+    }
+
+    /// Supplies the batches that follow `from`. They are copied.
+    #[napi]
+    pub fn add_batches(&mut self, feed: i64, from: i64, range: BindingBatchRange, bytes: &[u8]) {
+        let payload = Payload::owned(at(range.base), at(range.next), range.leader_epoch, bytes.to_vec());
+        self.with(|cursors| cursors.on_tail(FeedId(feed as u64), Ends::default(), Some((at(from), payload))));
+    }
+
+    #[napi]
+    pub fn end_feed_read(&mut self, feed: i64, has_failed: bool) {
+        self.with(|cursors| cursors.end_feed_read(FeedId(feed as u64), has_failed));
+    }
+
+    #[napi]
+    pub fn break_feed(&mut self, id: i64) {
+        self.with(|cursors| cursors.break_feed(FeedId(id as u64)));
+    }
+
+    #[napi]
+    pub fn set_latest_use(&mut self, feed: i64, #[napi(ts_arg_type = "'none' | 'idle' | 'active'")] name: String) {
+        let latest_use = match name.as_str() {
+            "active" => LatestUse::Active,
+            "idle" => LatestUse::Idle,
+            _ => LatestUse::None,
+        };
+        self.with(|cursors| cursors.set_latest_use(FeedId(feed as u64), latest_use));
+    }
+
+    #[napi]
+    pub fn open_cursor(&mut self, id: i64, subscription: i64, feed: i64, start_end: i64) {
+        let (subscription, feed) = (SubscriptionId(subscription as u64), FeedId(feed as u64));
+        self.with(|cursors| cursors.open_cursor(CursorId(id as u64), subscription, feed, at(start_end)));
+    }
+
+    #[napi]
+    pub fn start_cursor(&mut self, id: i64, next: i64, pushed_next: i64) {
+        let position = Position { next: at(next), pushed_next: at(pushed_next), leader_epoch: -1 };
+        self.with(|cursors| cursors.start_cursor(CursorId(id as u64), position));
+    }
+
+    #[napi]
+    pub fn end_read(&mut self, cursor: i64, sent_size: u32) {
+        self.with(|cursors| cursors.end_read(CursorId(cursor as u64), sent_size as usize));
+    }
+
+    #[napi]
+    pub fn flush_cursor(&mut self, id: i64) {
+        self.with(|cursors| cursors.flush_cursor(CursorId(id as u64)));
+    }
+
+    #[napi]
+    pub fn close_cursor(&mut self, id: i64) -> BindingPosition {
+        self.with(|cursors| cursors.close_cursor(CursorId(id as u64)).into())
+    }
+
+    #[napi]
+    pub fn is_covered(&mut self, cursor: i64) -> bool {
+        self.with(|cursors| cursors.is_covered(CursorId(cursor as u64)))
+    }
+
+    #[napi]
+    pub fn scan_for_feed(&mut self, feed: i64) -> BindingScan {
+        BindingScan { scan: Some(self.with(|cursors| cursors.scan_for_feed(FeedId(feed as u64)))) }
+    }
+
+    #[napi]
+    pub fn scan_older(&mut self, feed: i64, from_min: i64, span: i64) -> BindingScan {
+        BindingScan { scan: Some(self.with(|cursors| cursors.scan_older(FeedId(feed as u64), at(from_min), span as u64))) }
+    }
+
+    #[napi]
+    pub fn scan_for_cursor(&mut self, cursor: i64, size_max: u32) -> BindingScan {
+        BindingScan { scan: Some(self.with(|cursors| cursors.scan_for_cursor(CursorId(cursor as u64), size_max as usize))) }
+    }
+
+    /// Only for cursors without a fast path. Returns when it must be called again, if at all: `now_ms` means that work is left.
+    #[napi]
+    pub fn run(&mut self, now_ms: f64, room: i64) -> Option<f64> {
+        let now = Now { monotonic_ms: now_ms as u64, wall_ms: 0 };
+        self.with(|cursors| {
+            let has_more = cursors.run(&mut NoHost, now, room.max(0) as usize, &mut Vec::new());
+            has_more.then_some(now_ms).or(cursors.deadline_ms().map(|due_ms| due_ms as f64))
+        })
+    }
+
+    #[napi]
+    pub fn take_events(&mut self) -> Vec<BindingCursorEvent> {
+        self.with(|cursors| cursors.take_events().into_iter().map(Into::into).collect())
+    }
+
+    #[napi]
+    pub fn take_counters(&mut self) -> BindingCursorCounters {
+        let (counters, latest_values_size) = self.with(Cursors::take_counters);
+        BindingCursorCounters {
+            publishes: counters.publishes as i64,
+            published_size: counters.published_size as i64,
+            deliveries: counters.deliveries as i64,
+            caught_up_size: counters.caught_up_size as i64,
+            scanned_size: counters.scanned_size as i64,
+            evicted_size: counters.evicted_size as i64,
+            latest_values_size: latest_values_size as i64,
+        }
+    }
+}
+
+/// See `ScanStep`.
+#[napi(object, js_name = "ScanStep")]
+pub struct BindingScanStep {
+    #[napi(ts_type = "'read' | 'decompress' | 'done' | 'full' | 'damaged' | 'too-large'")]
+    pub kind: String,
+    /// An offset, or the position of the batch to decompress.
+    pub at: i64,
+    pub size: u32,
+    pub reason: String,
+}
+
+#[napi(object, js_name = "CaughtUp")]
+pub struct BindingCaughtUp {
+    pub pushes: Vec<BindingPush>,
+    pub scanned_size: i64,
+}
+
+#[napi]
+pub struct BindingScan {
+    scan: Option<Scan>,
+}
+
+#[napi]
+impl BindingScan {
+    fn with<T>(&mut self, act: impl FnOnce(&mut Scan) -> T) -> T {
+        guarded(|| act(self.scan.as_mut().expect("the scan is open")))
+    }
+
+    /// Returns `None` for a pause. `decompressed` matters only after the step that asked for it.
+    #[napi]
+    pub fn step(&mut self, batches: &[u8], decompressed: &[u8]) -> Option<BindingScanStep> {
+        let plain = |kind: &str, at: i64, size: usize| BindingScanStep {
+            kind: kind.to_owned(),
+            at,
+            size: size as u32,
+            reason: String::new(),
+        };
+        Some(match self.with(|scan| scan.step(Input { batches, decompressed: Some(decompressed) })) {
+            ScanStep::Paused => return None,
+            ScanStep::Read { from, size_max } => plain("read", from.signed(), size_max),
+            ScanStep::Decompress(position) => plain("decompress", position.start as i64, position.len()),
+            ScanStep::Done => plain("done", 0, 0),
+            ScanStep::Full => plain("full", 0, 0),
+            ScanStep::Damaged { offset, reason } => BindingScanStep { reason, ..plain("damaged", offset.signed(), 0) },
+            ScanStep::TooLarge(offset) => plain("too-large", offset.signed(), 0),
+        })
+    }
+
+    #[napi]
+    pub fn on_read(&mut self, range: BindingBatchRange, size: u32, has_gaps: bool) {
+        let (base, next, size) = (at(range.base), at(range.next), size as usize);
+        self.with(|scan| scan.on_read(Chunk { base, next, leader_epoch: range.leader_epoch, size, has_gaps }));
+    }
+
+    #[napi]
+    pub fn on_empty_read(&mut self, end: i64) {
+        self.with(|scan| scan.on_empty_read(at(end)));
+    }
+
+    #[napi]
+    pub fn next_span(&mut self) -> Option<i64> {
+        self.with(|scan| scan.next_span().map(u64::cast_signed))
+    }
+
+    /// `pushed_next` is where the cursor's last push ended.
+    #[napi]
+    pub fn caught_up(&mut self, pushed_next: i64, now_ms: f64) -> BindingCaughtUp {
+        let (payloads, progress, scanned_size) = self.with(|scan| scan.caught_up());
+        let end = payloads.last().map_or(progress.next, |last| last.next.max(progress.next));
+        let pushes = payloads.iter().map(|payload| BindingPush {
+            range: BindingBatchRange {
+                base: payload.base.signed(),
+                next: payload.next.signed(),
+                leader_epoch: payload.leader_epoch,
+            },
+            bytes: payload.to_vec().into(),
+            high_watermark: progress.ends.high_watermark.signed(),
+            is_behind: payload.next < end,
+            lag_ms: progress.lag_ms(now_ms as u64) as i64,
+            is_compacted: at(pushed_next) < progress.compacted_below,
+        });
+        BindingCaughtUp { pushes: pushes.collect(), scanned_size: scanned_size as i64 }
+    }
+
+    /// Frees the scan's memory without waiting for the garbage collector.
+    #[napi]
+    pub fn close(&mut self) {
+        guarded(|| self.scan = None);
+    }
+}
+
+/// Whether compaction has removed records between `from` and the end of the batches.
+#[napi]
+pub fn has_gaps(batches: &[u8], from: i64) -> bool {
+    guarded(|| walk::has_gaps(batches, at(from)))
+}

@@ -1,0 +1,61 @@
+//! Reads one replica's published tail for subscribers, until the replica's role changes or its log is truncated.
+
+use super::links::Links;
+use super::tails::{PartitionKey, PublishedTail};
+use crate::protocol::records::batch::BatchHeader;
+use crate::push::{Broken, Bytes, Ends, Payload};
+use crate::replication::frame::Fetch;
+use crate::storage::types::Offset;
+use crate::storage::ServedOffsets;
+use std::sync::Arc;
+
+pub struct TailReader {
+    pub key: PartitionKey,
+    tail: Arc<PublishedTail>,
+    first_offsets: ServedOffsets,
+    is_committed: bool,
+}
+
+impl TailReader {
+    /// Returns `None` unless the replica serves consumers in the fetch's leader epoch, and has reached its offset.
+    pub fn open(links: &Links, key: PartitionKey, fetch: &Fetch) -> Option<Self> {
+        let tail = links.tail(key)?;
+        let first_offsets = tail.lock().offsets.clone().ok()?;
+        let is_same_log = first_offsets.leader_epoch == fetch.leader_epoch && first_offsets.high_watermark >= fetch.from;
+        is_same_log.then_some(Self { key, tail, first_offsets, is_committed: fetch.is_committed })
+    }
+
+    pub fn count_feed(&self, change: i32) {
+        let mut tail = self.tail.lock();
+        tail.feeds_count = tail.feeds_count.checked_add_signed(change).expect("each feed is counted once");
+    }
+
+    /// The thread of the shard `waiter` is notified of the next change.
+    pub fn ends(&self, waiter: Option<u32>) -> Result<Ends, Broken> {
+        let mut tail = self.tail.lock();
+        let ServedOffsets { log_start, high_watermark, last_stable, .. } =
+            tail.offsets_since(&self.first_offsets).or(Err(Broken))?;
+        waiter.into_iter().for_each(|shard| tail.notify_on_change(shard));
+        Ok(Ends { log_start, high_watermark, last_stable })
+    }
+
+    /// See `Host::read`. The batches stay leased until `Links::release_leases`.
+    pub fn read(&self, links: &mut Links, from: Offset, size_max: usize) -> Option<Payload> {
+        let slices = {
+            let mut tail = self.tail.lock();
+            let offsets = tail.offsets_since(&self.first_offsets).ok()?;
+            if from < offsets.local_start || (self.is_committed && from < offsets.aborted_end) {
+                return None;
+            }
+            tail.batches(from..offsets.end(self.is_committed), size_max, links.ring_floors(self.key.shard))
+        };
+        let last = slices.last().filter(|_| links.lease(self.key.shard, &slices))?;
+        Some(Payload {
+            base: slices[0].base,
+            next: last.next,
+            leader_epoch: BatchHeader::parse(last.slice.bytes()).ok()?.leader_epoch,
+            size: slices.iter().map(|hot| hot.slice.size()).sum(),
+            bytes: Bytes::Ring(slices.into_iter().map(|hot| hot.slice).collect()),
+        })
+    }
+}

@@ -1,0 +1,441 @@
+//! One step of one cursor: it sends a push, or finds out what it has to wait for.
+
+use super::feed::{Feed, Window};
+use super::flow::{Outlet, Subscription};
+use super::hub::{lock, Hub};
+use super::matcher::{Progress, Recent};
+use super::payload::{Payload, SelectedRecords};
+use super::scan::CatchUp;
+use super::{Counters, CursorId, Event, FeedId, Host, OutletId, Position, Settings, SocketPush, SubscriptionId};
+use crate::protocol::records::batch::HEADER_SIZE;
+use crate::protocol::websocket::{Freshness, Push};
+use crate::storage::types::Offset;
+use crate::storage::Now;
+use std::collections::{BTreeSet, VecDeque};
+use std::rc::Rc;
+use std::sync::{Arc, Mutex};
+
+/// The most bytes that a frame adds to its batches.
+const FRAME_OVERHEAD: usize = 112;
+/// The cost of one push, without its system call.
+const PUSH_COST: usize = 8;
+/// The most selections that wait for one outlet's allowance or turn.
+const QUEUED_MAX: usize = 16;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum State {
+    /// TypeScript has it: before its start, and for a read.
+    Stopped,
+    /// It is in the task queue or in one wait list.
+    Listed,
+    /// It is in an audience, and has nothing to send.
+    Idle,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Pace {
+    Behind,
+    /// It has reached the end, and has not had to wait for its client since. With a selection, it is in an audience.
+    Live,
+    /// It is live, and has had the feed read its next batch. If that is still not in memory, it reads for itself.
+    AfterFeedRead,
+}
+
+/// Pushes of selected records, which are sent together.
+#[derive(Clone)]
+pub struct Encoded {
+    payloads: Rc<[Rc<Payload>]>,
+    progress: Progress,
+}
+
+impl Encoded {
+    pub fn of(records: &SelectedRecords, from: Offset, progress: Progress) -> Self {
+        Self { payloads: records.encode(from, progress.next, progress.leader_epoch), progress }
+    }
+
+    pub fn size(&self) -> usize {
+        size_of_all(&self.payloads)
+    }
+}
+
+fn size_of_all(payloads: &[Rc<Payload>]) -> usize {
+    payloads.iter().map(|payload| payload.size).sum()
+}
+
+pub struct Cursor {
+    pub subscription: SubscriptionId,
+    pub feed: FeedId,
+    pub state: State,
+    pub position: Position,
+    /// The end of the partition when the cursor started, as its leader reported it.
+    start_end: Offset,
+    pace: Pace,
+    /// A cursor that is behind uses the window only from here on, because the log may have lost older batches since they came.
+    window_from: Offset,
+    queued: VecDeque<Encoded>,
+    /// Set from the start of a catch-up until the cursor's next step.
+    pub recent: Option<Arc<Mutex<Recent>>>,
+}
+
+impl Cursor {
+    pub fn new(subscription: SubscriptionId, feed: FeedId, start_end: Offset) -> Self {
+        Self {
+            subscription,
+            feed,
+            state: State::Stopped,
+            position: Position::default(),
+            start_end,
+            pace: Pace::Behind,
+            window_from: start_end,
+            queued: VecDeque::new(),
+            recent: None,
+        }
+    }
+}
+
+/// What the cursors of one thread share.
+pub struct Environment {
+    pub settings: Settings,
+    pub hub: Arc<Hub>,
+    pub window: Window,
+    /// The delayed pushes of audiences: the time, the feed and the selection.
+    pub timers: BTreeSet<(u64, FeedId, u64)>,
+    pub events: Vec<Event>,
+    pub counters: Counters,
+}
+
+/// The state of one call of `Cursors::run`.
+pub struct Run<'run, H> {
+    pub host: &'run mut H,
+    pub now: Now,
+    pub number: u64,
+    pub budget: usize,
+    /// The bytes that may still be left in the buffers of sockets, and that figure at the start.
+    pub room: usize,
+    pub first_room: usize,
+    pub pushes: &'run mut Vec<SocketPush>,
+    /// The outlets that have had their round.
+    pub filled: Vec<OutletId>,
+    /// The last batches that the host found, with their feed and offset. The next cursor usually wants the same.
+    pub last_read: Option<(FeedId, Offset, Rc<Payload>)>,
+}
+
+impl<H: Host> Run<'_, H> {
+    pub fn spend(&mut self, cost: usize) {
+        self.budget = self.budget.saturating_sub(cost);
+    }
+
+    pub fn read(&mut self, feed: FeedId, from: Offset, size_max: usize) -> Option<Rc<Payload>> {
+        if !self.last_read.as_ref().is_some_and(|last| (last.0, last.1) == (feed, from) && last.2.size <= size_max) {
+            let payload = self.host.read(feed, from, size_max)?;
+            self.spend(payload.parts_count());
+            self.last_read = Some((feed, from, Rc::new(payload)));
+        }
+        self.last_read.as_ref().map(|(_, _, payload)| Rc::clone(payload))
+    }
+}
+
+/// When a cursor takes its next step.
+#[derive(PartialEq, Eq)]
+pub enum Next {
+    InTurn,
+    /// Once the pushes so far have been sent, and it is known what the sockets have accepted.
+    AfterSend,
+    /// When something wakes it.
+    Later,
+}
+
+enum Refusal {
+    Wait(Next),
+    /// TypeScript's read waits for send memory, and closes stalled connections if it has to.
+    NeedsRead,
+}
+
+/// A cursor together with everything that it belongs to.
+pub struct Attached<'all> {
+    pub id: CursorId,
+    pub cursor: &'all mut Cursor,
+    pub subscription: &'all mut Subscription,
+    pub outlet: &'all mut Outlet,
+    pub feed: &'all mut Feed,
+    pub env: &'all mut Environment,
+}
+
+impl Attached<'_> {
+    pub fn step(&mut self, run: &mut Run<impl Host>) -> Next {
+        let recent = self.cursor.recent.take();
+        let is_writable = self.outlet.is_writable(run.host);
+        if !is_writable || self.subscription.credit.left() == 0 {
+            self.fall_behind();
+            self.cursor.window_from = Offset::MAX;
+            if is_writable {
+                self.subscription.credit.wait(self.id);
+            } else {
+                self.outlet.waiting.cursors.push_back(self.id);
+            }
+            return Next::Later;
+        }
+        self.cursor.window_from = self.cursor.window_from.min(self.feed.end());
+        let outcome = match self.subscription.selection {
+            None => self.send_stored(run),
+            Some(_) if self.cursor.pace == Pace::Behind => self.join(run, recent).and_then(|()| self.send_selected(run)),
+            Some(_) => self.send_selected(run),
+        };
+        match outcome {
+            Ok(next) | Err(Refusal::Wait(next)) => next,
+            Err(Refusal::NeedsRead) => self.request_read(),
+        }
+    }
+
+    fn wait_for_feed(&mut self, pace: Pace) -> Next {
+        self.cursor.pace = pace;
+        self.feed.waiting.cursors.push_back(self.id);
+        Next::Later
+    }
+
+    fn request_read(&mut self) -> Next {
+        self.fall_behind();
+        let (push_size_max, is_latest) = (self.env.settings.push_size_max, self.subscription.is_latest());
+        // A filtered read leaves credit for the live cursors of other partitions, which would otherwise have to leave their audiences.
+        let share = self.subscription.credit.left().div_ceil(if self.subscription.selection.is_some() { 2 } else { 1 });
+        let size_max = if is_latest { push_size_max } else { push_size_max.min(share) };
+        if self.subscription.credit.start_read(self.id, if is_latest { 0 } else { size_max }) {
+            self.cursor.state = State::Stopped;
+            self.env.events.push(Event::CursorRead { cursor: self.id, position: self.cursor.position, size_max });
+        }
+        Next::Later
+    }
+
+    pub fn is_in_audience(&self) -> bool {
+        self.subscription.selection.is_some() && self.cursor.pace == Pace::Live
+    }
+
+    /// Leaves the audience, if any, and drops what was queued. The position then says where to go on.
+    pub fn fall_behind(&mut self) {
+        let was_live = std::mem::replace(&mut self.cursor.pace, Pace::Behind) != Pace::Behind;
+        let Some(selection) = self.subscription.selection.as_ref().filter(|_| was_live) else { return };
+        let (position, cost, emptied) = self.feed.membership().leave(self.id, selection.id);
+        if let Some(due_ms) = emptied.and_then(|audience| audience.due_ms) {
+            self.env.timers.remove(&(due_ms, self.cursor.feed, selection.id));
+        }
+        self.charge_matching(cost as f64);
+        self.skip_to(position.next);
+        self.cursor.position.leader_epoch = position.leader_epoch;
+        self.cursor.queued = VecDeque::new();
+    }
+
+    pub fn charge_matching(&mut self, cost: f64) {
+        if let Some(cost) = self.outlet.add_matching_cost(cost) {
+            self.env.events.push(Event::MatchingCost { outlet: self.subscription.outlet, cost });
+        }
+    }
+
+    // Stored batches.
+
+    fn send_stored(&mut self, run: &mut Run<impl Host>) -> Result<Next, Refusal> {
+        let (feed, from, pace) = (self.cursor.feed, self.cursor.position.next, self.cursor.pace);
+        if from >= self.feed.end() {
+            return Ok(self.wait_for_feed(Pace::Live));
+        }
+        self.wait_if_busy(run)?;
+        let (credit, push_size_max) = (&self.subscription.credit, self.env.settings.push_size_max);
+        let in_ring = run.read(feed, from, credit.left().min(push_size_max).min(self.outlet.read_size_max()));
+        let may_use_window = pace != Pace::Behind || from >= self.cursor.window_from;
+        let payload = match (in_ring, self.env.window.get(feed, from).filter(|_| may_use_window)) {
+            (Some(found), _) if found.size <= credit.left() || credit.may_overdraw() => found,
+            (None, Some(found)) if found.size <= credit.left().min(self.outlet.push_size_max()) => found,
+            (None, None) if pace != Pace::Behind => return self.wait_for_feed_read(),
+            _ => return Err(Refusal::NeedsRead),
+        };
+        self.send(run, std::slice::from_ref(&payload), None)?;
+        self.count_stored(&payload);
+        if payload.next >= self.feed.end() {
+            return Ok(self.wait_for_feed(Pace::Live));
+        }
+        self.cursor.pace = if pace == Pace::Behind { pace } else { Pace::Live };
+        Ok(Next::InTurn)
+    }
+
+    fn wait_for_feed_read(&mut self) -> Result<Next, Refusal> {
+        let from = self.cursor.position.next;
+        if self.cursor.pace == Pace::AfterFeedRead && self.feed.read_from != Some(from) {
+            return Err(Refusal::NeedsRead);
+        }
+        if self.feed.read_from.is_none() {
+            self.feed.read_from = Some(from);
+            self.env.events.push(Event::FeedRead { feed: self.cursor.feed, from });
+        }
+        Ok(self.wait_for_feed(if self.feed.read_from == Some(from) { Pace::AfterFeedRead } else { Pace::Live }))
+    }
+
+    fn count_stored(&mut self, payload: &Payload) {
+        let counters = &mut self.env.counters;
+        if self.cursor.pace == Pace::Behind {
+            counters.caught_up_size += payload.size as u64;
+            return;
+        }
+        counters.deliveries += 1;
+        if payload.next > self.feed.published_end {
+            self.feed.published_end = payload.next;
+            counters.publishes += 1;
+            counters.published_size += payload.size as u64;
+        }
+    }
+
+    // Selected records.
+
+    /// Joins the audience if the cursor has reached the matcher. After a catch-up, it may take a last few records from memory.
+    fn join(&mut self, run: &mut Run<impl Host>, recent: Option<Arc<Mutex<Recent>>>) -> Result<(), Refusal> {
+        let selection = self.subscription.selection.clone().expect("the subscription has a selection");
+        let (from, Settings { push_size_max, step_cost, .. }) = (self.cursor.position.next, self.env.settings);
+        Arc::clone(&self.feed.membership().matcher).with(|matcher| {
+            let progress = matcher.progress();
+            // A follower may not have reached the end that the leader reported.
+            if from >= progress.next && from < self.cursor.start_end {
+                matcher.await_progress(self.feed.membership().member);
+                return Err(Refusal::Wait(self.wait_for_feed(Pace::Behind)));
+            }
+            if from < progress.next {
+                let recent = recent.filter(|_| progress.next >= self.cursor.start_end).ok_or(Refusal::NeedsRead)?;
+                let (catch_up, mut budget) = (CatchUp::new(Arc::clone(&selection), from, push_size_max), 4 * step_cost);
+                let records = catch_up.close_gap(matcher, &lock(&recent), &mut budget, &self.env.hub);
+                run.spend(4 * step_cost - budget);
+                self.cursor.queued.push_back(Encoded::of(&records.ok_or(Refusal::NeedsRead)?, from, progress));
+            }
+            run.spend(selection.filter.keys.as_ref().map_or(0, |keys| keys.keys().len() + keys.prefixes().len()));
+            self.feed.membership().join(matcher, self.id, &selection, self.subscription.client, run.now.monotonic_ms);
+            self.cursor.pace = Pace::Live;
+            self.queue_progress(run.host, progress.at(from));
+            Ok(())
+        })
+    }
+
+    fn send_selected(&mut self, run: &mut Run<impl Host>) -> Result<Next, Refusal> {
+        while let Some(encoded) = self.cursor.queued.front().cloned() {
+            if !self.subscription.has_credit_for(encoded.size()) {
+                return Err(Refusal::NeedsRead);
+            }
+            self.wait_if_busy(run)?;
+            self.send(run, &encoded.payloads, Some(encoded.progress))?;
+            self.cursor.queued.pop_front();
+        }
+        // Most cursors are idle, and should hold no memory.
+        (self.cursor.state, self.cursor.queued) = (State::Idle, VecDeque::new());
+        Ok(Next::Later)
+    }
+
+    /// The audience has had no match since its last push, up to this offset. Returns the offset from which the cursor needs records.
+    pub fn skip_to(&mut self, offset: Offset) -> Offset {
+        let Cursor { position, queued, .. } = &mut *self.cursor;
+        let Some(last) = queued.back() else {
+            position.next = position.next.max(offset);
+            return position.next;
+        };
+        last.progress.next.max(offset)
+    }
+
+    /// Encoding delays all subscribers of the partition, so it is not done for a cursor that cannot accept the result.
+    pub fn can_accept(&self, host: &impl Host, size: usize) -> bool {
+        let queued_size: usize = self.cursor.queued.iter().map(Encoded::size).sum();
+        let has_space = self.cursor.queued.len() + self.outlet.waiting.cursors.len() < QUEUED_MAX
+            && queued_size <= self.env.settings.push_size_max;
+        has_space && self.subscription.has_credit_for(queued_size + size) && self.outlet.is_writable(host)
+    }
+
+    pub fn queue(&mut self, encoded: Encoded) {
+        self.cursor.queued.push_back(encoded);
+    }
+
+    /// Leaves the audience without the records that it has just taken.
+    pub fn miss_records(&mut self) {
+        let next = self.cursor.position.next;
+        self.fall_behind();
+        self.cursor.position.next = next;
+    }
+
+    /// Queues an empty batch that tells the client that nothing has matched below `progress.next`. Returns false if none is needed.
+    pub fn queue_progress(&mut self, host: &impl Host, progress: Progress) -> bool {
+        let next = self.skip_to(progress.next);
+        let is_needed =
+            self.cursor.queued.is_empty() && next > self.cursor.position.pushed_next && self.can_accept(host, HEADER_SIZE);
+        if is_needed {
+            self.queue(Encoded::of(&SelectedRecords::new(0), next, progress.at(next)));
+        }
+        is_needed
+    }
+
+    // Sending.
+
+    /// Whether the outlet takes no push until it has an allowance, or until the next run.
+    pub fn is_outlet_busy(&self, run: &Run<impl Host>) -> bool {
+        self.outlet.awaits_allowance || self.outlet.size_in_run(run.number) >= self.env.settings.round_size
+    }
+
+    fn wait_if_busy(&mut self, run: &Run<impl Host>) -> Result<(), Refusal> {
+        if !self.is_outlet_busy(run) {
+            return Ok(());
+        }
+        self.outlet.waiting.cursors.push_back(self.id);
+        Err(Refusal::Wait(Next::Later))
+    }
+
+    fn send(&mut self, run: &mut Run<impl Host>, payloads: &[Rc<Payload>], progress: Option<Progress>) -> Result<(), Refusal> {
+        let size = size_of_all(payloads);
+        self.reserve(run, size, size + payloads.len() * FRAME_OVERHEAD)?;
+        let is_compacted = progress.is_some_and(|progress| self.cursor.position.pushed_next < progress.compacted_below);
+        for payload in payloads {
+            let freshness = progress.filter(|_| self.subscription.is_latest()).map(|progress| Freshness {
+                sent_at_ms: run.now.wall_ms.max(0) as u64,
+                is_behind: payload.next < progress.next,
+                lag_ms: progress.lag_ms(run.now.monotonic_ms),
+                is_compacted,
+            });
+            let head = self.head_of(payload, freshness.unwrap_or_default());
+            match self.outlet.socket {
+                Some(socket) => run.pushes.push(SocketPush { socket, head, payload: Rc::clone(payload) }),
+                None => self.env.events.push(Event::Push { cursor: self.id, head, batches: payload.to_vec() }),
+            }
+            run.spend(PUSH_COST + payload.size / 4096 + payload.parts_count());
+            self.cursor.position = Position { next: payload.next, pushed_next: payload.next, leader_epoch: payload.leader_epoch };
+        }
+        Ok(())
+    }
+
+    /// Takes the push's bytes from the send memory, the allowance and the credit.
+    fn reserve(&mut self, run: &mut Run<impl Host>, size: usize, framed_size: usize) -> Result<(), Refusal> {
+        let Settings { push_size_max, round_size, .. } = self.env.settings;
+        if framed_size > run.first_room || size > push_size_max + round_size {
+            return Err(Refusal::NeedsRead);
+        }
+        if framed_size > run.room {
+            run.budget = 0;
+            return Err(Refusal::Wait(Next::AfterSend));
+        }
+        let shortfall = self.outlet.shortfall(size);
+        if shortfall > 0 {
+            self.outlet.awaits_allowance = true;
+            self.env.events.push(Event::Allowance { outlet: self.subscription.outlet, size: shortfall });
+            self.outlet.waiting.cursors.push_front(self.id);
+            return Err(Refusal::Wait(Next::Later));
+        }
+        run.room -= framed_size;
+        self.outlet.on_pushed(run.number, size);
+        self.subscription.credit.spend(size);
+        run.filled.extend(self.is_outlet_busy(run).then_some(self.subscription.outlet));
+        Ok(())
+    }
+
+    fn head_of(&self, payload: &Payload, freshness: Freshness) -> Push {
+        Push {
+            topic: self.feed.partition.topic.0,
+            partition: self.feed.partition.index,
+            base: payload.base.0,
+            next: payload.next.0,
+            leader_epoch: payload.leader_epoch,
+            // The batches can be newer than the offsets that the feed last saw.
+            high_watermark: self.feed.ends.high_watermark.max(payload.next).0,
+            subscription: if self.subscription.is_tagged { self.subscription.number } else { 0 },
+            freshness,
+        }
+    }
+}

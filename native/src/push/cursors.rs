@@ -1,0 +1,518 @@
+//! Holds one thread's cursors and what they belong to, and runs their steps in turn.
+
+use super::cursor::{Attached, Cursor, Encoded, Environment, Next, Run, State};
+use super::feed::{Driving, Feed, Window};
+use super::filter::Selection;
+use super::flow::{Credit, Outlet, Subscription};
+use super::hub::{Hub, Inbox, Selections};
+use super::matcher::{LatestUse, Matcher, Matches};
+use super::payload::Payload;
+use super::scan::{Backfill, CatchUp, Purpose, Scan};
+use super::walk::BYTES_PER_COST;
+use super::{
+    Broken, Counters, CursorId, Ends, Event, FeedId, FeedSpec, Host, OutletId, Position, Quota, SelectionSpec, Settings,
+    SocketPush, SubscriptionId, SubscriptionSpec,
+};
+use crate::io::Doorbell;
+use crate::net::ConnectionNumber;
+use crate::storage::types::Offset;
+use crate::storage::Now;
+use rustc_hash::FxHashMap;
+use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::Arc;
+
+/// A run costs at most this many steps of filtering.
+const STEPS_PER_RUN: usize = 8;
+/// A matcher copies this many bytes out of ring memory at a time.
+const MATCHED_SIZE_MAX: usize = 64 << 10;
+/// The period between progress reports grows with the number of live cursors, so that a thread sends at most 500 a second.
+const PROGRESS_MS_PER_CURSOR: u64 = 2;
+const PROGRESS_PERIOD_MS: (u64, u64) = (1000, 30_000);
+
+#[derive(Clone, Copy)]
+enum Task {
+    Step(CursorId),
+    /// The feed's log or matcher may have advanced.
+    Advance(FeedId),
+    /// The matches of an audience, named by its selection, are due.
+    Distribute(FeedId, u64),
+    /// Tell an idle cursor's client how far nothing has matched. With `true`, also send the matches that wait for their interval.
+    Report(CursorId, bool),
+}
+
+pub struct Cursors {
+    env: Environment,
+    inbox: Arc<Inbox>,
+    outlets: FxHashMap<OutletId, Outlet>,
+    subscriptions: FxHashMap<SubscriptionId, Subscription>,
+    feeds: FxHashMap<FeedId, Feed>,
+    cursors: FxHashMap<CursorId, Cursor>,
+    by_socket: FxHashMap<ConnectionNumber, OutletId>,
+    /// Clients choose the numbers, so this map has the standard hasher.
+    by_number: HashMap<(OutletId, u32), SubscriptionId>,
+    selections: Selections,
+    tasks: VecDeque<Task>,
+    progress_due_ms: Option<u64>,
+    runs_count: u64,
+}
+
+impl Cursors {
+    /// Other threads ring `doorbell` when this one must run.
+    #[must_use]
+    pub fn new(settings: Settings, hub: Arc<Hub>, doorbell: Option<Arc<Doorbell>>) -> Self {
+        hub.latest.size_max.fetch_add(settings.latest_values_size_max, Relaxed);
+        let (window, timers, counters) = (Window::default(), BTreeSet::new(), Counters::default());
+        let (outlets, subscriptions, feeds, cursors, by_socket, by_number, selections, tasks) = Default::default();
+        let (env, inbox) =
+            (Environment { settings, hub, window, timers, events: Vec::new(), counters }, Arc::new(Inbox::new(doorbell)));
+        Self {
+            env,
+            inbox,
+            outlets,
+            subscriptions,
+            feeds,
+            cursors,
+            by_socket,
+            by_number,
+            selections,
+            tasks,
+            progress_due_ms: None,
+            runs_count: 0,
+        }
+    }
+
+    // Outlets. Each outlives its subscriptions.
+
+    pub fn open_outlet(&mut self, id: OutletId, socket: Option<ConnectionNumber>) {
+        self.outlets.insert(id, Outlet::new(socket));
+        self.by_socket.extend(socket.map(|socket| (socket, id)));
+    }
+
+    pub fn close_outlet(&mut self, id: OutletId) {
+        if let Some(socket) = self.outlets.remove(&id).and_then(|outlet| outlet.socket) {
+            self.by_socket.remove(&socket);
+        }
+    }
+
+    /// Its first waiting cursor then checks whether it can continue.
+    fn wake_outlet(&mut self, id: OutletId) -> &mut Outlet {
+        let outlet = self.outlets.get_mut(&id).expect("the outlet is open");
+        self.tasks.extend(outlet.waiting.pop(|cursor| self.cursors.contains_key(cursor)).map(Task::Step));
+        outlet
+    }
+
+    pub fn set_paused(&mut self, id: OutletId, is_paused: bool) {
+        self.wake_outlet(id).is_paused = is_paused;
+    }
+
+    /// Returns the unused allowance.
+    pub fn set_quota(&mut self, id: OutletId, quota: Quota) -> usize {
+        self.wake_outlet(id).set_quota(quota)
+    }
+
+    pub fn add_allowance(&mut self, id: OutletId, size: usize) {
+        self.wake_outlet(id).add_allowance(size);
+    }
+
+    pub fn on_writable(&mut self, socket: ConnectionNumber) {
+        if let Some(id) = self.by_socket.get(&socket) {
+            self.wake_outlet(*id);
+        }
+    }
+
+    // Subscriptions. Each outlives its cursors.
+
+    pub fn open_subscription(&mut self, id: SubscriptionId, spec: SubscriptionSpec) {
+        let SubscriptionSpec { outlet, number, is_tagged, client, .. } = spec;
+        let selection = spec.selection.map(|SelectionSpec { name, filter, interval_ms }| {
+            let (id, is_latest, interval_ms) = (self.env.hub.new_id(), interval_ms.is_some(), interval_ms.unwrap_or(0));
+            self.selections.get_or_create(&name, || Selection { id, filter, is_latest, interval_ms })
+        });
+        let credit = Credit::new(spec.credit, spec.credit_max);
+        self.subscriptions.insert(id, Subscription { outlet, number, is_tagged, client, selection, credit });
+        self.by_number.insert((outlet, number), id);
+    }
+
+    pub fn close_subscription(&mut self, id: SubscriptionId) {
+        if let Some(Subscription { outlet, number, .. }) = self.subscriptions.remove(&id) {
+            self.by_number.remove(&(outlet, number));
+        }
+    }
+
+    #[must_use]
+    pub fn find_subscription(&self, socket: ConnectionNumber, number: u32) -> Option<SubscriptionId> {
+        self.by_number.get(&(*self.by_socket.get(&socket)?, number)).copied()
+    }
+
+    pub fn add_credit(&mut self, id: SubscriptionId, size: i64) {
+        self.subscriptions.get_mut(&id).expect("the subscription is open").credit.add(size);
+        self.pass_turn(id);
+    }
+
+    fn pass_turn(&mut self, id: SubscriptionId) {
+        let credit = &mut self.subscriptions.get_mut(&id).expect("the subscription is open").credit;
+        self.tasks.extend(credit.take_next(|cursor| self.cursors.contains_key(cursor)).into_iter().flatten().map(Task::Step));
+    }
+
+    // Feeds. Each outlives its cursors.
+
+    pub fn open_feed(&mut self, id: FeedId, spec: FeedSpec) {
+        self.feeds.insert(id, Feed::new(id, spec, &self.env.hub, &self.inbox));
+        self.wake_feed(id);
+    }
+
+    pub fn close_feed(&mut self, id: FeedId) {
+        self.feeds.remove(&id);
+        if self.feeds.is_empty() {
+            self.env.window = Window::default();
+        }
+    }
+
+    fn feed(&mut self, id: FeedId) -> &mut Feed {
+        self.feeds.get_mut(&id).expect("the feed is open")
+    }
+
+    pub fn ends(&mut self, id: FeedId) -> Ends {
+        let Feed { ends, membership, .. } = self.feed(id);
+        membership.as_ref().map_or(*ends, |membership| membership.matcher.with(|matcher| ends.max(matcher.progress().ends)))
+    }
+
+    pub fn wake_feed(&mut self, id: FeedId) {
+        if self.feeds.get_mut(&id).is_some_and(|feed| !std::mem::replace(&mut feed.is_queued, true)) {
+            self.tasks.push_back(Task::Advance(id));
+        }
+    }
+
+    /// Takes new offsets, and perhaps batches that the feed's cursors may see, with the offset that they follow.
+    pub fn on_tail(&mut self, id: FeedId, ends: Ends, batches: Option<(Offset, Payload)>) {
+        let feed = self.feed(id);
+        feed.ends = feed.ends.max(ends);
+        if let Some((from, payload)) = batches.filter(|(from, payload)| payload.next > *from) {
+            self.env.window.insert(id, from, payload);
+        }
+        self.wake_feed(id);
+    }
+
+    /// If the read has failed, the live cursors read for themselves.
+    pub fn end_feed_read(&mut self, id: FeedId, has_failed: bool) {
+        let feed = self.feed(id);
+        feed.read_from = None;
+        if let Some(membership) = feed.membership.as_ref().filter(|_| has_failed) {
+            membership.matcher.with(|matcher| matcher.skip_to(feed.end()));
+        }
+        self.wake_feed(id);
+    }
+
+    pub fn break_feed(&mut self, id: FeedId) {
+        self.feeds[&id].membership.iter().for_each(|membership| membership.set_broken(&self.env.hub));
+        self.env.events.push(Event::FeedBroken(id));
+    }
+
+    pub fn on_unwatched(&mut self, id: FeedId) {
+        self.env.events.push(Event::FeedUnwatched(id));
+    }
+
+    pub fn set_latest_use(&mut self, id: FeedId, latest_use: LatestUse) {
+        let membership = self.feed(id).membership();
+        membership.matcher.with(|matcher| matcher.set_latest_use(membership.member, latest_use));
+    }
+
+    // Cursors.
+
+    /// The cursor is stopped at first.
+    pub fn open_cursor(&mut self, id: CursorId, subscription: SubscriptionId, feed: FeedId, start_end: Offset) {
+        self.cursors.insert(id, Cursor::new(subscription, feed, start_end));
+    }
+
+    pub fn start_cursor(&mut self, id: CursorId, position: Position) {
+        let cursor = self.cursors.get_mut(&id).expect("the cursor is open");
+        assert_eq!(cursor.state, State::Stopped, "a cursor is started once for each stop");
+        (cursor.state, cursor.position) = (State::Listed, position);
+        // After a catch-up it joins its audience before the next read takes the credit for that.
+        self.tasks.insert(if cursor.recent.is_some() { 0 } else { self.tasks.len() }, Task::Step(id));
+    }
+
+    /// Frees the credit that was reserved for the cursor's read, apart from what was sent.
+    pub fn end_read(&mut self, id: CursorId, sent_size: usize) {
+        let subscription = self.cursors[&id].subscription;
+        let credit = &mut self.subscriptions.get_mut(&subscription).expect("the subscription is open").credit;
+        credit.end_read(id);
+        credit.spend(sent_size);
+        self.pass_turn(subscription);
+    }
+
+    /// Sends a live cursor what it would otherwise get later.
+    pub fn flush_cursor(&mut self, id: CursorId) {
+        self.tasks.push_back(Task::Report(id, true));
+    }
+
+    pub fn close_cursor(&mut self, id: CursorId) -> Position {
+        self.attach(id).expect("the cursor is open").fall_behind();
+        let cursor = self.cursors.remove(&id).expect("the cursor is open");
+        let exists = |id: &CursorId| self.cursors.contains_key(id);
+        let subscription = self.subscriptions.get_mut(&cursor.subscription).expect("the subscription is open");
+        subscription.credit.on_removed(id, exists);
+        self.outlets.get_mut(&subscription.outlet).expect("the outlet is open").waiting.on_removed(exists);
+        self.feeds.get_mut(&cursor.feed).expect("the feed is open").waiting.on_removed(exists);
+        // It may have been woken for a turn, which now passes on.
+        let outlet = subscription.outlet;
+        self.wake_outlet(outlet);
+        self.pass_turn(cursor.subscription);
+        cursor.position
+    }
+
+    fn attach(&mut self, id: CursorId) -> Option<Attached<'_>> {
+        let cursor = self.cursors.get_mut(&id)?;
+        let subscription = self.subscriptions.get_mut(&cursor.subscription).expect("the subscription is open");
+        let outlet = self.outlets.get_mut(&subscription.outlet).expect("the outlet is open");
+        let feed = self.feeds.get_mut(&cursor.feed).expect("the feed is open");
+        Some(Attached { id, cursor, subscription, outlet, feed, env: &mut self.env })
+    }
+
+    // Scans of the log, for filtered feeds.
+
+    fn scan(&mut self, feed: FeedId, purpose: impl FnOnce(&mut Matcher) -> Purpose) -> Scan {
+        let matcher = Arc::clone(&self.feed(feed).membership().matcher);
+        Scan::new(&self.env.hub, &matcher, matcher.with(purpose), self.env.settings.step_cost)
+    }
+
+    /// Answers `Event::FeedRead`.
+    pub fn scan_for_feed(&mut self, feed: FeedId) -> Scan {
+        self.scan(feed, |_| Purpose::Follow { has_read: false })
+    }
+
+    /// Loads up to `span` older offsets into the latest values, which the feed must be using.
+    pub fn scan_older(&mut self, feed: FeedId, from_min: Offset, span: u64) -> Scan {
+        self.scan(feed, |matcher| Purpose::Backfill(Backfill::new(matcher.latest().expect("latest values"), from_min, span)))
+    }
+
+    /// Answers `Event::CursorRead`.
+    pub fn scan_for_cursor(&mut self, id: CursorId, size_max: usize) -> Scan {
+        let Attached { cursor, subscription, feed, .. } = self.attach(id).expect("the cursor is open");
+        cursor.recent = Some(feed.membership().matcher.with(Matcher::keep_recent));
+        let selection = subscription.selection.clone().expect("the subscription has a selection");
+        let (feed, catch_up) = (cursor.feed, CatchUp::new(selection, cursor.position.next, size_max));
+        self.scan(feed, |_| Purpose::CatchUp(catch_up))
+    }
+
+    /// Whether the latest values have everything that a stopped cursor wants.
+    pub fn is_covered(&mut self, id: CursorId) -> bool {
+        let Attached { cursor, subscription, feed, .. } = self.attach(id).expect("the cursor is open");
+        let filter = &subscription.selection.as_ref().expect("the subscription has a selection").filter;
+        feed.membership()
+            .matcher
+            .with(|matcher| matcher.latest().is_some_and(|latest| latest.covers(cursor.position.next, filter)))
+    }
+
+    // Running.
+
+    /// Works for a bounded time, and returns true if more work is ready. The pushes have at most `room` bytes. The caller must send
+    /// them before the next run.
+    pub fn run(&mut self, host: &mut impl Host, now: Now, room: usize, pushes: &mut Vec<SocketPush>) -> bool {
+        self.runs_count += 1;
+        self.fire_timers(now.monotonic_ms);
+        let budget = STEPS_PER_RUN * self.env.settings.step_cost;
+        let mut run = Run {
+            host,
+            now,
+            number: self.runs_count,
+            budget,
+            room,
+            first_room: room,
+            pushes,
+            filled: Vec::new(),
+            last_read: None,
+        };
+        let mut postponed = Vec::new();
+        while self.take_news() && run.budget > 0 {
+            while run.budget > 0 {
+                let Some(task) = self.tasks.pop_front() else { break };
+                run.spend(1);
+                match task {
+                    Task::Step(cursor) => postponed.extend((self.step(&mut run, cursor) == Next::AfterSend).then_some(task)),
+                    Task::Advance(feed) => self.advance(&mut run, feed),
+                    Task::Distribute(feed, selection) => self.distribute(&mut run, feed, selection),
+                    Task::Report(cursor, is_flush) => self.report(&run, cursor, is_flush),
+                }
+            }
+        }
+        for outlet in run.filled {
+            self.wake_outlet(outlet);
+        }
+        postponed.into_iter().rev().for_each(|task| self.tasks.push_front(task));
+        !self.tasks.is_empty()
+    }
+
+    /// Queues the feeds that matchers have news for. Returns false if there is no task, and other threads will then wake this one.
+    fn take_news(&mut self) -> bool {
+        loop {
+            let feeds = self.inbox.take(!self.tasks.is_empty());
+            if feeds.is_empty() {
+                return !self.tasks.is_empty();
+            }
+            feeds.into_iter().for_each(|feed| self.wake_feed(feed));
+        }
+    }
+
+    fn fire_timers(&mut self, now_ms: u64) {
+        while let Some(&(_, feed, selection)) = self.env.timers.first().filter(|(due_ms, ..)| *due_ms <= now_ms) {
+            self.env.timers.pop_first();
+            self.feed(feed).membership().audiences.get_mut(&selection).expect("a timer ends with its audience").due_ms = None;
+            self.tasks.push_back(Task::Distribute(feed, selection));
+        }
+        if self.progress_due_ms.take_if(|due_ms| *due_ms <= now_ms).is_some() {
+            let mut memberships = self.feeds.values().filter_map(|feed| feed.membership.as_ref()).peekable();
+            let (has_memberships, count) = (memberships.peek().is_some(), self.tasks.len());
+            let live = memberships.flat_map(|membership| membership.audiences.values()).flat_map(|audience| &audience.cursors);
+            self.tasks.extend(live.map(|cursor| Task::Report(*cursor, false)));
+            let period_ms = (self.tasks.len() - count) as u64 * PROGRESS_MS_PER_CURSOR;
+            self.progress_due_ms =
+                has_memberships.then_some(now_ms + period_ms.clamp(PROGRESS_PERIOD_MS.0, PROGRESS_PERIOD_MS.1));
+        }
+    }
+
+    fn step(&mut self, run: &mut Run<impl Host>, id: CursorId) -> Next {
+        let Some(mut attached) = self.attach(id) else { return Next::Later };
+        let (next, subscription) = (attached.step(run), attached.cursor.subscription);
+        let (outlet, has_waiting) = (attached.subscription.outlet, !attached.outlet.waiting.cursors.is_empty());
+        if has_waiting && !attached.is_outlet_busy(run) && attached.outlet.is_writable(run.host) {
+            self.wake_outlet(outlet);
+        }
+        self.pass_turn(subscription);
+        self.tasks.extend((next == Next::InTurn).then_some(Task::Step(id)));
+        next
+    }
+
+    fn advance(&mut self, run: &mut Run<impl Host>, id: FeedId) {
+        let Some(feed) = self.feeds.get_mut(&id) else { return };
+        feed.is_queued = false;
+        let matcher = feed.membership.as_ref().map(|membership| Arc::clone(&membership.matcher));
+        let driving = match &matcher {
+            Some(matcher) => matcher.with(|matcher| self.advance_matcher(run, id, matcher)),
+            None => watch(run, id, feed).map(|()| Driving::Wait),
+        };
+        let feed = self.feeds.get_mut(&id).expect("the feed is open");
+        match driving {
+            Err(Broken) => return self.break_feed(id),
+            Ok(Driving::Read) => self.env.events.push(Event::FeedRead { feed: id, from: *feed.read_from.insert(feed.end()) }),
+            Ok(Driving::Continue | Driving::Wait) => {}
+        }
+        self.tasks.extend(feed.waiting.cursors.drain(..).map(Task::Step));
+        if driving.is_ok_and(|driving| driving == Driving::Continue) {
+            self.wake_feed(id);
+        }
+        self.env.hub.limit_latest_values(None);
+    }
+
+    fn advance_matcher(&mut self, run: &mut Run<impl Host>, id: FeedId, matcher: &mut Matcher) -> Result<Driving, Broken> {
+        let (feed, now_ms) = (self.feeds.get_mut(&id).expect("the feed is open"), run.now.monotonic_ms);
+        let (member, mut driving) = (feed.membership().member, Driving::Wait);
+        if matcher.progress().is_broken {
+            return Err(Broken);
+        }
+        feed.ends = feed.ends.max(matcher.progress().ends);
+        if matcher.is_driver(member) {
+            watch(run, id, feed)?;
+            let (end, mut budget) = (feed.end(), self.env.settings.step_cost);
+            if feed.read_from.is_none() {
+                let read = |from| run.read(id, from, MATCHED_SIZE_MAX).or_else(|| self.env.window.get(id, from));
+                driving = feed.membership().drive(matcher, end, &mut budget, read);
+                run.spend(self.env.settings.step_cost - budget);
+            }
+            matcher.set_ends(feed.ends, end, now_ms);
+        }
+        self.progress_due_ms.get_or_insert(now_ms + PROGRESS_PERIOD_MS.0);
+        for selection in matcher.take_news(member) {
+            match feed.membership().audiences.get_mut(&selection).map(|audience| audience.schedule(now_ms)) {
+                Some(Some(due_ms)) => drop(self.env.timers.insert((due_ms, id, selection))),
+                Some(None) => self.tasks.push_back(Task::Distribute(id, selection)),
+                None => {}
+            }
+        }
+        Ok(driving)
+    }
+
+    /// Encodes an audience's matches once, and queues them for its cursors. One that cannot accept them leaves, and reads them later.
+    fn distribute(&mut self, run: &mut Run<impl Host>, id: FeedId, selection: u64) {
+        let Some(membership) = self.feeds.get_mut(&id).map(Feed::membership) else { return };
+        let size_max = self.env.settings.push_size_max;
+        let (matches, progress) =
+            membership.matcher.with(|matcher| (matcher.take_matches(selection, size_max), matcher.progress()));
+        let Some(Matches { from, records, matching_cost, cost }) = matches else { return };
+        let cursors: Vec<CursorId> = membership.audiences[&selection].cursors.iter().copied().collect();
+        // A cursor that joined after the first match has some of the records already, and needs another encoding.
+        let mut by_start = FxHashMap::<Offset, Encoded>::default();
+        run.spend(cost);
+        for id in &cursors {
+            let mut attached = self.attach(*id).expect("a closed cursor has left its audience");
+            attached.charge_matching(matching_cost as f64 / cursors.len() as f64);
+            let start = attached.skip_to(from);
+            let is_affordable = start == from || run.budget > 0 || by_start.contains_key(&start);
+            match &records {
+                Some(_) if start >= progress.next => continue,
+                Some(records) if is_affordable && attached.can_accept(run.host, records.size()) => {
+                    attached.env.counters.deliveries += 1;
+                    let encoded = by_start.entry(start).or_insert_with(|| {
+                        run.spend(records.size() / BYTES_PER_COST);
+                        Encoded::of(records, start, progress)
+                    });
+                    attached.queue(encoded.clone());
+                }
+                _ => attached.miss_records(),
+            }
+            self.wake_idle(*id);
+        }
+        self.env.counters.publishes += by_start.len() as u64;
+        self.env.counters.published_size += by_start.values().map(|encoded| encoded.size() as u64).sum::<u64>();
+    }
+
+    fn report(&mut self, run: &Run<impl Host>, id: CursorId, is_flush: bool) {
+        let Some(mut attached) = self.attach(id).filter(|attached| attached.is_in_audience()) else { return };
+        let selection = attached.subscription.selection.as_ref().expect("the subscription has a selection").id;
+        let (next, progress) =
+            attached.feed.membership().matcher.with(|matcher| (matcher.position_of(selection), matcher.progress()));
+        if is_flush && attached.skip_to(next) < progress.next {
+            attached.fall_behind();
+        } else if !attached.queue_progress(run.host, progress.at(next)) {
+            return;
+        }
+        self.wake_idle(id);
+    }
+
+    /// The cursor goes first, so that what was encoded for it is sent before more is encoded.
+    fn wake_idle(&mut self, id: CursorId) {
+        if let Some(cursor) = self.cursors.get_mut(&id).filter(|cursor| cursor.state == State::Idle) {
+            cursor.state = State::Listed;
+            self.tasks.push_front(Task::Step(id));
+        }
+    }
+
+    /// The time at which `run` must be called even if nothing happens.
+    #[must_use]
+    pub fn deadline_ms(&self) -> Option<u64> {
+        self.env.timers.first().map(|(due_ms, ..)| *due_ms).into_iter().chain(self.progress_due_ms).min()
+    }
+
+    #[must_use]
+    pub fn events_count(&self) -> usize {
+        self.env.events.len()
+    }
+
+    pub fn take_events(&mut self) -> Vec<Event> {
+        std::mem::take(&mut self.env.events)
+    }
+
+    /// The counts since the last call, and the bytes of the whole node's latest values.
+    pub fn take_counters(&mut self) -> (Counters, usize) {
+        let Environment { hub, counters, .. } = &mut self.env;
+        counters.scanned_size = hub.scanned_size.swap(0, Relaxed) as u64;
+        counters.evicted_size = hub.evicted_size.swap(0, Relaxed) as u64;
+        (std::mem::take(counters), hub.latest.size.load(Relaxed))
+    }
+}
+
+fn watch(run: &mut Run<impl Host>, id: FeedId, feed: &mut Feed) -> Result<(), Broken> {
+    feed.ends = feed.ends.max(run.host.watch(id, feed.end())?.unwrap_or_default());
+    Ok(())
+}

@@ -1,0 +1,192 @@
+//! Flow control: a subscription's credit, and an outlet's socket and quota.
+
+use super::filter::Selection;
+use super::{CursorId, Host, OutletId, Quota};
+use crate::net::ConnectionNumber;
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+/// Cursors that wait for the same thing, oldest first. A removed cursor stays listed for a while, so that removing it is cheap.
+#[derive(Default)]
+pub struct WaitList {
+    pub cursors: VecDeque<CursorId>,
+    removals_count: usize,
+}
+
+impl WaitList {
+    /// Called when a cursor that may be listed has been removed.
+    pub fn on_removed(&mut self, exists: impl Fn(&CursorId) -> bool) {
+        self.removals_count += 1;
+        if 2 * self.removals_count > self.cursors.len() {
+            self.cursors.retain(exists);
+            self.removals_count = 0;
+        }
+    }
+
+    pub fn pop(&mut self, exists: impl Fn(&CursorId) -> bool) -> Option<CursorId> {
+        std::iter::from_fn(|| self.cursors.pop_front()).find(exists)
+    }
+}
+
+pub struct Subscription {
+    pub outlet: OutletId,
+    pub number: u32,
+    pub is_tagged: bool,
+    pub client: u64,
+    pub selection: Option<Arc<Selection>>,
+    pub credit: Credit,
+}
+
+impl Subscription {
+    pub fn is_latest(&self) -> bool {
+        self.selection.as_ref().is_some_and(|selection| selection.is_latest)
+    }
+
+    /// Latest values may exceed the credit. A frequently updated key is always near the end of the partition, so pushes that
+    /// stopped at the credit would never reach it.
+    pub fn has_credit_for(&self, size: usize) -> bool {
+        self.credit.left() >= if self.is_latest() { 1 } else { size }
+    }
+}
+
+/// The bytes that a client has allowed one subscription, and the cursors that wait for them.
+#[derive(Default)]
+pub struct Credit {
+    /// Without what is reserved for the read. Negative after an overdraft.
+    balance: i64,
+    balance_max: i64,
+    /// The cursor that TypeScript reads for, and the bytes that are reserved for it.
+    read: Option<(CursorId, usize)>,
+    starved: WaitList,
+    /// The cursors that wait for the read to end.
+    unread: WaitList,
+}
+
+impl Credit {
+    pub fn new(balance: i64, balance_max: i64) -> Self {
+        Self { balance: balance.min(balance_max), balance_max, ..Self::default() }
+    }
+
+    pub fn left(&self) -> usize {
+        self.balance.max(0) as usize
+    }
+
+    pub fn add(&mut self, size: i64) {
+        self.balance = self.balance.saturating_add(size).min(self.balance_max);
+    }
+
+    pub fn spend(&mut self, size: usize) {
+        self.balance -= size as i64;
+    }
+
+    /// An overdraft would take the credit that the read was promised.
+    pub fn may_overdraw(&self) -> bool {
+        self.read.is_none()
+    }
+
+    pub fn wait(&mut self, cursor: CursorId) {
+        self.starved.cursors.push_back(cursor);
+    }
+
+    /// Returns false if the cursor has to wait for another one's read.
+    pub fn start_read(&mut self, cursor: CursorId, reserved_size: usize) -> bool {
+        if self.read.is_some() {
+            self.unread.cursors.push_back(cursor);
+            return false;
+        }
+        self.spend(reserved_size);
+        self.read = Some((cursor, reserved_size));
+        true
+    }
+
+    pub fn end_read(&mut self, cursor: CursorId) {
+        if let Some((_, reserved_size)) = self.read.take_if(|(reader, _)| *reader == cursor) {
+            self.balance += reserved_size as i64;
+        }
+    }
+
+    pub fn on_removed(&mut self, cursor: CursorId, exists: impl Fn(&CursorId) -> bool) {
+        self.end_read(cursor);
+        self.starved.on_removed(&exists);
+        self.unread.on_removed(&exists);
+    }
+
+    /// The cursors whose turn it is. Each calls this again after its step, so a little credit does not wake thousands.
+    pub fn take_next(&mut self, exists: impl Fn(&CursorId) -> bool) -> [Option<CursorId>; 2] {
+        if self.balance <= 0 {
+            return [None; 2];
+        }
+        [self.starved.pop(&exists), if self.read.is_none() { self.unread.pop(&exists) } else { None }]
+    }
+}
+
+#[derive(Default)]
+pub struct Outlet {
+    /// Without one, TypeScript sends the pushes.
+    pub socket: Option<ConnectionNumber>,
+    pub is_paused: bool,
+    /// Its cursors are woken one after another, for as long as it accepts pushes.
+    pub waiting: WaitList,
+    quota: Quota,
+    /// Bytes that TypeScript has charged to the quota in advance.
+    allowance: usize,
+    pub awaits_allowance: bool,
+    matching_cost: f64,
+    /// The number of the last run in which it got pushes, and their bytes.
+    round: (u64, usize),
+}
+
+impl Outlet {
+    pub fn new(socket: Option<ConnectionNumber>) -> Self {
+        Self { socket, ..Self::default() }
+    }
+
+    pub fn is_writable(&self, host: &impl Host) -> bool {
+        !self.is_paused && self.socket.is_none_or(|socket| host.is_writable(socket))
+    }
+
+    /// Returns the unused allowance.
+    pub fn set_quota(&mut self, quota: Quota) -> usize {
+        self.quota = quota;
+        std::mem::take(&mut self.allowance)
+    }
+
+    pub fn push_size_max(&self) -> usize {
+        self.quota.push_size_max.unwrap_or(usize::MAX)
+    }
+
+    /// The size for which to look up batches. Staying within a new allowance ensures that it suffices.
+    pub fn read_size_max(&self) -> usize {
+        self.push_size_max().min(if self.allowance > 0 { self.allowance } else { usize::MAX })
+    }
+
+    /// The bytes that the allowance lacks for a push of this size.
+    pub fn shortfall(&self, size: usize) -> usize {
+        self.quota.push_size_max.map_or(0, |_| size.saturating_sub(self.allowance))
+    }
+
+    pub fn add_allowance(&mut self, size: usize) {
+        self.allowance += size;
+        self.awaits_allowance = false;
+    }
+
+    pub fn size_in_run(&self, run: u64) -> usize {
+        if self.round.0 == run {
+            self.round.1
+        } else {
+            0
+        }
+    }
+
+    pub fn on_pushed(&mut self, run: u64, size: usize) {
+        self.round = (run, self.size_in_run(run) + size);
+        self.allowance = self.allowance.saturating_sub(size);
+    }
+
+    /// Returns the cost to report, if it is enough. A paused outlet gets no records, and pays when it reads them later.
+    pub fn add_matching_cost(&mut self, cost: f64) -> Option<f64> {
+        let cost_max = self.quota.matching_cost_max.filter(|_| !self.is_paused)?;
+        self.matching_cost += cost;
+        (self.matching_cost >= cost_max).then(|| std::mem::take(&mut self.matching_cost))
+    }
+}

@@ -1,0 +1,477 @@
+//! Decodes a partition's new records once for the whole node, and collects those that live cursors have selected.
+//!
+//! Each thread with filtered cursors of the partition is a member. The first member, the driver, follows the log. That is the
+//! partition's own thread if it is a member. Another member is woken only when one of its audiences gets a first pending record.
+//! An audience is the live cursors of one thread that have the same selection.
+//!
+//! Invariants, whenever the lock is free:
+//!
+//! 1. Every record below `next` is reflected in the latest values, and was offered to the audiences that existed at the time.
+//! 2. An audience has taken all its matches below `Pending::from`, or below `next` if nothing is pending.
+//! 3. An audience that cannot keep a match keeps `from`. Its cursors then read the log from there, so no limit loses a record.
+
+use super::filter::{FilterIndex, Selection};
+use super::hub::{lock, Hub, Inbox};
+use super::latest_values::LatestValues;
+use super::payload::{Selected, SelectedRecords};
+use super::walk::{Input, Record, Step, Walk, BYTES_PER_COST};
+use super::{Ends, FeedId};
+use crate::storage::types::Offset;
+use rustc_hash::FxHashMap;
+use std::collections::VecDeque;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockWriteGuard, Weak};
+
+/// The most filters of one client that a record is matched against. Its further filters are evaluated under its own quota.
+const OVERLAPS_MAX: usize = 32;
+/// `OVERLAPS_MAX` is checked for one in this many records, because the check costs as much as matching.
+const OVERLAP_CHECK_EVERY: u64 = 16;
+/// The most bytes of matched records that wait for one thread.
+const PENDING_SIZE_MAX: usize = 16 << 20;
+/// An audience of latest values notes the offsets of this many matches. With more, it searches the latest values when its push is
+/// due, and may look at `VISITS_PER_MATCH` entries for each match.
+const PENDING_OFFSETS_MAX: usize = 512;
+const VISITS_PER_MATCH: usize = 16;
+/// The most entries of the latest values that one step looks at. That takes less than a millisecond.
+pub const ENTRY_VISITS_MAX: usize = 20_000;
+const RECENT_SIZE_MAX: usize = 256 << 10;
+
+pub struct SharedMatcher(Mutex<Matcher>);
+
+impl SharedMatcher {
+    pub fn new(hub: &Arc<Hub>, topic: &str, ends: Ends, next: Offset, leader_epoch: i32) -> Self {
+        let index = lock(&hub.indexes).get_or_create(topic, RwLock::default);
+        Self(Mutex::new(Matcher {
+            hub: Arc::clone(hub),
+            progress: Progress { next, ends, leader_epoch, compacted_below: Offset(0), lag: None, is_broken: false },
+            latest: None,
+            index,
+            audiences: Audiences::default(),
+            recent: Weak::new(),
+        }))
+    }
+
+    /// Wakes the members that have news only after the lock is free, so that they do not wake up to wait for it.
+    pub fn with<T>(&self, act: impl FnOnce(&mut Matcher) -> T) -> T {
+        let mut matcher = lock(&self.0);
+        let result = act(&mut matcher);
+        let unsent = matcher.audiences.members.iter_mut().filter(|member| member.news == News::Unsent);
+        let to_wake: Vec<_> = unsent.map(Member::send_news).collect();
+        drop(matcher);
+        to_wake.into_iter().for_each(|(inbox, feed)| inbox.put(feed));
+        result
+    }
+}
+
+/// How much a thread needs the latest values. They are dropped when no member does.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum LatestUse {
+    None,
+    /// They are kept up to date for the next subscriber, and evicted first.
+    Idle,
+    Active,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum News {
+    None,
+    Unsent,
+    Sent,
+}
+
+struct Member {
+    id: u64,
+    inbox: Arc<Inbox>,
+    feed: FeedId,
+    latest_use: LatestUse,
+    news: News,
+    /// The selections of its audiences that have got a first pending record.
+    due: Vec<u64>,
+    awaits_progress: bool,
+}
+
+impl Member {
+    fn notify(&mut self) {
+        self.news = self.news.max(News::Unsent);
+    }
+
+    fn send_news(&mut self) -> (Arc<Inbox>, FeedId) {
+        self.news = News::Sent;
+        (Arc::clone(&self.inbox), self.feed)
+    }
+}
+
+/// Every record that was readable at `current_at_ms` has been matched. That will hold for `goal_at_ms` once `goal` is reached.
+#[derive(Clone, Copy)]
+struct Lag {
+    current_at_ms: u64,
+    goal: Offset,
+    goal_at_ms: u64,
+}
+
+#[derive(Clone, Copy)]
+pub struct Progress {
+    pub next: Offset,
+    /// The partition's offsets, as the driver knows them.
+    pub ends: Ends,
+    pub leader_epoch: i32,
+    /// Below this offset, latest values may come from a log that was already compacted when it was read.
+    pub compacted_below: Offset,
+    lag: Option<Lag>,
+    /// The log was truncated, or the replica has another role.
+    pub is_broken: bool,
+}
+
+impl Progress {
+    /// The progress of a cursor or an audience that is at this offset.
+    #[must_use]
+    pub fn at(self, next: Offset) -> Self {
+        Self { next, ..self }
+    }
+
+    /// How long the matcher has been behind the end of the partition. The estimate can be up to twice the real value.
+    pub fn lag_ms(&self, now_ms: u64) -> u64 {
+        self.lag.map_or(0, |lag| now_ms.saturating_sub(lag.current_at_ms))
+    }
+}
+
+#[derive(Default)]
+struct Pending {
+    /// The offset of the first match.
+    from: Option<Offset>,
+    /// The matches of a filter, or those of latest values.
+    records: Vec<Selected>,
+    offsets: Vec<Offset>,
+    count: usize,
+    cost: usize,
+    /// Its part of `Inbox::pending_size`.
+    size: usize,
+}
+
+struct Audience {
+    selection: Arc<Selection>,
+    member: u64,
+    inbox: Arc<Inbox>,
+    /// The client of its first cursor.
+    client: u64,
+    pending: Pending,
+    /// False once it has missed a match. It is then no longer in the filter index.
+    is_collecting: bool,
+}
+
+impl Audience {
+    fn take_pending(&mut self) -> Pending {
+        self.inbox.pending_size.fetch_sub(self.pending.size, Relaxed);
+        std::mem::take(&mut self.pending)
+    }
+
+    fn set_due(&mut self, from: Offset, members: &mut [Member]) {
+        if self.pending.from.is_none() {
+            self.pending.from = Some(from);
+            let member = members.iter_mut().find(|member| member.id == self.member).expect("a member outlives its audiences");
+            member.due.push(self.selection.id);
+            member.notify();
+        }
+    }
+
+    /// Returns false if the record cannot be kept. `shares_count` audiences hold its bytes together.
+    fn add(&mut self, record: &Selected, shares_count: usize) -> bool {
+        let pending = &mut self.pending;
+        pending.count += 1;
+        pending.cost += 2 + record.size() / BYTES_PER_COST;
+        if self.selection.is_latest {
+            pending.offsets.extend((pending.count <= PENDING_OFFSETS_MAX).then_some(record.offset));
+            return true;
+        }
+        // Other threads may free their shares long before this one does.
+        let size = size_of::<Selected>() + record.size() / shares_count.min(8);
+        pending.records.push(record.clone());
+        pending.size += size;
+        self.inbox.pending_size.fetch_add(size, Relaxed) < PENDING_SIZE_MAX
+    }
+}
+
+#[derive(Default)]
+struct Audiences {
+    members: Vec<Member>,
+    by_selection: FxHashMap<u64, Audience>,
+    /// The selections that have stopped collecting, and are still in the filter index.
+    stopped: Vec<Arc<Selection>>,
+    /// The records so far that matched more than `OVERLAPS_MAX` audiences.
+    wide_matches_count: u64,
+}
+
+impl Audiences {
+    fn offer(&mut self, record: &Selected, selections: &[u64]) {
+        let is_wide = selections.len() > OVERLAPS_MAX;
+        let mut overlaps = (is_wide && self.wide_matches_count.is_multiple_of(OVERLAP_CHECK_EVERY)).then(FxHashMap::default);
+        self.wide_matches_count += u64::from(is_wide);
+        for selection in selections {
+            let Some(audience) = self.by_selection.get_mut(selection).filter(|audience| audience.is_collecting) else { continue };
+            audience.set_due(record.offset, &mut self.members);
+            let count =
+                overlaps.as_mut().map(|counts| *counts.entry(audience.client).and_modify(|count| *count += 1).or_insert(1));
+            audience.is_collecting = audience.add(record, selections.len()) && count <= Some(OVERLAPS_MAX);
+            if !audience.is_collecting {
+                self.stopped.push(Arc::clone(&audience.selection));
+            }
+        }
+    }
+}
+
+/// What an audience has matched since its last push.
+pub struct Matches {
+    pub from: Offset,
+    /// `None` if some are missing or they exceed one push. The cursors must then read the log.
+    pub records: Option<SelectedRecords>,
+    /// The cost of matching, which the clients pay, and that of collecting the records just now.
+    pub matching_cost: usize,
+    pub cost: usize,
+}
+
+/// The newest batches that were matched, each with the offset that it was read from. They are kept only while a cursor reads the
+/// log. The matcher moves on during that read, and without them the cursor might never reach it.
+#[derive(Default)]
+pub struct Recent {
+    pub batches: VecDeque<(Offset, Arc<Vec<u8>>)>,
+    size: usize,
+}
+
+pub struct Matcher {
+    hub: Arc<Hub>,
+    progress: Progress,
+    latest: Option<LatestValues>,
+    index: Arc<RwLock<FilterIndex>>,
+    audiences: Audiences,
+    recent: Weak<Mutex<Recent>>,
+}
+
+impl Matcher {
+    pub fn progress(&self) -> Progress {
+        self.progress
+    }
+
+    pub fn latest(&self) -> Option<&LatestValues> {
+        self.latest.as_ref()
+    }
+
+    pub fn latest_mut(&mut self) -> Option<&mut LatestValues> {
+        self.latest.as_mut()
+    }
+
+    /// Whether the latest values are idle, and their size.
+    pub fn eviction_rank(&self) -> (bool, usize) {
+        (self.latest_use() != LatestUse::Active, self.latest().map_or(0, LatestValues::size))
+    }
+
+    // Members.
+
+    pub fn add_member(&mut self, inbox: Arc<Inbox>, feed: FeedId, has_partition: bool) -> u64 {
+        let (id, members) = (self.hub.new_id(), &mut self.audiences.members);
+        let member =
+            Member { id, inbox, feed, latest_use: LatestUse::None, news: News::None, due: Vec::new(), awaits_progress: false };
+        members.insert(if has_partition { 0 } else { members.len() }, member);
+        id
+    }
+
+    pub fn remove_member(&mut self, id: u64) {
+        self.set_latest_use(id, LatestUse::None);
+        self.audiences.members.retain(|member| member.id != id);
+        self.audiences.members.first_mut().into_iter().for_each(Member::notify);
+    }
+
+    fn member(&mut self, id: u64) -> &mut Member {
+        self.audiences.members.iter_mut().find(|member| member.id == id).expect("the member was added")
+    }
+
+    pub fn is_driver(&self, member: u64) -> bool {
+        self.audiences.members[0].id == member
+    }
+
+    /// Returns the selections of the member's audiences that have become due.
+    pub fn take_news(&mut self, member: u64) -> Vec<u64> {
+        let member = self.member(member);
+        member.news = News::None;
+        std::mem::take(&mut member.due)
+    }
+
+    /// Notifies the member once, when `next` advances.
+    pub fn await_progress(&mut self, member: u64) {
+        self.member(member).awaits_progress = true;
+    }
+
+    pub fn set_latest_use(&mut self, member: u64, latest_use: LatestUse) {
+        self.member(member).latest_use = latest_use;
+        if self.latest_use() == LatestUse::None {
+            self.latest = None;
+        } else if self.latest.is_none() {
+            self.latest = Some(LatestValues::new(Arc::clone(&self.hub.latest), self.progress.next));
+        }
+    }
+
+    fn latest_use(&self) -> LatestUse {
+        self.audiences.members.iter().map(|member| member.latest_use).max().unwrap_or(LatestUse::None)
+    }
+
+    /// Returns false if it was broken already.
+    pub fn set_broken(&mut self) -> bool {
+        self.audiences.members.iter_mut().for_each(Member::notify);
+        !std::mem::replace(&mut self.progress.is_broken, true)
+    }
+
+    // Audiences.
+
+    fn index(&self) -> RwLockWriteGuard<'_, FilterIndex> {
+        self.index.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn add_audience(&mut self, member: u64, selection: &Arc<Selection>, client: u64) {
+        self.index().add(selection);
+        let (inbox, pending) = (Arc::clone(&self.member(member).inbox), Pending::default());
+        let audience = Audience { selection: Arc::clone(selection), member, inbox, client, pending, is_collecting: true };
+        self.audiences.by_selection.insert(selection.id, audience);
+    }
+
+    pub fn remove_audience(&mut self, selection: u64) {
+        let mut audience = self.audiences.by_selection.remove(&selection).expect("the audience was added");
+        audience.take_pending();
+        if audience.is_collecting {
+            self.index().remove(&audience.selection);
+        }
+    }
+
+    /// The audience has taken every matching record below this offset.
+    pub fn position_of(&self, selection: u64) -> Offset {
+        self.audiences.by_selection[&selection].pending.from.unwrap_or(self.progress.next)
+    }
+
+    /// Takes one cursor's share of the cost of the audience's pending matches.
+    pub fn take_cost(&mut self, selection: u64, cursors_count: usize) -> usize {
+        let pending = &mut self.audiences.by_selection.get_mut(&selection).expect("the audience was added").pending;
+        let share = pending.cost / cursors_count;
+        pending.cost -= share;
+        share
+    }
+
+    pub fn take_matches(&mut self, selection: u64, size_max: usize) -> Option<Matches> {
+        let audience = self.audiences.by_selection.get_mut(&selection)?;
+        let (pending, mut records) = (audience.take_pending(), SelectedRecords::new(size_max));
+        let from = pending.from?;
+        let visits_max = (pending.count * VISITS_PER_MATCH).min(ENTRY_VISITS_MAX);
+        let mut budget = visits_max;
+        let is_complete = match self.latest.as_ref().filter(|latest| from >= latest.evicted_below()) {
+            _ if !audience.is_collecting => false,
+            _ if !audience.selection.is_latest => pending.records.iter().all(|record| records.add(record)),
+            None => false,
+            Some(latest) if pending.count > pending.offsets.len() => {
+                latest.select(from, &audience.selection.filter, &mut budget, &mut records).is_none()
+            }
+            Some(latest) => pending.offsets.iter().filter_map(|offset| latest.at(*offset)).all(|record| records.add(record)),
+        };
+        // The audience keeps its position until its cursors have left.
+        audience.pending.from = (!is_complete).then_some(from);
+        let cost = pending.records.len() + pending.offsets.len() + visits_max - budget;
+        Some(Matches { from, records: is_complete.then_some(records), matching_cost: pending.cost, cost })
+    }
+
+    // Following the log.
+
+    pub fn needs_records(&self) -> bool {
+        !self.audiences.by_selection.is_empty() || self.latest.is_some() || self.recent.strong_count() > 0
+    }
+
+    /// `end` is the offset up to which the cursors may read.
+    pub fn set_ends(&mut self, ends: Ends, end: Offset, now_ms: u64) {
+        let progress = &mut self.progress;
+        progress.ends = progress.ends.max(ends);
+        progress.lag = match progress.lag {
+            _ if progress.next >= end => None,
+            Some(lag) if progress.next < lag.goal => Some(lag),
+            lag => Some(Lag { current_at_ms: lag.map_or(now_ms, |lag| lag.goal_at_ms), goal: end, goal_at_ms: now_ms }),
+        };
+    }
+
+    pub fn note_compacted(&mut self, until: Offset) {
+        self.progress.compacted_below = self.progress.compacted_below.max(until);
+    }
+
+    /// Starts a walk of batches that were read at or below `next`, and end at `until`.
+    pub fn start_walk(&mut self, until: Offset, leader_epoch: i32, has_gaps: bool) -> Walk {
+        let next = self.progress.next;
+        self.progress.leader_epoch = self.progress.leader_epoch.max(leader_epoch);
+        if has_gaps {
+            // Compaction may have removed the tombstone of a key that is still in the latest values.
+            self.latest.iter_mut().for_each(|latest| latest.restart(next));
+            self.note_compacted(until);
+        }
+        Walk::new(next..until)
+    }
+
+    /// Continues a walk. Records that another driver has matched meanwhile are skipped.
+    pub fn follow(&mut self, walk: &mut Walk, input: Input, budget: &mut usize) -> Step {
+        let (index, mut found) = (self.index.read().unwrap_or_else(PoisonError::into_inner), Vec::new());
+        let step = walk.step(input, budget, |record: &Record| {
+            if record.offset < self.progress.next {
+                return Some(0);
+            }
+            found.clear();
+            let cost = index.find(record, &mut found);
+            if found.is_empty() && self.latest.is_none() {
+                return Some(cost);
+            }
+            let selected = Selected::of(record);
+            self.audiences.offer(&selected, &found);
+            if let Some(latest) = &mut self.latest {
+                latest.put(record.key, selected);
+            }
+            Some(cost + 2 + found.len() + record.body.len() / BYTES_PER_COST)
+        });
+        drop(index);
+        self.hub.scanned_size.fetch_add(walk.take_decoded_size(), Relaxed);
+        self.advance_to(walk.next());
+        step
+    }
+
+    /// Moves on without matching. The live cursors then read for themselves, and each gets its own error if the log is unreadable.
+    pub fn skip_to(&mut self, end: Offset) {
+        if end <= self.progress.next {
+            return;
+        }
+        let Audiences { by_selection, members, stopped, .. } = &mut self.audiences;
+        for audience in by_selection.values_mut().filter(|audience| audience.is_collecting) {
+            audience.set_due(self.progress.next, members);
+            audience.is_collecting = false;
+            stopped.push(Arc::clone(&audience.selection));
+        }
+        self.latest.iter_mut().for_each(|latest| latest.restart(end));
+        self.advance_to(end);
+    }
+
+    fn advance_to(&mut self, next: Offset) {
+        self.progress.next = self.progress.next.max(next);
+        std::mem::take(&mut self.audiences.stopped).iter().for_each(|selection| self.index().remove(selection));
+        for member in &mut self.audiences.members {
+            if std::mem::take(&mut member.awaits_progress) {
+                member.notify();
+            }
+        }
+    }
+
+    /// Recent batches are kept for as long as the result is.
+    pub fn keep_recent(&mut self) -> Arc<Mutex<Recent>> {
+        let recent = self.recent.upgrade().unwrap_or_default();
+        self.recent = Arc::downgrade(&recent);
+        recent
+    }
+
+    /// The batches were read at `next`, and are about to be walked.
+    pub fn add_recent(&self, batches: &Arc<Vec<u8>>) {
+        let Some(recent) = self.recent.upgrade() else { return };
+        let mut recent = lock(&recent);
+        recent.size += batches.len();
+        recent.batches.push_back((self.progress.next, Arc::clone(batches)));
+        while recent.size > RECENT_SIZE_MAX {
+            recent.size -= recent.batches.pop_front().map_or(0, |(_, oldest)| oldest.len());
+        }
+    }
+}

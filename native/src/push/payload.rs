@@ -1,0 +1,155 @@
+//! What a push carries: stored batches, or a new batch of selected records.
+
+use super::walk::{take_field, Record};
+use crate::io::SharedSlice;
+use crate::protocol::records::batch::NO_TIMESTAMP;
+use crate::protocol::records::build::BatchBuilder;
+use crate::protocol::records::key_set::KEY_SIZE_MAX;
+use crate::protocol::records::varint::write_varint;
+use crate::storage::types::Offset;
+use std::rc::Rc;
+use std::sync::Arc;
+
+/// Selected records are sent uncompressed, and 2 KB of compressed data can hold a record of 64 MiB.
+pub const RECORD_SIZE_MAX: usize = 8 << 20;
+/// A timestamp this far from the epoch is sent as none. A JavaScript client could otherwise not decode the records beside it.
+const TIMESTAMP_LIMIT: u64 = 1 << 52;
+/// The most that a record's length, attributes, timestamp delta and offset delta add to its body.
+const RECORD_OVERHEAD_MAX: usize = 20;
+/// A push of selected records has about this size unless one record is larger, so that a slow link shows progress.
+const SELECTED_PUSH_SIZE: usize = 32 << 10;
+
+#[derive(Debug)]
+pub enum Bytes {
+    /// One slice for each batch. They are leased only until the pushes of the current run have been sent.
+    Ring(Vec<SharedSlice>),
+    Owned(Vec<u8>),
+}
+
+/// The batches of one push.
+#[derive(Debug)]
+pub struct Payload {
+    pub base: Offset,
+    pub next: Offset,
+    /// The leader epoch of the last batch.
+    pub leader_epoch: i32,
+    pub size: usize,
+    pub bytes: Bytes,
+}
+
+impl Payload {
+    #[must_use]
+    pub fn owned(base: Offset, next: Offset, leader_epoch: i32, bytes: Vec<u8>) -> Self {
+        Self { base, next, leader_epoch, size: bytes.len(), bytes: Bytes::Owned(bytes) }
+    }
+
+    #[must_use]
+    pub fn parts_count(&self) -> usize {
+        if let Bytes::Ring(slices) = &self.bytes {
+            slices.len()
+        } else {
+            1
+        }
+    }
+
+    #[must_use]
+    pub fn to_vec(&self) -> Vec<u8> {
+        match &self.bytes {
+            Bytes::Ring(slices) => slices.iter().map(SharedSlice::bytes).collect::<Vec<_>>().concat(),
+            Bytes::Owned(bytes) => bytes.clone(),
+        }
+    }
+}
+
+/// A copy of a record. Clones share its bytes.
+#[derive(Clone)]
+pub struct Selected {
+    pub offset: Offset,
+    timestamp: i64,
+    /// For a record that is too large to send, only as much of the key as a filter compares.
+    body: Arc<[u8]>,
+    is_too_large: bool,
+}
+
+impl Selected {
+    pub fn of(record: &Record) -> Self {
+        let is_too_large = record.body.len() > RECORD_SIZE_MAX;
+        let body = if is_too_large {
+            let (key, mut body) = (record.key.map(|key| &key[..key.len().min(KEY_SIZE_MAX + 1)]), Vec::new());
+            write_varint(&mut body, key.map_or(-1, |key| key.len() as i64));
+            [&body, key.unwrap_or_default()].concat().into()
+        } else {
+            record.body.into()
+        };
+        let timestamp = if record.timestamp.unsigned_abs() < TIMESTAMP_LIMIT { record.timestamp } else { NO_TIMESTAMP };
+        Self { offset: record.offset, timestamp, body, is_too_large }
+    }
+
+    pub fn key(&self) -> Option<&[u8]> {
+        take_field(&mut &self.body[..]).expect("the walk has parsed the key")
+    }
+
+    pub fn size(&self) -> usize {
+        self.body.len()
+    }
+}
+
+/// Collects selected records in offset order, and encodes them. As after compaction, the records keep their offsets.
+pub struct SelectedRecords {
+    records: Vec<Selected>,
+    size: usize,
+    size_max: usize,
+    too_large: Option<Offset>,
+}
+
+impl SelectedRecords {
+    /// The first record may exceed `size_max`.
+    pub fn new(size_max: usize) -> Self {
+        Self { records: Vec::new(), size: 0, size_max, too_large: None }
+    }
+
+    /// About the size of the encoded records.
+    pub fn size(&self) -> usize {
+        self.size
+    }
+
+    /// The offset of the first record, if that can never be sent.
+    pub fn too_large(&self) -> Option<Offset> {
+        self.too_large
+    }
+
+    /// Returns false if the record has to wait for a later push.
+    pub fn add(&mut self, record: &Selected) -> bool {
+        let size = self.size + RECORD_OVERHEAD_MAX + record.size();
+        if record.is_too_large || (size > self.size_max && !self.records.is_empty()) {
+            self.too_large = self.records.is_empty().then_some(record.offset);
+            return false;
+        }
+        self.records.push(record.clone());
+        self.size = size;
+        true
+    }
+
+    /// Encodes the records from `from` on. The last batch ends at `next`, and is empty if it has to be.
+    pub fn encode(&self, from: Offset, next: Offset, leader_epoch: i32) -> Rc<[Rc<Payload>]> {
+        let mut rest = &self.records[self.records.partition_point(|record| record.offset < from)..];
+        let mut payloads = Vec::new();
+        loop {
+            let base = rest.first().map_or(next.0 - 1, |first| first.offset.0);
+            let delta_of = |offset: u64| i32::try_from(offset - base).ok();
+            let mut batch = BatchBuilder::new().base_offset(base as i64).leader_epoch(leader_epoch);
+            let mut last_delta = 0;
+            while let Some(record) = rest.first().filter(|_| batch.records_size() < SELECTED_PUSH_SIZE) {
+                let Some(delta) = delta_of(record.offset.0) else { break };
+                batch.push_encoded(delta, record.timestamp, &record.body);
+                (last_delta, rest) = (delta, &rest[1..]);
+            }
+            last_delta = delta_of(next.0 - 1).filter(|_| rest.is_empty()).unwrap_or(last_delta);
+            let (end, bytes) = (Offset(base + last_delta as u64 + 1), batch.with_last_offset_delta(last_delta).finish());
+            payloads.push(Rc::new(Payload::owned(Offset(base), end, leader_epoch, bytes)));
+            if end == next {
+                return payloads.into();
+            }
+        }
+    }
+}
