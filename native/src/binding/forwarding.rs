@@ -93,7 +93,7 @@ pub struct BindingForwarderEvent {
     /// A link that is `lost` has closed with batches in flight.
     #[napi(ts_type = "'result' | 'space' | 'closed' | 'lost'")]
     pub kind: String,
-    /// Only a result has a request id and an outcome.
+    /// The request id and the outcome are set only if `kind` is `result`.
     pub request_id: f64,
     pub outcome: BindingOutcome,
 }

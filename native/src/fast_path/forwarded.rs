@@ -30,7 +30,7 @@ use std::collections::VecDeque;
 
 const OUTSIDE_WINDOW: &str = r#"{"error":"overloaded","message":"the forwarding node has exceeded its window"}"#;
 
-/// A batch that has no response yet. `number` is this thread's own, because the sender's ids need not be unique.
+/// Identifies a forwarded batch in flight. This thread assigns `number`, because the sending node may repeat its ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ForwardedBatch {
     pub link: LinkId,

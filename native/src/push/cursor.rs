@@ -114,7 +114,7 @@ pub struct Run<'run, H> {
     pub room: usize,
     pub first_room: usize,
     pub pushes: &'run mut Vec<SocketPush>,
-    /// The outlets that have had their round.
+    /// The outlets that have reached `round_size` bytes in this run.
     pub filled: Vec<OutletId>,
     /// The last batches that the host found, with their feed and offset. The next cursor usually wants the same.
     pub last_read: Option<(FeedId, Offset, Rc<Payload>)>,

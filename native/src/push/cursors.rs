@@ -255,7 +255,7 @@ impl Cursors {
         subscription.credit.on_removed(id, exists);
         self.outlets.get_mut(&subscription.outlet).expect("the outlet is open").waiting.on_removed(exists);
         self.feeds.get_mut(&cursor.feed).expect("the feed is open").waiting.on_removed(exists);
-        // It may have been woken for a turn, which now passes on.
+        // The closed cursor may have been next to send, so wake the next waiting one.
         let outlet = subscription.outlet;
         self.wake_outlet(outlet);
         self.pass_turn(cursor.subscription);

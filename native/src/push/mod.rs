@@ -155,7 +155,7 @@ pub struct Position {
 /// What TypeScript has to do.
 #[derive(Debug)]
 pub enum Event {
-    /// The cursor has stopped. Read about this many bytes for it and send them, then call `end_read` and `start_cursor`.
+    /// Read about `size_max` bytes of the log at `position` and send them. Then call `end_read`, and `start_cursor` to resume.
     CursorRead { cursor: CursorId, position: Position, size_max: usize },
     /// Read once for all live cursors of the feed, then call `end_feed_read`.
     FeedRead { feed: FeedId, from: Offset },

@@ -1,4 +1,4 @@
-//! What a push carries: stored batches, or a new batch of selected records.
+//! The record batches in a Push message: batches as stored in the log, or one built from the records that match a filter.
 
 use super::walk::{take_field, Record};
 use crate::io::SharedSlice;
@@ -16,7 +16,7 @@ pub const RECORD_SIZE_MAX: usize = 8 << 20;
 const TIMESTAMP_LIMIT: u64 = 1 << 52;
 /// The most that a record's length, attributes, timestamp delta and offset delta add to its body.
 const RECORD_OVERHEAD_MAX: usize = 20;
-/// A push of selected records has about this size unless one record is larger, so that a slow link shows progress.
+/// Filtered records are split into batches of about this size, so that a client on a slow link receives data steadily.
 const SELECTED_PUSH_SIZE: usize = 32 << 10;
 
 #[derive(Debug)]

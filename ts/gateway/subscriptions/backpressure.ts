@@ -11,7 +11,7 @@ import type { Frame } from '../frame.js';
 export interface SocketWriter {
   /** Whether the socket can send a file region now. */
   readonly canSendFile: boolean;
-  /** The socket's number, if the fast path can push to it. */
+  /** The connection's id in native code. Set only if native code writes pushes to this socket itself. */
   readonly nativeNumber?: number | undefined;
   send(frame: Frame): void;
   /** Bytes that the kernel has not accepted yet. */

@@ -1235,7 +1235,7 @@ export interface ForwarderEvent {
   readonly link: number
   /** A link that is `lost` has closed with batches in flight. */
   readonly kind: 'result' | 'space' | 'closed' | 'lost'
-  /** Only a result has a request id and an outcome. */
+  /** The request id and the outcome are set only if `kind` is `result`. */
   readonly requestId: number
   readonly outcome: Outcome
 }
