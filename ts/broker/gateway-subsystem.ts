@@ -163,7 +163,7 @@ export class GatewaySubsystem {
         options.metricsBuffers,
       ),
       clock,
-      nextTurn: setImmediate,
+      nextTurn: (callback, hasSteps) => (hasSteps ? setImmediate(callback) : loop.defer(callback)),
       copy: options.copy,
       recordWork,
       connectionLimiter,

@@ -105,7 +105,7 @@ export interface GatewayPorts extends Pick<ProxyClientPorts, 'gateway' | 'shardO
   readonly node: NodeView;
   readonly clock: SystemClock;
   /** Runs a callback after the event loop's pending events. */
-  readonly nextTurn: (callback: () => void) => void;
+  readonly nextTurn: (callback: () => void, hasSteps: boolean) => void;
   readonly copy: CopyInto;
   readonly recordWork: RecordProcessor;
   readonly connectionLimiter: ConnectionLimiter;

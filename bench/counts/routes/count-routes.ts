@@ -17,7 +17,7 @@ import { SecuredCluster } from '../../soak/cluster.js';
 import { type Route, routes, type Traffic } from './routes.js';
 
 const recordsPerSecond = 1000;
-/** A native route may enter JavaScript once in 200 records. That includes the thread's timers. */
+/** A route may enter JavaScript once in 200 records. That includes the thread's timers. */
 const entriesPerSecondMax = recordsPerSecond / 200;
 const [warmUpSeconds, extraSecondsMax, idleMs, singlesCount] = [3, 20, 1000, 100];
 
@@ -74,8 +74,15 @@ async function countRoute({ cluster, login }: Target, route: Route) {
     return client;
   };
   const [{ admin }, topic] = [await connectTo(1), route.name.replace(/\W+/g, '-')];
-  const configs = { durability: 'buffered', 'cleanup.policy': route.isCompacted ? 'compact' : 'delete' };
-  await admin.createTopic(topic, { partitions: 1, replicationFactor: route.entry === 'node without a replica' ? 1 : 3, configs });
+  const configs = {
+    durability: route.isSynced ? 'fsync' : 'buffered',
+    'cleanup.policy': route.isCompacted ? 'compact' : 'delete',
+  };
+  await admin.createTopic(topic, {
+    partitions: route.partitions ?? 1,
+    replicationFactor: route.entry === 'node without a replica' ? 1 : 3,
+    configs,
+  });
   const leader = (await admin.describeTopic(topic)).partitions[0]?.leaderId ?? 0;
   const entry = route.entry === undefined ? leader : (leader % 3) + 1;
   const traffic = await route.start({ topic, admin, connect: (options) => connectTo(entry, options) });
@@ -90,14 +97,17 @@ async function countRoute({ cluster, login }: Target, route: Route) {
   await send(Number(values.seconds) * recordsPerSecond);
   // Background work, such as a scrub, comes in bursts that dominate a few seconds. A longer period gives it its true share.
   let busy = busyRates();
-  for (let seconds = 0; seconds < extraSecondsMax && route.isNative && Math.max(...busy) > entriesPerSecondMax; seconds++)
+  for (let seconds = 0; seconds < extraSecondsMax && Math.max(...busy) > entriesPerSecondMax; seconds++)
     busy = await send(recordsPerSecond).then(busyRates);
   const idle = await sleep(idleMs).then(startCounting(cluster));
   // These records go one at a time, so that none shares a batch.
   await takeSdkCalls();
   for (let index = 0; index < singlesCount; index++) await send(1);
   const sdkCalls = (await takeSdkCalls()) / singlesCount;
-  await Promise.all(clients.map((client) => client.close()));
+  await Promise.all(clients.splice(1).map((client) => client.close()));
+  // The scrub of this topic would count against the next route.
+  await admin.deleteTopic(topic);
+  await clients[0]?.close();
   return { all: Math.max(...busy), aboveIdle: Math.max(...busy.map((rate, at) => rate - (idle[at] ?? 0))), sdkCalls };
 }
 
@@ -107,10 +117,9 @@ async function startTarget(isSecured: boolean): Promise<Target> {
   return { cluster: processes, login: { ssl: adminTarget.ssl, auth: adminTarget.auth } as ConnectOptions };
 }
 
-function verdictOf({ isNative }: Route, all: number): string {
+function verdictOf(all: number): string {
   // Timers always run, so no entries at all mean that the meter is broken.
-  if (all > 0 && all <= entriesPerSecondMax) return 'native';
-  return isNative ? 'FAILED' : 'not native yet';
+  return all > 0 && all <= entriesPerSecondMax ? 'native' : 'FAILED';
 }
 
 async function countAll(): Promise<string[][]> {
@@ -123,7 +132,7 @@ async function countAll(): Promise<string[][]> {
     for (const route of chosen) {
       console.error(`counting ${nameOf(route)}`);
       const { all, aboveIdle, sdkCalls } = await countRoute(target, route);
-      rows.push([nameOf(route), all.toFixed(1), aboveIdle.toFixed(1), sdkCalls.toFixed(0), verdictOf(route, all)]);
+      rows.push([nameOf(route), all.toFixed(1), aboveIdle.toFixed(1), sdkCalls.toFixed(0), verdictOf(all)]);
     }
     await target.cluster.kill();
   }

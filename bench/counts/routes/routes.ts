@@ -1,5 +1,5 @@
-// The routes that a record can take between the SDK and a cluster. Each has a topic of its own, with one partition.
-import type { Client, ConnectOptions } from '@millrace/client';
+// The routes that a record can take between the SDK and a cluster. Each has a topic of its own.
+import type { Client, ConnectOptions, ProducerOptions } from '@millrace/client';
 
 export interface RouteContext {
   readonly topic: string;
@@ -16,10 +16,11 @@ export interface Traffic {
 
 export interface Route {
   readonly name: string;
-  /** False while the route is known to run JavaScript for its records. Its count is then reported, but not checked. */
-  readonly isNative: boolean;
   readonly entry?: 'follower' | 'node without a replica';
   readonly isCompacted?: true;
+  /** By default the topic is `buffered` and has one partition. */
+  readonly isSynced?: true;
+  readonly partitions?: number;
   readonly needsSecurity?: true;
   start(context: RouteContext): Promise<Traffic>;
 }
@@ -32,19 +33,37 @@ function numbered(index: number, size: number): Uint8Array {
   return value;
 }
 
-async function produce({ topic, connect }: RouteContext, options?: ConnectOptions, size = 100): Promise<Traffic> {
-  const producer = (await connect(options)).producer({ lingerMs: 0 });
+interface Variation {
+  readonly size?: number;
+  readonly producer?: Pick<ProducerOptions<unknown, unknown>, 'acks' | 'compression' | 'minDurability'>;
+  readonly isFiltered?: boolean;
+  readonly intervalMs?: number;
+}
+
+async function produce({ topic, connect }: RouteContext, { size = 100, producer: options }: Variation = {}): Promise<Traffic> {
+  const producer = (await connect()).producer({ lingerMs: 0, ...options });
   return { send: (index) => producer.send({ topic, key, value: numbered(index, size) }) };
 }
 
-async function produceWithKeyLimit(context: RouteContext): Promise<Traffic> {
-  const writeTopics = [{ topic: context.topic, keyPrefixes: ['ann/'] }];
-  const { token } = await context.admin.issueToken({ subject: 'ann', writeTopics });
-  return produce(context, { auth: { token } });
+async function withKeyLimit(context: RouteContext): Promise<RouteContext> {
+  const topics = [{ topic: context.topic, keyPrefixes: ['ann/'] }];
+  const { token } = await context.admin.issueToken({ subject: 'ann', readTopics: topics, writeTopics: topics });
+  return { ...context, connect: () => context.connect({ auth: { token } }) };
 }
 
+async function withQuota(context: RouteContext): Promise<RouteContext> {
+  await context.admin.setQuotas({ clientId: 'limited' }, { consumer_byte_rate: 2e6, producer_byte_rate: 2e6 });
+  return { ...context, connect: () => context.connect({ clientId: 'limited' }) };
+}
+
+const produceWithKeyLimit = (context: RouteContext) => withKeyLimit(context).then(produce);
+
 /** Adds a subscriber to a producer. `subscribe` resolves once it is live. */
-async function push(context: RouteContext, size: number, subscribe: (onValue: (value: unknown) => void) => Promise<unknown>) {
+async function push(
+  context: RouteContext,
+  variation: Variation,
+  subscribe: (onValue: (value: unknown) => void) => Promise<unknown>,
+) {
   let [latest, onChange] = [-1, (): void => undefined];
   await subscribe((value) => {
     const { buffer, byteOffset } = value as Uint8Array;
@@ -57,16 +76,13 @@ async function push(context: RouteContext, size: number, subscribe: (onValue: (v
         onChange = resolve;
       });
   };
-  return { ...(await produce(context, {}, size)), untilReceived };
+  return { ...(await produce(context, variation)), untilReceived };
 }
 
-function pushToConsumer(
-  context: RouteContext,
-  { size = 100, isFiltered = false, clientId = 'subscriber' } = {},
-): Promise<Traffic> {
-  return push(context, size, async (onValue) => {
-    const client = await context.connect({ clientId });
-    const consumer = client.consumer({ topics: [context.topic], from: 'end', ...(isFiltered && { filter: { keys: [key] } }) });
+function pushToConsumer(context: RouteContext, variation: Variation = {}): Promise<Traffic> {
+  return push(context, variation, async (onValue) => {
+    const filter = variation.isFiltered ? { keys: [key] } : undefined;
+    const consumer = (await context.connect()).consumer({ topics: [context.topic], from: 'end', filter });
     void (async () => {
       for await (const { records } of consumer.batches()) for (const { value } of records) onValue(value);
     })();
@@ -74,17 +90,20 @@ function pushToConsumer(
   });
 }
 
-function pushToTable(context: RouteContext): Promise<Traffic> {
-  return push(context, 100, async (onValue) => {
-    const table = (await context.connect()).table(context.topic);
+function pushToTable(context: RouteContext, { intervalMs }: Variation = {}): Promise<Traffic> {
+  return push(context, {}, async (onValue) => {
+    const table = (await context.connect()).table(context.topic, { intervalMs });
     table.on('change', ({ value }) => onValue(value));
     await table.ready();
   });
 }
 
-async function pushWithQuota(context: RouteContext): Promise<Traffic> {
-  await context.admin.setQuotas({ clientId: 'limited' }, { consumer_byte_rate: 100e6 });
-  return pushToConsumer(context, { clientId: 'limited' });
+async function pushOnOneConnection(context: RouteContext): Promise<Traffic> {
+  const client = await context.connect();
+  const shared = { ...context, connect: async () => client };
+  await pushToConsumer(shared);
+  await pushToTable(shared);
+  return pushToConsumer(shared);
 }
 
 async function requestAndReply({ topic, admin, connect }: RouteContext): Promise<Traffic> {
@@ -96,25 +115,45 @@ async function requestAndReply({ topic, admin, connect }: RouteContext): Promise
 
 /** The quota comes last, because it stays set. */
 export const routes: readonly Route[] = [
-  { name: 'produce', isNative: true, start: produce },
-  { name: 'produce, compacted', isNative: true, isCompacted: true, start: produce },
-  { name: 'produce, key-limited token', isNative: true, needsSecurity: true, start: produceWithKeyLimit },
-  { name: 'produce through a follower', isNative: true, entry: 'follower', start: produce },
-  { name: 'produce through another node', isNative: true, entry: 'node without a replica', start: produce },
+  { name: 'produce', start: produce },
+  { name: 'produce, compacted', isCompacted: true, start: produce },
+  { name: 'produce, key-limited token', needsSecurity: true, start: produceWithKeyLimit },
+  { name: 'produce through a follower', entry: 'follower', start: produce },
+  { name: 'produce through another node', entry: 'node without a replica', start: produce },
   {
     name: 'produce through a follower, compacted, key-limited token',
-    isNative: true,
     entry: 'follower',
     isCompacted: true,
     needsSecurity: true,
     start: produceWithKeyLimit,
   },
-  { name: 'push', isNative: true, start: pushToConsumer },
-  { name: 'push, 4 KiB', isNative: true, start: (context) => pushToConsumer(context, { size: 4096 }) },
-  { name: 'push, filter', isNative: true, start: (context) => pushToConsumer(context, { isFiltered: true }) },
-  { name: 'push, table', isNative: true, isCompacted: true, start: pushToTable },
-  { name: 'push through a follower', isNative: true, entry: 'follower', start: pushToConsumer },
-  { name: 'push through another node', isNative: true, entry: 'node without a replica', start: pushToConsumer },
-  { name: 'request and reply', isNative: false, start: requestAndReply },
-  { name: 'push, quota', isNative: true, start: pushWithQuota },
+  { name: 'push', start: pushToConsumer },
+  { name: 'push, 4 KiB', start: (context) => pushToConsumer(context, { size: 4096 }) },
+  { name: 'push, filter', start: (context) => pushToConsumer(context, { isFiltered: true }) },
+  { name: 'push, table', isCompacted: true, start: pushToTable },
+  { name: 'push through a follower', entry: 'follower', start: pushToConsumer },
+  { name: 'push through another node', entry: 'node without a replica', start: pushToConsumer },
+  { name: 'push, three subscriptions on one connection', start: pushOnOneConnection },
+  {
+    name: 'push through another node, filter, gzip, 8 partitions, synced',
+    entry: 'node without a replica',
+    partitions: 8,
+    isSynced: true,
+    start: (context) => pushToConsumer(context, { isFiltered: true, producer: { compression: 'gzip', minDurability: 'fsync' } }),
+  },
+  {
+    name: 'push through a follower, filter, 16 KiB, acks=none',
+    entry: 'follower',
+    start: (context) => pushToConsumer(context, { isFiltered: true, size: 16 << 10, producer: { acks: 'none' } }),
+  },
+  {
+    name: 'push through a follower, table with an interval, key-limited token',
+    entry: 'follower',
+    isCompacted: true,
+    needsSecurity: true,
+    start: async (context) => pushToTable(await withKeyLimit(context), { intervalMs: 100 }),
+  },
+  { name: 'request and reply through a follower', entry: 'follower', start: requestAndReply },
+  { name: 'request and reply', start: requestAndReply },
+  { name: 'push, quota', start: (context) => withQuota(context).then(pushToConsumer) },
 ];

@@ -262,7 +262,9 @@ pub struct BindingMessageLimits {
 #[napi(object)]
 pub struct BindingMessageRejection {
     pub connection: f64,
-    pub request_id: u32,
+    /// Absent with acks=none, whose failures are only counted.
+    pub request_id: Option<u32>,
+    pub requires_sync: bool,
     pub outcomes: Vec<BindingOutcome>,
 }
 
@@ -476,11 +478,12 @@ impl BindingFastPath {
     #[napi]
     pub fn take_message_rejection(&mut self) -> Option<BindingMessageRejection> {
         guarded(|| {
-            let MessageRejection { connection, request_id, outcomes } =
+            let MessageRejection { connection, request_id, requires_sync, outcomes } =
                 self.driver.fast_path.borrow_mut().messages.take_rejection()?;
             Some(BindingMessageRejection {
                 connection: exact(connection),
                 request_id,
+                requires_sync,
                 outcomes: outcomes.into_iter().map(export_outcome).collect(),
             })
         })

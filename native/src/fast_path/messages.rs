@@ -25,13 +25,16 @@ use crate::net::frame::websocket::WHOLE_MESSAGE;
 use crate::net::{ConnectionNumber, Net, NetEvent, SlowPathState};
 use crate::protocol::kafka::TopicName;
 use crate::protocol::records::masked::Masked;
-use crate::protocol::websocket::{read_credit, write_produce_reply, ProduceMessage, StoredBatch};
-use crate::storage::types::{Acks, PartitionId};
+use crate::protocol::websocket::{read_credit, write_produce_reply, write_unacknowledged_reply, ProduceMessage, StoredBatch};
+use crate::storage::types::{Acks, Durability, PartitionId};
 use std::collections::{HashMap, VecDeque};
 
 /// Must match the values in ts/gateway/websocket/messages/produce.ts.
 const TIMEOUT_MS_DEFAULT: u32 = 30_000;
 const TIMEOUT_MS_MAX: u32 = 300_000;
+/// The highest values of the protocol's `Acks` and `Durability`.
+const ACKS_NONE: u32 = 2;
+const DURABILITY_FSYNC: u32 = 2;
 /// Frames are held for at most this long. JavaScript may be waiting for the leader of one partition, and must not delay the others.
 const HOLD_MS_MAX: u64 = 50;
 /// Longer than any valid topic name.
@@ -48,7 +51,9 @@ pub struct MessageLimits {
 /// A produce message in flight on the fast path.
 struct InFlightMessage {
     connection: ConnectionNumber,
-    request_id: u32,
+    /// `None` with acks=none, whose response has been sent already.
+    request_id: Option<u32>,
+    requires_sync: bool,
     size: usize,
     entries: Vec<Entry>,
     /// Number of batches that have no outcome yet.
@@ -72,7 +77,9 @@ struct Sender {
 #[derive(Debug)]
 pub struct MessageRejection {
     pub connection: ConnectionNumber,
-    pub request_id: u32,
+    /// `None` if the failures are only counted.
+    pub request_id: Option<u32>,
+    pub requires_sync: bool,
     /// The outcome and log start offset of each entry. A stored batch's timestamp is its log append time, or -1.
     pub outcomes: Vec<(Outcome, u64)>,
 }
@@ -157,7 +164,7 @@ impl Messages {
     fn remove_in_flight(&mut self, key: u64) -> Option<InFlightMessage> {
         let pending = self.in_flight.remove(&key)?;
         self.deadlines.remove(key, Some(pending.due_ms));
-        if let Some(sender) = self.senders.get_mut(&pending.connection) {
+        if let Some(sender) = self.senders.get_mut(&pending.connection).filter(|_| pending.request_id.is_some()) {
             sender.in_flight.retain(|(other, _)| *other != key);
             sender.size -= pending.size;
             if sender.in_flight.is_empty() && sender.held.is_empty() {
@@ -365,9 +372,18 @@ impl Messages {
         })?;
         self.permissions.allowances.spend(connection, Access::Write, size);
         let timeout_ms = if message.timeout_ms == 0 { TIMEOUT_MS_DEFAULT } else { message.timeout_ms.min(TIMEOUT_MS_MAX) };
+        let request_id = (message.acks != ACKS_NONE).then_some(message.request_id);
+        if let Some(request_id) = request_id {
+            let sender = self.senders.entry(connection).or_default();
+            sender.in_flight.push((key, request_id));
+            sender.size += size;
+        } else {
+            self.out.send(connection, |frame| write_unacknowledged_reply(message.request_id, entries.len(), frame));
+        }
         let pending = InFlightMessage {
             connection,
-            request_id: message.request_id,
+            request_id,
+            requires_sync: message.durability_min == DURABILITY_FSYNC,
             size,
             pending_count: entries.len(),
             entries,
@@ -376,9 +392,6 @@ impl Messages {
             _reservation: reservation,
         };
         self.in_flight.insert(key, pending);
-        let sender = self.senders.entry(connection).or_default();
-        sender.in_flight.push((key, message.request_id));
-        sender.size += size;
         self.newly_started.push(key);
         self.next += 1;
         Some(())
@@ -392,9 +405,7 @@ impl Messages {
         bytes: Masked,
         message: &ProduceMessage,
     ) -> Option<Vec<Entry>> {
-        // Eligible only with acks from all replicas or from the leader, and with no minimum durability required of the topic.
-        let is_eligible = message.acks <= 1 && message.durability_min <= 1 && !message.entries.is_empty();
-        if !is_eligible {
+        if message.acks > ACKS_NONE || message.durability_min > DURABILITY_FSYNC || message.entries.is_empty() {
             return None;
         }
         if !self.permissions.allowances.covers(connection, Access::Write, bytes.size()) {
@@ -412,7 +423,8 @@ impl Messages {
                 }
             };
             let grant = self.permissions.grants.get(connection, policy.id, Access::Write)?;
-            entry_of(destination, policy.produce?, grant, bytes.slice(entry.batch.clone()), env.now)
+            let policy = policy.produce.filter(|policy| policy.is_synced || message.durability_min < DURABILITY_FSYNC)?;
+            entry_of(destination, policy, grant, bytes.slice(entry.batch.clone()), env.now)
         });
         let entries: Vec<Entry> = entries.collect::<Option<_>>()?;
         are_distinct(entries.iter().map(|entry| entry.destination)).then_some(entries)
@@ -439,14 +451,15 @@ impl Messages {
     fn respond_to_messages(&mut self, env: &mut Environment) {
         for key in std::mem::take(&mut self.done) {
             let Some(pending) = self.remove_in_flight(key) else { continue };
-            env.observe_produce(&pending.entries, pending.started_us);
-            if pending.entries.iter().all(|entry| matches!(entry.outcome, Some(Outcome::Stored(_)))) {
-                let stored = pending.entries.iter().map(stored_of);
-                self.out.send(pending.connection, |frame| write_produce_reply(pending.request_id, stored, frame));
-            } else {
-                let outcomes = pending.entries.iter().map(Entry::reported_outcome).collect();
-                let rejection = MessageRejection { connection: pending.connection, request_id: pending.request_id, outcomes };
-                self.rejections.push_back(rejection);
+            let InFlightMessage { connection, request_id, requires_sync, entries, .. } = pending;
+            env.observe_produce(&entries, pending.started_us);
+            // The topic's durability may have been lowered since the message started.
+            let is_stored = |entry: &Entry| matches!(&entry.outcome, Some(Outcome::Stored(ack)) if !requires_sync || ack.durability == Durability::Fsync);
+            if !entries.iter().all(is_stored) {
+                let outcomes = entries.iter().map(Entry::reported_outcome).collect();
+                self.rejections.push_back(MessageRejection { connection, request_id, requires_sync, outcomes });
+            } else if let Some(request_id) = request_id {
+                self.out.send(connection, |frame| write_produce_reply(request_id, entries.iter().map(stored_of), frame));
             }
         }
         // Most messages were responded to immediately and need no deadline.

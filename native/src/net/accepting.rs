@@ -68,7 +68,7 @@ impl<S: Sockets> Net<S> {
             return self.env.reject(listener, RejectReason::Io(IoError::INVALID));
         };
         let mut connection = Connection::new(socket, peer, listener, &self.env.settings, self.env.now_ms);
-        connection.login_frame_size_max = self.login.frame_size_max(listener);
+        connection.frames.login_frame_size_max = self.login.frame_size_max(listener);
         let number = self.connections.insert(connection);
         if let Err(error) = self.sockets.watch(socket, number) {
             self.connections.remove(number);
@@ -101,7 +101,7 @@ impl<S: Sockets> Net<S> {
                 Handshake::Pending => {}
                 Handshake::Complete => {
                     connection.phase = Phase::Open;
-                    connection.is_readable = true;
+                    connection.input.is_readable = true;
                     let listener = self.handshakes.remove(number).expect("the handshake is pending");
                     self.env.events.push_back(NetEvent::Accepted { connection: number, listener });
                     self.receiver.enqueue(connection);

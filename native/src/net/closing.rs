@@ -20,8 +20,8 @@ impl<S: Sockets> Net<S> {
         if matches!(connection.phase, Phase::Open | Phase::Draining) {
             connection.phase = Phase::Closing(CloseReason::Requested);
             // Chunks that JavaScript still holds will not be sent. Only output already buffered here will.
-            connection.is_blocked = false;
-            connection.has_unflushed = false;
+            connection.output.is_blocked = false;
+            connection.output.has_unflushed = false;
             self.receiver.stop_input(connection);
             self.close_if_done(number);
         }
@@ -54,12 +54,12 @@ impl<S: Sockets> Net<S> {
         let Some(connection) = self.connections.get(number) else { return };
         match connection.phase {
             // While it is in the queue, it may still have complete frames to deliver.
-            Phase::Open if connection.is_eof && !connection.is_queued && connection.has_no_pending_work() => {
-                let is_truncated = connection.cursor.is_some_and(|cursor| !cursor.is_empty());
+            Phase::Open if connection.input.is_eof && !connection.input.is_queued && connection.has_no_pending_work() => {
+                let is_truncated = connection.input.cursor.is_some_and(|cursor| !cursor.is_empty());
                 self.finish(number, if is_truncated { CloseReason::TruncatedFrame } else { CloseReason::PeerClosed });
             }
             Phase::Draining if connection.has_no_pending_work() => self.linger(number, CloseReason::Drained),
-            Phase::Closing(reason) if connection.has_no_unsent() => self.linger(number, reason),
+            Phase::Closing(reason) if connection.output.has_no_unsent() => self.linger(number, reason),
             _ => {}
         }
     }
@@ -69,7 +69,7 @@ impl<S: Sockets> Net<S> {
     pub(super) fn linger(&mut self, number: ConnectionNumber, reason: CloseReason) {
         let until_ms = self.env.now_ms + self.env.settings.linger_ms;
         let connection = self.connections.live(number);
-        if connection.is_eof {
+        if connection.input.is_eof {
             return self.finish(number, reason);
         }
         connection.phase = Phase::Lingering { until_ms, reason };
@@ -86,7 +86,7 @@ impl<S: Sockets> Net<S> {
         }
         let connection = self.connections.live(number);
         connection.phase = Phase::Draining;
-        connection.in_flight += 1;
+        connection.frames.in_flight += 1;
         self.receiver.stop_input(connection);
         self.env.events.push_back(NetEvent::ProtocolViolation { connection: number, broken });
     }
@@ -113,7 +113,7 @@ impl<S: Sockets> Net<S> {
     /// reported for it, and its buffered output is dropped. `None` if it is closed or has no descriptor.
     pub fn detach(&mut self, number: ConnectionNumber) -> Option<(OwnedFd, Vec<u8>)> {
         let connection = self.connections.get(number)?;
-        let rest = connection.cursor.filter(|cursor| !cursor.is_empty());
+        let rest = connection.input.cursor.filter(|cursor| !cursor.is_empty());
         let rest =
             rest.map(|cursor| self.receiver.pool().slice(cursor.buffer_id).sub_slice(cursor.start, cursor.end - cursor.start));
         let rest = rest.map_or_else(Vec::new, |slice| slice.bytes().to_vec());
@@ -149,10 +149,10 @@ impl<S: Sockets> Net<S> {
     /// How long the connection may take to complete its frame while others wait for memory. The limit grows with the bytes
     /// received. It is the full `slow_frame_ms` if the delay is this node's, because the connection is muted or has unread input.
     fn frame_ms_max(&self, connection: &Connection) -> u64 {
-        if connection.is_muted || connection.is_readable {
+        if connection.input.is_muted || connection.input.is_readable {
             return self.env.settings.slow_frame_ms;
         }
-        let received = connection.cursor.map_or(0, |cursor| cursor.end - cursor.start);
+        let received = connection.input.cursor.map_or(0, |cursor| cursor.end - cursor.start);
         self.env.settings.slow_frame_ms.min(self.env.settings.stalled_frame_ms() + (received / BYTES_PER_MS_MIN) as u64)
     }
 
@@ -162,18 +162,18 @@ impl<S: Sockets> Net<S> {
             if let Phase::Lingering { until_ms, reason } = connection.phase {
                 return (number, until_ms, reason);
             }
-            let is_send_blocked = !connection.has_no_unsent() || connection.is_blocked;
-            let idle_since_ms = match connection.in_flight {
+            let is_send_blocked = !connection.output.has_no_unsent() || connection.output.is_blocked;
+            let idle_since_ms = match connection.frames.in_flight {
                 // A connection with requests in flight is not idle now, but is checked again later.
                 1.. if !is_send_blocked => self.env.now_ms,
-                0 if connection.is_muted && !is_send_blocked => self.env.now_ms,
+                0 if connection.input.is_muted && !is_send_blocked => self.env.now_ms,
                 _ => connection.last_active_ms,
             };
             let idle = (idle_since_ms + self.env.settings.idle_ms, CloseReason::Idle);
             // A connection is not slow while it is waiting for memory or for our responses.
-            let holds =
-                connection.memory_wait == MemoryWait::NotWaiting && connection.in_flight < self.env.settings.in_flight_max;
-            let slow = connection.partial_since_ms.filter(|_| holds && self.receiver.is_wanted_by_others(connection));
+            let holds = connection.input.memory_wait == MemoryWait::NotWaiting
+                && connection.frames.in_flight < self.env.settings.in_flight_max;
+            let slow = connection.input.partial_since_ms.filter(|_| holds && self.receiver.is_wanted_by_others(connection));
             let slow = slow.map(|since_ms| (since_ms + self.frame_ms_max(connection), CloseReason::SlowFrame));
             let (at_ms, reason) = slow.filter(|(at_ms, _)| *at_ms < idle.0).unwrap_or(idle);
             (number, at_ms, reason)

@@ -34,18 +34,16 @@ impl RecvCursor {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum MemoryWait {
+    #[default]
     NotWaiting,
     /// Waiting in the queue for a receive buffer.
     Buffer,
     /// Memory is short, and the connection gets no further buffer until its earlier frames have been released.
     OwnFrames,
     /// Waiting for JavaScript to grant or reject an oversize buffer.
-    Oversize {
-        oversize_id: u64,
-        size: usize,
-    },
+    Oversize { oversize_id: u64, size: usize },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,7 +72,14 @@ pub struct Connection {
     pub phase: Phase,
     pub last_active_ms: u64,
     pub traffic: Traffic,
-    // Input.
+    pub input: Input,
+    pub frames: Frames,
+    pub output: Output,
+}
+
+/// The receiving side of a connection's socket.
+#[derive(Default)]
+pub struct Input {
     pub cursor: Option<RecvCursor>,
     pub memory_wait: MemoryWait,
     /// Adaptive size of the next receive into an empty buffer.
@@ -85,6 +90,17 @@ pub struct Connection {
     /// EOF was read.
     pub is_eof: bool,
     pub is_queued: bool,
+    /// No input is read or delivered (`Net::set_muted`).
+    pub is_muted: bool,
+    pub partial_since_ms: Option<u64>,
+    /// `round_size` is the number of bytes received in round number `round`.
+    pub round: u64,
+    pub round_size: usize,
+}
+
+/// Splits a connection's input into frames, and counts those that have been delivered.
+#[derive(Default)]
+pub struct Frames {
     pub has_had_frame: bool,
     /// Whether frames may be pipelined: always for Kafka, and for WebSocket once the handshake frame is completed.
     pub is_handshake_done: bool,
@@ -92,17 +108,36 @@ pub struct Connection {
     pub login_frame_size_max: Option<u32>,
     /// The input is relayed instead of being split into frames (`Net::pass_through`).
     pub is_passthrough: bool,
-    /// No input is read or delivered (`Net::set_muted`).
-    pub is_muted: bool,
     pub in_flight: u32,
     /// Frames that are delivered and not yet released.
-    pub frames_held: u32,
-    pub partial_since_ms: Option<u64>,
-    /// `round_size` is the number of bytes received in round number `round`.
-    pub round: u64,
-    pub round_size: usize,
+    pub held: u32,
     pub slow_path: SlowPathTracker,
-    // Output.
+}
+
+impl Frames {
+    /// The most frames that may be delivered and not yet completed.
+    pub fn in_flight_max(&self, settings: &NetSettings) -> u32 {
+        if self.is_handshake_done && self.login_frame_size_max.is_none() && !self.is_passthrough {
+            settings.in_flight_max
+        } else {
+            1
+        }
+    }
+
+    /// Scans for the next frame at the start of `bytes`.
+    pub fn scan(&self, settings: &NetSettings, bytes: &[u8]) -> FrameScan {
+        match bytes.len() {
+            0 if self.is_passthrough => return FrameScan::Partial(FrameSize::AtLeast(settings.chunk_size)),
+            total if self.is_passthrough => return FrameScan::Complete { prefix: 0, total },
+            _ => {}
+        }
+        settings.framing.scan(bytes, self.login_frame_size_max.unwrap_or(settings.frame_size_max), !self.has_had_frame)
+    }
+}
+
+/// The output that a connection's socket has not accepted yet.
+#[derive(Default)]
+pub struct Output {
     pub buffered: UnsentBuffer,
     /// Queued file regions and the bytes between them. Sent after `buffered`.
     pub send_queue: SendQueue,
@@ -116,68 +151,9 @@ pub struct Connection {
     pub is_sendfile_interrupted: bool,
 }
 
-impl Connection {
-    pub fn new(socket: SocketId, peer: SocketAddr, listener: u32, settings: &NetSettings, now_ms: u64) -> Self {
-        Self {
-            number: 0,
-            socket,
-            peer,
-            listener,
-            phase: Phase::Open,
-            last_active_ms: now_ms,
-            traffic: Traffic::since(now_ms),
-            cursor: None,
-            memory_wait: MemoryWait::NotWaiting,
-            expected: settings.chunk_size,
-            is_readable: false,
-            has_ended: false,
-            is_eof: false,
-            is_queued: false,
-            has_had_frame: false,
-            is_handshake_done: settings.framing == Framing::Kafka,
-            login_frame_size_max: None,
-            is_passthrough: false,
-            is_muted: false,
-            in_flight: 0,
-            frames_held: 0,
-            partial_since_ms: None,
-            round: 0,
-            round_size: 0,
-            slow_path: SlowPathTracker::default(),
-            buffered: UnsentBuffer::default(),
-            send_queue: SendQueue::default(),
-            is_blocked: false,
-            has_unflushed: false,
-            flush_index: None,
-            is_sendfile_interrupted: false,
-        }
-    }
-
-    /// The most frames that may be delivered and not yet completed.
-    pub fn in_flight_max(&self, settings: &NetSettings) -> u32 {
-        if self.is_handshake_done && self.login_frame_size_max.is_none() && !self.is_passthrough {
-            settings.in_flight_max
-        } else {
-            1
-        }
-    }
-
-    /// Scans for the connection's next frame at the start of `bytes`.
-    pub fn scan_frame(&self, settings: &NetSettings, bytes: &[u8]) -> FrameScan {
-        match bytes.len() {
-            0 if self.is_passthrough => return FrameScan::Partial(FrameSize::AtLeast(settings.chunk_size)),
-            total if self.is_passthrough => return FrameScan::Complete { prefix: 0, total },
-            _ => {}
-        }
-        settings.framing.scan(bytes, self.login_frame_size_max.unwrap_or(settings.frame_size_max), !self.has_had_frame)
-    }
-
-    pub fn has_no_pending_work(&self) -> bool {
-        !self.is_passthrough && self.in_flight == 0 && self.has_no_unsent() && !self.is_blocked && !self.has_unflushed
-    }
-
-    pub fn is_output_idle(&self) -> bool {
-        self.has_no_unsent() && !self.is_blocked && !self.has_unflushed
+impl Output {
+    pub fn is_idle(&self) -> bool {
+        !self.is_full() && !self.has_unflushed
     }
 
     /// Whether the socket accepts no more bytes right now.
@@ -185,7 +161,6 @@ impl Connection {
         self.is_blocked || !self.has_no_unsent()
     }
 
-    /// Bytes that the socket has not accepted yet.
     pub fn unsent(&self) -> usize {
         self.buffered.size() + self.send_queue.left()
     }
@@ -196,6 +171,27 @@ impl Connection {
 
     pub fn buffered_memory(&self) -> usize {
         self.buffered.memory() + self.send_queue.memory()
+    }
+}
+
+impl Connection {
+    pub fn new(socket: SocketId, peer: SocketAddr, listener: u32, settings: &NetSettings, now_ms: u64) -> Self {
+        Self {
+            number: 0,
+            socket,
+            peer,
+            listener,
+            phase: Phase::Open,
+            last_active_ms: now_ms,
+            traffic: Traffic::since(now_ms),
+            input: Input { expected: settings.chunk_size, ..Input::default() },
+            frames: Frames { is_handshake_done: settings.framing == Framing::Kafka, ..Frames::default() },
+            output: Output::default(),
+        }
+    }
+
+    pub fn has_no_pending_work(&self) -> bool {
+        !self.frames.is_passthrough && self.frames.in_flight == 0 && self.output.is_idle()
     }
 
     /// The reason to report when the socket fails with this error.

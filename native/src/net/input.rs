@@ -69,9 +69,9 @@ impl Receiver {
 
     /// Delivers the complete frames of a connection that was just taken from the queue.
     pub fn advance(&mut self, env: &mut Environment, connection: &mut Connection, events_max: usize) -> Next {
-        connection.is_queued = false;
+        connection.input.is_queued = false;
         match connection.phase {
-            Phase::Open if connection.is_muted => {
+            Phase::Open if connection.input.is_muted => {
                 self.park_muted(env, connection);
                 return Next::Wait;
             }
@@ -82,8 +82,8 @@ impl Receiver {
         match self.deliver_frames(env, connection, events_max) {
             Err(broken) => return Next::Reject(broken),
             Ok(false) => {}
-            Ok(true) if connection.is_eof => return Next::Close,
-            Ok(true) if !connection.is_readable => self.release_if_idle(connection),
+            Ok(true) if connection.input.is_eof => return Next::Close,
+            Ok(true) if !connection.input.is_readable => self.release_if_idle(connection),
             Ok(true) => {
                 if self.quota_left(env, connection) == 0 {
                     self.queue.defer(connection);
@@ -98,8 +98,8 @@ impl Receiver {
     /// A muted connection keeps its buffer only for undelivered bytes. It then counts as a slow sender, and is closed if other
     /// connections wait for that memory.
     fn park_muted(&mut self, env: &Environment, connection: &mut Connection) {
-        if connection.cursor.is_some_and(|cursor| !cursor.is_empty()) {
-            connection.partial_since_ms.get_or_insert(env.now_ms);
+        if connection.input.cursor.is_some_and(|cursor| !cursor.is_empty()) {
+            connection.input.partial_since_ms.get_or_insert(env.now_ms);
         } else {
             self.release_buffer(connection);
         }
@@ -113,15 +113,15 @@ impl Receiver {
         events_max: usize,
     ) -> Result<bool, FrameError> {
         loop {
-            let may_deliver = connection.in_flight < connection.in_flight_max(&env.settings);
-            let Some(cursor) = connection.cursor.filter(|cursor| !cursor.is_empty()) else { return Ok(may_deliver) };
+            let may_deliver = connection.frames.in_flight < connection.frames.in_flight_max(&env.settings);
+            let Some(cursor) = connection.input.cursor.filter(|cursor| !cursor.is_empty()) else { return Ok(may_deliver) };
             if !may_deliver {
                 return Ok(false);
             }
             let bytes = self.pool.slice(cursor.buffer_id).sub_slice(cursor.start, cursor.end - cursor.start);
-            match connection.scan_frame(&env.settings, bytes.bytes()) {
+            match connection.frames.scan(&env.settings, bytes.bytes()) {
                 FrameScan::Partial(_) => {
-                    connection.partial_since_ms.get_or_insert(env.now_ms);
+                    connection.input.partial_since_ms.get_or_insert(env.now_ms);
                     return Ok(true);
                 }
                 FrameScan::Complete { .. } | FrameScan::Invalid(_) if env.events.len() >= events_max => {
@@ -133,14 +133,14 @@ impl Receiver {
                     return Err(broken);
                 }
                 FrameScan::Complete { prefix, total } => {
-                    let (head, mask) = head_of(env.settings.framing, &bytes.bytes()[..prefix], !connection.has_had_frame);
+                    let (head, mask) = head_of(env.settings.framing, &bytes.bytes()[..prefix], !connection.frames.has_had_frame);
                     let (memory, at) = self.pool.address(cursor.buffer_id);
                     let (buffer_id, position) = (cursor.buffer_id, at + cursor.start + prefix);
-                    connection.cursor = Some(RecvCursor { start: cursor.start + total, ..cursor });
-                    connection.partial_since_ms = None;
-                    connection.has_had_frame = true;
-                    connection.in_flight += 1;
-                    connection.frames_held += 1;
+                    connection.input.cursor = Some(RecvCursor { start: cursor.start + total, ..cursor });
+                    connection.input.partial_since_ms = None;
+                    connection.frames.has_had_frame = true;
+                    connection.frames.in_flight += 1;
+                    connection.frames.held += 1;
                     self.pool.hold_frame(buffer_id);
                     env.counters.frames += 1;
                     let (connection, size) = (connection.number, total - prefix);
@@ -152,16 +152,16 @@ impl Receiver {
 
     fn quota_left(&self, env: &Environment, connection: &mut Connection) -> usize {
         let round = self.queue.round();
-        if connection.round != round {
-            connection.round = round;
-            connection.round_size = 0;
+        if connection.input.round != round {
+            connection.input.round = round;
+            connection.input.round_size = 0;
         }
-        env.settings.tick_size_max.saturating_sub(connection.round_size)
+        env.settings.tick_size_max.saturating_sub(connection.input.round_size)
     }
 
     /// Releases the empty buffer of a drained connection, so that idle connections hold no memory.
     fn release_if_idle(&mut self, connection: &mut Connection) {
-        let Some(cursor) = connection.cursor.filter(RecvCursor::is_empty) else { return };
+        let Some(cursor) = connection.input.cursor.filter(RecvCursor::is_empty) else { return };
         if !self.pool.has_held_frames(cursor.buffer_id) {
             self.release_buffer(connection);
         }
@@ -169,10 +169,10 @@ impl Receiver {
 
     /// Detaches the connection from its receive buffer. Undelivered bytes are dropped.
     fn release_buffer(&mut self, connection: &mut Connection) {
-        connection.partial_since_ms = None;
-        if let Some(cursor) = connection.cursor.take() {
+        connection.input.partial_since_ms = None;
+        if let Some(cursor) = connection.input.cursor.take() {
             if cursor.is_empty() {
-                connection.expected = adapt_receive_size(connection.expected, cursor, &self.pool);
+                connection.input.expected = adapt_receive_size(connection.input.expected, cursor, &self.pool);
             }
             self.pool.detach(cursor.buffer_id);
         }
@@ -182,10 +182,10 @@ impl Receiver {
 
     /// Ensures that the connection has a buffer with space for its next bytes. Returns false if it has to wait for one.
     fn prepare(&mut self, env: &mut Environment, connection: &mut Connection) -> bool {
-        if connection.memory_wait != MemoryWait::NotWaiting {
+        if connection.input.memory_wait != MemoryWait::NotWaiting {
             return false;
         }
-        let cursor = connection.cursor;
+        let cursor = connection.input.cursor;
         match cursor {
             Some(cursor) if !cursor.is_empty() => {
                 let total = self.total_of(env, connection, cursor).lower_bound();
@@ -204,9 +204,9 @@ impl Receiver {
     /// released first. They can be held for long, such as behind a response that the client does not read, and could otherwise
     /// fill the pool.
     fn may_take_buffer(&mut self, connection: &mut Connection) -> bool {
-        let may_take = connection.frames_held == 0 || self.pool.is_below_half();
+        let may_take = connection.frames.held == 0 || self.pool.is_below_half();
         if !may_take {
-            connection.memory_wait = MemoryWait::OwnFrames;
+            connection.input.memory_wait = MemoryWait::OwnFrames;
         }
         may_take
     }
@@ -214,7 +214,7 @@ impl Receiver {
     /// The total size of the incomplete frame, as far as it is known.
     fn total_of(&self, env: &Environment, connection: &Connection, cursor: RecvCursor) -> FrameSize {
         let bytes = self.pool.slice(cursor.buffer_id).sub_slice(cursor.start, cursor.end - cursor.start);
-        match connection.scan_frame(&env.settings, bytes.bytes()) {
+        match connection.frames.scan(&env.settings, bytes.bytes()) {
             FrameScan::Partial(total) => total,
             FrameScan::Complete { .. } | FrameScan::Invalid(_) => unreachable!("complete frames were already delivered"),
         }
@@ -229,19 +229,19 @@ impl Receiver {
         let size = self.pool.slice(cursor.buffer_id).size();
         let unit = self.pool.unit();
         let is_main = matches!(self.pool.kind(cursor.buffer_id), Kind::Main { .. });
-        let space_min = if connection.expected <= unit { unit / 4 } else { connection.expected };
+        let space_min = if connection.input.expected <= unit { unit / 4 } else { connection.input.expected };
         if !is_main || size - cursor.end < space_min {
             return false;
         }
-        let until = size.min(cursor.end + connection.expected);
-        connection.cursor = Some(RecvCursor { base: cursor.end, until, ..cursor });
+        let until = size.min(cursor.end + connection.input.expected);
+        connection.input.cursor = Some(RecvCursor { base: cursor.end, until, ..cursor });
         true
     }
 
     /// Acquires a buffer for the start of a new frame.
     fn acquire_buffer(&mut self, env: &mut Environment, connection: &mut Connection) -> bool {
         let unit = self.pool.unit();
-        let size = if self.pool.is_below_half() { connection.expected } else { unit };
+        let size = if self.pool.is_below_half() { connection.input.expected } else { unit };
         let mut try_acquire = |size| self.wait_queue.try_acquire(&mut self.pool, connection.number, size);
         match try_acquire(size).or_else(|| if size > unit { try_acquire(unit) } else { None }) {
             Some(buffer_id) => {
@@ -254,7 +254,7 @@ impl Receiver {
 
     fn assign_buffer(&mut self, connection: &mut Connection, buffer_id: RecvBufferId, until: usize) {
         let until = until.min(self.pool.slice(buffer_id).size());
-        connection.cursor = Some(RecvCursor { buffer_id, start: 0, end: 0, base: 0, until });
+        connection.input.cursor = Some(RecvCursor { buffer_id, start: 0, end: 0, base: 0, until });
     }
 
     /// Handles a frame that does not fit in its current buffer: moves it to a buffer of its size, joins the wait queue, or
@@ -276,7 +276,7 @@ impl Receiver {
 
     fn wait_for_buffer(&mut self, env: &mut Environment, connection: &mut Connection, size: usize) -> bool {
         env.counters.waits += 1;
-        connection.memory_wait = MemoryWait::Buffer;
+        connection.input.memory_wait = MemoryWait::Buffer;
         self.wait_queue.join(connection.number, size);
         env.schedule_deadline(env.now_ms + env.settings.stalled_frame_ms());
         false
@@ -284,7 +284,7 @@ impl Receiver {
 
     fn request_oversize(&mut self, env: &mut Environment, connection: &mut Connection, size: usize) {
         let oversize_id = self.oversize_requests.add(connection.number);
-        connection.memory_wait = MemoryWait::Oversize { oversize_id, size };
+        connection.input.memory_wait = MemoryWait::Oversize { oversize_id, size };
         env.events.push_back(NetEvent::OversizeRequested { connection: connection.number, oversize_id, size });
         env.schedule_deadline(env.now_ms + env.settings.stalled_frame_ms());
     }
@@ -293,7 +293,7 @@ impl Receiver {
     fn relocate(&mut self, env: &mut Environment, connection: &mut Connection, buffer_id: RecvBufferId) {
         let now_ms = env.now_ms;
         let target = self.pool.slice(buffer_id);
-        let Some(old) = connection.cursor else { return self.assign_buffer(connection, buffer_id, usize::MAX) };
+        let Some(old) = connection.input.cursor else { return self.assign_buffer(connection, buffer_id, usize::MAX) };
         let moved = self.pool.slice(old.buffer_id).sub_slice(old.start, old.end - old.start);
         // SAFETY: the new buffer holds no frame yet, so nothing refers to it.
         #[expect(unsafe_code)]
@@ -301,8 +301,8 @@ impl Receiver {
             target.write(0, moved.bytes());
         }
         env.counters.moved_size += moved.size() as u64;
-        connection.partial_since_ms = connection.partial_since_ms.map(|_| now_ms);
-        connection.cursor = Some(RecvCursor { buffer_id, start: 0, end: moved.size(), base: 0, until: target.size() });
+        connection.input.partial_since_ms = connection.input.partial_since_ms.map(|_| now_ms);
+        connection.input.cursor = Some(RecvCursor { buffer_id, start: 0, end: moved.size(), base: 0, until: target.size() });
         self.pool.detach(old.buffer_id);
     }
 
@@ -313,7 +313,7 @@ impl Receiver {
         }
         while let Some((number, buffer_id)) = self.wait_queue.serve(&mut self.pool) {
             let connection = connections.get_mut(number).expect("a closed connection leaves the wait queue");
-            connection.memory_wait = MemoryWait::NotWaiting;
+            connection.input.memory_wait = MemoryWait::NotWaiting;
             self.relocate(env, connection, buffer_id);
             self.enqueue(connection);
         }
@@ -323,7 +323,7 @@ impl Receiver {
 
     fn next_receive(&mut self, env: &Environment, connection: &mut Connection) -> Receive {
         let quota_left = self.quota_left(env, connection);
-        let (socket, cursor) = (connection.socket, connection.cursor.expect("prepared"));
+        let (socket, cursor) = (connection.socket, connection.input.cursor.expect("prepared"));
         let limit = self.limit(env, connection, cursor);
         let size = (limit - cursor.end).min(quota_left);
         let target = self.pool.slice(cursor.buffer_id).sub_slice(cursor.end, size);
@@ -341,7 +341,7 @@ impl Receiver {
         match self.total_of(env, connection, cursor) {
             FrameSize::Exactly(total) if !is_main || total > self.pool.unit() => {
                 let expected = total.min(self.pool.buffer_size_max());
-                connection.expected = connection.expected.max(expected);
+                connection.input.expected = connection.input.expected.max(expected);
                 cursor.start + total
             }
             FrameSize::AtLeast(least) if !is_main => cursor.start + least,
@@ -359,25 +359,25 @@ impl Receiver {
     ) -> Option<CloseReason> {
         let now_ms = env.now_ms;
         match result {
-            Ok(0) => connection.is_eof = true,
+            Ok(0) => connection.input.is_eof = true,
             Ok(count) => {
-                connection.round_size += count;
+                connection.input.round_size += count;
                 connection.last_active_ms = now_ms;
                 connection.traffic.received += count as u64;
                 connection.traffic.last_received_ms = now_ms;
                 // A short receive means that the socket is drained, unless EOF was also reported.
-                connection.is_readable = count == requested || connection.has_ended;
+                connection.input.is_readable = count == requested || connection.input.has_ended;
                 env.counters.received_size += count as u64;
-                if let Some(cursor) = &mut connection.cursor {
+                if let Some(cursor) = &mut connection.input.cursor {
                     cursor.end += count;
                 }
             }
-            Err(IoError::WOULD_BLOCK) => connection.is_readable = false,
+            Err(IoError::WOULD_BLOCK) => connection.input.is_readable = false,
             Err(error) => return Some(connection.close_reason(error)),
         }
         match connection.phase {
-            Phase::Lingering { reason, .. } if connection.is_eof => return Some(reason),
-            Phase::Open if connection.is_eof && !connection.has_no_pending_work() => {
+            Phase::Lingering { reason, .. } if connection.input.is_eof => return Some(reason),
+            Phase::Open if connection.input.is_eof && !connection.has_no_pending_work() => {
                 env.events.push_back(NetEvent::PeerShutdown { connection: connection.number })
             }
             _ => {}
@@ -393,12 +393,12 @@ impl Receiver {
             return None;
         }
         let target = self.discard.io_slice(0, self.discard.size());
-        connection.is_readable.then_some(Receive { socket: connection.socket, target, result: Err(IoError::WOULD_BLOCK) })
+        connection.input.is_readable.then_some(Receive { socket: connection.socket, target, result: Err(IoError::WOULD_BLOCK) })
     }
 
     /// Cancels the connection's wait for memory, and releases its buffer.
     pub fn stop_input(&mut self, connection: &mut Connection) {
-        match std::mem::replace(&mut connection.memory_wait, MemoryWait::NotWaiting) {
+        match std::mem::replace(&mut connection.input.memory_wait, MemoryWait::NotWaiting) {
             MemoryWait::NotWaiting | MemoryWait::OwnFrames => {}
             MemoryWait::Buffer => self.wait_queue.leave(connection.number),
             MemoryWait::Oversize { oversize_id, .. } => drop(self.oversize_requests.remove(oversize_id)),
@@ -409,9 +409,9 @@ impl Receiver {
     /// Describes the incomplete frame in the buffer, if any. A complete frame that is only waiting for earlier ones does not
     /// count.
     pub fn partial_of(&self, env: &Environment, connection: &Connection) -> Option<PartialFrame> {
-        let cursor = connection.cursor.filter(|cursor| !cursor.is_empty())?;
+        let cursor = connection.input.cursor.filter(|cursor| !cursor.is_empty())?;
         let bytes = self.pool.slice(cursor.buffer_id).sub_slice(cursor.start, cursor.end - cursor.start);
-        match connection.scan_frame(&env.settings, bytes.bytes()) {
+        match connection.frames.scan(&env.settings, bytes.bytes()) {
             FrameScan::Partial(total) => Some(PartialFrame { received: bytes.size(), total: total.exact() }),
             FrameScan::Complete { .. } | FrameScan::Invalid(_) => None,
         }
@@ -419,7 +419,8 @@ impl Receiver {
 
     /// Whether another connection is waiting for the kind of memory that this one holds: pool memory or an oversize buffer.
     pub fn is_wanted_by_others(&self, connection: &Connection) -> bool {
-        let is_oversize = connection.cursor.is_some_and(|cursor| matches!(self.pool.kind(cursor.buffer_id), Kind::Oversize(_)));
+        let is_oversize =
+            connection.input.cursor.is_some_and(|cursor| matches!(self.pool.kind(cursor.buffer_id), Kind::Oversize(_)));
         if is_oversize {
             !self.oversize_requests.is_empty()
         } else {
@@ -431,13 +432,13 @@ impl Receiver {
     pub fn release(&mut self, connections: &mut Connections, buffer_id: RecvBufferId) {
         let owner = self.pool.release(buffer_id);
         let Some(connection) = connections.get_mut(owner) else { return };
-        connection.frames_held -= 1;
+        connection.frames.held -= 1;
         let is_unused =
             |cursor: RecvCursor| cursor.buffer_id == buffer_id && cursor.is_empty() && !self.pool.has_held_frames(buffer_id);
-        let is_buffer_unused = connection.cursor.is_some_and(is_unused);
-        if connection.frames_held == 0 && connection.memory_wait == MemoryWait::OwnFrames {
-            connection.memory_wait = MemoryWait::NotWaiting;
-            connection.partial_since_ms = None;
+        let is_buffer_unused = connection.input.cursor.is_some_and(is_unused);
+        if connection.frames.held == 0 && connection.input.memory_wait == MemoryWait::OwnFrames {
+            connection.input.memory_wait = MemoryWait::NotWaiting;
+            connection.input.partial_since_ms = None;
             self.enqueue(connection);
         }
         if is_buffer_unused {
@@ -460,11 +461,11 @@ impl Receiver {
     ) -> bool {
         let Some(number) = self.take_oversize_request(oversize_id) else { return false };
         let connection = connections.get_mut(number).expect("closing a connection withdraws its request");
-        let MemoryWait::Oversize { size, .. } = connection.memory_wait else {
+        let MemoryWait::Oversize { size, .. } = connection.input.memory_wait else {
             panic!("the connection is not waiting for an oversize buffer")
         };
         assert!(memory.size() >= size, "an oversize buffer of {} bytes is too small for a frame of {size}", memory.size());
-        connection.memory_wait = MemoryWait::NotWaiting;
+        connection.input.memory_wait = MemoryWait::NotWaiting;
         let buffer_id = self.pool.adopt(oversize_id, memory.sub_slice(0, size), number);
         self.relocate(env, connection, buffer_id);
         self.enqueue(connection);

@@ -37,7 +37,7 @@ impl LoginLimits {
 
     /// Called when a connection stops receiving for now. One that is queued again is only waiting for its turn.
     pub fn note_holder(&mut self, connection: &Connection) {
-        if holds_buffer_before_login(connection) && !connection.is_queued {
+        if holds_buffer_before_login(connection) && !connection.input.is_queued {
             self.has_new_holders = true;
             if !self.holders.contains(&connection.number) {
                 self.holders.push_back(connection.number);
@@ -52,7 +52,7 @@ impl LoginLimits {
             return evicted;
         }
         let size_of = |number| {
-            connections.get(number).and_then(|holder| holder.cursor).map_or(0, |cursor| pool.slice(cursor.buffer_id).size())
+            connections.get(number).and_then(|holder| holder.input.cursor).map_or(0, |cursor| pool.slice(cursor.buffer_id).size())
         };
         self.holders.retain(|number| connections.get(*number).is_some_and(holds_buffer_before_login));
         let mut held_size: usize = self.holders.iter().map(|number| size_of(*number)).sum();
@@ -79,6 +79,6 @@ impl LoginLimits {
 }
 
 fn holds_buffer_before_login(connection: &Connection) -> bool {
-    (connection.login_frame_size_max.is_some() || !connection.is_handshake_done)
-        && connection.cursor.is_some_and(|cursor| !cursor.is_empty())
+    (connection.frames.login_frame_size_max.is_some() || !connection.frames.is_handshake_done)
+        && connection.input.cursor.is_some_and(|cursor| !cursor.is_empty())
 }

@@ -206,9 +206,9 @@ impl<S: Sockets> Net<S> {
 
     fn on_readiness(&mut self, ready: Readiness) {
         let Some(connection) = self.connections.get_mut(ready.number) else { return };
-        connection.is_readable |= ready.is_readable;
-        connection.has_ended |= ready.has_ended;
-        if ready.is_writable && (!connection.has_no_unsent() || connection.is_blocked) {
+        connection.input.is_readable |= ready.is_readable;
+        connection.input.has_ended |= ready.has_ended;
+        if ready.is_writable && (!connection.output.has_no_unsent() || connection.output.is_blocked) {
             self.writable.push(ready.number);
         }
         if ready.is_readable && connection.phase == Phase::Handshaking {
@@ -272,7 +272,7 @@ impl<S: Sockets> Net<S> {
         self.writable.dedup();
         for index in 0..self.writable.len() {
             let number = self.writable[index];
-            let connection = self.connections.get(number).filter(|connection| !connection.is_sendfile_interrupted);
+            let connection = self.connections.get(number).filter(|connection| !connection.output.is_sendfile_interrupted);
             if connection.is_some_and(|connection| !list_unsent(connection, &mut chunks)) {
                 self.on_resumed_send(number, 0, false);
             }
@@ -293,7 +293,7 @@ impl<S: Sockets> Net<S> {
         let connection = self.connections.live(number);
         self.send_buffers.consume(connection, count);
         report_resumed(&mut self.env, connection, count, is_unreadable);
-        if connection.has_no_unsent() {
+        if connection.output.has_no_unsent() {
             self.close_if_done(number);
         }
     }
@@ -308,7 +308,7 @@ impl<S: Sockets> Net<S> {
         let mut flusher = std::mem::take(&mut self.flusher);
         flusher.send(&mut self.sockets, &mut self.env, &mut self.connections, chunks, |connection| {
             let is_open = matches!(connection.phase, Phase::Open | Phase::Draining);
-            is_open.then(|| connection.is_full())
+            is_open.then(|| connection.output.is_full())
         });
         for mut flushed in flusher.results(chunks) {
             let (number, connection) = (flushed.number(), self.connections.live(flushed.number()));
@@ -385,14 +385,14 @@ impl<S: Sockets> Net<S> {
     /// Lifts the limits of `require_login`.
     pub fn on_login(&mut self, number: ConnectionNumber) {
         let Some(connection) = self.connections.get_mut(number) else { return };
-        if connection.login_frame_size_max.take().is_some() {
+        if connection.frames.login_frame_size_max.take().is_some() {
             self.receiver.enqueue(connection);
         }
     }
 
     pub fn set_slow_path_state(&mut self, number: ConnectionNumber, state: SlowPathState) {
         if let Some(connection) = self.connections.get_mut(number) {
-            connection.slow_path.set_state(state);
+            connection.frames.slow_path.set_state(state);
         }
     }
 
@@ -400,34 +400,34 @@ impl<S: Sockets> Net<S> {
     #[must_use]
     pub fn slow_path_state(&self, number: ConnectionNumber) -> SlowPathState {
         let open = self.connections.get(number).filter(|connection| connection.phase == Phase::Open);
-        open.map_or(SlowPathState::Busy, |connection| connection.slow_path.state())
+        open.map_or(SlowPathState::Busy, |connection| connection.frames.slow_path.state())
     }
 
     /// Records that a frame was delivered to JavaScript.
     pub fn on_frame_delivered(&mut self, number: ConnectionNumber) {
         if let Some(connection) = self.connections.get_mut(number) {
-            connection.slow_path.on_frame_delivered();
+            connection.frames.slow_path.on_frame_delivered();
         }
     }
 
     /// Records that JavaScript has processed a delivered frame.
     pub fn on_frame_processed(&mut self, number: ConnectionNumber) {
         if let Some(connection) = self.connections.get_mut(number) {
-            connection.slow_path.on_frame_processed();
+            connection.frames.slow_path.on_frame_processed();
         }
     }
 
     /// Stops or resumes reading from a connection, which throttles its client. Responses are still sent.
     pub fn set_muted(&mut self, number: ConnectionNumber, is_muted: bool) {
         let Some(connection) = self.connections.get_mut(number) else { return };
-        connection.is_muted = is_muted;
+        connection.input.is_muted = is_muted;
         connection.last_active_ms = self.env.now_ms;
-        connection.partial_since_ms = None;
+        connection.input.partial_since_ms = None;
         self.receiver.enqueue(connection);
     }
 
     pub fn full_sockets(&mut self) -> FullSockets {
-        let full = self.connections.iter().filter(|(_, connection)| connection.is_full());
+        let full = self.connections.iter().filter(|(_, connection)| connection.output.is_full());
         let full: Vec<SocketId> = full.map(|(_, connection)| connection.socket).collect();
         let sampled = &full[..full.len().min(SAMPLED_MAX)];
         let blocked_by_reader = sampled.iter().filter(|socket| self.sockets.is_blocked_by_reader(**socket)).count();
@@ -447,13 +447,15 @@ impl<S: Sockets> Net<S> {
     /// Whether the connection is open, and its socket has accepted everything so far.
     #[must_use]
     pub fn is_writable(&self, number: ConnectionNumber) -> bool {
-        self.connections.get(number).is_some_and(|connection| connection.phase == Phase::Open && connection.has_no_unsent())
+        self.connections
+            .get(number)
+            .is_some_and(|connection| connection.phase == Phase::Open && connection.output.has_no_unsent())
     }
 
     /// Whether JavaScript has frames of the connection that it has not processed yet.
     #[must_use]
     pub fn has_unprocessed_frames(&self, number: ConnectionNumber) -> bool {
-        self.connections.get(number).is_some_and(|connection| connection.slow_path.has_unprocessed())
+        self.connections.get(number).is_some_and(|connection| connection.frames.slow_path.has_unprocessed())
     }
 
     /// Updates an event just before delivery, because more output may have been buffered since it was queued.
@@ -468,13 +470,14 @@ impl<S: Sockets> Net<S> {
         let known = unfinished.len();
         self.flush_with(chunks, unfinished, SendBuffers::buffer_all);
         for one in &mut unfinished[known..] {
-            one.buffered = self.connections.get(one.connection).map_or(0, Connection::unsent);
+            one.buffered = self.connections.get(one.connection).map_or(0, |connection| connection.output.unsent());
         }
     }
 
     /// Supplies the bytes that `SendfileInterrupted` asked for. They are copied, and sending resumes.
     pub fn resume_interrupted_sendfile(&mut self, number: ConnectionNumber, bytes: &[u8]) {
-        let Some(connection) = self.connections.get_mut(number).filter(|connection| connection.is_sendfile_interrupted) else {
+        let Some(connection) = self.connections.get_mut(number).filter(|connection| connection.output.is_sendfile_interrupted)
+        else {
             return;
         };
         self.send_buffers.replace_file_region(connection, bytes);
@@ -486,7 +489,7 @@ impl<S: Sockets> Net<S> {
 
     /// Interrupts all queued sends from this file. Call it before the file's bytes may change (durability.md rule 18).
     pub fn revoke_file(&mut self, file: u64) {
-        let affected = self.connections.iter().filter(|(_, connection)| connection.send_queue.refers_to(file));
+        let affected = self.connections.iter().filter(|(_, connection)| connection.output.send_queue.refers_to(file));
         let affected: Vec<ConnectionNumber> = affected.map(|(number, _)| number).collect();
         for number in affected {
             interrupt_sendfile(&mut self.env, self.connections.live(number));
@@ -497,10 +500,10 @@ impl<S: Sockets> Net<S> {
     /// flushed.
     pub fn complete_frame(&mut self, number: ConnectionNumber) {
         let Some(connection) = self.connections.get_mut(number) else { return };
-        assert!(connection.in_flight > 0, "a frame is completed only once");
-        let was_at_limit = connection.in_flight >= connection.in_flight_max(&self.env.settings);
-        connection.in_flight -= 1;
-        connection.is_handshake_done = true;
+        assert!(connection.frames.in_flight > 0, "a frame is completed only once");
+        let was_at_limit = connection.frames.in_flight >= connection.frames.in_flight_max(&self.env.settings);
+        connection.frames.in_flight -= 1;
+        connection.frames.is_handshake_done = true;
         if was_at_limit {
             self.receiver.enqueue(connection);
         }
@@ -512,7 +515,7 @@ impl<S: Sockets> Net<S> {
     /// and the caller must close the connection.
     pub fn pass_through(&mut self, number: ConnectionNumber) {
         if let Some(connection) = self.connections.get_mut(number) {
-            connection.is_passthrough = true;
+            connection.frames.is_passthrough = true;
         }
     }
 
@@ -587,7 +590,7 @@ impl<S: Sockets> Net<S> {
     /// Whether the connection has no unsent output, either here or with the caller.
     #[must_use]
     pub fn is_output_idle(&self, number: ConnectionNumber) -> bool {
-        self.connections.get(number).is_some_and(Connection::is_output_idle)
+        self.connections.get(number).is_some_and(|connection| connection.output.is_idle())
     }
 
     #[must_use]
@@ -636,7 +639,7 @@ impl<S: Sockets> Net<S> {
 /// Updates a `Drained` event with the current unsent size, because more may have been buffered since the event was queued.
 fn refresh_event(event: NetEvent, connections: &Connections) -> NetEvent {
     let NetEvent::Drained { connection, unsent } = event else { return event };
-    NetEvent::Drained { connection, unsent: connections.get(connection).map_or(unsent, Connection::unsent) }
+    NetEvent::Drained { connection, unsent: connections.get(connection).map_or(unsent, |connection| connection.output.unsent()) }
 }
 
 impl<S: Sockets> Drop for Net<S> {

@@ -133,10 +133,10 @@ impl<'a> Flushed<'a> {
     pub fn finish(self, connection: &mut Connection, unfinished: &mut Vec<Unfinished>) -> bool {
         let FlushEntry { next, at, chunks_sent, state, .. } = self.entry;
         let is_unreadable = state == SocketState::Unreadable;
-        connection.is_blocked |= next.is_some() && !is_unreadable;
-        let had_unflushed = std::mem::replace(&mut connection.has_unflushed, next.is_some());
-        if next.is_some() || !connection.has_no_unsent() {
-            let buffered = connection.buffered.size();
+        connection.output.is_blocked |= next.is_some() && !is_unreadable;
+        let had_unflushed = std::mem::replace(&mut connection.output.has_unflushed, next.is_some());
+        if next.is_some() || !connection.output.has_no_unsent() {
+            let buffered = connection.output.buffered.size();
             unfinished.push(Unfinished {
                 connection: connection.number,
                 chunks_sent,
@@ -180,7 +180,7 @@ impl Flusher {
         }
         for entry in &self.entries {
             let connection = connections.live(entry.number);
-            connection.flush_index = None;
+            connection.output.flush_index = None;
             if entry.bytes_sent > 0 {
                 env.counters.sent_size += entry.bytes_sent as u64;
                 connection.last_active_ms = env.now_ms;
@@ -234,12 +234,12 @@ impl Flusher {
             let Some(connection) = connections.get_mut(chunk.connection) else { continue };
             let Some(is_full) = is_full(connection) else { continue };
             let index = index as u32;
-            if let Some(known) = connection.flush_index {
+            if let Some(known) = connection.output.flush_index {
                 let known = &mut entries[known as usize];
                 links[known.last as usize] = Some(index);
                 known.last = index;
             } else {
-                connection.flush_index = Some(entries.len() as u32);
+                connection.output.flush_index = Some(entries.len() as u32);
                 entries.push(FlushEntry {
                     number: chunk.connection,
                     socket: connection.socket,

@@ -28,15 +28,15 @@ impl ReceiveQueue {
 
     /// Queues the connection unless it is queued already.
     pub fn push(&mut self, connection: &mut Connection) {
-        if !std::mem::replace(&mut connection.is_queued, true) {
+        if !std::mem::replace(&mut connection.input.is_queued, true) {
             self.current.push_back(connection.number);
         }
     }
 
     /// Queues a connection that was just popped for the start of the next round.
     pub fn defer(&mut self, connection: &mut Connection) {
-        assert!(!connection.is_queued, "a connection is queued only once");
-        connection.is_queued = true;
+        assert!(!connection.input.is_queued, "a connection is queued only once");
+        connection.input.is_queued = true;
         self.deferred.push_back(connection.number);
     }
 

@@ -23,16 +23,16 @@ impl SendBuffers {
 
     /// Buffers the remainder of a partly sent chunk and the owned bytes up to the next borrowed chunk or file region.
     pub fn buffer_remainder(&mut self, env: &mut Environment, connection: &mut Connection, flushed: &mut Flushed<'_>) {
-        if connection.is_blocked {
+        if connection.output.is_blocked {
             return;
         }
         while let Some((SendChunk { source: Source::Memory(slice), is_owned, .. }, at)) = flushed.next_chunk() {
             let rest = &slice.bytes()[at..];
-            let memory = connection.buffered.memory_for(rest.len());
-            if !(*is_owned || at > 0) || !env.settings.may_buffer(connection.buffered_memory(), self.memory, memory) {
+            let memory = connection.output.buffered.memory_for(rest.len());
+            if !(*is_owned || at > 0) || !env.settings.may_buffer(connection.output.buffered_memory(), self.memory, memory) {
                 return;
             }
-            connection.buffered.push(rest, &mut self.spares);
+            connection.output.buffered.push(rest, &mut self.spares);
             self.memory += memory;
             env.counters.buffered_size += rest.len() as u64;
             flushed.advance(rest.len());
@@ -42,24 +42,24 @@ impl SendBuffers {
     /// Buffers all unsent chunks. Everything from a file region onwards goes into the send queue.
     pub fn buffer_all(&mut self, env: &mut Environment, connection: &mut Connection, flushed: &mut Flushed<'_>) {
         while let Some((chunk, at)) = flushed.next_chunk() {
-            let memory = connection.buffered_memory();
+            let memory = connection.output.buffered_memory();
             let left = match &chunk.source {
                 Source::File(span) => {
-                    connection.send_queue.push_file(span.from(at));
+                    connection.output.send_queue.push_file(span.from(at));
                     span.size - at
                 }
                 Source::Memory(slice) => {
                     let rest = &slice.bytes()[at..];
-                    if connection.send_queue.is_empty() {
-                        connection.buffered.push(rest, &mut self.spares);
+                    if connection.output.send_queue.is_empty() {
+                        connection.output.buffered.push(rest, &mut self.spares);
                     } else {
-                        connection.send_queue.push_bytes(rest, &mut self.spares);
+                        connection.output.send_queue.push_bytes(rest, &mut self.spares);
                     }
                     env.counters.buffered_size += rest.len() as u64;
                     rest.len()
                 }
             };
-            self.memory += connection.buffered_memory() - memory;
+            self.memory += connection.output.buffered_memory() - memory;
             flushed.advance(left);
         }
         if flushed.take_unreadable() {
@@ -69,31 +69,31 @@ impl SendBuffers {
 
     /// Removes `count` bytes that the socket has accepted.
     pub fn consume(&mut self, connection: &mut Connection, count: usize) {
-        let memory = connection.buffered_memory();
-        let from_buffer = count.min(connection.buffered.size());
-        connection.buffered.consume(from_buffer, &mut self.spares);
-        connection.send_queue.consume(count - from_buffer, &mut self.spares);
-        self.memory -= memory - connection.buffered_memory();
+        let memory = connection.output.buffered_memory();
+        let from_buffer = count.min(connection.output.buffered.size());
+        connection.output.buffered.consume(from_buffer, &mut self.spares);
+        connection.output.send_queue.consume(count - from_buffer, &mut self.spares);
+        self.memory -= memory - connection.output.buffered_memory();
     }
 
     /// Replaces the rest of an interrupted file region with a copy of its bytes.
     pub fn replace_file_region(&mut self, connection: &mut Connection, bytes: &[u8]) {
-        let memory = connection.buffered_memory();
-        connection.send_queue.replace_file_region(bytes, &mut self.spares);
-        connection.is_sendfile_interrupted = false;
-        self.memory += connection.buffered_memory() - memory;
+        let memory = connection.output.buffered_memory();
+        connection.output.send_queue.replace_file_region(bytes, &mut self.spares);
+        connection.output.is_sendfile_interrupted = false;
+        self.memory += connection.output.buffered_memory() - memory;
     }
 
     /// Stops counting the memory of a closed connection.
     pub fn forget(&mut self, connection: &Connection) {
-        self.memory -= connection.buffered_memory();
+        self.memory -= connection.output.buffered_memory();
     }
 }
 
 /// Reports that the connection's send queue cannot continue from its file.
 pub(super) fn interrupt_sendfile(env: &mut Environment, connection: &mut Connection) {
-    let Some(left) = connection.send_queue.file_left() else { return };
-    if !std::mem::replace(&mut connection.is_sendfile_interrupted, true) {
+    let Some(left) = connection.output.send_queue.file_left() else { return };
+    if !std::mem::replace(&mut connection.output.is_sendfile_interrupted, true) {
         env.events.push_back(NetEvent::SendfileInterrupted { connection: connection.number, left });
     }
 }

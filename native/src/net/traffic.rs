@@ -52,7 +52,7 @@ pub(super) fn heaviest(connections: &Connections, count_max: usize, now_ms: u64)
             peer: connection.peer,
             received: traffic.received - traffic.marked[0],
             sent: traffic.sent - traffic.marked[1],
-            blocked_ms: if connection.is_full() { now_ms.saturating_sub(traffic.last_sent_ms) } else { 0 },
+            blocked_ms: if connection.output.is_full() { now_ms.saturating_sub(traffic.last_sent_ms) } else { 0 },
         }
     });
     let mut uses: Vec<ConnectionUsage> = uses.collect();

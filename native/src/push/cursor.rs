@@ -24,20 +24,20 @@ const QUEUED_MAX: usize = 16;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
-    /// TypeScript has it: before its start, and for a read.
+    /// The cursor has not been started, or TypeScript is reading the log for it.
     Stopped,
-    /// It is in the task queue or in one wait list.
+    /// The cursor is in the task queue or in one wait list.
     Listed,
-    /// It is in an audience, and has nothing to send.
+    /// The cursor is in an audience, and has nothing to send.
     Idle,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Pace {
     Behind,
-    /// It has reached the end, and has not had to wait for its client since. With a selection, it is in an audience.
+    /// The cursor has reached the end, and has met no back-pressure since. With a selection, it is in an audience.
     Live,
-    /// It is live, and has had the feed read its next batch. If that is still not in memory, it reads for itself.
+    /// The cursor is live, and the feed has read its next batch. If that is still not in memory, the cursor needs its own read.
     AfterFeedRead,
 }
 
@@ -70,7 +70,7 @@ pub struct Cursor {
     /// The end of the partition when the cursor started, as its leader reported it.
     start_end: Offset,
     pace: Pace,
-    /// A cursor that is behind uses the window only from here on, because the log may have lost older batches since they came.
+    /// A cursor that is behind uses the window only from this offset, because the log may have deleted older batches.
     window_from: Offset,
     queued: VecDeque<Encoded>,
     /// Set from the start of a catch-up until the cursor's next step.
@@ -110,7 +110,7 @@ pub struct Run<'run, H> {
     pub now: Now,
     pub number: u64,
     pub budget: usize,
-    /// The bytes that may still be left in the buffers of sockets, and that figure at the start.
+    /// The thread's free send memory in bytes: now, and at the start of the run.
     pub room: usize,
     pub first_room: usize,
     pub pushes: &'run mut Vec<SocketPush>,
@@ -151,7 +151,7 @@ enum Refusal {
     NeedsRead,
 }
 
-/// A cursor together with everything that it belongs to.
+/// A cursor, borrowed together with its subscription, outlet and feed.
 pub struct Attached<'all> {
     pub id: CursorId,
     pub cursor: &'all mut Cursor,
@@ -210,7 +210,7 @@ impl Attached<'_> {
         self.subscription.selection.is_some() && self.cursor.pace == Pace::Live
     }
 
-    /// Leaves the audience, if any, and drops what was queued. The position then says where to go on.
+    /// Leaves the audience, if any, and drops the queued pushes. The cursor later resumes from its position.
     pub fn fall_behind(&mut self) {
         let was_live = std::mem::replace(&mut self.cursor.pace, Pace::Behind) != Pace::Behind;
         let Some(selection) = self.subscription.selection.as_ref().filter(|_| was_live) else { return };
@@ -324,7 +324,7 @@ impl Attached<'_> {
         Ok(Next::Later)
     }
 
-    /// The audience has had no match since its last push, up to this offset. Returns the offset from which the cursor needs records.
+    /// Skips the records below `offset`, none of which has matched. Returns the offset from which the cursor needs records.
     pub fn skip_to(&mut self, offset: Offset) -> Offset {
         let Cursor { position, queued, .. } = &mut *self.cursor;
         let Some(last) = queued.back() else {
@@ -346,7 +346,7 @@ impl Attached<'_> {
         self.cursor.queued.push_back(encoded);
     }
 
-    /// Leaves the audience without the records that it has just taken.
+    /// Leaves the audience without advancing, so that the cursor reads the audience's latest matches from the log.
     pub fn miss_records(&mut self) {
         let next = self.cursor.position.next;
         self.fall_behind();

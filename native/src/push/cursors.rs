@@ -1,4 +1,4 @@
-//! Holds one thread's cursors and what they belong to, and runs their steps in turn.
+//! Owns one thread's cursors, feeds, subscriptions and outlets, and schedules the cursors round-robin.
 
 use super::cursor::{Attached, Cursor, Encoded, Environment, Next, Run, State};
 use super::feed::{Driving, Feed, Window};
@@ -37,7 +37,7 @@ enum Task {
     Advance(FeedId),
     /// The matches of an audience, named by its selection, are due.
     Distribute(FeedId, u64),
-    /// Tell an idle cursor's client how far nothing has matched. With `true`, also send the matches that wait for their interval.
+    /// Send an idle cursor's offset to its client. With `true`, also send the matches that wait for their interval.
     Report(CursorId, bool),
 }
 
@@ -95,7 +95,7 @@ impl Cursors {
         }
     }
 
-    /// Its first waiting cursor then checks whether it can continue.
+    /// Schedules the first cursor that waits for the outlet. Each cursor wakes the next one while the outlet accepts pushes.
     fn wake_outlet(&mut self, id: OutletId) -> &mut Outlet {
         let outlet = self.outlets.get_mut(&id).expect("the outlet is open");
         self.tasks.extend(outlet.waiting.pop(|cursor| self.cursors.contains_key(cursor)).map(Task::Step));
@@ -229,7 +229,7 @@ impl Cursors {
         let cursor = self.cursors.get_mut(&id).expect("the cursor is open");
         assert_eq!(cursor.state, State::Stopped, "a cursor is started once for each stop");
         (cursor.state, cursor.position) = (State::Listed, position);
-        // After a catch-up it joins its audience before the next read takes the credit for that.
+        // After a catch-up the cursor runs first, so that it joins its audience before another read reserves the credit.
         self.tasks.insert(if cursor.recent.is_some() { 0 } else { self.tasks.len() }, Task::Step(id));
     }
 
@@ -242,7 +242,7 @@ impl Cursors {
         self.pass_turn(subscription);
     }
 
-    /// Sends a live cursor what it would otherwise get later.
+    /// Sends a live cursor's pending matches and offset without waiting for their timers.
     pub fn flush_cursor(&mut self, id: CursorId) {
         self.tasks.push_back(Task::Report(id, true));
     }
@@ -344,7 +344,7 @@ impl Cursors {
         !self.tasks.is_empty()
     }
 
-    /// Queues the feeds that matchers have news for. Returns false if there is no task, and other threads will then wake this one.
+    /// Queues the feeds that a matcher has notified. Returns false if there is no task, and other threads will then wake this one.
     fn take_news(&mut self) -> bool {
         loop {
             let feeds = self.inbox.take(!self.tasks.is_empty());
@@ -480,7 +480,7 @@ impl Cursors {
         self.wake_idle(id);
     }
 
-    /// The cursor goes first, so that what was encoded for it is sent before more is encoded.
+    /// Schedules an idle cursor ahead of all other tasks, so that its pushes are sent before more are encoded.
     fn wake_idle(&mut self, id: CursorId) {
         if let Some(cursor) = self.cursors.get_mut(&id).filter(|cursor| cursor.state == State::Idle) {
             cursor.state = State::Listed;

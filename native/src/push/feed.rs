@@ -24,7 +24,7 @@ pub struct Feed {
     pub ends: Ends,
     /// The cursors that wait for the feed to advance, or for its read.
     pub waiting: WaitList,
-    /// Set while TypeScript reads for it.
+    /// The offset at which TypeScript is reading the log for this feed, if it is.
     pub read_from: Option<Offset>,
     pub is_queued: bool,
     /// The end of the newest batch that was pushed.
@@ -102,7 +102,7 @@ impl Membership {
     pub fn join(&mut self, matcher: &mut Matcher, cursor: CursorId, selection: &Arc<Selection>, client: u64, now_ms: u64) {
         let audience = self.audiences.entry(selection.id).or_insert_with(|| {
             matcher.add_audience(self.member, selection, client);
-            // The first cursor has just been sent what it had missed.
+            // The first cursor has just received its catch-up, which counts as a push.
             let interval_ms = selection.interval_ms;
             Audience { cursors: FxHashSet::default(), interval_ms, earliest_ms: now_ms + interval_ms, due_ms: None }
         });

@@ -52,7 +52,7 @@ impl Subscription {
 /// The bytes that a client has allowed one subscription, and the cursors that wait for them.
 #[derive(Default)]
 pub struct Credit {
-    /// Without what is reserved for the read. Negative after an overdraft.
+    /// The unspent credit, excluding the bytes reserved for a read. Negative after an overdraft.
     balance: i64,
     balance_max: i64,
     /// The cursor that TypeScript reads for, and the bytes that are reserved for it.
@@ -79,7 +79,7 @@ impl Credit {
         self.balance -= size as i64;
     }
 
-    /// An overdraft would take the credit that the read was promised.
+    /// False during a read, because an overdraft would spend the credit that is reserved for it.
     pub fn may_overdraw(&self) -> bool {
         self.read.is_none()
     }
@@ -122,17 +122,17 @@ impl Credit {
 
 #[derive(Default)]
 pub struct Outlet {
-    /// Without one, TypeScript sends the pushes.
+    /// `None` for a connection without a native socket, whose pushes TypeScript sends.
     pub socket: Option<ConnectionNumber>,
     pub is_paused: bool,
-    /// Its cursors are woken one after another, for as long as it accepts pushes.
+    /// The cursors that wait for socket space or an allowance.
     pub waiting: WaitList,
     quota: Quota,
     /// Bytes that TypeScript has charged to the quota in advance.
     allowance: usize,
     pub awaits_allowance: bool,
     matching_cost: f64,
-    /// The number of the last run in which it got pushes, and their bytes.
+    /// The number of the last run in which the outlet got pushes, and their bytes.
     round: (u64, usize),
 }
 
@@ -183,7 +183,7 @@ impl Outlet {
         self.allowance = self.allowance.saturating_sub(size);
     }
 
-    /// Returns the cost to report, if it is enough. A paused outlet gets no records, and pays when it reads them later.
+    /// Returns the total once it is due to be reported. A paused outlet gets no records, and pays when it reads them later.
     pub fn add_matching_cost(&mut self, cost: f64) -> Option<f64> {
         let cost_max = self.quota.matching_cost_max.filter(|_| !self.is_paused)?;
         self.matching_cost += cost;

@@ -139,12 +139,12 @@ impl Progress {
 struct Pending {
     /// The offset of the first match.
     from: Option<Offset>,
-    /// The matches of a filter, or those of latest values.
+    /// A filter's matches are kept as records. Those of latest values are kept as offsets.
     records: Vec<Selected>,
     offsets: Vec<Offset>,
     count: usize,
     cost: usize,
-    /// Its part of `Inbox::pending_size`.
+    /// The bytes that these matches count in `Inbox::pending_size`.
     size: usize,
 }
 
@@ -155,7 +155,7 @@ struct Audience {
     /// The client of its first cursor.
     client: u64,
     pending: Pending,
-    /// False once it has missed a match. It is then no longer in the filter index.
+    /// False once the audience has missed a match. It is then no longer in the filter index.
     is_collecting: bool,
 }
 
@@ -457,7 +457,7 @@ impl Matcher {
         }
     }
 
-    /// Recent batches are kept for as long as the result is.
+    /// The matcher keeps its recent batches until the returned value is dropped.
     pub fn keep_recent(&mut self) -> Arc<Mutex<Recent>> {
         let recent = self.recent.upgrade().unwrap_or_default();
         self.recent = Arc::downgrade(&recent);

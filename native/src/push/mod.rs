@@ -107,7 +107,7 @@ pub struct FeedSpec {
 }
 
 pub struct MatcherSpec {
-    /// The same on all threads that read the same replica, in the same leader epoch and at the same isolation level.
+    /// Threads share a matcher by this name if they read the same replica, in the same leader epoch and at the same isolation level.
     pub name: String,
     pub topic_name: String,
     /// Whether the replica is in this thread's shard.
@@ -152,7 +152,7 @@ pub struct Position {
     pub leader_epoch: i32,
 }
 
-/// What TypeScript has to do.
+/// Work that the cursors hand to TypeScript.
 #[derive(Debug)]
 pub enum Event {
     /// Read about `size_max` bytes of the log at `position` and send them. Then call `end_read`, and `start_cursor` to resume.
@@ -204,7 +204,7 @@ pub trait Host {
         None
     }
 
-    /// If not, the host calls `Cursors::on_writable` later.
+    /// Whether the socket accepts more bytes. After returning false, the host calls `Cursors::on_writable` later.
     fn is_writable(&self, _socket: ConnectionNumber) -> bool {
         false
     }

@@ -282,3 +282,38 @@ fn a_table_with_more_matches_than_its_audience_notes_needs_no_read() {
     node.threads[0].run(&mut node.log, 100);
     assert_eq!((node.threads[0].scans.len(), node.threads[0].subscribers[0].received.len()), (0, 256));
 }
+
+#[test]
+fn cursors_that_share_little_credit_all_become_live() {
+    let mut node = Node::new(1, SETTINGS);
+    node.write([0; 3]);
+    node.settle(0);
+    let thread = &mut node.threads[0];
+    thread.subscribe(&node.log, Some(1), None, 4000);
+    for id in (1..8).map(CursorId) {
+        thread.cursors.open_cursor(id, SubscriptionId(0), thread.feed, Offset(3));
+        thread.cursors.start_cursor(id, Position::default());
+        thread.subscribers.push(Subscriber { key: Some(1), is_latest: false, next: Offset(0), received: Vec::new() });
+    }
+    let mut reads_count = 0;
+    for _ in 0..20 {
+        node.write([0; 3]);
+        node.threads[0].run(&mut node.log, 0);
+        reads_count += node.threads[0].scans.len();
+        while node.threads[0].scan(&node.log) {}
+    }
+    assert_eq!(reads_count, 8);
+}
+
+#[test]
+fn a_resumed_outlet_wakes_all_its_cursors_even_if_the_first_ones_have_nothing_to_send() {
+    let mut node = Node::new(1, SETTINGS);
+    node.threads[0].cursors.set_paused(OutletId(0), true);
+    (0..50).for_each(|key| node.threads[0].subscribe(&node.log, Some(key), None, 1 << 20));
+    node.settle(0);
+    node.threads[0].cursors.set_paused(OutletId(0), false);
+    node.settle(0);
+    node.write([49; 3]);
+    node.settle(0);
+    assert_eq!(node.threads[0].subscribers[49].received, [0, 1, 2]);
+}

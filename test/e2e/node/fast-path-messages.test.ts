@@ -131,6 +131,14 @@ test('rejected batches, alone or next to valid ones, get identical responses', a
     expect(await expectSameResponses(produceMessage([['usual', 1, sequenced(sequence)]]))).toMatchObject({ fastPathCount: 1 });
 });
 
+test.each([{ acks: 2 }, { minDurability: 2 }])('a message with %j takes the fast path', async (options) => {
+  const message = produceMessage(
+    [0, 1].map((partition) => ['usual', partition, batchOf(['a'])]),
+    options,
+  );
+  expect(await expectSameResponses(message)).toMatchObject({ fastPathCount: 1 });
+});
+
 test('messages that need a decision take the slow path and get identical responses', async () => {
   const messages: readonly Message[] = [
     produceMessage([]),
@@ -143,7 +151,6 @@ test('messages that need a decision take the slow path and get identical respons
     produceMessage([['small', 0, batchOf(['x'.repeat(500)])]]),
     produceMessage([['keyed', 0, batchOf(['without a key'])]]),
     produceMessage([['buffered', 0, batchOf(['a'])]], { minDurability: 2 }),
-    produceMessage([['usual', 0, batchOf(['a'])]], { acks: 2 }),
     produceMessage([['usual', 0, batchOf(['a'])]], { acks: 9 }),
     produceMessage([['__consumer_offsets', 0, batchOf(['a'])]]),
     { requestId: 8, unsubscribe: { subscriptionId: 3 } },

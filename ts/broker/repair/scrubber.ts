@@ -118,8 +118,8 @@ export class Scrubber {
   async #check(name: PartitionName, progress: { checkedBytes: number }, bytesPerSecond: () => number): Promise<boolean> {
     const { run, clock, onSuspect } = this.#ports;
     let startMs = clock.monotonicMs();
-    // Each step interrupts a data thread, so a slow scrub takes one a second.
-    for await (const { status, size, damage } of checksOf(run, name, Math.min(checkSizeMax, Math.ceil(bytesPerSecond())))) {
+    // Each step interrupts a data thread, so a slow scrub takes one every four seconds.
+    for await (const { status, size, damage } of checksOf(run, name, Math.min(checkSizeMax, Math.ceil(4 * bytesPerSecond())))) {
       if (this.#progress !== progress) return true;
       if (status === 'unavailable') return false;
       if (status === 'quarantined' || damage !== undefined) onSuspect({ ...name, offset: damage?.at.segment ?? 0 });

@@ -9,6 +9,9 @@ export interface Worker {
   deadlineMs?(): number | undefined;
 }
 
+const quietMs = 50;
+const immediateCallsMax = 8;
+
 /**
  * The work loop of a data thread. It is woken by a doorbell, an I/O completion, a timer or one of the thread's own
  * subsystems. It then ticks every worker until none has work left, and sleeps. Runs on its thread until `stop`.
@@ -19,7 +22,13 @@ export class TickLoop {
   readonly #clock: Clock;
   readonly #onWake: () => void;
   readonly #workers: Worker[] = [];
-  readonly #wakeup = new Wakeup(() => this.#tick());
+  readonly #wakeup = new Wakeup(
+    () => this.#tick(),
+    (callback) => this.defer(callback),
+  );
+  #lastDeferredMs = 0;
+  /** Calls of `defer` since the thread was last quiet. */
+  #deferredCount = 0;
   #timer: { readonly deadlineMs: number; readonly cancel: () => void } | undefined;
 
   /** `onWake` is called on each wake-up from the event loop, for metrics. */
@@ -45,11 +54,23 @@ export class TickLoop {
   }
 
   /**
-   * Schedules a tick after the pending event loop callbacks. Use it instead of `wake` where running the workers at once
+   * Schedules a tick with `defer`. Use it instead of `wake` where running the workers at once
    * would re-enter the caller, such as during a tick.
    */
   wakeSoon(): void {
     this.#wakeup.wakeLater();
+  }
+
+  /**
+   * Runs `callback` after the current call stack and its microtasks. A busy thread first serves the event loop's pending events,
+   * so that one tick handles them all. A quiet thread has none, so a single request completes without extra turns of the loop.
+   */
+  defer(callback: () => void): void {
+    const nowMs = this.#clock.monotonicMs();
+    this.#deferredCount = nowMs - this.#lastDeferredMs > quietMs ? 1 : this.#deferredCount + 1;
+    this.#lastDeferredMs = nowMs;
+    if (this.#deferredCount > immediateCallsMax) setImmediate(callback);
+    else queueMicrotask(() => process.nextTick(callback));
   }
 
   #tick(): boolean {

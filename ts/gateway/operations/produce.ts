@@ -402,7 +402,7 @@ class PendingProduce implements Deadline {
     const { acks, minDurability, entries, forwards, transaction, asImport } = this.#request;
     const done = (result: Result<Appended, Failure>) => {
       if (acks === 'none') this.#onAcksNoneResult(index, result);
-      else this.#complete(index, resultOf(result, topic.isLogAppendTime, minDurability));
+      else this.#complete(index, resultOf(minDurability === 'fsync' ? requireSynced(result) : result, topic.isLogAppendTime));
     };
     const storeAcks = acks === 'all' || forwards === true || transaction !== undefined ? 'all' : 'leader';
     const submitted = calls.append(route.handle, batch, done, entries[index]?.sequenceCheck, storeAcks, asImport ?? transaction);
@@ -471,14 +471,14 @@ function tooLarge(batch: Uint8Array, limitOwner: string, sizeMax: number): Failu
 }
 
 /** Checks durability again, because the topic's may have been lowered between routing and the append. */
-function resultOf(result: Result<Appended, Failure>, isLogAppendTime: boolean, min: Durability | undefined): ProduceResult {
+export function requireSynced<T extends Appended>(result: Result<T, Failure>): Result<T, Failure> {
+  if (!result.ok || result.value.durability === 'fsync') return result;
+  const message = 'the batch was stored, but the topic’s durability has since been lowered below the requested minimum';
+  return failed({ ...durabilityUnavailable, message });
+}
+
+function resultOf(result: Result<Appended, Failure>, isLogAppendTime: boolean): ProduceResult {
   if (!result.ok) return result;
-  if (min === 'fsync' && result.value.durability !== 'fsync') {
-    return failed({
-      ...durabilityUnavailable,
-      message: 'the batch was stored, but the topic’s durability has since been lowered below the requested minimum',
-    });
-  }
   const { base, next, leaderEpoch, logStart, timestampMs, durability, isDuplicate } = result.value;
   return ok({ base, next, leaderEpoch, logStart, timestampMs, durability, isDuplicate, isLogAppendTime });
 }

@@ -54,6 +54,7 @@ export class Channel {
   #receivedSize: number;
   /** Silence is counted in this end's own heartbeats, so that a stall of this thread is not blamed on the other node. */
   #silentCount = 0;
+  #postponedAtMs = 0;
   #isPaused = false;
   #isClosed = false;
 
@@ -94,6 +95,17 @@ export class Channel {
     }
     this.#ports.count.bytes('sent', frame.length);
     this.#stream.send(frame);
+    this.#postponeHeartbeat();
+  }
+
+  /** Messages in both directions replace heartbeats, even if there is only one call a second. */
+  #postponeHeartbeat(): void {
+    const [{ clock }, { bytesRead }] = [this.#ports, this.#socket];
+    if (this.#isPaused || bytesRead === this.#receivedSize || clock.monotonicMs() < this.#postponedAtMs + heartbeatMs / 10)
+      return;
+    [this.#receivedSize, this.#silentCount, this.#postponedAtMs] = [bytesRead, 0, clock.monotonicMs()];
+    this.#cancelTimer();
+    this.#cancelTimer = clock.after(1.25 * heartbeatMs, () => this.#onTimer());
   }
 
   /** Stops sending and expecting heartbeats, which would wake both threads for nothing. Closes unless resumed in time. */

@@ -44,8 +44,8 @@ export interface SchedulerPorts {
   readonly cluster: Pick<ClusterWatch, 'view'>;
   readonly authorizer: Authorizer;
   readonly clock: Clock;
-  /** Runs a callback after the event loop's pending events. */
-  readonly nextTurn: (callback: () => void) => void;
+  /** Runs a callback after the event loop's pending events. It may run sooner on a quiet thread if `hasSteps` is false. */
+  readonly nextTurn: (callback: () => void, hasSteps: boolean) => void;
   readonly log: DebugLog;
   readonly count: RequestCounts;
   /** Ends the process. */
@@ -143,7 +143,7 @@ export class RequestScheduler {
   #scheduleTurn(): void {
     if (this.#isTurnScheduled) return;
     this.#isTurnScheduled = true;
-    this.ports.nextTurn(() => this.#takeTurn());
+    this.ports.nextTurn(() => this.#takeTurn(), this.#steps.size > 0);
   }
 
   #takeTurn(): void {

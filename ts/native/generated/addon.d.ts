@@ -489,7 +489,9 @@ export interface BindingInspection {
 /** A WebSocket message with a rejected or timed-out batch. */
 export interface BindingMessageRejection {
   readonly connection: number
-  readonly requestId: number
+  /** Absent with acks=none, whose failures are only counted. */
+  readonly requestId?: number
+  readonly requiresSync: boolean
   readonly outcomes: ReadonlyArray<Outcome>
 }
 

@@ -7,6 +7,8 @@ use crate::io::AlignedBuffer;
 use crate::net::{ConnectionNumber, Framing, Net, NetEvent, NetSettings, RecvBufferId, SlowPathState};
 use crate::protocol::records::masked::Mask;
 use crate::protocol::websocket::{write_client_message, ProduceEntry, ProduceMessage};
+use crate::storage::log::config::LogConfig;
+use crate::storage::types::Durability;
 use crate::testing::sim::tests::fixture::batch_of;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -90,13 +92,17 @@ impl WebSocketFixture {
 }
 
 pub fn message(request_id: u32, batches: &[(u32, Vec<u8>)]) -> Vec<u8> {
+    message_with(ProduceMessage { request_id, ..ProduceMessage::default() }, batches)
+}
+
+fn message_with(fields: ProduceMessage, batches: &[(u32, Vec<u8>)]) -> Vec<u8> {
     let mut bytes = b"t".to_vec();
     let entries = batches.iter().map(|(partition, batch)| {
         let from = bytes.len();
         bytes.extend_from_slice(batch);
         ProduceEntry { topic: 0..1, partition: *partition, batch: from..bytes.len() }
     });
-    let message = ProduceMessage { request_id, entries: entries.collect(), ..ProduceMessage::default() };
+    let message = ProduceMessage { entries: entries.collect(), ..fields };
     write_client_message(&bytes, &message)
 }
 
@@ -243,9 +249,36 @@ fn rejected_message_goes_to_javascript() {
     client.send(&message(4, &[(0, damaged), (1, batch(2))]));
     server.settle();
     let rejection = server.fixture.fast_path.messages.take_rejection().expect("one batch was corrupt");
-    assert_eq!((rejection.connection, rejection.request_id), (client.number, 4));
+    assert_eq!((rejection.connection, rejection.request_id), (client.number, Some(4)));
     assert!(matches!(rejection.outcomes[..], [(Outcome::Rejected(_), 0), (Outcome::Stored(_), 0)]));
     assert!(client.messages().is_empty());
+}
+
+#[test]
+fn a_message_without_acks_gets_its_response_at_once_and_javascript_learns_of_a_failure() {
+    let mut server = WebSocketFixture::seeded(3);
+    let client = server.connect();
+    server.fixture.is_disk_stalled = true;
+    client.send(&message_with(ProduceMessage { request_id: 4, acks: 2, ..ProduceMessage::default() }, &[(0, batch(1))]));
+    server.settle();
+    assert_eq!(client.messages(), [[8, 4, 0x52, 2, 0x0a, 0]]);
+    assert_eq!(server.fixture.fast_path.messages.in_flight_usage(client.number, 4).count, 0);
+    server.fixture.elapsed_ms += 30_000;
+    server.settle();
+    assert_eq!(server.fixture.fast_path.messages.take_rejection().expect("the message timed out").request_id, None);
+}
+
+#[test]
+fn an_unsynced_batch_is_not_acknowledged_to_a_message_that_requires_a_sync() {
+    // The fixture's policy says that the topic is synced, as it would just after the durability was lowered.
+    let config = LogConfig { durability: Durability::Buffered, ..LogConfig::default() };
+    let mut server = WebSocketFixture::over(Fixture::seeded(3).with_topic(1, config), 3);
+    let client = server.connect();
+    client
+        .send(&message_with(ProduceMessage { request_id: 4, durability_min: 2, ..ProduceMessage::default() }, &[(0, batch(1))]));
+    server.settle();
+    assert!(client.messages().is_empty());
+    assert!(server.fixture.fast_path.messages.take_rejection().expect("the batch is not synced").requires_sync);
 }
 
 #[test]

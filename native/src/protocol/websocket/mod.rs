@@ -13,4 +13,4 @@ mod produce_message;
 mod replies;
 
 pub use produce_message::{read_credit, write_client_message, ProduceEntry, ProduceMessage};
-pub use replies::{write_produce_reply, write_push_head, Freshness, Push, StoredBatch};
+pub use replies::{write_produce_reply, write_push_head, write_unacknowledged_reply, Freshness, Push, StoredBatch};

@@ -58,17 +58,25 @@ impl StoredBatch {
 
 /// Appends a complete frame with the response to a produce message.
 pub fn write_produce_reply(request_id: u32, stored: impl Iterator<Item = StoredBatch> + Clone, frame: &mut Vec<u8>) {
+    write_results(request_id, stored.map(|batch| batch.encode()), frame);
+}
+
+/// Appends the response to a produce message with acks=none, whose results are empty.
+pub fn write_unacknowledged_reply(request_id: u32, count: usize, frame: &mut Vec<u8>) {
+    write_results(request_id, (0..count).map(|_| FieldWriter::new()), frame);
+}
+
+fn write_results(request_id: u32, results: impl Iterator<Item = FieldWriter> + Clone, frame: &mut Vec<u8>) {
     // Two passes are needed, because each length precedes the content it measures.
-    let size_of = |stored: StoredBatch| {
-        let size = stored.encode().as_slice().len();
+    let size_of = |fields: FieldWriter| {
+        let size = fields.as_slice().len();
         FieldWriter::new().begin_bytes(1, size).as_slice().len() + size
     };
-    let results_size = stored.clone().map(size_of).sum();
+    let results_size = results.clone().map(size_of).sum();
     let head = FieldWriter::new().number(1, request_id.into()).begin_bytes(10, results_size);
     write_header(head.as_slice().len() + results_size, frame);
     frame.extend_from_slice(head.as_slice());
-    for result in stored {
-        let fields = result.encode();
+    for fields in results {
         frame.extend_from_slice(FieldWriter::new().begin_bytes(1, fields.as_slice().len()).as_slice());
         frame.extend_from_slice(fields.as_slice());
     }

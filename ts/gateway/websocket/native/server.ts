@@ -10,6 +10,7 @@ import { type CloseCode, handshakeHead, type PartialFrame, type RejectCode } fro
 import type { HttpServer } from '../../http/message.js';
 import type { RelayedClients } from '../../http/relayed-clients.js';
 import { headSizeMax } from '../../http/server.js';
+import { requireSynced } from '../../operations/produce.js';
 import type { ReceiveBuffer } from '../../requests/queue.js';
 import type { SocketBuffers } from '../../settings.js';
 import { tooManyFromAddress } from '../../sockets/client-addresses.js';
@@ -195,9 +196,11 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
       next !== undefined;
       next = fastPath?.fastPath.takeMessageRejection()
     ) {
-      const { connection, requestId, outcomes } = next;
+      const { connection, requestId, requiresSync, outcomes } = next;
       const results = resultsOf(outcomes, (fastPath as FastPathSockets).failureOf, countRejected);
-      this.#guard(() => this.#sockets.get(connection)?.events?.onFastPathRejection?.(requestId, results));
+      const checked = requiresSync ? results.map(requireSynced) : results;
+      if (requestId !== undefined)
+        this.#guard(() => this.#sockets.get(connection)?.events?.onFastPathRejection?.(requestId, checked));
     }
   }
 

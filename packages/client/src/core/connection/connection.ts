@@ -543,6 +543,11 @@ export class Connection {
     this.#nodeCheck.onStatus(welcome);
   }
 
+  /** When the last message arrived, on the monotonic clock. */
+  get lastMessageMs(): number {
+    return this.#stalls.lastMessageMs;
+  }
+
   #handleMessage(bytes: Uint8Array): void {
     // Update the state without rescheduling the timer for every message. The next tick re-evaluates the deadline.
     this.#phase = this.#decide({ type: 'received' }).phase;

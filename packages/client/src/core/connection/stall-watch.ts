@@ -30,6 +30,10 @@ export class StallWatch {
     this.#ports = ports;
   }
 
+  get lastMessageMs(): number {
+    return this.#lastMessageMs;
+  }
+
   onMessage(isLatestValues: boolean): void {
     this.#lastMessageMs = this.#ports.clock.monotonicMs();
     this.#pingMs = undefined;

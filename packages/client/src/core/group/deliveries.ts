@@ -146,7 +146,7 @@ export class Deliveries {
    */
   #yieldIfDue(): Promise<void> | undefined {
     const { clock, connection } = this.#host.context;
-    if (clock.monotonicMs() - this.#yieldedAt < yieldIntervalMs) return undefined;
+    if (clock.monotonicMs() - Math.max(this.#yieldedAt, connection.lastMessageMs) < yieldIntervalMs) return undefined;
     this.#yielding ??= Promise.race([connection.request({ ping: {} }, 'pong').catch(() => undefined), sleep(clock, 0)]).then(
       () => {
         this.noteYield();
