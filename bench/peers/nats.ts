@@ -1,4 +1,5 @@
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { randomUUID } from 'node:crypto';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -8,6 +9,7 @@ import { type Server, startServer } from '../harness/child-server.js';
 import { Cluster, planNodes } from '../harness/cluster.js';
 import { buildGoProgram } from './go-module.js';
 import { isAvailable, type Peer } from './outcome.js';
+import { runTool } from './tool.js';
 
 export interface NatsServer extends Server {
   readonly port: number;
@@ -30,31 +32,64 @@ function configure(directory: string, isSynced: boolean, ...lines: string[]): re
   const settings = join(directory, 'nats.conf');
   const storage = `jetstream { store_dir: "${directory}"${isSynced ? ', sync_interval: always' : ''} }`;
   writeFileSync(settings, `${[storage, ...lines].join('\n')}\n`);
-  return ['--config', settings, '--addr', '127.0.0.1', '--port', '-1'];
+  return ['--config', settings, '--addr', '127.0.0.1'];
 }
 
-/** Starts three servers that are named by their node IDs and accept WebSockets on their gateway ports. */
-export async function startNatsCluster(cache: string, directory: string, isSynced: boolean): Promise<Peer<Cluster>> {
+/** What a client needs to reach a secured cluster, in the form of the SDK's options. */
+export interface Login {
+  readonly ssl: { readonly ca: string };
+  readonly auth: { readonly username: string; readonly password: string };
+}
+
+/** Creates a self-signed certificate and a user. Returns the settings that require them, and the matching login. */
+function secure(directory: string) {
+  mkdirSync(directory, { recursive: true });
+  const [certificate, key, password] = [join(directory, 'certificate.pem'), join(directory, 'key.pem'), randomUUID()];
+  const request =
+    'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=nats -addext subjectAltName=IP:127.0.0.1';
+  const failure = runTool('openssl', [...request.split(' '), '-keyout', key, '-out', certificate], { secondsMax: 30 });
+  if (failure !== undefined) return { unavailable: `no certificate for NATS: ${failure}` };
+  return {
+    tls: `tls { cert_file: "${certificate}", key_file: "${key}", ca_file: "${certificate}" }`,
+    authorization: `authorization { user: service, password: "${password}" }`,
+    login: { ssl: { ca: readFileSync(certificate, 'utf8') }, auth: { username: 'service', password } },
+  };
+}
+
+/**
+ * Starts three servers that are named by their node IDs. They accept WebSockets on their gateway ports, and the NATS protocol on their
+ * Kafka ports. With `isSecured`, WebSockets and the routes between the servers use TLS, and clients need a password.
+ */
+export async function startNatsCluster(
+  cache: string,
+  directory: string,
+  { isSynced = false, isSecured = false } = {},
+): Promise<Peer<{ readonly cluster: Cluster; readonly login: Login | undefined }>> {
   const program = buildNats(cache);
   if (!isAvailable(program)) return program;
+  const security = isSecured ? secure(directory) : undefined;
+  if (security?.unavailable !== undefined) return security;
   const nodes = await planNodes();
   const routes = nodes.map(({ peerPort }) => `"nats://127.0.0.1:${peerPort}"`).join(', ');
-  const launchers = nodes.map(({ nodeId, gatewayPort, peerPort }) => {
+  const launchers = nodes.map(({ nodeId, kafkaPort, gatewayPort, peerPort }) => {
     const args = configure(
       join(directory, `node-${nodeId}`),
       isSynced,
       `server_name: "${nodeId}"`,
-      `websocket { listen: "127.0.0.1:${gatewayPort}", no_tls: true }`,
-      `cluster { name: bench, listen: "127.0.0.1:${peerPort}", routes: [${routes}] }`,
+      `port: ${kafkaPort}`,
+      security?.authorization ?? '',
+      `websocket { listen: "127.0.0.1:${gatewayPort}", ${security?.tls ?? 'no_tls: true'} }`,
+      `cluster { name: bench, listen: "127.0.0.1:${peerPort}", routes: [${routes}]\n${security?.tls ?? ''} }`,
     );
     return () => startServer({ file: program.value, args, isReady: (line) => line.includes('Server is ready') });
   });
-  return { value: await Cluster.start(nodes, launchers) };
+  return { value: { cluster: await Cluster.start(nodes, launchers), login: security?.login } };
 }
 
-export function connectToNatsWebSocket(address: string): Promise<NatsConnection> {
-  const wsFactory = async (url: string) => ({ socket: new WebSocket(url) as never, encrypted: false });
-  return wsconnect({ servers: `ws://${address}`, wsFactory, ignoreClusterUpdates: true });
+export function connectToNatsWebSocket(address: string, login?: Login): Promise<NatsConnection> {
+  const wsFactory = async (url: string) => ({ socket: new WebSocket(url, login?.ssl) as never, encrypted: login !== undefined });
+  const credentials = login && { user: login.auth.username, pass: login.auth.password };
+  return wsconnect({ servers: `${login ? 'wss' : 'ws'}://${address}`, ...credentials, wsFactory, ignoreClusterUpdates: true });
 }
 
 /** Starts a NATS server. By default it syncs periodically, and with `isSynced` before each acknowledgement. */
@@ -62,7 +97,7 @@ export async function startNats(cache: string, directory: string, isSynced = fal
   const program = buildNats(cache);
   if (!isAvailable(program)) return program;
   const listening = /Listening for client connections on 127\.0\.0\.1:(\d+)/;
-  const args = configure(directory, isSynced);
+  const args = configure(directory, isSynced, 'port: -1');
   let port = 0;
   const server = await startServer({
     file: program.value,

@@ -9,6 +9,8 @@ export interface Table {
   readonly columns?: Readonly<Record<string, string>>;
   /** Workload descriptions by measurement name. */
   readonly rows: Readonly<Record<string, string>>;
+  /** The table adds metrics without goals to another table. It shows no verdicts, and only the rows that have those metrics. */
+  readonly isSupplement?: true;
 }
 
 const ratios = { 'CPU ratio': 'cpu_ratio', 'Rate ratio': 'rate_ratio' } as const;
@@ -215,6 +217,52 @@ export const changeDataCapture: Table = {
 };
 
 /** These tables are shown for every baseline that has results for their cases. */
+function serviceColumns(peer: string, phase = ''): Readonly<Record<string, string>> {
+  const metrics = Object.entries({ p50: 'p50_ms', p99: 'p99_ms', CPU: 'cpu_per_million' });
+  return Object.fromEntries([
+    ...metrics.map(([title]) => [`${title} ratio`, `${phase}${title.toLowerCase()}_ratio`]),
+    ...metrics.map(([title, metric]) => [title, `ours_${phase}${metric}`]),
+    ...metrics.map(([title, metric]) => [`NATS: ${title}`, `${peer}_${phase}${metric}`]),
+  ]);
+}
+
+/** The steady state of a scenario, and the first ten seconds of those cases that ran on freshly started nodes. */
+const steadyAndFresh = (peer: string, table: Table): readonly Table[] => [
+  { ...table, columns: serviceColumns(peer) },
+  {
+    title: `${table.title}: the first ten seconds`,
+    description: 'A single run on freshly started nodes and clients. The table above begins after 20 s of this load.',
+    columns: serviceColumns(peer, 'fresh_'),
+    rows: table.rows,
+    isSupplement: true,
+  },
+];
+
+const serviceTables: readonly Table[] = [
+  ...steadyAndFresh('jetstream', {
+    title: 'Send to arrival through the SDK, against JetStream',
+    description:
+      'Three nodes and replicas, 100 B records, and each system’s JavaScript client over WebSocket. The producer and the subscriber have a process each, and are connected to the leader or to a follower. Millrace waits for all three replicas and JetStream for two. A compacted topic has 2000 keys, and a filter selects half of the records. "Secured" is both, with TLS and a login. Times are in ms, and CPU is in seconds per million records sent.',
+    rows: Object.fromEntries(
+      sendToArrivalCases.map((name) => [
+        `send-to-arrival/${name}`,
+        name.replace(/ \w+ /, ' records/s, to a ').replace('follower ', 'follower, '),
+      ]),
+    ),
+  }),
+  ...steadyAndFresh('nats', {
+    title: 'Request and reply, against NATS core',
+    description:
+      'Round trip in ms of a request and a reply of 100 B each, with `buffered` topics. Millrace stores both records on every node, and NATS core stores nothing. Each system’s official JavaScript client is used, and NATS uses its own protocol instead of WebSocket. The caller and the server have a process each. In a cluster they connect to different nodes, and the SDK also to the leaders. CPU is in seconds per million requests.',
+    rows: {
+      'request-reply/1 in flight': 'One request at a time',
+      'request-reply/32 in flight': '32 requests at a time',
+      'request-reply/1 in flight on 3 nodes': 'One request at a time, three nodes',
+      'request-reply/32 in flight on 3 nodes': '32 requests at a time, three nodes',
+    },
+  }),
+];
+
 export const sdkTables: readonly Table[] = [
   {
     title: 'Live data: loading a table, against a NATS key-value watch',
@@ -274,28 +322,7 @@ export const sdkTables: readonly Table[] = [
     columns: { 'All live': 'ours_resume_ms', 'Half live': 'ours_p50_ms', 'CPU µs per table': 'ours_cpu_us' },
     rows: { 'live-data/reconnect': '2000 tables' },
   },
-  {
-    title: 'Send to arrival through the SDK, against JetStream',
-    description:
-      'Three nodes and replicas, 100 B records, and each system’s JavaScript client over WebSocket. The producer and the subscriber are connected to the leader or to a follower. Millrace waits for all three replicas and JetStream for two. Times are in ms.',
-    columns: {
-      ...{ 'p50 ratio': 'p50_ratio', 'p99 ratio': 'p99_ratio', 'CPU ratio': 'cpu_ratio' },
-      ...{ p50: 'ours_p50_ms', p99: 'ours_p99_ms' },
-    },
-    rows: Object.fromEntries(
-      sendToArrivalCases.map((name) => [`send-to-arrival/${name}`, name.replace(/ \w+ /, ' records/s, to a ')]),
-    ),
-  },
-  {
-    title: 'Request and reply, against NATS core',
-    description:
-      'Round trip in ms of a request and a reply of 100 B each, on one node with `buffered` topics. Millrace stores both records, and NATS core stores nothing. Each system’s official JavaScript client is used, and NATS uses its own protocol instead of WebSocket. The caller and the server have a connection each, in one process. CPU is in seconds per million requests.',
-    columns: {
-      ...{ 'p50 ratio': 'p50_ratio', 'p99 ratio': 'p99_ratio', p50: 'ours_p50_ms', 'NATS: p50': 'nats_p50_ms' },
-      ...{ p99: 'ours_p99_ms', 'NATS: p99': 'nats_p99_ms', CPU: 'ours_cpu_per_million', 'NATS: CPU': 'nats_cpu_per_million' },
-    },
-    rows: { 'request-reply/1 in flight': 'One request at a time', 'request-reply/32 in flight': '32 requests at a time' },
-  },
+  ...serviceTables,
   {
     title: 'An honest producer while a hostile client sends its worst requests',
     description:

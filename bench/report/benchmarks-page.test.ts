@@ -28,6 +28,13 @@ test('lists a missed goal even if no table shows its case', () => {
   expect(page).toContain('| `kafka-shapes/acks 0` | CPU <= 1.00 | 1.20 ±5% | missed |');
 });
 
+test('the first ten seconds are shown only for a case that measured them, without a verdict', () => {
+  const steady = summaryOf('send-to-arrival/1000 fsync follower', 0.4);
+  expect(benchmarksPage([baselineOf(steady)], '')).not.toContain('the first ten seconds');
+  const page = benchmarksPage([baselineOf({ ...steady, metrics: { ...steady.metrics, fresh_cpu_ratio: [2] } })], '');
+  expect(page).toMatch(/\*\*2\.00\*\*[ |]+2026-01-02/);
+});
+
 test('every saved result is on the page', () => {
   for (const baseline of committedBaselines()) {
     const [page = ''] = benchmarksPage([baseline], '').split('### Goals not met');

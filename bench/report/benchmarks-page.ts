@@ -91,9 +91,11 @@ function sectionOf(table: Table, { measurements }: Baseline): readonly string[] 
     const summary = measurements.find((one) => one.name === name);
     if (summary === undefined) return [];
     const values = Object.values(table.columns ?? {}).map((metric) => formatMetric(summary, metric));
+    if (table.isSupplement && values.every((value) => value === '')) return [];
+    const verdict = table.isSupplement ? '' : verdictOf(summary);
     const label = summary.clientBound === undefined ? workload : `${workload} †`;
     const cells = table.columns === undefined ? headlineCells(summary) : values;
-    return [[label, acksOf(summary), ...cells, verdictOf(summary), summary.date.slice(0, 10), `\`${name}\``]];
+    return [[label, acksOf(summary), ...cells, verdict, summary.date.slice(0, 10), `\`${name}\``]];
   });
   const columns = table.columns === undefined ? ['Millrace', 'Peer', 'Ratio'] : Object.keys(table.columns);
   const head = ['Workload', 'Ack', ...columns, 'Goal', 'Date', 'Case'];

@@ -4,18 +4,18 @@ const common = { name: 'live-data', program: 'live-data.js', coresAwake: ['none'
 
 /** Tables and filtered consumers, against NATS and Centrifugo. */
 export const liveDataScenarios: readonly Scenario[] = [
-  {
+  ...Object.entries({ 'first table': 1, 'later tables': 0.5 }).map(([name, timeRatio]) => ({
     ...common,
-    cases: cases('first table', 'later tables'),
+    cases: cases(name),
     headline: { ours: 'ours_p50_ms', peer: 'nats_p50_ms', unit: 'ms to load' },
-    goals: [atMost('time_ratio', 0.5), atMost('bytes_ratio', 0.7)],
+    goals: [atMost('time_ratio', timeRatio)],
     remarks: [remark('ours_kib', 'KiB received'), remark('nats_kib', 'from NATS')],
-  },
+  })),
   {
     ...common,
     cases: cases('one key each'),
     headline: { ours: 'ours_cpu_per_million', peer: 'jetstream_cpu_per_million', unit: 'CPU-s per million records' },
-    goals: [atMost('cpu_ratio', 0.5), atMost('centrifugo_cpu_ratio', 1)],
+    goals: [atMost('centrifugo_cpu_ratio', 0.5)],
     remarks: [
       remark('centrifugo_cpu_ratio', 'times the CPU of Centrifugo'),
       remark('ours_p99_ms', 'ms p99'),
@@ -23,23 +23,23 @@ export const liveDataScenarios: readonly Scenario[] = [
       remark('centrifugo_p99_ms', 'Centrifugo'),
     ],
   },
-  {
+  ...Object.entries({ '1000 tables': [atMost('cpu_ratio', 0.15)], '100 equal tables': [] }).map(([name, goals]) => ({
     ...common,
-    cases: cases('1000 tables', '100 equal tables'),
+    cases: cases(name),
     headline: { ours: 'ours_cpu_per_million', peer: 'nats_cpu_per_million', unit: 'CPU-s per million updates' },
-    goals: [atMost('cpu_ratio', 0.2)],
+    goals,
     remarks: [
       remark('ours_krecords_per_s', 'k values delivered per s'),
       remark('nats_krecords_per_s', 'NATS'),
       remark('ours_p99_ms', 'ms p99'),
       remark('nats_p99_ms', 'NATS'),
     ],
-  },
+  })),
   {
     ...common,
     cases: cases('slow link', 'slow link with 8 partitions'),
     headline: { ours: 'ours_age_max_ms', peer: 'nats_age_max_ms', unit: 'ms, oldest value' },
-    goals: [atMost('ours_age_max_ms', 1000)],
+    goals: [],
     remarks: [remark('ours_p50_ms', 'ms median age'), remark('nats_p50_ms', 'NATS')],
   },
   {

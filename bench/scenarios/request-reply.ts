@@ -1,98 +1,77 @@
-// The round trip of a request and its reply, against NATS core. Each has 100 B, and every reply is checked. The caller and the
-// server have a connection each, and both run on this program's main thread. The next request is sent when a reply arrives.
+// The round trip of a request and its reply, against NATS core. Cases with the same number of nodes share them.
+//
+// On three nodes, the caller connects to the first and the server to the second. NATS routes each message between the two. The SDK
+// also connects to the leaders of the request and reply topics, as it does by default, and each topic has three replicas.
 // ```
-// node dist/bench/scenarios/request-reply.js --directory DIR --case "1 in flight" --cache DIR [--quick]
+// node dist/bench/scenarios/request-reply.js --directory DIR --case "1 in flight,1 in flight on 3 nodes" --cache DIR [--quick]
 // ```
 import { join } from 'node:path';
 import * as sdk from '@millrace/client';
-import { connect as connectToNats } from '@nats-io/transport-node';
-import { meter } from '../harness/meters/processes.js';
-import { type ResourceUsage, usageNumbers } from '../harness/meters/usage.js';
-import { createTopic, guarantees, startMillrace } from '../harness/node.js';
-import { parseScenarioContext, printMeasurement, runCountOf } from '../harness/scenario.js';
-import { interleave, median, percentile, perRun, ratiosPerRun } from '../harness/statistics.js';
-import { natsVersion, startNats } from '../peers/nats.js';
-import { isAvailable, missingPeersOf, type Peer } from '../peers/outcome.js';
+import type { Server } from '../harness/child-server.js';
+import { Cluster, ofNode } from '../harness/cluster.js';
+import { startMillrace, startMillraceCluster } from '../harness/node.js';
+import { parseScenarioContext, sleep } from '../harness/scenario.js';
+import { natsVersion, startNats, startNatsCluster } from '../peers/nats.js';
+import type { Peer } from '../peers/outcome.js';
+import { settle } from './cluster/clusters.js';
+import { compare, type System } from './services/comparison.js';
 
 const context = parseScenarioContext();
 const topic = 'echo';
-const inFlightCount = Number.parseInt(context.case, 10);
-const runMs = context.isQuick ? 1000 : 3000;
+/** Time for the server's subscription to reach the caller's node. Until then, NATS rejects requests. */
+const propagationMs = 250;
 
-interface Run extends ResourceUsage {
-  readonly timesMs: readonly number[];
+type Nodes = Cluster | (Server & { readonly port: number });
+
+function addressOf(system: 'ours' | 'nats', nodes: Nodes, nodeId: number): string {
+  const listener = system === 'ours' ? 'gatewayPort' : 'kafkaPort';
+  return `127.0.0.1:${nodes instanceof Cluster ? ofNode(nodes.nodes, nodeId)[listener] : nodes.port}`;
 }
 
-interface Variant {
-  readonly name: string;
-  readonly pid: number;
-  readonly runs: Run[];
-  /** Resolves with the reply's value, which is the request's. */
-  request(value: Uint8Array): Promise<Uint8Array | null>;
-  end(): Promise<unknown>;
-}
-
-async function startOurs(): Promise<Variant> {
-  const node = await startMillrace(join(context.directory, 'ours'));
-  for (const name of [topic, `${topic}.replies`]) await createTopic(node, name, 'buffered');
-  const [caller, server] = [await sdk.connect(node.address), await sdk.connect(node.address)];
-  await server.serve({ topic, group: topic }, ({ value }) => value).ready();
-  const request = async (value: Uint8Array) => (await caller.request({ topic, value })).value;
-  const end = () => Promise.all([caller.close(), server.close()]).then(() => node.end());
-  return { name: 'ours', pid: node.pid, runs: [], request, end };
-}
-
-async function startPeer(): Promise<Peer<Variant>> {
-  const nats = await startNats(context.cache, join(context.directory, 'nats'));
-  if (!isAvailable(nats)) return nats;
-  const open = () => connectToNats({ servers: `127.0.0.1:${nats.value.port}`, noAsyncTraces: true });
-  const [caller, server] = [await open(), await open()];
-  server.subscribe(topic, { queue: topic, callback: (_, message) => void message.respond(message.data) });
-  await server.flush();
-  const request = async (value: Uint8Array) => (await caller.request(topic, value, { timeout: 30_000 })).data;
-  const end = () => Promise.all([caller.close(), server.close()]).then(() => nats.value.end());
-  return { value: { name: 'nats', pid: nats.value.pid, runs: [], request, end } };
-}
-
-async function measure({ pid, request }: Variant): Promise<Run> {
-  const [server, client] = [meter(pid), meter(process.pid)];
-  const timesMs: number[] = [];
-  const endMs = performance.now() + runMs;
-  let sequence = 0;
-  const callUntilEnd = async () => {
-    const value = Buffer.alloc(100);
-    for (let startMs = performance.now(); startMs < endMs; startMs = performance.now()) {
-      value.writeUInt32BE(sequence++);
-      const reply = await request(value);
-      timesMs.push(performance.now() - startMs);
-      if (reply === null || !value.equals(reply)) throw new Error('a reply does not match its request');
-    }
+function systemOf(name: 'ours' | 'nats', nodes: Nodes): System {
+  const prepare: System['prepare'] = async (caseName, caller, server) => {
+    for (const [index, client] of [caller, server].entries())
+      await client.call('connect', { system: name, address: addressOf(name, nodes, index + 1), topic, directConnections: true });
+    await server.call('serve');
+    await sleep(propagationMs);
+    const run = async (seconds: number) => {
+      const latenciesMs = await caller.call('request', seconds, Number.parseInt(caseName, 10));
+      return { latenciesMs, sentCount: latenciesMs.length };
+    };
+    return { run };
   };
-  await Promise.all(Array.from({ length: inFlightCount }, callUntilEnd));
-  return { server: server(), client: client(), timesMs };
+  return { name, pid: nodes.pid, prepare, end: () => (nodes instanceof Cluster ? nodes.kill() : nodes.end()) };
 }
 
-const p50 = ({ timesMs }: Run) => median(timesMs);
-const p99 = ({ timesMs }: Run) => percentile(timesMs, 0.99);
+async function startOurs(directory: string, nodesCount: number): Promise<System> {
+  const nodes = await (nodesCount === 1 ? startMillrace(directory) : startMillraceCluster(directory));
+  const client = await sdk.connect(addressOf('ours', nodes, 1));
+  for (const name of [topic, `${topic}.replies`])
+    await client.admin.createTopic(name, { partitions: 1, replicationFactor: nodesCount, configs: { durability: 'buffered' } });
+  await client.close();
+  if (nodes instanceof Cluster) await settle(nodes);
+  return systemOf('ours', nodes);
+}
 
-const [ours, peer] = [await startOurs(), await startPeer()];
-const variants = isAvailable(peer) ? [ours, peer.value] : [ours];
-// The first run only warms the compilers up.
-for (const variant of variants) await measure(variant);
-await interleave(variants, runCountOf(context), async (variant) => void variant.runs.push(await measure(variant)));
-const numbers = variants.map(({ name, runs }) => ({
-  [`${name}_p50_ms`]: perRun(runs, p50),
-  [`${name}_p99_ms`]: perRun(runs, p99),
-  ...usageNumbers(name, runs, 'million', ({ timesMs }) => timesMs.length / 1e6),
-}));
-const ratios = isAvailable(peer) && {
-  p50_ratio: ratiosPerRun(ours.runs, peer.value.runs, p50),
-  p99_ratio: ratiosPerRun(ours.runs, peer.value.runs, p99),
-};
-const labels = {
-  ack: guarantees.buffered,
-  peer: `NATS core ${natsVersion} over its own protocol: memory`,
-  runs: ours.runs.length,
-};
-printMeasurement('request-reply', context.case, Object.assign(labels, missingPeersOf([peer]), ratios, ...numbers));
-for (const variant of variants) await variant.end();
+async function startPeer(directory: string, nodesCount: number): Promise<Peer<System>> {
+  const nats = await (nodesCount === 1 ? startNats : startNatsCluster)(context.cache, directory);
+  return 'value' in nats ? { value: systemOf('nats', 'cluster' in nats.value ? nats.value.cluster : nats.value) } : nats;
+}
+
+const nodesCountOf = (caseName: string) => (caseName.endsWith('on 3 nodes') ? 3 : 1);
+
+const selected = context.case.split(',');
+for (const nodesCount of new Set(selected.map(nodesCountOf))) {
+  await compare(context, {
+    scenario: 'request-reply',
+    // One request at a time might not reach 1000 records/s.
+    warmUpCase: nodesCount === 1 ? '32 in flight' : '32 in flight on 3 nodes',
+    cases: selected.filter((name) => nodesCountOf(name) === nodesCount),
+    labels: {
+      ack: `page cache, ${nodesCount} of ${nodesCount} replicas`,
+      peer: `NATS core ${natsVersion} over its own protocol: memory`,
+    },
+    ours: await startOurs(join(context.directory, `ours-${nodesCount}`), nodesCount),
+    peer: await startPeer(join(context.directory, `nats-${nodesCount}`), nodesCount),
+  });
+}

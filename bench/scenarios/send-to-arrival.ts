@@ -1,123 +1,118 @@
 // The time from sending a record to its arrival at a subscriber, through each system's JavaScript client over WebSocket, on three
 // nodes with three replicas. The peer is JetStream with the same sync setting.
 //
-// Records have 100 B and are sent in an open loop. The producer and the subscriber each have a connection to the same node: the
-// leader, or a follower, as a browser or a service behind a load balancer would.
+// The producer and the subscriber each have a connection to the same node: the leader, or a follower, as a browser or a service
+// behind a load balancer would. Cases with the same durability and security share their clusters, and each has its own topic.
 // ```
-// node dist/bench/scenarios/send-to-arrival.js --directory DIR --case "1000 fsync follower" --cache DIR [--quick]
+// node dist/bench/scenarios/send-to-arrival.js --directory DIR --case "1000 fsync follower,200 fsync leader" --cache DIR [--quick]
 // ```
 import { join } from 'node:path';
 import * as sdk from '@millrace/client';
-import { DeliverPolicy, jetstream, jetstreamManager } from '@nats-io/jetstream';
-import type { Cluster } from '../harness/cluster.js';
-import { meter } from '../harness/meters/processes.js';
-import { type ResourceUsage, serverSeconds, usageNumbers } from '../harness/meters/usage.js';
+import { jetstreamManager } from '@nats-io/jetstream';
+import { type Cluster, ofNode } from '../harness/cluster.js';
 import { type Durability, startMillraceCluster } from '../harness/node.js';
-import { parseScenarioContext, printMeasurement, runCountOf, sleep } from '../harness/scenario.js';
-import { interleave, percentile, perRun, ratiosPerRun } from '../harness/statistics.js';
-import { meterUntilFlushed } from '../load/kafka/variant.js';
-import { connectToNatsWebSocket, natsVersion, startNatsCluster } from '../peers/nats.js';
-import { isAvailable } from '../peers/outcome.js';
-import { settle, waitFor } from './cluster/clusters.js';
+import { parseScenarioContext } from '../harness/scenario.js';
+import { connectToNatsWebSocket, type Login, natsVersion, startNatsCluster } from '../peers/nats.js';
+import { isAvailable, type Peer } from '../peers/outcome.js';
+import { SecuredCluster } from '../soak/cluster.js';
+import { waitFor } from './cluster/clusters.js';
+import { compare, type System } from './services/comparison.js';
 
 const context = parseScenarioContext();
-const [rateText, durability, entry] = context.case.split(' ') as [string, Durability, 'leader' | 'follower'];
-const topic = 'latency';
-const runSeconds = context.isQuick ? 1 : 4;
 
-/** Connects a producer and a subscriber, and returns the producer's send function. */
-type Connect = (cluster: Cluster, onValue: (value: Uint8Array) => void) => Promise<(value: Uint8Array) => Promise<unknown>>;
-
-const addressOf = ({ nodes }: Cluster, nodeId: number) => `127.0.0.1:${nodes[nodeId - 1]?.gatewayPort}`;
-const entryAddress = (cluster: Cluster, leader: number) => addressOf(cluster, entry === 'leader' ? leader : (leader % 3) + 1);
-
-const connectToMillrace: Connect = async (cluster, onValue) => {
-  const { admin } = await sdk.connect(addressOf(cluster, 1));
-  await admin.createTopic(topic, { partitions: 1, replicationFactor: 3, configs: { durability } });
-  await settle(cluster);
-  const leader = (await admin.describeTopic(topic)).partitions[0]?.leaderId ?? 0;
-  const connect = () => sdk.connect(entryAddress(cluster, leader), { directConnections: false });
-  const consumer = (await connect()).consumer({ topics: [topic], from: 'end' });
-  void (async () => {
-    for await (const { records } of consumer.batches()) for (const { value } of records) onValue(value as Uint8Array);
-  })();
-  await consumer.ready();
-  const producer = (await connect()).producer({ lingerMs: 0 });
-  return (value) => producer.send({ topic, value });
-};
-
-/** Reads with an ordered push consumer, which needs no acknowledgements. It runs on a server of JetStream's choice. */
-const connectToJetStream: Connect = async (cluster, onValue) => {
-  const admin = await connectToNatsWebSocket(addressOf(cluster, 1));
-  let leader = 0;
-  await waitFor(async () => {
-    const add = async () => (await jetstreamManager(admin)).streams.add({ name: topic, subjects: [topic], num_replicas: 3 });
-    leader = Number((await add().catch(() => undefined))?.cluster?.leader ?? 0);
-    return leader === 0 ? 'the stream has no leader' : undefined;
-  });
-  const connect = async () => jetstream(await connectToNatsWebSocket(entryAddress(cluster, leader)), { timeout: 60_000 });
-  const consumer = await (await connect()).consumers.getPushConsumer(topic, { deliver_policy: DeliverPolicy.New });
-  await consumer.consume({ callback: ({ data }) => onValue(data) });
-  const producer = await connect();
-  return (value) => producer.publish(topic, value);
-};
-
-type Run = ResourceUsage & { readonly latenciesMs: readonly number[] };
-
-async function createVariant(name: string, cluster: Cluster, connect: Connect) {
-  let latenciesMs: number[] = [];
-  const send = await connect(cluster, (value) => {
-    latenciesMs.push(performance.now() - new DataView(value.buffer, value.byteOffset).getFloat64(0, true));
-  });
-  async function sendFor(seconds: number, rate: number) {
-    latenciesMs = [];
-    const [startMs, client, acks] = [performance.now(), meter(process.pid), [] as Promise<unknown>[]];
-    for (let index = 0; index < seconds * rate; index++) {
-      const earlyMs = startMs + (index / rate) * 1000 - performance.now();
-      if (earlyMs > 0) await sleep(Math.ceil(earlyMs));
-      const value = Buffer.alloc(100, 'x');
-      value.writeDoubleLE(performance.now());
-      acks.push(send(value));
-    }
-    await Promise.all(acks);
-    await waitFor(async () => (latenciesMs.length === acks.length ? undefined : `${name} has not delivered each record once`));
-    return { latenciesMs, client: client() };
-  }
-  const run = async (): Promise<Run> => {
-    const { result, ...spent } = await meterUntilFlushed(cluster.pid, context.directory, () =>
-      sendFor(runSeconds, Number(rateText)),
-    );
-    return { ...result, ...spent };
-  };
-  // The warm-up is long enough for V8 to compile the code that a node in production would have compiled.
-  await sendFor(2 * runSeconds, 1000);
-  return { name, cluster, run, runs: [] as Run[] };
+function parseCase(name: string) {
+  const [rate, durability, entry, option] = name.split(' ') as [string, Durability, 'leader' | 'follower', string?];
+  const isSecured = option === 'secured';
+  const [isCompacted, isFiltered] = [isSecured || option === 'compacted', isSecured || option === 'filter'];
+  const warmUpCase = `1000 ${durability} follower${isSecured ? ' secured' : ''}`;
+  const topic = `latency-${name.replaceAll(' ', '-')}`;
+  return { rate: Number(rate), durability, entry, isSecured, isCompacted, isFiltered, warmUpCase, topic };
 }
 
-const ours = await createVariant('ours', await startMillraceCluster(join(context.directory, 'ours')), connectToMillrace);
-const nats = await startNatsCluster(context.cache, join(context.directory, 'nats'), durability === 'fsync');
-const peer = isAvailable(nats) ? await createVariant('jetstream', nats.value, connectToJetStream) : undefined;
-const variants = peer === undefined ? [ours] : [ours, peer];
-await interleave(variants, runCountOf(context), async ({ run, runs }) => void runs.push(await run()));
+type Case = ReturnType<typeof parseCase>;
 
-const p50 = ({ latenciesMs }: Run) => percentile(latenciesMs, 0.5);
-const p99 = ({ latenciesMs }: Run) => percentile(latenciesMs, 0.99);
-const ratio = (pick: (run: Run) => number) => ratiosPerRun(ours.runs, peer?.runs ?? [], pick);
-const guarantee = `${durability === 'fsync' ? 'stable media' : 'page cache'}`;
-printMeasurement('send-to-arrival', context.case, {
-  ack: `${guarantee}, 3 of 3 replicas`,
-  peer: `JetStream ${natsVersion}: ${guarantee}, 2 of 3 replicas`,
-  runs: ours.runs.length,
-  ...(isAvailable(nats) ? { p50_ratio: ratio(p50), p99_ratio: ratio(p99), cpu_ratio: ratio(serverSeconds) } : nats),
-  ...Object.assign(
-    {},
-    ...variants.map(({ name, runs }) => ({
-      ...usageNumbers(name, runs, 'million', ({ latenciesMs }) => latenciesMs.length / 1e6),
-      [`${name}_p50_ms`]: perRun(runs, p50),
-      [`${name}_p99_ms`]: perRun(runs, p99),
-    })),
-  ),
-});
-await Promise.all(variants.map(({ cluster }) => cluster.kill()));
-// The clients would keep reconnecting.
-process.exit(0);
+interface Admin {
+  /** Creates the topic unless it exists. Returns its leader's node ID, or 0 while its replicas are not ready. */
+  ensureTopic(settings: Case): Promise<number>;
+  deleteTopic(topic: string): Promise<unknown>;
+  close(): Promise<unknown>;
+}
+
+const addressOf = ({ nodes }: Cluster, nodeId: number) => `127.0.0.1:${ofNode(nodes, nodeId).gatewayPort}`;
+
+function systemOf(name: 'ours' | 'jetstream', cluster: Cluster, login: Login | undefined, admin: Admin): System {
+  const prepare: System['prepare'] = async (caseName, producer, subscriber) => {
+    const settings = parseCase(caseName);
+    const { topic, rate, entry, isCompacted, isFiltered } = settings;
+    let leader = 0;
+    await waitFor(async () => {
+      leader = await admin.ensureTopic(settings);
+      return leader > 0 ? undefined : `the replicas of ${topic} are not ready`;
+    });
+    const address = addressOf(cluster, entry === 'leader' ? leader : (leader % 3) + 1);
+    const endpoint = { system: name, address, topic, login, directConnections: false };
+    for (const client of [producer, subscriber]) await client.call('connect', endpoint);
+    await subscriber.call('subscribe', isFiltered);
+    const run = async (seconds: number) => {
+      const totalCount = await producer.call('produce', seconds, rate, isCompacted || isFiltered);
+      return { latenciesMs: await subscriber.call('takeLatencies', totalCount), sentCount: seconds * rate };
+    };
+    return { run, cleanUp: () => admin.deleteTopic(topic) };
+  };
+  return { name, pid: cluster.pid, prepare, end: () => admin.close().then(() => cluster.kill()) };
+}
+
+/** The clients are not super users, so their requests are checked against ACLs. */
+async function createUser({ admin }: sdk.Client, { ca, password }: SecuredCluster): Promise<Login> {
+  await admin.createUser('service', password);
+  const acl = { principal: 'User:service', resourceType: 'topic', resourceName: 'latency-', patternType: 'prefixed' } as const;
+  await admin.createAcls((['read', 'write'] as const).map((operation) => ({ ...acl, operation })));
+  return { ssl: { ca }, auth: { username: 'service', password } };
+}
+
+async function startOurs(directory: string, { isSecured }: Case): Promise<System> {
+  const secured = isSecured ? await SecuredCluster.start(directory, { v8: [], broker: ['--log-level=warn'] }) : undefined;
+  const cluster = secured?.processes ?? (await startMillraceCluster(directory));
+  const client = await (secured?.connect('admin') ?? sdk.connect(addressOf(cluster, 1)));
+  return systemOf('ours', cluster, secured && (await createUser(client, secured)), {
+    async ensureTopic({ topic, durability, isCompacted }) {
+      const configs = { durability, 'cleanup.policy': isCompacted ? 'compact' : 'delete' };
+      await client.admin.ensureTopic(topic, { partitions: 1, replicationFactor: 3, configs });
+      const [partition] = (await client.admin.describeTopic(topic)).partitions;
+      return partition?.inSyncReplicas.length === 3 ? partition.leaderId : 0;
+    },
+    deleteTopic: (topic) => client.admin.deleteTopic(topic),
+    close: () => client.close(),
+  });
+}
+
+async function startPeer(directory: string, { durability, isSecured }: Case): Promise<Peer<System>> {
+  const nats = await startNatsCluster(context.cache, directory, { isSynced: durability === 'fsync', isSecured });
+  if (!isAvailable(nats)) return nats;
+  const { cluster, login } = nats.value;
+  const client = await connectToNatsWebSocket(addressOf(cluster, 1), login);
+  const { streams } = await jetstreamManager(client, { checkAPI: false });
+  const value = systemOf('jetstream', cluster, login, {
+    async ensureTopic({ topic, isCompacted }) {
+      const config = { subjects: [topic, `${topic}.>`], num_replicas: 3, max_msgs_per_subject: isCompacted ? 1 : -1 };
+      return Number((await streams.add({ name: topic, ...config })).cluster?.leader ?? 0);
+    },
+    deleteTopic: (topic) => streams.delete(topic),
+    close: () => client.close(),
+  });
+  return { value };
+}
+
+const selected = context.case.split(',');
+for (const warmUpCase of new Set(selected.map((name) => parseCase(name).warmUpCase))) {
+  const settings = parseCase(warmUpCase);
+  const guarantee = settings.durability === 'fsync' ? 'stable media' : 'page cache';
+  await compare(context, {
+    scenario: 'send-to-arrival',
+    warmUpCase,
+    cases: selected.filter((name) => parseCase(name).warmUpCase === warmUpCase),
+    labels: { ack: `${guarantee}, 3 of 3 replicas`, peer: `JetStream ${natsVersion}: ${guarantee}, 2 of 3 replicas` },
+    ours: await startOurs(join(context.directory, settings.topic, 'ours'), settings),
+    peer: await startPeer(join(context.directory, settings.topic, 'nats'), settings),
+  });
+}

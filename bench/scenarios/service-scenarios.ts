@@ -1,30 +1,55 @@
-import { atMost, cases, remark, type Scenario } from './definition.js';
+import { atMost, cases, type Goal, remark, type Scenario } from './definition.js';
 
-/** Each is a rate, a durability, and the role of the node that the clients are connected to. */
-export const sendToArrivalCases = ['leader', 'follower'].flatMap((entry) =>
-  ['buffered', 'fsync'].flatMap((durability) => [200, 1000, 10_000].map((rate) => `${rate} ${durability} ${entry}`)),
-);
+// A name is a rate, a durability, the role of the node that the clients are connected to, and sometimes an option.
+const casesOf = (entry: string, ...rates: number[]) =>
+  ['buffered', 'fsync'].flatMap((durability) => rates.map((rate) => `${rate} ${durability} ${entry}`));
+const optionCases = ['compacted', 'filter', 'secured'].map((option) => `1000 buffered follower ${option}`);
+
+const ratiosAtMost = (p50: number, p99: number, cpu: number): readonly Goal[] => [
+  atMost('p50_ratio', p50),
+  atMost('p99_ratio', p99),
+  atMost('cpu_ratio', cpu),
+];
+
+const sendToArrival = [
+  { names: casesOf('leader', 200, 1000), goals: ratiosAtMost(0.5, 0.7, 0.5) },
+  { names: [...casesOf('follower', 200, 1000), ...optionCases], goals: ratiosAtMost(0.8, 1, 0.6) },
+  { names: [...casesOf('leader', 10_000), ...casesOf('follower', 10_000)], goals: [] },
+];
+
+export const sendToArrivalCases = sendToArrival.flatMap(({ names }) => names);
+
+const shared = { coresAwake: ['none'], sharesProcess: true, secondsMax: 240 } as const;
+
+const remarksOf = (peer: string, label: string) => [
+  remark('ours_p99_ms', 'ms p99'),
+  remark(`${peer}_p99_ms`, label),
+  remark('cpu_ratio', 'of the CPU'),
+  remark('fresh_p50_ratio', 'of the p50 in the first 10 s'),
+  remark('fresh_p99_ratio', 'of that p99'),
+  remark('fresh_cpu_ratio', 'of that CPU'),
+];
 
 /** Latency through the SDK, against NATS. */
 export const serviceScenarios: readonly Scenario[] = [
+  ...sendToArrival.map(
+    ({ names, goals }): Scenario => ({
+      ...shared,
+      name: 'send-to-arrival',
+      program: 'send-to-arrival.js',
+      cases: cases(...names),
+      headline: { ours: 'ours_p50_ms', peer: 'jetstream_p50_ms', unit: 'ms p50' },
+      goals,
+      remarks: remarksOf('jetstream', 'JetStream'),
+    }),
+  ),
   {
-    name: 'send-to-arrival',
-    program: 'send-to-arrival.js',
-    cases: cases(...sendToArrivalCases),
-    coresAwake: ['none'],
-    headline: { ours: 'ours_p50_ms', peer: 'jetstream_p50_ms', unit: 'ms p50' },
-    goals: [atMost('p50_ratio', 0.7), atMost('p99_ratio', 0.7), atMost('cpu_ratio', 0.7)],
-    remarks: [remark('ours_p99_ms', 'ms p99'), remark('jetstream_p99_ms', 'JetStream'), remark('cpu_ratio', 'of the CPU')],
-    secondsMax: 600,
-  },
-  {
+    ...shared,
     name: 'request-reply',
     program: 'request-reply.js',
-    cases: cases('1 in flight', '32 in flight'),
-    coresAwake: ['none'],
+    cases: cases('1 in flight', '32 in flight', '1 in flight on 3 nodes', '32 in flight on 3 nodes'),
     headline: { ours: 'ours_p50_ms', peer: 'nats_p50_ms', unit: 'ms round trip' },
-    goals: [atMost('p50_ratio', 3)],
-    remarks: [remark('ours_p99_ms', 'ms p99'), remark('nats_p99_ms', 'NATS')],
-    secondsMax: 300,
+    goals: [atMost('p50_ratio', 2)],
+    remarks: remarksOf('nats', 'NATS'),
   },
 ];

@@ -33,23 +33,25 @@ const nodeOptions = [
  */
 const heapFlag = '--heap-growing-percent=20';
 
+const soakFlags = { v8: [heapFlag], broker: nodeOptions };
+
 /** Three nodes from `millrace init --secure`: TLS on every port, SCRAM logins and ACLs. */
 export class SecuredCluster {
   readonly processes: Cluster;
   readonly caFile: string;
   /** The password of `writer` and `reader`. */
   readonly password = randomBytes(16).toString('hex');
+  readonly ca: string;
   readonly #adminPassword: string;
-  readonly #ca: string;
 
   private constructor(processes: Cluster, firstHome: string) {
     this.processes = processes;
     this.caFile = join(firstHome, 'ca.pem');
-    this.#ca = readFileSync(this.caFile, 'utf8');
+    this.ca = readFileSync(this.caFile, 'utf8');
     this.#adminPassword = /password="(\w+)"/.exec(readFileSync(join(firstHome, 'admin.properties'), 'utf8'))?.[1] ?? '';
   }
 
-  static async start(directory: string): Promise<SecuredCluster> {
+  static async start(directory: string, flags = soakFlags): Promise<SecuredCluster> {
     const nodes = await planNodes();
     const homeOf = (nodeId: number) => join(directory, `node-${nodeId}`);
     const quorum = nodes.map(({ nodeId, peerPort }) => `${nodeId}@127.0.0.1:${peerPort}`).join(',');
@@ -66,7 +68,7 @@ export class SecuredCluster {
       ]);
     }
     const origins = nodes.map(originOf).join(',');
-    const launchers = nodes.map((node) => () => startNode(homeOf(node.nodeId), origins));
+    const launchers = nodes.map((node) => () => startNode(homeOf(node.nodeId), origins, flags));
     return new SecuredCluster(await Cluster.start(nodes, launchers), homeOf(1));
   }
 
@@ -81,18 +83,18 @@ export class SecuredCluster {
     return {
       protocol: 'websocket',
       bootstrap: this.gateways(0),
-      ssl: { ca: this.#ca },
+      ssl: { ca: this.ca },
       auth: { username: 'admin', password: this.#adminPassword },
     };
   }
 
   connect(username: User, rotation = 0, directConnections = true): Promise<Client> {
     const auth = { username, password: username === 'admin' ? this.#adminPassword : this.password };
-    return sdk.connect(this.gateways(rotation), { ssl: { ca: this.#ca }, auth, connectTimeoutMs: patienceMs, directConnections });
+    return sdk.connect(this.gateways(rotation), { ssl: { ca: this.ca }, auth, connectTimeoutMs: patienceMs, directConnections });
   }
 
   async metricsPage(node: PlannedNode): Promise<string> {
-    const options = { ca: this.#ca, auth: `admin:${this.#adminPassword}`, signal: AbortSignal.timeout(scrapeMsMax) };
+    const options = { ca: this.ca, auth: `admin:${this.#adminPassword}`, signal: AbortSignal.timeout(scrapeMsMax) };
     // An error after the response has begun also fails the response.
     const request = get(`${originOf(node)}/metrics`, options).on('error', () => undefined);
     const [response] = await once(request, 'response');
@@ -104,10 +106,10 @@ export class SecuredCluster {
 
 export const originOf = ({ gatewayPort }: PlannedNode) => `https://127.0.0.1:${gatewayPort}`;
 
-function startNode(home: string, origins: string) {
+function startNode(home: string, origins: string, { v8, broker }: typeof soakFlags) {
   return startServer({
     file: process.execPath,
-    args: [heapFlag, program, 'start', `--config=${join(home, 'millrace.config.json')}`, `--origins=${origins}`, ...nodeOptions],
+    args: [...v8, program, 'start', `--config=${join(home, 'millrace.config.json')}`, `--origins=${origins}`, ...broker],
     readySecondsMax: patienceMs / 1000,
     isReady: (line) => {
       appendFileSync(`${home}.log`, `${line}\n`);

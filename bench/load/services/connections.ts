@@ -1,0 +1,72 @@
+// One interface to the JavaScript clients of Millrace and NATS, for the service scenarios.
+
+import * as sdk from '@millrace/client';
+import { DeliverPolicy, jetstream } from '@nats-io/jetstream';
+import { connect as connectToNats } from '@nats-io/transport-node';
+import { connectToNatsWebSocket, type Login } from '../../peers/nats.js';
+
+export interface Endpoint {
+  /** JetStream is reached over WebSocket, and NATS core over its own protocol. */
+  readonly system: 'ours' | 'jetstream' | 'nats';
+  readonly address: string;
+  readonly topic: string;
+  readonly login?: Login | undefined;
+  /** Whether the SDK may also connect to partition leaders. */
+  readonly directConnections: boolean;
+}
+
+export interface Connection {
+  send(key: string | undefined, value: Uint8Array): Promise<unknown>;
+  /** Resolves when all later records will be delivered. */
+  subscribe(keyPrefix: string | undefined, onValue: (value: Uint8Array) => void): Promise<unknown>;
+  request(value: Uint8Array): Promise<Uint8Array | null>;
+  /** Replies to every request with its own value. */
+  serve(): Promise<unknown>;
+  close(): Promise<unknown>;
+}
+
+const timeout = 60_000;
+
+export const connect = (endpoint: Endpoint) => (endpoint.system === 'ours' ? millrace(endpoint) : nats(endpoint));
+
+async function millrace({ address, topic, login, directConnections }: Endpoint): Promise<Connection> {
+  const client = await sdk.connect(`${login ? 'wss' : 'ws'}://${address}`, { ...login, directConnections });
+  const producer = client.producer({ lingerMs: 0 });
+  return {
+    send: (key, value) => producer.send({ topic, key: key ?? null, value }),
+    subscribe(keyPrefix, onValue) {
+      const filter = keyPrefix === undefined ? undefined : { keyPrefixes: [keyPrefix] };
+      const consumer = client.consumer({ topics: [topic], from: 'end', filter });
+      void (async () => {
+        for await (const { records } of consumer.batches()) for (const { value } of records) onValue(value as Uint8Array);
+      })();
+      return consumer.ready();
+    },
+    request: async (value) => (await client.request({ topic, value })).value,
+    serve: () => client.serve({ topic, group: topic }, ({ value }) => value).ready(),
+    close: () => client.close(),
+  };
+}
+
+async function nats({ system, address, topic, login }: Endpoint): Promise<Connection> {
+  const client = await (system === 'nats'
+    ? connectToNats({ servers: address, noAsyncTraces: true })
+    : connectToNatsWebSocket(address, login));
+  const stream = jetstream(client, { timeout });
+  return {
+    send: (key, value) => stream.publish(key === undefined ? topic : `${topic}.${key}`, value),
+    // An ordered push consumer needs no acknowledgements. It runs on a server of JetStream's choice.
+    async subscribe(keyPrefix, onValue) {
+      const filter = keyPrefix === undefined ? {} : { filter_subjects: `${topic}.${keyPrefix}>` };
+      const consumer = await stream.consumers.getPushConsumer(topic, { deliver_policy: DeliverPolicy.New, ...filter });
+      await consumer.consume({ callback: ({ data }) => onValue(data) });
+      await client.flush();
+    },
+    request: async (value) => (await client.request(topic, value, { timeout })).data,
+    serve() {
+      client.subscribe(topic, { queue: topic, callback: (_, message) => void message.respond(message.data) });
+      return client.flush();
+    },
+    close: () => client.close(),
+  };
+}

@@ -1,0 +1,92 @@
+// The producer, subscriber, caller or server of a service scenario. Every value has 100 B, and is checked on arrival.
+
+import assert from 'node:assert';
+import { startClientProcess } from '../../harness/client-process.js';
+import { sleep } from '../../harness/scenario.js';
+import { until } from '../cluster/until.js';
+import { type Connection, connect, type Endpoint } from './connections.js';
+
+const [keysCount, deliverySecondsMax] = [2000, 180];
+
+/** CLOCK_MONOTONIC, which all processes of a machine share. */
+const nowMs = () => Number(process.hrtime.bigint()) / 1e6;
+
+const keyOf = (sequence: number) => `${sequence % 2 === 0 ? 'even' : 'odd'}.${sequence % keysCount}`;
+
+function encodeValue(sequence: number, sentMs: number): Buffer {
+  const value = Buffer.allocUnsafe(100).fill('x');
+  value.writeUInt32LE(sequence, value.writeDoubleLE(sentMs));
+  return value;
+}
+
+export const startServiceClient = () => startClientProcess(import.meta.url, ServiceClient);
+
+/** @public The child process imports this class by its name. */
+export class ServiceClient {
+  #connection!: Connection;
+  /** The number of the next record that this connection sends or expects. */
+  #sequence = 0;
+  #latenciesMs: number[] = [];
+
+  async connect(endpoint: Endpoint): Promise<void> {
+    this.#connection = await connect(endpoint);
+    this.#sequence = 0;
+  }
+
+  async close(): Promise<void> {
+    await this.#connection.close();
+  }
+
+  /** Sends in an open loop and waits for the acknowledgements. Returns the number of records sent since `connect`. */
+  async produce(seconds: number, rate: number, hasKeys: boolean): Promise<number> {
+    const [startMs, acks] = [nowMs(), [] as Promise<unknown>[]];
+    for (let index = 0; index < seconds * rate; index++) {
+      const earlyMs = startMs + (index / rate) * 1000 - nowMs();
+      if (earlyMs > 0) await sleep(Math.ceil(earlyMs));
+      const sequence = this.#sequence++;
+      acks.push(this.#connection.send(hasKeys ? keyOf(sequence) : undefined, encodeValue(sequence, nowMs())));
+    }
+    await Promise.all(acks);
+    return this.#sequence;
+  }
+
+  /** Expects each record once, in order and intact. The filter selects every second record. */
+  async subscribe(isFiltered: boolean): Promise<void> {
+    await this.#connection.subscribe(isFiltered ? 'even.' : undefined, (value) => {
+      const sentMs = new DataView(value.buffer, value.byteOffset).getFloat64(0, true);
+      this.#latenciesMs.push(nowMs() - sentMs);
+      if (!encodeValue(this.#sequence, sentMs).equals(value)) {
+        // The NATS client would catch an exception.
+        console.error(`expected record ${this.#sequence}, but received ${Buffer.from(value).toString('hex')}`);
+        process.exit(1);
+      }
+      this.#sequence += isFiltered ? 2 : 1;
+    });
+  }
+
+  /** Waits for the first `sentCount` records, and returns the latencies since the previous call. */
+  async takeLatencies(sentCount: number): Promise<readonly number[]> {
+    const missing = () => (this.#sequence >= sentCount ? undefined : `record ${this.#sequence} was not delivered`);
+    assert.ifError(await until(deliverySecondsMax, missing));
+    return this.#latenciesMs.splice(0);
+  }
+
+  async serve(): Promise<void> {
+    await this.#connection.serve();
+  }
+
+  /** Sends the next request whenever a reply arrives. Returns the round-trip times. */
+  async request(seconds: number, inFlightCount: number): Promise<readonly number[]> {
+    const endMs = nowMs() + seconds * 1000;
+    const callUntilEnd = async () => {
+      for (let startMs = nowMs(); startMs < endMs; startMs = nowMs()) {
+        const value = encodeValue(this.#sequence++, startMs);
+        const reply = await this.#connection.request(value);
+        this.#latenciesMs.push(nowMs() - startMs);
+        assert(reply !== null && value.equals(reply), 'a reply does not match its request');
+      }
+    };
+    await Promise.all(Array.from({ length: inFlightCount }, callUntilEnd));
+    return this.#latenciesMs.splice(0);
+  }
+}
