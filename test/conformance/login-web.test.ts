@@ -33,8 +33,7 @@ beforeAll(async () => {
 });
 
 describe.each([
-  ['--websocket-implementation', 'native'],
-  ['--websocket-implementation', 'library'],
+  ['--http-server', 'auto'],
   ['--http-server', 'node'],
 ])('with %s %s', (...server) => {
   let node: RunningNode;

@@ -33,9 +33,6 @@ const running = new Set();
  * @property {string} [logFile] Receives the log, in place of `RunningNode.log`.
  */
 
-/** Tests run on node:http (vitest.config.ts), which these options exclude. @param {readonly string[]} options */
-const needsLibrary = (options) => options.join(' ').includes('--websocket-implementation library');
-
 const anyPorts = { '--gateway': '127.0.0.1:0', '--kafka': '127.0.0.1:0' };
 /**
  * Production servers run many shards, but the default on two cores is one, which would leave the paths between threads
@@ -51,7 +48,6 @@ const severalShards = { '--shards': '3' };
 function spawnNode(data, options, { filesMax, choosesShards = false, main = currentMain, env, logFile } = {}) {
   // A config file has its own addresses.
   const defaults = {
-    ...(needsLibrary(options) && { '--http-server': 'auto' }),
     ...(!options.includes('--config') && anyPorts),
     ...(!choosesShards && severalShards),
   };

@@ -68,7 +68,7 @@ export const optionalTools = {
   prometheus: { probe: ['promtool', '--version'], install: 'apt-get install prometheus' },
   curl: { probe: ['curl', '--version'], install: 'apt-get install curl' },
   faketime: { probe: ['sh', '-c', 'ls /usr/lib/*/faketime'], install: 'apt-get install libfaketime' },
-  // The binary of uWebSockets.js. Without it, HTTP is tested only on node:http and WebSockets only on native sockets.
+  // The binary of uWebSockets.js. Without it, HTTP is tested only on node:http.
   uwebsockets: {
     probe: [process.execPath, '-e', "import('uWebSockets.js')"],
     install: 'its binary does not load here; millrace doctor says why',

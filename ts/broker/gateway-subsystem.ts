@@ -84,7 +84,7 @@ export class GatewaySubsystem {
   readonly #settings: GatewaySettings;
   readonly #links: ReturnType<typeof openGatewayLinks>;
   readonly #kafka: KafkaListener | undefined;
-  readonly #webSockets: WebSocketListener | undefined;
+  readonly #webSockets: WebSocketListener;
   readonly #clock: SystemClock;
   #httpPorts: Result<readonly number[], string> | undefined;
   #isStarting = true;
@@ -126,13 +126,13 @@ export class GatewaySubsystem {
       largeReadSizeMax: settings.largeReadSizeMax,
       copy: options.copy,
       hold: (shard, isHeld) => this.#kafka?.fastPath?.fastPath.setShardPaused(shard, isHeld),
-      onRecall: (file) => this.#gateway.webSockets?.revokeFile(file),
+      onRecall: (file) => this.#gateway.webSockets.revokeFile(file),
     });
     const startedMs = clock.monotonicMs();
     this.#kafka = settings.kafka && new KafkaListener(settings.kafka, connectionLimiter, loop, clock);
     if (settings.kafka?.hasFastPath === true) this.#openFastPath(wiring, options);
     const context = { directory: node.dataDirectory, connectionLimiter, loop, clock };
-    this.#webSockets = settings.webSockets && new WebSocketListener(settings, this.#kafka?.fastPath, context);
+    this.#webSockets = new WebSocketListener(settings, this.#kafka?.fastPath, context);
     const reason = this.#kafka?.net.fallbackReason;
     if (reason !== undefined) log.info({ reason }, 'io_uring is unavailable; Kafka sockets fall back to epoll');
     this.#gateway = new Gateway(settings, {
@@ -175,9 +175,9 @@ export class GatewaySubsystem {
       library: http.value.library,
       onFault: exitOnFailure,
       ...(this.#kafka === undefined ? {} : { kafka: this.#kafka }),
-      ...(this.#webSockets === undefined ? {} : { webSockets: this.#webSockets }),
+      webSockets: this.#webSockets,
     });
-    if (this.#gateway.webSockets !== undefined) this.#webSockets?.serve(this.#gateway.webSockets);
+    this.#webSockets.serve(this.#gateway.webSockets);
     if (this.#gateway.kafkaServer !== undefined) this.#kafka?.serve(this.#gateway.kafkaServer);
   }
 
@@ -263,7 +263,7 @@ export class GatewaySubsystem {
   async close(): Promise<void> {
     this.#kafka?.close();
     this.#gateway.close();
-    await this.#webSockets?.close(this.#gateway);
+    await this.#webSockets.close(this.#gateway);
     for (const link of this.#links) link.close();
   }
 }

@@ -19,17 +19,12 @@ export interface HttpChoice {
 }
 
 /** Chooses the HTTP server. Fails if a setting requires uWebSockets.js and it cannot be used. */
-export function chooseHttpServer({ httpServer, webSockets }: GatewaySettings): Result<HttpChoice, string> {
-  const servesWebSockets = webSockets?.relaysWebSockets ?? true;
-  if (httpServer === 'node') {
-    return servesWebSockets
-      ? failed('websocket-implementation=library cannot be combined with http-server=node; remove one of them')
-      : ok({ library: undefined, message: 'serving HTTP with node:http, as the http-server setting requires' });
-  }
+export function chooseHttpServer({ httpServer }: GatewaySettings): Result<HttpChoice, string> {
+  if (httpServer === 'node')
+    return ok({ library: undefined, message: 'serving HTTP with node:http, as the http-server setting requires' });
   if (loaded.ok) return ok({ library: loaded.value, message: 'serving HTTP with uWebSockets.js' });
-  if (servesWebSockets || httpServer === 'library') {
-    const setting = servesWebSockets ? 'websocket-implementation' : 'http-server';
-    return failed(`${setting}=library needs ${serverProblem(loaded.error)}. Without that setting, the node runs on node:http`);
+  if (httpServer === 'library') {
+    return failed(`http-server=library needs ${serverProblem(loaded.error)}. Without that setting, the node runs on node:http`);
   }
   const reason = isNotInstalled(loaded.error) ? 'is not installed' : `does not load: ${loaded.error}`;
   const cost = 'HTTP requests take more CPU, and Kafka and WebSocket traffic is not affected';

@@ -64,7 +64,6 @@ export class WebSocketListener implements WebSocketSockets {
     { directory, connectionLimiter, loop, clock }: ListenerContext,
   ) {
     const { webSockets, limits } = settings;
-    assert(webSockets !== undefined, 'native WebSocket settings are missing: the library implementation is selected');
     const opened = Net.open({
       pool: allocateShared(webSockets.poolSize),
       limiter: connectionLimiter,
@@ -76,7 +75,7 @@ export class WebSocketListener implements WebSocketSockets {
     });
     assert(opened.ok, opened.ok ? '' : `could not open the WebSocket socket layer: ${opened.error.message}`);
     this.net = opened.value;
-    this.fastPath = webSockets.relaysWebSockets ? undefined : fastPath;
+    this.fastPath = fastPath;
     if (this.fastPath !== undefined) this.net.joinFastPath(this.fastPath.fastPath, messageLimits(settings));
     this.sharesPort = webSockets.sharesPort;
     this.socketBuffers = webSockets.socketBuffers;

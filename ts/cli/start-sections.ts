@@ -98,7 +98,6 @@ export const startSections: readonly HelpSection[] = [
     'cores',
     'fast-path',
     'fetch-strategy',
-    'websocket-implementation',
     'http-server',
     'socket.receive.buffer.bytes',
     'socket.send.buffer.bytes',

@@ -1,5 +1,5 @@
 import type { MessagePort } from 'node:worker_threads';
-import { assert, stackOfContained } from '@millrace/common/assert';
+import { stackOfContained } from '@millrace/common/assert';
 import { sleep } from '@millrace/common/async';
 import { createMetricsBuffer, type MetricsBuffer, valuesIn } from '@millrace/common/metrics/buffer';
 import type { MetricsRegistry } from '@millrace/common/metrics/registry';
@@ -36,9 +36,8 @@ import { FollowerReads } from './follower-reads.js';
 import { Admission } from './http/admission.js';
 import { HttpHandler } from './http/http.js';
 import type { HttpRequest, HttpResponse } from './http/message.js';
-import { NodeHttpServer } from './http/node-server.js';
 import type { RecordViews, StaticFiles } from './http/ports.js';
-import { RelayedClients } from './http/relayed-clients.js';
+import type { HttpLibrary } from './http/uws-server.js';
 import { KafkaFastPath } from './kafka/fast-path.js';
 import { KafkaServer, type KafkaSockets } from './kafka/server.js';
 import { Leaders } from './leaders.js';
@@ -80,11 +79,10 @@ import { Tails } from './tails.js';
 import { TrafficSampler } from './traffic.js';
 import { Connection, type ConnectionPorts, type Socket } from './websocket/connection.js';
 import { acceptInProcess } from './websocket/in-process.js';
-import type { UpgradeRejection, WebSocketListener, WebSocketListenerPorts } from './websocket/listener.js';
+import type { UpgradeRejection, WebSocketListenerPorts } from './websocket/listener.js';
 import { Budget } from './websocket/message-assembler.js';
 import { NativeWebSocketServer, type WebSocketSockets } from './websocket/native/server.js';
 import { ResponseBatcher } from './websocket/response-batcher.js';
-import { type ServerOptions, UwsServer } from './websocket/server.js';
 
 export interface GatewayPorts extends Pick<ProxyClientPorts, 'gateway' | 'shardOf' | 'peerTls'> {
   /** Indexed by the shard number in a partition's route. */
@@ -116,13 +114,10 @@ export interface GatewayPorts extends Pick<ProxyClientPorts, 'gateway' | 'shardO
   readonly metricsBuffer?: MetricsBuffer;
   /** Sockets for Kafka clients. The caller that supplies them must tick the gateway's `kafkaServer`. */
   readonly kafka?: KafkaSockets;
-  /**
-   * Native sockets for WebSocket clients. The caller that supplies them must tick the gateway's `webSockets`. If absent,
-   * uWebSockets.js handles WebSocket connections.
-   */
-  readonly webSockets?: WebSocketSockets;
-  /** uWebSockets.js. If `undefined`, node:http serves HTTP and `webSockets` is required. */
-  readonly library: ServerOptions['library'] | undefined;
+  /** Sockets for WebSocket and HTTP clients. The caller must tick the gateway's `webSockets`. */
+  readonly webSockets: WebSocketSockets;
+  /** uWebSockets.js. If `undefined`, node:http serves HTTP. */
+  readonly library: HttpLibrary | undefined;
   /** Called on an internal error. The process must exit, because a partly working broker is worse than a stopped one. */
   readonly onFault: (error: unknown) => void;
 }
@@ -130,7 +125,6 @@ export interface GatewayPorts extends Pick<ProxyClientPorts, 'gateway' | 'shardO
 const sweepMs = 1_000;
 /** Maximum bytes of batches in one Kafka Fetch response. */
 export const fetchResponseSizeMax = 8 << 20;
-const frameHeaderMax = 256;
 /**
  * The transport accepts 1 MiB more than the protocol limit, so that a slightly oversized message gets an error response
  * before the connection closes.
@@ -162,9 +156,7 @@ export class Gateway implements Deadline {
   readonly #connectionPorts: ConnectionPorts;
   readonly #connections = new Set<Connection>();
   readonly #metrics: GatewayMetrics;
-  readonly #listener: WebSocketListener;
-  /** Set when WebSockets run on native sockets. */
-  readonly webSockets: NativeWebSocketServer | undefined;
+  readonly webSockets: NativeWebSocketServer;
   readonly #http: HttpHandler;
   readonly #admission: Admission;
   readonly #scheduler: RequestScheduler;
@@ -311,8 +303,7 @@ export class Gateway implements Deadline {
       scheduler: this.#scheduler,
       beforeMetrics: () => this.#metricsSampler.sample(),
     });
-    this.webSockets = ports.webSockets && this.#createNativeWebSocketServer(ports.webSockets);
-    this.#listener = this.webSockets ?? this.#createUwsServer({ servesWebSockets: true });
+    this.webSockets = this.#createNativeWebSocketServer(ports.webSockets);
     this.#traffic = new TrafficSampler(ports.clock, () =>
       [this.kafkaServer, this.webSockets].filter((kafkaServer) => kafkaServer !== undefined),
     );
@@ -321,12 +312,12 @@ export class Gateway implements Deadline {
       shards: this.#shards,
       kafkaServer: this.kafkaServer,
       isFallback: ports.kafka?.net.fallbackReason !== undefined,
-      listener: this.#listener,
+      webSocketServer: this.webSockets,
       sendBudget: this.#sendBudget,
       subscriptions: this.#subscriptions,
       fetch: this.#fetch,
       sharePartitions: this.sharePartitions,
-      reportsLatestValues: gateway === 0 || ports.webSockets?.fastPath === undefined,
+      reportsLatestValues: gateway === 0 || ports.webSockets.fastPath === undefined,
       connectionsCount: () => this.#connections.size,
     });
     ports.cluster.onChange((changed) => this.#onViewChanged(changed));
@@ -357,7 +348,7 @@ export class Gateway implements Deadline {
 
   /** Starts listening. Returns the bound port of each listener, or an error message. */
   async listen(): Promise<Result<readonly number[], string>> {
-    const ports = await this.#listener.listen();
+    const ports = await this.webSockets.listen();
     if (ports.ok) this.#deadlines.add(sweepMs, this);
     return ports;
   }
@@ -377,7 +368,7 @@ export class Gateway implements Deadline {
    */
   async drain(reason: string, options: { readonly reconnectAfterMs: number; readonly waitMs: number }): Promise<boolean> {
     this.#isDraining = true;
-    this.#listener.drain(options.reconnectAfterMs);
+    this.webSockets.drain(options.reconnectAfterMs);
     for (const connection of [...this.#connections]) connection.sendGoodbye(reason, options.reconnectAfterMs);
     this.kafkaServer?.drain();
     this.#proxyServer.drain();
@@ -409,7 +400,7 @@ export class Gateway implements Deadline {
     this.#auditWriter?.close();
     this.sharePartitions.close();
     for (const connection of [...this.#connections]) connection.closeForRestart();
-    this.#listener.close();
+    this.webSockets.close();
     this.kafkaServer?.close();
     for (const connection of [...this.#connections]) connection.onClosed();
     this.#leaders.drain();
@@ -420,7 +411,7 @@ export class Gateway implements Deadline {
 
   /** Call after `close`. Resolves once clients have read the final messages, or the server has stopped waiting for them. */
   async waitUntilClosed(): Promise<void> {
-    await this.#listener.waitUntilClosed?.();
+    await this.webSockets.waitUntilClosed();
   }
 
   /** Periodic sweep: closes idle and stalled connections and updates the metrics. */
@@ -429,7 +420,7 @@ export class Gateway implements Deadline {
     const rejection = this.#ports.node.clientRejection();
     if (rejection !== undefined) this.#closeClients(rejection);
     for (const connection of [...this.#connections]) connection.onTime(nowMs);
-    this.#listener.onTime?.(nowMs);
+    this.webSockets.onTime(nowMs);
     this.kafkaServer?.closeStalled();
     if (this.#followerReads.sampleIsolation()) this.#subscriptions.moveFeeds();
     this.#tails.sweep();
@@ -445,7 +436,7 @@ export class Gateway implements Deadline {
   #hasRequestsInFlight(): boolean {
     for (const connection of this.#connections) if (connection.hasRequests) return true;
     if ((this.kafkaServer?.connectionsCount ?? 0) > 0) return true;
-    return this.#proxyServer.hasWrites || this.#listener.hasRequests;
+    return this.#proxyServer.hasWrites || this.webSockets.hasRequests;
   }
 
   #createSubscriptions(framer: Framer): Subscriptions {
@@ -471,7 +462,7 @@ export class Gateway implements Deadline {
       records: this.#ports.recordWork,
       turns: nodeQueue(this.#scheduler),
       settings,
-      fastPath: webSockets?.fastPath && {
+      fastPath: webSockets.fastPath && {
         native: webSockets.fastPath.fastPath.openCursors(settings, unsentSizeMax),
         wake: webSockets.wake,
       },
@@ -585,24 +576,12 @@ export class Gateway implements Deadline {
     });
   }
 
-  #createUwsServer(role: Pick<ServerOptions, 'relay' | 'servesWebSockets'>): UwsServer {
-    const { library, copy } = this.#ports;
-    assert(library !== undefined, 'a gateway needs either native sockets or uWebSockets.js');
-    const frameSizeMax = this.#settings.limits.fetchSizeMax + frameHeaderMax;
-    return new UwsServer(this.#listenerPorts(), { library, copy, frameSizeMax, ...role });
-  }
-
   #createNativeWebSocketServer(sockets: WebSocketSockets): NativeWebSocketServer {
     const { messagesSizeMax, sendsFiles } = this.#settings;
     const { clock, log } = this.#ports;
-    const relay = { socketPath: sockets.socketPath, clients: new RelayedClients() };
-    const servesWebSockets = this.#settings.webSockets?.relaysWebSockets === true;
-    const library = this.#ports.library && this.#createUwsServer({ relay, servesWebSockets });
     return new NativeWebSocketServer(this.#listenerPorts(), {
       ...sockets,
-      http: library ?? new NodeHttpServer(this.#listenerPorts(), relay.socketPath, relay.clients),
-      relayedClients: relay.clients,
-      webSocketBackend: servesWebSockets ? library : undefined,
+      library: this.#ports.library,
       oversizeMemoryMax: messagesSizeMax,
       allowsZeroCopy: sendsFiles,
       onCursorEvents: () => this.#subscriptions.cursors.handleEvents(),

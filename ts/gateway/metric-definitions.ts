@@ -115,7 +115,7 @@ export const gatewayMetricDefinitions = {
   copied: counter(
     'gateway_copied',
     'bytes',
-    'Bytes copied in user space, by location. kafka-receive: requests that cross a receive buffer boundary. waiting: batches queued for ring space. shard: batches sent to shards. frame: batches copied into frames. library: frames copied by the WebSocket library, once per socket. kafka-send: records of fetches that took the slow path, and response bytes that a full socket did not accept.',
+    'Bytes copied in user space, by location. kafka-receive: requests that cross a receive buffer boundary. waiting: batches queued for ring space. shard: batches sent to shards. frame: batches copied into frames. library: WebSocket bytes that a full socket did not accept. kafka-send: records of fetches that took the slow path, and response bytes that a full socket did not accept.',
     valuesOf('where', copySites),
   ),
   kafkaNativeCalls: counter(

@@ -6,7 +6,7 @@ import type { Fetch } from './operations/fetch.js';
 import type { ShardCalls } from './shard-calls.js';
 import type { SendBudget } from './subscriptions/backpressure.js';
 import type { Subscriptions } from './subscriptions/subscriptions.js';
-import type { WebSocketListener } from './websocket/listener.js';
+import type { NativeWebSocketServer } from './websocket/native/server.js';
 
 /** The gateway components that metrics are read from. */
 export interface MetricsSources {
@@ -15,7 +15,7 @@ export interface MetricsSources {
   readonly kafkaServer: KafkaServer | undefined;
   /** True if the Kafka sockets use epoll instead of io_uring. */
   readonly isFallback: boolean;
-  readonly listener: WebSocketListener;
+  readonly webSocketServer: NativeWebSocketServer;
   readonly sendBudget: SendBudget;
   readonly subscriptions: Subscriptions;
   /** Of the threads that share latest values, only one reports their size. */
@@ -35,17 +35,15 @@ export class MetricsSampler {
   }
 
   sample(): void {
-    const { metrics, kafkaServer, listener } = this.#sources;
+    const { metrics, kafkaServer, webSocketServer } = this.#sources;
     const fastPath = kafkaServer?.fastPath?.counters();
     if (fastPath !== undefined) metrics.fastPath(fastPath);
     const sockets = kafkaServer?.counters;
     if (sockets !== undefined) metrics.kafkaSockets(sockets, this.#sources.isFallback);
-    this.#sampleCopies(fastPath, sockets);
     // Read the getter only once, because it scans all connections.
-    const { counters } = listener;
+    const { counters } = webSocketServer;
+    this.#sampleCopies(fastPath, sockets, counters);
     if (counters !== undefined) metrics.sockets(counters);
-    // uWebSockets.js has no counters, but it copies exactly what it sends.
-    metrics.sent(counters?.sentSize ?? listener.copied.library);
     metrics.fullSockets([sockets, counters]);
     this.#sampleStalled();
     this.#sampleCursors();
@@ -56,13 +54,18 @@ export class MetricsSampler {
     return this.#sources.shards.reduce((total, calls) => total + select(calls), 0);
   }
 
-  #sampleCopies(fastPath: FastPathCounters | undefined, sockets: NetCounters | undefined): void {
-    const { metrics, kafkaServer, listener } = this.#sources;
+  #sampleCopies(
+    fastPath: FastPathCounters | undefined,
+    sockets: NetCounters | undefined,
+    webSockets: NetCounters | undefined,
+  ): void {
+    const { metrics, kafkaServer, webSocketServer } = this.#sources;
     metrics.copied({
       'kafka-receive': sockets?.movedSize ?? 0,
       waiting: this.#sum(({ copied }) => copied.waiting),
       shard: this.#sum(({ copied }) => copied.sent) + (fastPath?.copiedSize ?? 0),
-      ...listener.copied,
+      frame: webSocketServer.copiedSize,
+      library: webSockets?.bufferedSize ?? 0,
       'kafka-send': kafkaServer?.copiedSize ?? 0,
     });
   }

@@ -176,14 +176,10 @@ export class GatewayMetrics implements ConnectionCounts {
     );
   }
 
-  sockets({ nativeCalls, fileSize }: NetCounters): void {
+  sockets({ nativeCalls, fileSize, sentSize }: NetCounters): void {
     raiseTo(this.#writer.counter('nativeCalls'), nativeCalls);
     raiseTo(this.#writer.counter('zeroCopy'), fileSize);
-  }
-
-  /** Updates the bytes sent to WebSocket clients from their running total. */
-  sent(total: number): void {
-    raiseTo(this.#writer.counter('sent'), total);
+    raiseTo(this.#writer.counter('sent'), sentSize);
   }
 
   kafkaSockets({ nativeCalls, receivedSize, sentSize, fileSize }: NetCounters, isFallback: boolean): void {

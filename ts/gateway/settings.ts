@@ -64,11 +64,9 @@ export interface KafkaSettings {
   readonly fastPathMemoryMax: number;
 }
 
-/** Settings for WebSockets on native sockets. */
+/** Settings for the sockets of WebSocket and HTTP clients. */
 export interface WebSocketSettings {
   readonly tls: TlsSettings | undefined;
-  /** The native sockets only end TLS and limit input before the login, and relay WebSocket connections to uWebSockets.js like HTTP connections. */
-  readonly relaysWebSockets: boolean;
   /** Size of the receive buffer pool, in bytes. */
   readonly poolSize: number;
   /** Whether other gateway threads of this node listen on the same port. */
@@ -87,13 +85,11 @@ export interface GatewaySettings {
   readonly hasAuditTopic: boolean;
   /** If absent, security is off and every request is allowed. */
   readonly authorization?: AuthorizationSettings | undefined;
-  /** If absent, uWebSockets.js handles WebSocket connections as well as HTTP. */
-  readonly webSockets?: WebSocketSettings;
+  readonly webSockets: WebSocketSettings;
   /** The HTTP server. `auto` means uWebSockets.js where it loads, and node:http elsewhere. */
   readonly httpServer: 'auto' | 'library' | 'node';
   /** If absent, there is no Kafka listener. */
   readonly kafka?: KafkaSettings;
-  /** Without `webSockets`, there is exactly one, and it is plain. */
   readonly listeners: readonly GatewayListenerSettings[];
   /** Host names by which clients know this node, with or without a port. */
   readonly advertised: readonly string[];
@@ -156,6 +152,12 @@ export const defaultSettings: GatewaySettings = {
   quotas: { windowMs: 1000, windowsCount: 11 },
   requests: { elementsMax: 65_536, elementRate: 500, waitingSizeMax: 32 * mebibyte },
   hasAuditTopic: false,
+  webSockets: {
+    tls: undefined,
+    poolSize: 32 * mebibyte,
+    sharesPort: false,
+    socketBuffers: { receive: undefined, send: undefined },
+  },
   httpServer: 'auto',
   listeners: [{ protocol: 'http', host: '127.0.0.1', port: 9080, clientAuth: undefined }],
   advertised: [],

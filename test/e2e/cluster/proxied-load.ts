@@ -3,7 +3,6 @@ import { type Client, connect, text } from '@millrace/client';
 import { expect } from 'vitest';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory } from '../../support/directory.js';
-import { library } from '../../support/gateway/transports.js';
 
 export const partitions = [0, 1, 2, 3, 4, 5];
 /** Bounds the load if a test hangs. */
@@ -11,10 +10,9 @@ const roundsMax = 20_000;
 
 export const poll = <T>(value: () => T) => expect.poll(value, { interval: 10, timeout: 40_000 });
 
-/** Starts three nodes. Node 1 has native WebSockets, and node 2 those of uWebSockets.js where it loads. */
+/** Starts three nodes. */
 export async function startCluster(): Promise<ProcessCluster> {
-  const optionsOf = (nodeId: number) => (nodeId === 2 && library ? ['--websocket-implementation', 'library'] : []);
-  return ProcessCluster.start(await newDirectory(), { optionsOf });
+  return ProcessCluster.start(await newDirectory());
 }
 
 /** One producer and one subscriber of a topic on each of nodes 1 and 2, which are never stopped, and REST writes to node 1. */

@@ -11,10 +11,10 @@ removeDirectoriesAfterwards();
 afterEach(killAll);
 
 /** Starts three nodes with one member each. The first member is on the coordinator's node. */
-async function startGroup(sessionTimeoutMs: number, ...options: readonly string[]) {
+async function startGroup(sessionTimeoutMs: number) {
   const timing = ['--group-consumer-heartbeat-interval-ms', '200', '--group-consumer-session-timeout-ms', `${sessionTimeoutMs}`];
   const cluster = await ProcessCluster.start(await newDirectory(), {
-    options: ['--offsets-topic-num-partitions', '3', ...timing, ...options],
+    options: ['--offsets-topic-num-partitions', '3', ...timing],
   });
   const client = await openClient(cluster.addressesOf(1).gateway);
   await client.request({ createTopic: { name: 't', partitions: 6 } });
@@ -31,8 +31,8 @@ async function startGroup(sessionTimeoutMs: number, ...options: readonly string[
   return { cluster, coordinatorId, local, others: all.filter((member) => member !== local) };
 }
 
-test.each(['native', 'library'])('a member that stops answering loses its partitions, on %s sockets', async (sockets) => {
-  const { local, others } = await startGroup(3000, '--websocket-implementation', sockets);
+test('a member that stops answering loses its partitions', async () => {
+  const { local, others } = await startGroup(3000);
   local.isAlive = false;
   await Promise.all([local.client.until(() => local.ended !== undefined), ...others.map((member) => member.untilAssigned(3))]);
   expect(await local.commit(local.assigned[0] ?? '', 1)).toBe('unknown-member-id');

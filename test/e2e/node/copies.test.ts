@@ -3,7 +3,6 @@ import { connect } from '@millrace/client';
 import { fetch as fetchApi } from '@millrace/protocol/kafka/schema/01-fetch';
 import { afterEach, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
-import { library } from '../../support/gateway/transports.js';
 import { KafkaSocket } from '../../support/kafka/socket.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
 import { batchOf, count, produceTo, totalsOf } from './copy-counters.js';
@@ -14,16 +13,8 @@ import { batchOf, count, produceTo, totalsOf } from './copy-counters.js';
 removeDirectoriesAfterwards();
 afterEach(killAll);
 
-test.each([
-  ['native', 'and is sent without another copy'],
-  ...(library === undefined ? [] : [['library', 'once into the subscriber frame, and once by the library']]),
-])('with %s sockets, each batch is copied once to its shard, %s', async (implementation) => {
-  const node = await startNode(join(await newDirectory(), 'data'), [
-    '--shards',
-    '2',
-    '--websocket-implementation',
-    implementation,
-  ]);
+test('each batch is copied once to its shard, and is sent without another copy', async () => {
+  const node = await startNode(join(await newDirectory(), 'data'), ['--shards', '2']);
   const client = await connect(node.url);
   await client.admin.createTopic('copied', { partitions: 1 });
   const consumer = client.consumer({ topics: ['copied'], from: 'beginning' });
@@ -37,15 +28,8 @@ test.each([
   const copied = (where: string) => metric('gateway_copied_bytes_total', `where="${where}"`);
   expect(copied('shard')).toBe(size);
   expect(copied('waiting')).toBe(0);
-  if (implementation === 'native') {
-    expect(copied('frame')).toBeLessThan(size / 10);
-    expect(copied('library')).toBe(0);
-  } else {
-    expect(copied('frame')).toBeGreaterThanOrEqual(size);
-    // The library copies everything that it sends, including headers and responses.
-    expect(copied('library')).toBeGreaterThan(size);
-    expect(copied('library')).toBeLessThan(size * 1.1);
-  }
+  expect(copied('frame')).toBeLessThan(size / 10);
+  expect(copied('library')).toBe(0);
   expect(metric('gateway_kafka_received_bytes_total')).toBeGreaterThan(size);
   // A frame split at the end of a receive chunk is copied to the next buffer, at most once.
   expect(copied('kafka-receive')).toBeLessThan(size);

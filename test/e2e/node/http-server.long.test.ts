@@ -25,22 +25,17 @@ test.each([
   expect(await stopAndReadChoices(node)).toEqual([expect.stringContaining(`serving HTTP with ${server}`)]);
 });
 
-test.each(['websocket-implementation', 'http-server'])(
-  'without uWebSockets.js, %s=library fails with the cause',
-  async (setting) => {
-    breakLibrary();
-    const { code, log } = await startFailingNode(await newDirectory(), [`--${setting}`, 'library']);
-    expect(code).toBe(1);
-    expect(log).toContain(`${setting}=library needs uWebSockets.js, which does not load: ${loaderError}; it needs glibc 2.99`);
-  },
-);
+test('without uWebSockets.js, http-server=library fails with the cause', async () => {
+  breakLibrary();
+  const { code, log } = await startFailingNode(await newDirectory(), ['--http-server', 'library']);
+  expect(code).toBe(1);
+  expect(log).toContain(`http-server=library needs uWebSockets.js, which does not load: ${loaderError}; it needs glibc 2.99`);
+});
 
-test('websocket-implementation=library cannot be combined with http-server=node', async () => {
-  const { code, log } = await startFailingNode(await newDirectory(), [
-    '--websocket-implementation',
-    'library',
-    '--http-server',
-    'node',
-  ]);
-  expect([code, log]).toEqual([1, expect.stringContaining('cannot be combined with http-server=node')]);
+test('a node starts with the removed --websocket-implementation, unless it is library', async () => {
+  const node = await startNode(await newDirectory(), ['--websocket-implementation', 'native']);
+  expect((await fetch(`${node.url}/healthz`)).status).toBe(200);
+  const { code, log } = await startFailingNode(await newDirectory(), ['--websocket-implementation', 'library']);
+  expect(code).toBe(2);
+  expect(log).toContain('--websocket-implementation is no longer a setting, and "library" is not supported; remove it');
 });

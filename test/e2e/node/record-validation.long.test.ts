@@ -1,16 +1,13 @@
-import { afterAll, describe, expect, test } from 'vitest';
+import { afterAll, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { batchAround, encodedRecord } from '../../support/hostile-batches.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
-import { createTopic, overKafka, partitions, rest, skipping, testFalseBatches } from './false-batches.js';
+import { createTopic, overKafka, partitions, rest, skipping } from './false-batches.js';
 
-// False batches through uWebSockets.js, and with the validation of records turned off.
+// False batches with the validation of records turned off.
 
 removeDirectoriesAfterwards();
 afterAll(killAll);
-
-describe('with uWebSockets.js', () =>
-  testFalseBatches(['--websocket-implementation', 'library'], { Kafka: true, WebSocket: false }));
 
 test('record.validation=header works as a broker default and a topic config, changes at run time and survives a restart', async () => {
   const data = await newDirectory();

@@ -58,42 +58,50 @@ async function fetchSlowly(client: KafkaSocket): Promise<void> {
   }
 }
 
-test.each([
-  ['--shards 1', true],
-  ['--shards 3', true],
-  ['--fast-path false', true],
-  ['--websocket-implementation library', false],
-])('with %s, slow readers get every byte from memory and from files', { timeout: 120_000 }, async (option, pushesFiles) => {
-  const storage = ['--memory', '192MiB', '--journal', '8MiB', '--page-cache', 'buffered', '--socket-send-buffer-bytes', '128KiB'];
-  const { node, openKafka, openWebSocket } = await securedNode(...storage, ...option.split(' '));
-  const [kafka, live] = [await openKafka(), await openWebSocket()];
-  await live.request({ createTopic: { name: topic, partitions: 1, configs: { 'segment.bytes': String(4 << 20) } } });
-  const subscribe = { subscriptionId: 1, topic, credit: 1 << 30, start: { beginning: {} } };
-  await live.request({ subscribe });
-  live.socket.pause();
-  for (let number = 0; number < count; number++) {
-    const topicData = [{ name: topic, partitionData: [{ index: 0, records: batchOf([textOf(number)], startedMs) }] }];
-    await kafka.request(produce, 9, { acks: -1, timeoutMs: 10_000, topicData });
-    if (number === 50) live.socket.resume();
-  }
-  await fetchSlowly(kafka);
-  await fetchSlowly(kafka);
-  const late = await openWebSocket();
-  await late.request({ subscribe });
-  for (const reader of [live, late]) {
-    await reader.until(() => reader.records.length === count || reader.closed !== undefined);
-    expect(reader.records.filter(({ value }, number) => value === textOf(number))).toHaveLength(count);
-  }
-  const metrics = await currentMetricsOf(node.url);
-  // The slow path copies the records of a Kafka fetch.
-  if (option !== '--fast-path false')
-    expect(totalOf('millrace_gateway_kafka_zero_copy_bytes_total', metrics)).toBeGreaterThan(5_000_000);
-  if (pushesFiles) expect(totalOf('millrace_gateway_websocket_zero_copy_bytes_total', metrics)).toBeGreaterThan(0);
-  expect(await node.kill('SIGTERM')).toBe(0);
-  await late.until(() => late.closed !== undefined);
-  // The close code for a shutdown.
-  expect(late.closed?.code).toBe(4006);
-});
+test.each(['--shards 1', '--shards 3', '--fast-path false'])(
+  'with %s, slow readers get every byte from memory and from files',
+  { timeout: 120_000 },
+  async (option) => {
+    const storage = [
+      '--memory',
+      '192MiB',
+      '--journal',
+      '8MiB',
+      '--page-cache',
+      'buffered',
+      '--socket-send-buffer-bytes',
+      '128KiB',
+    ];
+    const { node, openKafka, openWebSocket } = await securedNode(...storage, ...option.split(' '));
+    const [kafka, live] = [await openKafka(), await openWebSocket()];
+    await live.request({ createTopic: { name: topic, partitions: 1, configs: { 'segment.bytes': String(4 << 20) } } });
+    const subscribe = { subscriptionId: 1, topic, credit: 1 << 30, start: { beginning: {} } };
+    await live.request({ subscribe });
+    live.socket.pause();
+    for (let number = 0; number < count; number++) {
+      const topicData = [{ name: topic, partitionData: [{ index: 0, records: batchOf([textOf(number)], startedMs) }] }];
+      await kafka.request(produce, 9, { acks: -1, timeoutMs: 10_000, topicData });
+      if (number === 50) live.socket.resume();
+    }
+    await fetchSlowly(kafka);
+    await fetchSlowly(kafka);
+    const late = await openWebSocket();
+    await late.request({ subscribe });
+    for (const reader of [live, late]) {
+      await reader.until(() => reader.records.length === count || reader.closed !== undefined);
+      expect(reader.records.filter(({ value }, number) => value === textOf(number))).toHaveLength(count);
+    }
+    const metrics = await currentMetricsOf(node.url);
+    // The slow path copies the records of a Kafka fetch.
+    if (option !== '--fast-path false')
+      expect(totalOf('millrace_gateway_kafka_zero_copy_bytes_total', metrics)).toBeGreaterThan(5_000_000);
+    expect(totalOf('millrace_gateway_websocket_zero_copy_bytes_total', metrics)).toBeGreaterThan(0);
+    expect(await node.kill('SIGTERM')).toBe(0);
+    await late.until(() => late.closed !== undefined);
+    // The close code for a shutdown.
+    expect(late.closed?.code).toBe(4006);
+  },
+);
 
 test('a client connects while more silent connections are open than may be in a handshake', async () => {
   const { node, openKafka } = await securedNode('--shards', '1', '--ssl-handshake-timeout-ms', '600000');

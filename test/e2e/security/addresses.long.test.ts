@@ -1,4 +1,4 @@
-// One address takes all that it can from each HTTP server and WebSocket implementation.
+// One address takes all that it can from each HTTP server.
 
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
@@ -12,7 +12,7 @@ removeDirectoriesAfterwards();
 afterEach(killAll);
 
 const [attacker, other, proxy] = ['127.0.8.1', '127.0.8.2', '127.0.9.1'];
-const servers = ['--http-server node', '--http-server library', '--websocket-implementation library'];
+const servers = ['--http-server node', '--http-server library'];
 const start = async (options: string) => startNode(join(await newDirectory(), 'data'), options.split(' '));
 
 async function statusesOf(count: number, get: () => ReturnType<typeof getFrom>): Promise<readonly number[]> {

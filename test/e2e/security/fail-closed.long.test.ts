@@ -111,32 +111,24 @@ test('a node that is cut off for too long serves no client, and then none that w
   await eventually(async () => void (await KafkaSocket.open(node.kafka).then(askForTopics)));
 }, 120_000);
 
-test.each(['native', 'library'])(
-  'with %s WebSockets, an unauthenticated client cannot make the node receive a large message',
-  async (sockets) => {
-    const node = await startSecuredNode(['--websocket-implementation', sockets, '--login-timeout-ms', '1000', '--shards', '1']);
-    const { hostname: host, port } = new URL(node.url);
-    const socket = createConnection({ host, port: Number(port) }).on('error', () => undefined);
-    const headers = [
-      `host: ${node.gateway}`,
-      'connection: upgrade',
-      'upgrade: websocket',
-      'sec-websocket-version: 13',
-      'sec-websocket-protocol: millrace.v1',
-      `sec-websocket-key: ${Buffer.alloc(16).toString('base64')}`,
-    ];
-    if (sockets === 'library') {
-      // Only the library upgrades a connection that has already been used for HTTP.
-      socket.write(`GET /healthz HTTP/1.1\r\n${headers[0]}\r\n\r\n`);
-      await once(socket, 'data');
-    }
-    socket.write(`GET /v1 HTTP/1.1\r\n${headers.join('\r\n')}\r\n\r\n`);
-    expect(String(await once(socket, 'data'))).toContain('101 Switching');
-    const chunks: Buffer[] = [];
-    socket.on('data', (chunk: Buffer) => chunks.push(chunk));
-    // A masked binary frame of 1 MiB. A node that received all of it would name its size in the error.
-    socket.write(Buffer.concat([Buffer.from('82ff000000000010000000000000', 'hex'), Buffer.alloc(1 << 20)]));
-    await eventually(async () => expect(socket.destroyed).toBe(true));
-    expect(String(Buffer.concat(chunks))).not.toContain(String(1 << 20));
-  },
-);
+test('an unauthenticated client cannot make the node receive a large message over WebSocket', async () => {
+  const node = await startSecuredNode(['--login-timeout-ms', '1000', '--shards', '1']);
+  const { hostname: host, port } = new URL(node.url);
+  const socket = createConnection({ host, port: Number(port) }).on('error', () => undefined);
+  const headers = [
+    `host: ${node.gateway}`,
+    'connection: upgrade',
+    'upgrade: websocket',
+    'sec-websocket-version: 13',
+    'sec-websocket-protocol: millrace.v1',
+    `sec-websocket-key: ${Buffer.alloc(16).toString('base64')}`,
+  ];
+  socket.write(`GET /v1 HTTP/1.1\r\n${headers.join('\r\n')}\r\n\r\n`);
+  expect(String(await once(socket, 'data'))).toContain('101 Switching');
+  const chunks: Buffer[] = [];
+  socket.on('data', (chunk: Buffer) => chunks.push(chunk));
+  // A masked binary frame of 1 MiB. A node that received all of it would name its size in the error.
+  socket.write(Buffer.concat([Buffer.from('82ff000000000010000000000000', 'hex'), Buffer.alloc(1 << 20)]));
+  await eventually(async () => expect(socket.destroyed).toBe(true));
+  expect(String(Buffer.concat(chunks))).not.toContain(String(1 << 20));
+});

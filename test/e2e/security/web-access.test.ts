@@ -5,7 +5,6 @@ import { alterUserScramCredentials } from '@millrace/protocol/kafka/schema/users
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { TestAuthority } from '../../support/certificates.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
-import { webSocketTransports } from '../../support/gateway/transports.js';
 import { eventually } from '../../support/kafka/cluster.js';
 import type { KafkaSocket } from '../../support/kafka/socket.js';
 import { killAll, type RunningNode } from '../../support/node-process.mjs';
@@ -20,17 +19,16 @@ const authority = new TestAuthority();
 const topicDenied = ['topic-authorization-failed'];
 const subscribeTo = (topic: string) => ({ subscribe: { subscriptionId: 1, topic, credit: 1 << 20 } });
 
-describe.each(webSocketTransports)('with --websocket-implementation %s', (sockets) => {
+describe('on a secured node', () => {
   let node: RunningNode;
   let acls: KafkaSocket;
   let admin: SdkClient;
-  const isNative = sockets === 'native';
   const write = (topic: string, value: string) =>
     rest(node.url, userAuth('admin'), `POST /api/v1/topics/${topic}/records`, { records: [{ value }] });
 
   beforeAll(async () => {
     const tls = [...authority.writeFiles(await newDirectory()), '--listener-name-https-ssl-client-auth', 'requested'];
-    const gateway = ['--gateway', '127.0.0.1:0,https://127.0.0.1:0', '--websocket-implementation', sockets];
+    const gateway = ['--gateway', '127.0.0.1:0,https://127.0.0.1:0'];
     node = await startSecuredNode([...tls, ...gateway, '--shards', '1', '--offsets-topic-num-partitions', '1']);
     [acls, admin] = await Promise.all([connectAs(node.kafka, 'admin'), connect(node.gateway, { auth: userAuth('admin') })]);
     for (const topic of ['prices', 'salaries']) await write(topic, 'first');
@@ -95,41 +93,40 @@ describe.each(webSocketTransports)('with --websocket-implementation %s', (socket
     alice.destroy();
   });
 
-  if (isNative)
-    test('deadLetterTopic needs the permissions of the changes that it makes, and none once they are made', async () => {
-      const worker = [aclOf('topic', 'prices', 'read'), aclOf('group', 'jobs', 'read')];
-      const owner = [...worker, aclOf('group', 'jobs', 'alter-configs')];
-      const configurer = [...owner, aclOf('topic', 'dlq.jobs', 'write'), aclOf('topic', 'dlq.foreign', 'write')];
-      const alice = await connect(node.gateway, { auth: userAuth('alice') });
-      const queueOf = (deadLetterTopic: string) =>
-        alice.queue({ group: 'jobs', topics: ['prices'], from: 'beginning', deadLetterTopic });
-      await admin.admin.createTopic('dlq.foreign');
-      await setAcls(acls, worker);
-      await expect(queueOf('dlq.jobs').ready()).rejects.toThrow(
-        /dead-letter topic 'dlq.jobs'.*alter-configs permission on the group/,
-      );
-      await setAcls(acls, owner);
-      const [name, value] = ['errors.deadletterqueue.topic.name', ' dlq.foreign'];
-      for (const change of [() => queueOf('dlq.foreign').ready(), () => alice.admin.alterGroupConfigs('jobs', { [name]: value })])
-        await expect(change()).rejects.toThrow("write permission on the topic 'dlq.foreign'");
-      const resources = [{ resourceType: 32, resourceName: 'jobs', configs: [{ name, configOperation: 0, value }] }];
-      const altered = await (await connectAs(node.kafka, 'alice')).request(incrementalAlterConfigs, 1, {
-        resources,
-        validateOnly: false,
-      });
-      expect(altered.responses).toMatchObject([{ errorCode: 29 }]);
-      await setAcls(acls, configurer);
-      await expect(queueOf('dlq.jobs').ready()).rejects.toThrow("create permission on the topic 'dlq.jobs'");
-      await expect(queueOf('dlq.foreign').ready()).rejects.toThrow("alter-configs permission on the topic 'dlq.foreign'");
-      await setAcls(acls, [...configurer, aclOf('topic', 'dlq.jobs', 'create')]);
-      const first = queueOf('dlq.jobs');
-      await first.ready().then(() => first.close());
-      await setAcls(acls, worker);
-      await (await queueOf('dlq.jobs')[Symbol.asyncIterator]().next()).value.reject();
-      const { records } = await admin.fetch({ topic: 'dlq.jobs', partition: 0, offset: 0, minBytes: 1, maxWaitMs: 10_000 });
-      expect(Array.from(records, ({ value }) => Buffer.from(value ?? []).toString())).toEqual(['first']);
-      alice.destroy();
+  test('deadLetterTopic needs the permissions of the changes that it makes, and none once they are made', async () => {
+    const worker = [aclOf('topic', 'prices', 'read'), aclOf('group', 'jobs', 'read')];
+    const owner = [...worker, aclOf('group', 'jobs', 'alter-configs')];
+    const configurer = [...owner, aclOf('topic', 'dlq.jobs', 'write'), aclOf('topic', 'dlq.foreign', 'write')];
+    const alice = await connect(node.gateway, { auth: userAuth('alice') });
+    const queueOf = (deadLetterTopic: string) =>
+      alice.queue({ group: 'jobs', topics: ['prices'], from: 'beginning', deadLetterTopic });
+    await admin.admin.createTopic('dlq.foreign');
+    await setAcls(acls, worker);
+    await expect(queueOf('dlq.jobs').ready()).rejects.toThrow(
+      /dead-letter topic 'dlq.jobs'.*alter-configs permission on the group/,
+    );
+    await setAcls(acls, owner);
+    const [name, value] = ['errors.deadletterqueue.topic.name', ' dlq.foreign'];
+    for (const change of [() => queueOf('dlq.foreign').ready(), () => alice.admin.alterGroupConfigs('jobs', { [name]: value })])
+      await expect(change()).rejects.toThrow("write permission on the topic 'dlq.foreign'");
+    const resources = [{ resourceType: 32, resourceName: 'jobs', configs: [{ name, configOperation: 0, value }] }];
+    const altered = await (await connectAs(node.kafka, 'alice')).request(incrementalAlterConfigs, 1, {
+      resources,
+      validateOnly: false,
     });
+    expect(altered.responses).toMatchObject([{ errorCode: 29 }]);
+    await setAcls(acls, configurer);
+    await expect(queueOf('dlq.jobs').ready()).rejects.toThrow("create permission on the topic 'dlq.jobs'");
+    await expect(queueOf('dlq.foreign').ready()).rejects.toThrow("alter-configs permission on the topic 'dlq.foreign'");
+    await setAcls(acls, [...configurer, aclOf('topic', 'dlq.jobs', 'create')]);
+    const first = queueOf('dlq.jobs');
+    await first.ready().then(() => first.close());
+    await setAcls(acls, worker);
+    await (await queueOf('dlq.jobs')[Symbol.asyncIterator]().next()).value.reject();
+    const { records } = await admin.fetch({ topic: 'dlq.jobs', partition: 0, offset: 0, minBytes: 1, maxWaitMs: 10_000 });
+    expect(Array.from(records, ({ value }) => Buffer.from(value ?? []).toString())).toEqual(['first']);
+    alice.destroy();
+  });
 
   test('revoking access ends a live subscription and a waiting fetch, and stops writes on the fast path', async () => {
     await setAcls(acls, [aclOf('topic', 'prices', 'all')]);
@@ -151,7 +148,6 @@ describe.each(webSocketTransports)('with --websocket-implementation %s', (socket
     await reader.request({ ping: {} });
     expect(reader.events()).toEqual(['failed']);
     expect(reader.values).toEqual(['1', '2', '3', '4', '5']);
-    if (!isNative) return;
     await eventually(async () => {
       const { body } = await rest(node.url, userAuth('admin'), 'GET /metrics');
       expect(body).toMatch(/^millrace_gateway_websocket_fast_path_requests_total\S* [1-9]/m);
@@ -168,8 +164,6 @@ describe.each(webSocketTransports)('with --websocket-implementation %s', (socket
     for (const reader of readers) await reader.until(() => reader.closed?.code === 4116);
     expect(await rest(node.url, token, 'GET /api/v1/topics')).toMatchObject({ status: 401 });
   });
-
-  if (!isNative) return;
 
   test('revoking access ends group members and queues, and a pattern does not reveal other topics', async () => {
     const topic = aclOf('topic', 'prices', 'read');

@@ -7,7 +7,7 @@ import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { defaultLimits, defaultSettings, type GatewaySettings } from '../../../ts/gateway/settings.js';
 import { LimitedInput } from '../../../ts/gateway/websocket/native/limited-input.js';
 import { large, TestGateway } from '../../support/gateway/test-gateway.js';
-import { httpTransports, relayedTransports, type Transport } from '../../support/gateway/transports.js';
+import { httpTransports, type Transport } from '../../support/gateway/transports.js';
 
 // Tests the limits and the shutdown of HTTP connections. Both HTTP servers must look the same to clients.
 
@@ -102,8 +102,7 @@ describe.each(httpTransports)('%s', (transport) => {
     const socket = createConnection({ port: server.port, host: '127.0.0.1', allowHalfOpen: true });
     socket.on('error', () => undefined).resume();
     socket.write('GET /healthz HTTP/1.1\r\nhost: 127.0.0.1\r\n\r\n');
-    // uWebSockets.js has its own fixed timeout.
-    if (transport !== 'library') await new Promise((resolve) => socket.once('end', resolve).once('close', resolve));
+    await new Promise((resolve) => socket.once('end', resolve).once('close', resolve));
     socket.destroy();
   });
 
@@ -184,7 +183,7 @@ describe('node:http', () => {
   });
 });
 
-test.each(relayedTransports)('rejects HTTP connections over the share of one address with 503 (%s)', async (transport) => {
+test.each(httpTransports)('rejects HTTP connections over the share of one address with 503 (%s)', async (transport) => {
   const own = await startOn(transport);
   const port = Number(new URL(own.url).port);
   const connectAndGet = async () => {
@@ -201,7 +200,7 @@ test.each(relayedTransports)('rejects HTTP connections over the share of one add
   await expect.poll(async () => (await fetch(`${own.url}/healthz`)).status).toBe(200);
 });
 
-describe.each(relayedTransports)('an address whose rejected bodies have used up its element quota (%s)', (transport) => {
+describe.each(httpTransports)('an address whose rejected bodies have used up its element quota (%s)', (transport) => {
   /** The quota allows a first 1,200 elements. */
   const start = () => startOn(transport, { requests: { ...defaultSettings.requests, elementRate: 30 } });
   const chunkedHead = 'POST /healthz HTTP/1.1\r\nhost: 127.0.0.1\r\ntransfer-encoding: chunked\r\n\r\n';

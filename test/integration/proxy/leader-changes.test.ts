@@ -7,7 +7,6 @@ import { formerLeaderWaitMs } from '../../../ts/gateway/proxy/remote-shard.js';
 import { noNode } from '../../../ts/model/cluster.js';
 import type { Client } from '../../support/gateway/client.js';
 import { MemoryNodes } from '../../support/gateway/memory-nodes.js';
-import { webSocketTransports } from '../../support/gateway/transports.js';
 import { metricsOf, valuesBy } from '../../support/metrics.js';
 import { errorIn, roundTrip, subscribe, write, writeAll } from './requests.js';
 
@@ -41,20 +40,18 @@ async function untilAskedAgain(nodeId: number): Promise<void> {
   await poll(() => count).toBeGreaterThanOrEqual(2);
 }
 
-describe.each(webSocketTransports)('%s sockets', (transport) => {
-  test('a subscription continues without a gap, a repeat or an event through every kind of leader change', async () => {
-    const client = await start([1], {}, transport);
-    await subscribe(client, { beginning: {} });
-    const values: string[] = [];
-    for (const leader of [2, 3, 3, noNode, 2, 1, 1, noNode, 1]) {
-      nodes.elect(0, leader);
-      if (leader === noNode) continue;
-      values.push(`epoch ${values.length}`);
-      expect(await write(client, values.at(-1) as string)).toBe(values.length - 1);
-      await client.until(() => client.values.length >= values.length);
-    }
-    expect([client.values, client.events()]).toEqual([values, []]);
-  });
+test('a subscription continues without a gap, a repeat or an event through every kind of leader change', async () => {
+  const client = await start([1]);
+  await subscribe(client, { beginning: {} });
+  const values: string[] = [];
+  for (const leader of [2, 3, 3, noNode, 2, 1, 1, noNode, 1]) {
+    nodes.elect(0, leader);
+    if (leader === noNode) continue;
+    values.push(`epoch ${values.length}`);
+    expect(await write(client, values.at(-1) as string)).toBe(values.length - 1);
+    await client.until(() => client.values.length >= values.length);
+  }
+  expect([client.values, client.events()]).toEqual([values, []]);
 });
 
 test('a subscriber skips nothing when its follower starts above the leader, as one does before it learns of tiering', async () => {

@@ -15,7 +15,7 @@ import { batchOf, large, TestGateway } from '../../support/gateway/test-gateway.
 import { httpTransports } from '../../support/gateway/transports.js';
 import { connectWithTls } from '../../support/tls-clients.js';
 
-// A gateway with an http and an https listener, for each HTTP server and WebSocket implementation.
+// A gateway with an http and an https listener, for each HTTP server.
 
 const authority = new TestAuthority();
 const { ca } = authority;
@@ -51,7 +51,6 @@ describe.each(httpTransports)('%s', (transport) => {
     ] as const;
     const webSockets = {
       tls: { credentialsId: credentials.value.id, handshakeMs: 10_000 },
-      relaysWebSockets: transport === 'library',
       poolSize: 0,
       sharesPort: false,
       socketBuffers: { receive: undefined, send: undefined },

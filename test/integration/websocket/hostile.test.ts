@@ -173,7 +173,7 @@ class Harness implements Socket {
     if (decoded.ok) this.requestCounts.set(decoded.value.requestId, (this.requestCounts.get(decoded.value.requestId) ?? 0) + 1);
     const copy = bytes.slice();
     this.connection.onMessage(copy, true);
-    // As in uWebSockets.js, the buffer is invalid once the call returns.
+    // Without a receive buffer, the bytes are invalid once the call returns.
     copy.fill(0xee);
   }
 

@@ -11,13 +11,7 @@ import { createConnectionLimiter } from '../../../ts/native/connection-limiter.j
 import { Client } from '../../support/gateway/client.js';
 import { frame, RawWebSocket } from '../../support/gateway/raw-websocket.js';
 import { TestGateway } from '../../support/gateway/test-gateway.js';
-import {
-  httpTransports,
-  library,
-  relayedTransports,
-  type Transport,
-  webSocketTransports,
-} from '../../support/gateway/transports.js';
+import { httpTransports, library, type Transport } from '../../support/gateway/transports.js';
 
 // Tests the WebSocket and HTTP listener with clients that are slow, silent, too numerous or using the wrong protocol.
 
@@ -56,7 +50,7 @@ async function responseTo(port: number, bytes: string): Promise<string> {
   return text;
 }
 
-test.each(relayedTransports)(
+test.each(httpTransports)(
   'closes a reused HTTP connection on a WebSocket handshake, so that the client retries on a new one (%s)',
   async (transport) => {
     const server = await start(transport);
@@ -124,8 +118,8 @@ test('closes, counts and logs a client that stalls mid-frame while others wait f
   expect(server.logged).toContainEqual([expect.anything(), expect.stringContaining('partially received frames')]);
 });
 
-test.each(webSocketTransports)('WebSocket pings reset the idle timeout (%s sockets)', async (transport) => {
-  const server = await start(transport);
+test('WebSocket pings reset the idle timeout', async () => {
+  const server = await start('native');
   const client = await Client.open(server.port);
   cleanups.push(() => client.close());
   const ping = async () => {
@@ -200,7 +194,7 @@ test.each([
 
 if (library !== undefined) {
   // Runs in a child process, because the failure being tested for aborts the process.
-  test('a worker that serves sockets with uWebSockets.js shuts down without aborting the process', async () => {
+  test('a worker that serves HTTP with uWebSockets.js shuts down without aborting the process', async () => {
     const script = fileURLToPath(new URL('./workers/closing.mjs', import.meta.url));
     const { stdout, stderr } = await promisify(execFile)(process.execPath, [script]);
     expect([stdout, stderr]).toEqual(['done\n', '']);

@@ -1,12 +1,10 @@
 import { decodeServerMessage, encodeClientMessage } from '@millrace/protocol/proto/messages';
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, expect, test } from 'vitest';
 import { frame, RawWebSocket } from '../../support/gateway/raw-websocket.js';
 import { TestGateway } from '../../support/gateway/test-gateway.js';
-import { type Transport, webSocketTransports } from '../../support/gateway/transports.js';
 
 // RFC 6455 conformance, grouped like the Autobahn suite: framing, pings, reserved bits, opcodes, fragmentation, closing,
-// limits and the handshake. The native sockets pass every case. uWebSockets.js drops some connections without the Close
-// frame that section 7.1.7 calls for.
+// limits and the handshake.
 
 const text = 0x81;
 const binary = 0x82;
@@ -29,8 +27,8 @@ afterEach(() => {
   server?.stop();
 });
 
-async function connected(transport: Transport): Promise<RawWebSocket> {
-  server = await new TestGateway({}, undefined, transport).start();
+async function connected(): Promise<RawWebSocket> {
+  server = await new TestGateway().start();
   raw = await RawWebSocket.open(server.port);
   expect(raw.response).toMatch(/^HTTP\/1\.1 101 /);
   // The example key and its accept value are from section 1.3.
@@ -65,119 +63,106 @@ const pings: readonly (readonly [string, string])[] = [
   ['the maximum payload', 'a'.repeat(125)],
 ];
 
-/**
- * Each case has the frames to send and the expected close code. `library ends` means that uWebSockets.js closes the
- * connection without that Close frame.
- */
-const closingCases: readonly (readonly [string, readonly Uint8Array[], number, 'library ends' | 'both'])[] = [
-  ['a text message', [frame(text, 'hi')], 4001, 'both'],
-  ['an unmasked frame', [frame(binary, hello, { isMasked: false })], 1002, 'library ends'],
-  ['the first reserved bit', [frame(0xc2, hello)], 1002, 'library ends'],
-  ['the second reserved bit', [frame(0xa2, hello)], 1002, 'library ends'],
-  ['the third reserved bit', [frame(0x92, hello)], 1002, 'library ends'],
-  ['opcode 3', [frame(0x83, '')], 1002, 'library ends'],
-  ['opcode 7', [frame(0x87, 'x')], 1002, 'library ends'],
-  ['opcode 11', [frame(0x8b, '')], 1002, 'library ends'],
-  ['opcode 15', [frame(0x8f, 'x')], 1002, 'library ends'],
-  ['a ping of 126 bytes', [frame(ping, 'a'.repeat(126))], 1002, 'library ends'],
-  ['a fragmented ping', [frame(0x09, 'a'), frame(last, 'b')], 1002, 'library ends'],
-  ['a final fragment without a first one', [frame(last, hello)], 1002, 'library ends'],
-  ['a middle fragment without a first one', [frame(middle, hello)], 1002, 'library ends'],
-  ['a message inside a fragmented message', [frame(first, 'a'), frame(binary, hello)], 1002, 'library ends'],
-  ['an empty Close', [frame(close, '')], 1000, 'library ends'],
-  ['a Close with a code', [closing(1000)], 1000, 'both'],
-  ['a Close with an application code', [closing(4999, 'bye')], 4999, 'both'],
-  ['a Close with the longest reason', [closing(1001, 'r'.repeat(123))], 1001, 'both'],
-  ['a Close with half a code', [frame(close, 'x')], 1002, 'library ends'],
-  ['a Close that is too long', [closing(1000, 'r'.repeat(124))], 1002, 'library ends'],
-  ['a Close whose reason is not UTF-8', [closing(1000, Uint8Array.of(0xce, 0xba, 0xe1, 0xbd))], 1007, 'library ends'],
-  ...[0, 999, 1004, 1005, 1006, 1015, 2999, 5000].map(
-    (code) => [`a Close with ${code}`, [closing(code)], 1002, 'library ends'] as const,
-  ),
-  [
-    'a header that announces an oversized message',
-    [frame(binary, new Uint8Array(0), { wide: 8 }).fill(1, 6, 7)],
-    1009,
-    'library ends',
-  ],
+/** Each case has the frames to send and the expected close code. */
+const closingCases: readonly (readonly [string, readonly Uint8Array[], number])[] = [
+  ['a text message', [frame(text, 'hi')], 4001],
+  ['an unmasked frame', [frame(binary, hello, { isMasked: false })], 1002],
+  ['the first reserved bit', [frame(0xc2, hello)], 1002],
+  ['the second reserved bit', [frame(0xa2, hello)], 1002],
+  ['the third reserved bit', [frame(0x92, hello)], 1002],
+  ['opcode 3', [frame(0x83, '')], 1002],
+  ['opcode 7', [frame(0x87, 'x')], 1002],
+  ['opcode 11', [frame(0x8b, '')], 1002],
+  ['opcode 15', [frame(0x8f, 'x')], 1002],
+  ['a ping of 126 bytes', [frame(ping, 'a'.repeat(126))], 1002],
+  ['a fragmented ping', [frame(0x09, 'a'), frame(last, 'b')], 1002],
+  ['a final fragment without a first one', [frame(last, hello)], 1002],
+  ['a middle fragment without a first one', [frame(middle, hello)], 1002],
+  ['a message inside a fragmented message', [frame(first, 'a'), frame(binary, hello)], 1002],
+  ['an empty Close', [frame(close, '')], 1000],
+  ['a Close with a code', [closing(1000)], 1000],
+  ['a Close with an application code', [closing(4999, 'bye')], 4999],
+  ['a Close with the longest reason', [closing(1001, 'r'.repeat(123))], 1001],
+  ['a Close with half a code', [frame(close, 'x')], 1002],
+  ['a Close that is too long', [closing(1000, 'r'.repeat(124))], 1002],
+  ['a Close whose reason is not UTF-8', [closing(1000, Uint8Array.of(0xce, 0xba, 0xe1, 0xbd))], 1007],
+  ...[0, 999, 1004, 1005, 1006, 1015, 2999, 5000].map((code) => [`a Close with ${code}`, [closing(code)], 1002] as const),
+  ['a header that announces an oversized message', [frame(binary, new Uint8Array(0), { wide: 8 }).fill(1, 6, 7)], 1009],
 ];
 
-/** Each case has the header overrides, then the expected status with native sockets and with the library. */
-const handshakeCases: readonly (readonly [string, Record<string, string | undefined>, number, number])[] = [
-  ['no key', { 'sec-websocket-key': undefined }, 400, 404],
-  ['an invalid key', { 'sec-websocket-key': 'short' }, 400, 404],
-  ['an unsupported version', { 'sec-websocket-version': '8' }, 426, 101],
-  ['no Upgrade header', { upgrade: undefined }, 404, 101],
-  ['an unsupported subprotocol', { 'sec-websocket-protocol': 'chat' }, 400, 400],
-  ['an origin that is not allowed', { origin: 'https://elsewhere.example' }, 403, 403],
+/** Each case has the header overrides, then the expected status. */
+const handshakeCases: readonly (readonly [string, Record<string, string | undefined>, number])[] = [
+  ['no key', { 'sec-websocket-key': undefined }, 400],
+  ['an invalid key', { 'sec-websocket-key': 'short' }, 400],
+  ['an unsupported version', { 'sec-websocket-version': '8' }, 426],
+  ['no Upgrade header', { upgrade: undefined }, 404],
+  ['an unsupported subprotocol', { 'sec-websocket-protocol': 'chat' }, 400],
+  ['an origin that is not allowed', { origin: 'https://elsewhere.example' }, 403],
 ];
 
-describe.each(webSocketTransports)('%s sockets', (transport) => {
-  test.each(acceptedCases)('accepts a message %s', async (_name, frames) => {
-    const client = await connected(transport);
-    client.send(...frames);
-    await client.until(() => client.frames.some(({ head }) => head === binary) || client.isEnded);
-    const response = client.frames.find(({ head }) => head === binary);
-    expect(decodeServerMessage(response?.content ?? new Uint8Array(0))).toMatchObject({ ok: true, value: { body: 'welcome' } });
-  });
+test.each(acceptedCases)('accepts a message %s', async (_name, frames) => {
+  const client = await connected();
+  client.send(...frames);
+  await client.until(() => client.frames.some(({ head }) => head === binary) || client.isEnded);
+  const response = client.frames.find(({ head }) => head === binary);
+  expect(decodeServerMessage(response?.content ?? new Uint8Array(0))).toMatchObject({ ok: true, value: { body: 'welcome' } });
+});
 
-  test.each(pings)('echoes a ping with %s', async (_name, content) => {
-    const client = await connected(transport);
-    client.send(frame(ping, content));
-    await client.until(() => client.frames.length > 0);
-    expect(client.frames).toEqual([{ head: pong, content: Buffer.from(content) }]);
-  });
+test.each(pings)('echoes a ping with %s', async (_name, content) => {
+  const client = await connected();
+  client.send(frame(ping, content));
+  await client.until(() => client.frames.length > 0);
+  expect(client.frames).toEqual([{ head: pong, content: Buffer.from(content) }]);
+});
 
-  test('responds to a ping from a blocked client once it resumes reading', async () => {
-    const client = await connected(transport);
-    const { cluster, shard } = server as TestGateway;
-    cluster.add('t', 1);
-    shard.store(0, 1, new Uint8Array(1 << 20));
-    client.pause();
-    // Request more than the socket buffers at both ends can hold.
-    const fetches = Array.from({ length: 16 }, (_, index) => ({ requestId: index + 2, fetch: { topic: 't' } }));
-    client.send(frame(binary, hello), ...fetches.map((fetch) => frame(binary, encodeClientMessage(fetch))));
-    let reads = 0;
-    const run = shard.runAll.bind(shard);
-    const areRead = new Promise<void>((resolve) => {
-      shard.runAll = () => {
-        reads += shard.pending.length;
-        run();
-        if (reads >= fetches.length) resolve();
-      };
-    });
-    await areRead;
-    client.send(frame(ping, 'first'), frame(ping, 'last'));
-    client.resume();
-    await client.until(() => client.frames.some(({ head, content }) => head === pong && String(content) === 'last'));
+test('responds to a ping from a blocked client once it resumes reading', async () => {
+  const client = await connected();
+  const { cluster, shard } = server as TestGateway;
+  cluster.add('t', 1);
+  shard.store(0, 1, new Uint8Array(1 << 20));
+  client.pause();
+  // Request more than the socket buffers at both ends can hold.
+  const fetches = Array.from({ length: 16 }, (_, index) => ({ requestId: index + 2, fetch: { topic: 't' } }));
+  client.send(frame(binary, hello), ...fetches.map((fetch) => frame(binary, encodeClientMessage(fetch))));
+  let reads = 0;
+  const run = shard.runAll.bind(shard);
+  const areRead = new Promise<void>((resolve) => {
+    shard.runAll = () => {
+      reads += shard.pending.length;
+      run();
+      if (reads >= fetches.length) resolve();
+    };
   });
+  await areRead;
+  client.send(frame(ping, 'first'), frame(ping, 'last'));
+  client.resume();
+  await client.until(() => client.frames.some(({ head, content }) => head === pong && String(content) === 'last'));
+});
 
-  test.each(closingCases)('%s closes the connection', async (_name, frames, code, behavior) => {
-    const client = await connected(transport);
-    client.send(...frames, frame(binary, hello));
-    await client.until(() => client.isEnded);
-    if (transport === 'library' && behavior === 'library ends') return;
-    const lastFrame = client.frames.at(-1);
-    expect([lastFrame?.head, lastFrame?.content.readUInt16BE(0)]).toEqual([close, code]);
-    // Messages after the close get no response.
-    expect(
-      client.frames.filter(({ head, content }) => head === binary && decodeServerMessage(content).ok && isWelcome(content)),
-    ).toEqual([]);
-  });
+test.each(closingCases)('%s closes the connection', async (_name, frames, code) => {
+  const client = await connected();
+  client.send(...frames, frame(binary, hello));
+  await client.until(() => client.isEnded);
+  const lastFrame = client.frames.at(-1);
+  expect([lastFrame?.head, lastFrame?.content.readUInt16BE(0)]).toEqual([close, code]);
+  // Messages after the close get no response.
+  expect(
+    client.frames.filter(({ head, content }) => head === binary && decodeServerMessage(content).ok && isWelcome(content)),
+  ).toEqual([]);
+});
 
-  test.each(handshakeCases)('returns the expected status for a handshake with %s', async (_name, headers, native, library) => {
-    server = await new TestGateway({}, undefined, transport).start();
-    raw = await RawWebSocket.open(server.port, headers);
-    const status = Number(raw.response.split(' ')[1] ?? 0);
-    expect(status).toBe(transport === 'native' ? native : library);
-  });
+test.each(handshakeCases)('returns the expected status for a handshake with %s', async (_name, headers, expected) => {
+  server = await new TestGateway().start();
+  raw = await RawWebSocket.open(server.port, headers);
+  const status = Number(raw.response.split(' ')[1] ?? 0);
+  expect(status).toBe(expected);
+});
 
-  test('parses header names and values case-insensitively and as lists', async () => {
-    server = await new TestGateway({}, undefined, transport).start();
-    const headers = { connection: undefined, Connection: 'keep-alive, Upgrade', upgrade: 'WebSocket' };
-    raw = await RawWebSocket.open(server.port, headers);
-    expect(raw.response).toMatch(/^HTTP\/1\.1 101 /);
-  });
+test('parses header names and values case-insensitively and as lists', async () => {
+  server = await new TestGateway().start();
+  const headers = { connection: undefined, Connection: 'keep-alive, Upgrade', upgrade: 'WebSocket' };
+  raw = await RawWebSocket.open(server.port, headers);
+  expect(raw.response).toMatch(/^HTTP\/1\.1 101 /);
 });
 
 function isWelcome(content: Uint8Array): boolean {

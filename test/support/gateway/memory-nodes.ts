@@ -11,7 +11,6 @@ import { MemoryCluster } from './memory-cluster.js';
 import type { StoredBatch } from './memory-shard.js';
 import { ReplicaShard } from './replica-shard.js';
 import { TestGateway } from './test-gateway.js';
-import type { Transport } from './transports.js';
 
 // Test fixture: three gateways that proxy for each other over real sockets. They share the topic `t`, and the test plays the
 // controller. A partition's handle is its number on every node.
@@ -37,11 +36,11 @@ class MemoryNode {
   readonly backlog: (() => void)[] = [];
   readonly #server = createServer({ noDelay: true }, (socket) => this.#accept(socket));
 
-  constructor(nodeId: number, settings: Partial<GatewaySettings>, transport: Transport) {
+  constructor(nodeId: number, settings: Partial<GatewaySettings>) {
     this.nodeId = nodeId;
     this.cluster.nodeId = nodeId;
     this.cluster.syncMetadata = async () => (this.backlog.length === 0 ? ok(undefined) : failed({ error: 'timed-out' }));
-    this.test = new TestGateway(settings, undefined, transport, this);
+    this.test = new TestGateway(settings, undefined, 'native', this);
   }
 
   async start(): Promise<ClusterNode> {
@@ -117,8 +116,8 @@ export class MemoryNodes {
   readonly #clients: Client[] = [];
 
   /** `leaders` has the first leader of each partition. */
-  static async start(leaders: readonly number[], settings: Partial<GatewaySettings> = {}, transport: Transport = 'native') {
-    const nodes = new MemoryNodes(settings, transport);
+  static async start(leaders: readonly number[], settings: Partial<GatewaySettings> = {}) {
+    const nodes = new MemoryNodes(settings);
     const registered = await Promise.all(nodes.all.map((node) => node.start()));
     for (const { cluster } of nodes.all) {
       cluster.nodes = registered;
@@ -131,8 +130,8 @@ export class MemoryNodes {
     return nodes;
   }
 
-  constructor(settings: Partial<GatewaySettings>, transport: Transport) {
-    this.all = [1, 2, 3].map((nodeId) => new MemoryNode(nodeId, settings, transport));
+  constructor(settings: Partial<GatewaySettings>) {
+    this.all = [1, 2, 3].map((nodeId) => new MemoryNode(nodeId, settings));
   }
 
   node(nodeId: number): MemoryNode {

@@ -149,7 +149,7 @@ export class TestGateway {
   /** If false, shard calls stay pending until `resumeShard` is called. */
   isShardResponding = true;
   #isScheduled = false;
-  readonly #sockets: NativeSockets | undefined;
+  readonly #sockets: NativeSockets;
 
   constructor(
     settings: Partial<GatewaySettings> = {},
@@ -161,8 +161,7 @@ export class TestGateway {
     this.shard = shard;
     const { messageSizeMax } = settings.limits ?? defaultSettings.limits;
     const tls = settings.webSockets?.tls;
-    this.#sockets =
-      transport !== 'library' || tls ? new NativeSockets(messageSizeMax, connectionLimiter, this.clock, tls) : undefined;
+    this.#sockets = new NativeSockets(messageSizeMax, connectionLimiter, this.clock, tls);
     this.gateway = new Gateway(
       { ...defaultSettings, listeners: [{ protocol: 'http', host: '127.0.0.1', port: 0, clientAuth: undefined }], ...settings },
       {
@@ -193,7 +192,7 @@ export class TestGateway {
         nextTurn: setImmediate,
         recordWork,
         connectionLimiter,
-        ...(this.#sockets === undefined ? {} : { webSockets: this.#sockets }),
+        webSockets: this.#sockets,
         library: transport === 'native' ? undefined : library,
         metrics: new MetricsRegistry(),
         onFault: (error) => void this.faults.push(error),
@@ -234,7 +233,7 @@ export class TestGateway {
       },
     );
     this.shard.onPending = () => this.#schedule();
-    if (this.gateway.webSockets !== undefined) this.#sockets?.serve(this.gateway.webSockets);
+    this.#sockets.serve(this.gateway.webSockets);
   }
 
   #schedule(): void {
@@ -265,8 +264,7 @@ export class TestGateway {
 
   stop(): void {
     this.gateway.close();
-    const sockets = this.#sockets;
-    void this.gateway.waitUntilClosed().then(() => sockets?.shut());
+    void this.gateway.waitUntilClosed().then(() => this.#sockets.shut());
     if (this.faults.length > 0) throw this.faults[0];
   }
 }

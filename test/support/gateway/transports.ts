@@ -11,15 +11,8 @@ export const library = loaded.ok ? loaded.value : undefined;
 /**
  * - `native`: native sockets for WebSockets, and node:http for HTTP, as in the packages. This is the default.
  * - `library-http`: native sockets for WebSockets, and uWebSockets.js for HTTP, as in a clone.
- * - `library`: uWebSockets.js for both.
  */
-export type Transport = 'native' | 'library-http' | 'library';
-
-/** One transport for each WebSocket implementation. */
-export const webSocketTransports: readonly Transport[] = loaded.ok ? ['native', 'library'] : ['native'];
+export type Transport = 'native' | 'library-http';
 
 /** One transport for each HTTP server behind the native listener. */
-export const relayedTransports: readonly Transport[] = loaded.ok ? ['native', 'library-http'] : ['native'];
-
-/** Every way of serving HTTP. */
-export const httpTransports: readonly Transport[] = loaded.ok ? [...relayedTransports, 'library'] : relayedTransports;
+export const httpTransports: readonly Transport[] = loaded.ok ? ['native', 'library-http'] : ['native'];

@@ -30,29 +30,13 @@ export function gatewaySettings(
     credentialsId !== undefined && listeners.some(({ protocol }) => usesTls(protocol))
       ? { credentialsId, handshakeMs: config['ssl-handshake-timeout-ms'] }
       : undefined;
-  const relaysWebSockets = config['websocket-implementation'] === 'library';
   const listeners = [...config.gateway, ...adminListenersOf(config).map((listener) => ({ ...listener, isAdmin: true as const }))];
-  // uWebSockets.js serves only one listener, without TLS. It cannot limit connections per address, or what a client sends before
-  // it has logged in.
-  const usesNativeSockets =
-    !relaysWebSockets ||
-    config['security.enable'] ||
-    config['connections-per-address-max'] !== undefined ||
-    listeners.length > 1 ||
-    listeners.some(({ protocol }) => usesTls(protocol));
   const socketBuffers = { receive: config['socket.receive.buffer.bytes'], send: config['socket.send.buffer.bytes'] };
-  const webSockets = {
-    poolSize: memory.messagesPoolSize,
-    sharesPort: gatewaysCount > 1,
-    socketBuffers,
-    relaysWebSockets,
-    tls: tlsFor(listeners),
-  };
   const inFlightMax = Math.min(config['in-flight-size-max'], memory.receiveSizeMax);
   return {
     ...defaultSettings,
     timeouts: failureTimeoutsOf(config),
-    ...(usesNativeSockets ? { webSockets } : {}),
+    webSockets: { poolSize: memory.messagesPoolSize, sharesPort: gatewaysCount > 1, socketBuffers, tls: tlsFor(listeners) },
     authorization: nodePolicyOf(config),
     login: { ...loginSettingsOf(config), failureMemory: createFailureMemory() },
     quotas: {

@@ -83,7 +83,7 @@ function readIndicators(metricsBuffers: readonly MetricsBuffer[]): LoadIndicator
   };
   const connections = Math.max(1, sum('connections', 'kafkaConnections'));
   const congested = sum('congestedSockets');
-  // For sockets of the WebSocket library, we know only that they are full and not why.
+  // A stalled connection counts as unread unless its socket is known to be congested.
   const unread = Math.max(sum('unreadSockets'), sum('stalled') - congested);
   return {
     coresBusy: Math.max(0, ...valuesIn(metricsBuffers, machineMetrics, 'coresBusy')),

@@ -72,7 +72,7 @@ const check = 'HTTP server';
 function serverRow({ server, node }: Facts): Row {
   const { package: name, build, error } = server;
   if (error === '') return row(check, `uWebSockets.js (${name}, ${build})`);
-  const advice = `everything works except websocket-implementation=library. To use uWebSockets.js: ${serverAdvice(server, node)}`;
+  const advice = `everything works, but HTTP requests take more CPU. To use uWebSockets.js: ${serverAdvice(server, node)}`;
   const reason = isNotInstalled(error) ? 'is not installed' : `does not load: ${error}`;
   return row(check, `node:http, because uWebSockets.js ${reason}`, 'warn', advice);
 }

@@ -188,7 +188,6 @@ function ioChoice(ioBackends: readonly StorePoint[]): readonly Choice[] {
 
 /** Settings whose default is best on every machine measured so far (decision 0027). */
 const socketChoices: readonly Choice[] = [
-  { setting: 'websocket-implementation', reason: 'the native implementation used less CPU in every comparison' },
   {
     setting: 'socket.receive.buffer.bytes',
     reason: 'the kernel autotunes the buffer of each connection, and setting a size disables that',

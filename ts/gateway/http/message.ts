@@ -25,11 +25,11 @@ export interface HttpResponse {
 
 /** Implemented with uWebSockets.js and with node:http. */
 export interface HttpServer {
-  /** Starts listening. Returns the bound port of each listener (none for a Unix socket) or an error message. */
-  listen(): Promise<Result<readonly number[], string>>;
+  /** Starts listening on the relay's Unix socket, or returns an error message. */
+  listen(): Promise<Result<void, string>>;
   /** Whether any request is in flight. */
   readonly hasRequests: boolean;
-  /** Stops accepting connections and requests. In-flight requests continue. */
+  /** Rejects new requests. In-flight requests continue. */
   drain(reconnectAfterMs: number): void;
   /** Closes all connections. */
   close(): void;

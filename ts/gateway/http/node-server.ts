@@ -35,7 +35,7 @@ export class NodeHttpServer implements HttpServer {
 
   constructor(ports: HttpServerPorts, socketPath: string, clients: RelayedClients) {
     this.#socketPath = socketPath;
-    this.#dispatcher = new HttpDispatcher(ports, true);
+    this.#dispatcher = new HttpDispatcher(ports);
     const onRequest = (request: IncomingMessage, response: ServerResponse) => {
       const client = this.#clients.get(request.socket);
       // A response has no socket while an earlier one on its connection is in flight. Node would queue such pipelined
@@ -66,11 +66,11 @@ export class NodeHttpServer implements HttpServer {
     });
   }
 
-  listen(): Promise<Result<readonly number[], string>> {
+  listen(): Promise<Result<void, string>> {
     return new Promise((resolve) => {
       // The listener stays registered, so that a later failure to accept a connection does not stop the node.
       this.#server.on('error', () => resolve(failed(socketErrorMessage)));
-      this.#server.listen({ path: this.#socketPath, backlog }, () => resolve(ok([])));
+      this.#server.listen({ path: this.#socketPath, backlog }, () => resolve(ok(undefined)));
     });
   }
 
@@ -103,14 +103,14 @@ function parseInSlices(socket: Socket): void {
   });
 }
 
-function exchangeOf(request: IncomingMessage, response: ServerResponse, { transport, input }: RelayedClient): HttpExchange {
+function exchangeOf(request: IncomingMessage, response: ServerResponse, { transport, stopReading }: RelayedClient): HttpExchange {
   const { method = '', url = '', socket } = request;
   const [path = ''] = url.split('?', 1);
   // `request.headers` keeps only the first Host header. Joining all of them makes the dispatcher reject a request with several.
   const header = (name: string) => String((name === 'host' ? request.headersDistinct : request.headers)[name] ?? '');
   return {
     head: { method, path, query: new URLSearchParams(url.slice(path.length + 1)), header, transport },
-    input,
+    stopReading,
     onFinished: (callback) => void response.once('close', callback),
     onBody: (callback) => {
       request.on('data', (chunk: Buffer) => callback(chunk, false));

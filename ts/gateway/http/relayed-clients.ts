@@ -7,7 +7,6 @@
 
 import { randomBytes } from 'node:crypto';
 import type { ClientTransport } from '../../model/config/listeners.js';
-import type { LimitedInput } from '../websocket/native/limited-input.js';
 
 /** The signature, version 2 with the PROXY command, TCP over IPv6, and the 36 bytes of two addresses and two ports. */
 const headerStart = Buffer.from('0d0a0d0a000d0a515549540a21210024', 'hex');
@@ -21,8 +20,8 @@ export function tokenIn(header: Uint8Array): Uint8Array {
 
 export interface RelayedClient {
   readonly transport: ClientTransport;
-  /** Limits how much the relay takes from the client, and when. */
-  readonly input: Pick<LimitedInput, 'limit' | 'lift' | 'pace'>;
+  /** Stops relaying the client's input for good. Responses are still relayed. */
+  readonly stopReading: () => void;
 }
 
 /** The clients of one thread's relayed connections. */

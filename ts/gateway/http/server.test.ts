@@ -13,19 +13,16 @@ afterEach(() => vi.unstubAllGlobals());
 
 /** Returns a function that starts a chunked POST. The server echoes each body. */
 function serverWith(bodySizeMax: number, bodiesSizeMax: number) {
-  const dispatcher = new HttpDispatcher(
-    {
-      bodySizeMax,
-      bodiesSizeMax,
-      addresses,
-      admit: () => ({ isAdmitted: true }),
-      serve: async ({ body }) => ({ status: 200, headers: {}, body }),
-      elementQuotaOf: () => ({ charge: () => undefined, debtMs: 0 }),
-      rejected: () => undefined,
-      onException: () => undefined,
-    },
-    false,
-  );
+  const dispatcher = new HttpDispatcher({
+    bodySizeMax,
+    bodiesSizeMax,
+    addresses,
+    admit: () => ({ isAdmitted: true }),
+    serve: async ({ body }) => ({ status: 200, headers: {}, body }),
+    elementQuotaOf: () => ({ charge: () => undefined, debtMs: 0 }),
+    rejected: () => undefined,
+    onException: () => undefined,
+  });
   return (host = '192.0.2.7') => {
     let send: (response: EncodedResponse) => void;
     const response = new Promise<EncodedResponse>((resolve) => {
@@ -45,6 +42,7 @@ function serverWith(bodySizeMax: number, bodiesSizeMax: number) {
         receive = callback;
       },
       send: (encoded) => send(encoded),
+      stopReading: () => undefined,
       abort: () => undefined,
     });
     return {

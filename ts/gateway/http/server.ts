@@ -1,17 +1,16 @@
 import { AddressBudget, tooManyFromAddress } from '../sockets/client-addresses.js';
 import { isHandshake, type WebSocketListenerPorts } from '../websocket/listener.js';
 import type { HttpRequest, HttpResponse } from './message.js';
-import type { RelayedClient } from './relayed-clients.js';
 import { failure, forbidden, text } from './responses.js';
 
-// The rules and limits of the HTTP server. The two implementations, uWebSockets.js (../websocket/server.ts) and node:http
+// The rules and limits of the HTTP server. The two implementations, uWebSockets.js (uws-server.ts) and node:http
 // (node-server.ts), only move bytes: each wraps a request in an `HttpExchange` and passes it to the `HttpDispatcher`.
 
 /** One request and its response. */
 export interface HttpExchange {
   readonly head: Omit<HttpRequest, 'body'>;
-  /** The limiter of a relayed client's input. Absent if the connection is not relayed. */
-  readonly input?: RelayedClient['input'] | undefined;
+  /** Leaves all further input of the connection unread. */
+  stopReading(): void;
   /** Registers the callback that runs once, when the response has been fully sent or the connection has closed. */
   onFinished(callback: () => void): void;
   /** Receives the body. A chunk is valid only during the call. */
@@ -87,7 +86,6 @@ interface InFlightRequest {
 /** Admits requests, receives their bodies and sends their responses, within the memory limits. */
 export class HttpDispatcher {
   readonly #ports: HttpServerPorts;
-  readonly #isRelayed: boolean;
   /** Memory budget for responses that sockets do not accept at once. */
   readonly #responseBudget: AddressBudget;
   readonly #bodyBudget: AddressBudget;
@@ -95,20 +93,14 @@ export class HttpDispatcher {
   /** The response to all new requests while the server is draining. */
   #shutdownResponse: HttpResponse | undefined;
 
-  /** `isRelayed` means that the native listener handles WebSocket upgrades, and relays only other connections here. */
-  constructor(ports: HttpServerPorts, isRelayed: boolean) {
+  constructor(ports: HttpServerPorts) {
     this.#ports = ports;
-    this.#isRelayed = isRelayed;
     this.#responseBudget = new AddressBudget(ports.bodiesSizeMax);
     this.#bodyBudget = new AddressBudget(ports.bodiesSizeMax);
   }
 
   get hasRequests(): boolean {
     return this.#requestsInFlight > 0;
-  }
-
-  get isDraining(): boolean {
-    return this.#shutdownResponse !== undefined;
   }
 
   drain(reconnectAfterMs: number): void {
@@ -143,7 +135,7 @@ export class HttpDispatcher {
     } else if (!request.isWithinLimit) {
       this.#ports.rejected({ ...tooManyFromAddress, address: transport.host });
       this.#respond(request, tooManyRequests);
-    } else if (this.#isRelayed && isHandshake(method, path, header('upgrade'))) {
+    } else if (isHandshake(method, path, header('upgrade'))) {
       // Only a connection's first request can upgrade it to a WebSocket. If a proxy reuses a connection for an upgrade,
       // closing it makes the proxy retry on another.
       exchange.abort();
@@ -234,7 +226,7 @@ export class HttpDispatcher {
    */
   #rejectUnread(request: InFlightRequest, rejection: HttpResponse): void {
     const isWithinQuota = this.#chargeRejected(request);
-    if (!isWithinQuota) request.exchange.input?.limit(0);
+    if (!isWithinQuota) request.exchange.stopReading();
     this.#respond(request, isWithinQuota ? rejection : { ...rejection, closesConnection: true });
   }
 
@@ -294,7 +286,7 @@ export class HttpDispatcher {
       headers,
       body: bytes,
       contentLength,
-      closesConnection: this.isDraining || response.closesConnection === true,
+      closesConnection: this.#shutdownResponse !== undefined || response.closesConnection === true,
     });
   }
 }

@@ -3,7 +3,7 @@ import { advance, isStepwise, runToEnd, type Stepwise } from '@millrace/common/s
 import type { Failure } from '@millrace/protocol/errors';
 import { nodePrincipalName, type Principal } from '@millrace/protocol/security/principal';
 import type { ClientMeter } from '../quotas/client-meter.js';
-import { type RequestScheduler, type RequestSettings, senderOf, smallElementsMax, turnMs } from './scheduler.js';
+import { type RequestScheduler, type RequestSettings, senderOf, smallElementsMax } from './scheduler.js';
 
 /** A Kafka or WebSocket connection, or one HTTP request. */
 export interface RequestSource {
@@ -77,8 +77,6 @@ const serialPauseMsMax = 250;
 const subscribedPartitionSize = 128;
 type Done<T> = (result: Result<T, Failure>) => void;
 const copyOverhead = 512;
-/** The most bytes of one read in `readInTurn`. They can hold 1,000 messages, and count as a whole turn. */
-const pacedSizeMax = 8 << 10;
 
 /** The queue whose request is executing right now, and the time up to which that request's CPU time has been recorded. */
 let running: RequestQueue | undefined;
@@ -97,8 +95,6 @@ export class RequestQueue {
   #isPaused = false;
   #cancelTimer: (() => void) | undefined;
   #onEmpty: (() => void) | undefined;
-  /** Whether the connection gets its back-pressure from `readInTurn`. */
-  #isPaced = false;
   /** The functions that end the running serial operations. An exception calls them, so that the sender's next operation can start. */
   #serialEnds: Set<() => void> | undefined;
 
@@ -112,8 +108,8 @@ export class RequestQueue {
   }
 
   /**
-   * Without a buffer, `bytes` is valid only during the call, and a request that waits is copied. To bound those copies, it waits for
-   * a turn only if its source is paced and it fits in one read.
+   * Without a buffer, `bytes` is valid only during the call, and a request that waits is copied. To bound those copies, it does not
+   * wait for a turn.
    */
   submit(bytes: Uint8Array, buffer?: ReceiveBuffer): void {
     const release = buffer && (() => buffer.release());
@@ -121,8 +117,7 @@ export class RequestQueue {
     this.#queued.push(request);
     if (this.#state === 'closed') this.close();
     else if (this.#state === 'ready' && !this.#isPaused && this.#queued.length === 1) {
-      const canWait = buffer !== undefined || (this.#isPaced && bytes.length <= pacedSizeMax);
-      if (!canWait || this.#scheduler.mayRunNow(this.#sender)) this.#advance();
+      if (buffer === undefined || this.#scheduler.mayRunNow(this.#sender)) this.#advance();
       else this.#awaitTurn('last');
     }
     if (this.#queued.length > 0 && (buffer === undefined || this.#state === 'throttled')) this.#copy(request);
@@ -142,18 +137,6 @@ export class RequestQueue {
     const callback = this.#onEmpty;
     this.#onEmpty = undefined;
     callback?.();
-  }
-
-  /**
-   * Back-pressure for a source without receive buffers. Calls `read` in the sender's turn, once its earlier requests have started.
-   * `read` passes on at most `sizeMax` bytes of input, and returns how many.
-   */
-  readInTurn(read: (sizeMax: number) => number): void {
-    this.#isPaced = true;
-    this.runInTurn(() => {
-      if (this.#isEmpty) this.#scheduler.spend((turnMs * read(pacedSizeMax)) / pacedSizeMax);
-      else this.#onEmpty ??= () => this.readInTurn(read);
-    });
   }
 
   resume(): void {

@@ -55,7 +55,7 @@ export interface SchedulerPorts {
 /** A request with at most this many elements never counts against `quota.request.element.rate`. */
 export const smallElementsMax = 1000;
 const elementsPerPartition = 8;
-export const turnMs = 1;
+const turnMs = 1;
 /**
  * How long a large request runs before other requests get the thread. It is short, because a produce request takes several turns of
  * the event loop and can wait this long in each.

@@ -296,7 +296,7 @@ export class SendBudget implements Deadline {
     if (!flow.isBlocked) return;
     flow.isBlocked = false;
     this.#stalled.delete(flow);
-    // There is no other notification: the WebSocket library reports a drain only for data that it buffered itself.
+    // There is no other notification: a socket reports a drain only for data that it buffered itself.
     flow.owner.onWritable();
   }
 

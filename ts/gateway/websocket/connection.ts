@@ -60,7 +60,7 @@ export interface Socket extends SocketWriter {
   /** The client's address, or `undefined` if it has disconnected. */
   readonly address: string | undefined;
   readonly transport: ClientTransport;
-  /** Monotonic time at which the last byte was received. Transports without this method call `onActivity` instead. */
+  /** Monotonic time at which the last byte was received. Absent if all input reaches `onMessage`. */
   lastReceivedMs?(): number;
   /** Lifts the transport's limits on connections that have not logged in. */
   onLogin?(): void;
@@ -182,10 +182,6 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
 
   afterMessages(callback: () => void): void {
     this.#requests.whenEmpty(callback);
-  }
-
-  readInTurn(read: (sizeMax: number) => number): void {
-    this.#requests.readInTurn(read);
   }
 
   #reportSlowPathState(): void {
@@ -367,10 +363,6 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     this.#queues?.close();
     this.#ports.subscriptions.sendBudget.close(this.flow);
     this.#ports.onClosed(this);
-  }
-
-  onActivity(): void {
-    this.#session.onActivity(this.operations.clock.monotonicMs());
   }
 
   onTime(nowMs: number): void {

@@ -1,8 +1,7 @@
 import { formatAddress } from '@millrace/common/quantities';
 import type { ClientTransport, ListenerKind } from '../../model/config/listeners.js';
 import type { AdmissionResult } from '../http/admission.js';
-import type { HttpRequest, HttpResponse, HttpServer } from '../http/message.js';
-import type { NetCounters } from '../kafka/server.js';
+import type { HttpRequest, HttpResponse } from '../http/message.js';
 import type { TokenBucket } from '../quotas/token-bucket.js';
 import type { ReceiveBuffer } from '../requests/queue.js';
 import type { GatewayListenerSettings } from '../settings.js';
@@ -12,18 +11,6 @@ import type { AppendResult } from './messages/produce.js';
 
 export const path = '/v1';
 export const subprotocol = 'millrace.v1';
-
-/** The listener for WebSocket and HTTP clients. Implemented with uWebSockets.js and with native sockets. */
-export interface WebSocketListener extends HttpServer {
-  /** Bytes copied while sending: into frames, and by the transport. */
-  readonly copied: { readonly frame: number; readonly library: number };
-  /** Socket counters. Present only for native sockets. */
-  readonly counters?: NetCounters | undefined;
-  /** Called periodically to enforce timeouts. */
-  onTime?(nowMs: number): void;
-  /** Resolves once the responses sent before `close` have been delivered. */
-  waitUntilClosed?(): Promise<void>;
-}
 
 /** The settings and callbacks that a listener needs from the gateway. */
 export interface WebSocketListenerPorts {
@@ -74,21 +61,17 @@ export interface SocketEvents {
   onMessage(bytes: Uint8Array, isBinary: boolean, buffer?: ReceiveBuffer): void;
   /** Calls back once the messages so far have been handled. */
   afterMessages(callback: () => void): void;
-  /** See `RequestQueue.readInTurn`. */
-  readInTurn(read: (sizeMax: number) => number): void;
   /** Called when the socket has accepted some buffered data. */
   onDrain(): void;
   /** Called when the socket did not accept all of a write. */
   onFull(): void;
   /** Called when the socket did not accept all of what the fast path sent. */
-  onFastPathBacklog?(): void;
+  onFastPathBacklog(): void;
   /** Called just before the transport closes the connection with this code because of a frame-level error. */
-  onTransportClose?(code: number): void;
+  onTransportClose(code: number): void;
   onClosed(): void;
-  /** Called on activity other than a message, such as a ping. */
-  onActivity(): void;
   /** Called when the fast path has rejected some or all batches of a produce request. */
-  onFastPathRejection?(requestId: number, results: readonly AppendResult[]): void;
+  onFastPathRejection(requestId: number, results: readonly AppendResult[]): void;
 }
 
 /** Reasons for rejecting a connection or HTTP request. `protocol` means that the client uses an unsupported protocol. */

@@ -172,11 +172,6 @@ export class Session {
     return this.#close({ error: 'shutting-down' });
   }
 
-  /** Records activity other than a message, which resets the idle timer. */
-  onActivity(nowMs: number): void {
-    this.#lastActivityMs = nowMs;
-  }
-
   /**
    * Checks the hello and idle timeouts. `lastReceivedMs` returns the time of the last activity that this session did not
    * see.

@@ -29,3 +29,24 @@ test('the former durability level "replicated" is rejected with an error that na
     error: 'durability must be one of fsync, buffered, not "replicated"',
   });
 });
+
+test.each(['auto', 'native', 'library'])(
+  'websocket-implementation=%s is ignored in every source, unless it is library',
+  (value) => {
+    const settings = { 'websocket-implementation': value };
+    const rejection = value === 'library' && {
+      ok: false,
+      error: expect.stringContaining('"library" is not supported; remove it'),
+    };
+    for (const sources of [
+      { options: settings },
+      { environment: { MILLRACE_WEBSOCKET_IMPLEMENTATION: value } },
+      { file: { name: 'f.json', content: { websocketImplementation: value } } },
+      { profile: { name: 'p.json', settings } },
+    ])
+      expect(readBrokerConfig(sources)).toEqual(rejection || readBrokerConfig({}));
+    expect(readProfile('p.json', { name: 'old', about: '', isVerified: true, settings })).toMatchObject(
+      rejection || { ok: true },
+    );
+  },
+);

@@ -28,7 +28,11 @@ export const renamedSettings: ReadonlyMap<string, BrokerSettingName> = new Map([
   ['express-requests', 'fast-path'],
   ['segment-reserve-max', 'segment-preallocate-max'],
   ['set-aside-corrupt', 'quarantine-corrupt'],
-  ['websocket-sockets', 'websocket-implementation'],
+]);
+
+/** Settings that no longer exist, each with the values that are ignored because they ask for what a node now always does. */
+export const removedSettings: ReadonlyMap<string, readonly string[]> = new Map([
+  ['websocket-implementation', ['auto', 'native']],
 ]);
 
 export interface SettingSources {
@@ -84,6 +88,9 @@ interface RawSetting {
   readonly text: string;
 }
 
+/** The value is `undefined` for a removed setting that is ignored. */
+type ResolvedSetting = Result<RawSetting | undefined, string>;
+
 /** The configuration of a node that is given no setting. */
 export function defaultBrokerConfig(): BrokerConfig {
   const defaults = Object.entries<SettingRow>(brokerSettings).map(([name, row]) => [name, defaultOf(row)]);
@@ -119,17 +126,17 @@ function collect({ profile, file, environment = {}, options = {} }: SettingSourc
   );
   const given: RawSetting[] = [];
   for (const source of [fromProfile.value, fromFile.value, fromEnvironment, fromOptions]) {
-    const [data, alias] = source.flatMap((entry) => (entry.ok && entry.value.setting === 'data' ? [entry.value.as] : []));
+    const [data, alias] = source.flatMap((entry) => (entry.ok && entry.value?.setting === 'data' ? [entry.value.as] : []));
     if (alias !== undefined) return failed(`${data} and ${alias} are the same setting; remove one of them`);
     for (const entry of source) {
       if (!entry.ok) return entry;
-      given.push(entry.value);
+      if (entry.value !== undefined) given.push(entry.value);
     }
   }
   return ok(given);
 }
 
-function fileEntries(name: string, content: unknown): Result<readonly Result<RawSetting, string>[], string> {
+function fileEntries(name: string, content: unknown): Result<readonly ResolvedSetting[], string> {
   if (!isObject(content)) return failed(`${name} must contain a single JSON object of settings`);
   const entries = Object.entries(content).map(([key, value]) => {
     const as = `"${key}" in ${name}`;
@@ -144,9 +151,12 @@ function fileEntries(name: string, content: unknown): Result<readonly Result<Raw
   return ok(entries);
 }
 
-function resolveSetting(name: string, as: string, text: string, spell: (known: string) => string): Result<RawSetting, string> {
+function resolveSetting(name: string, as: string, text: string, spell: (known: string) => string): ResolvedSetting {
   const setting = settingByKebabName.get(toKebabCase(name));
   if (setting !== undefined) return ok({ setting, as, text });
+  const ignored = removedSettings.get(toKebabCase(name));
+  if (ignored?.includes(text.trim())) return ok(undefined);
+  if (ignored !== undefined) return failed(`${as} is no longer a setting, and "${text}" is not supported; remove it`);
   const renamed = renamedSettings.get(toKebabCase(name));
   if (renamed !== undefined) return failed(`${as} was renamed to ${spell(renamed)}`);
   const closest = nearest(toKebabCase(name), [...settingByKebabName.keys()]);

@@ -225,12 +225,6 @@ export const brokerSettings = {
     default: 'auto',
     help: 'How data on disk is sent to Kafka clients. buffer reads it into memory first. sendfile sends already verified data straight from the page cache, except in fetches that take the slow path. auto means sendfile.',
   },
-  'websocket-implementation': {
-    kind: 'choice',
-    choices: ['auto', 'native', 'library'],
-    default: 'auto',
-    help: 'WebSocket implementation. native uses the same socket layer as Kafka clients, library uses uWebSockets.js, and auto means native.',
-  },
   'http-server': {
     kind: 'choice',
     choices: ['auto', 'library', 'node'],

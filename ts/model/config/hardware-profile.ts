@@ -5,7 +5,7 @@ import { isObject } from '@millrace/common/json';
 import { nearest } from '@millrace/common/nearest';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { BrokerSettingName } from './broker-config.js';
-import { readBrokerConfig, renamedSettings } from './broker-config-reader.js';
+import { readBrokerConfig, removedSettings, renamedSettings } from './broker-config-reader.js';
 
 /** The settings that depend only on the hardware. The broker treats them the same whichever source they come from. */
 export const profileSettings = [
@@ -22,7 +22,6 @@ export const profileSettings = [
   'io',
   'page-cache',
   'fetch-strategy',
-  'websocket-implementation',
   'socket.receive.buffer.bytes',
   'socket.send.buffer.bytes',
 ] as const satisfies readonly BrokerSettingName[];
@@ -66,7 +65,7 @@ export function readProfile(source: string, content: unknown): Result<HardwarePr
 
 /** Allows only performance settings. A profile must not change behavior such as listen addresses or retention. */
 function checkSettings(source: string, settings: Readonly<Record<string, unknown>>): Result<ProfileSettings, string> {
-  const unknownKey = Object.keys(settings).find((name) => !known.has(name));
+  const unknownKey = Object.keys(settings).find((name) => !known.has(name) && !removedSettings.has(name));
   if (unknownKey !== undefined) {
     const renamed = renamedSettings.get(unknownKey);
     if (renamed !== undefined)

@@ -1,25 +1,25 @@
-// Starts workers that serve sockets, and closes them with no clients, with connected clients, and in the middle of a publish
+// Starts workers that serve HTTP, and closes them with no clients, and in the middle of large responses
 // to clients that are not reading. A server left open when its worker exits aborts the process, so the test passes only if
 // this script runs to the end.
+
 import { once } from 'node:events';
+import { rmSync } from 'node:fs';
 import { connect } from 'node:net';
+import { tmpdir } from 'node:os';
 import { isMainThread, parentPort, Worker } from 'node:worker_threads';
 
 const dist = new URL('../../../../dist/gateway/', import.meta.url).href;
 
-/** @type {import('../../../../ts/gateway/websocket/connection.js').Socket[]} */
-const sockets = [];
+const socketPath = `${tmpdir()}/millrace-closing-${process.pid}.sock`;
 
 if (isMainThread) {
   for (const clients of [0, 1, 20]) {
     const worker = new Worker(new URL(import.meta.url));
-    const [port] = await once(worker, 'message');
-    const sockets = Array.from({ length: clients }, () => connect(port, '127.0.0.1'));
-    const key =
-      'Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Protocol: millrace.v1\r\n';
+    const [relayHeader] = await once(worker, 'message');
+    const sockets = Array.from({ length: clients }, () => connect(socketPath));
     for (const socket of sockets) {
       socket.on('error', () => socket.destroy());
-      socket.write(`GET /v1 HTTP/1.1\r\nHost: localhost\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n${key}\r\n`);
+      socket.write(Buffer.concat([relayHeader, Buffer.from('GET / HTTP/1.1\r\nHost: localhost\r\n\r\n')]));
       await once(socket, 'data');
       socket.pause();
     }
@@ -28,36 +28,21 @@ if (isMainThread) {
     const [code] = await exited;
     if (code !== 0) throw new Error(`a worker exited with code ${code}`);
     for (const socket of sockets) socket.destroy();
+    rmSync(socketPath, { force: true });
   }
   console.log('done');
 } else {
-  /** @type {typeof import('../../../../ts/gateway/websocket/server.js')} */
-  const { UwsServer } = await import(new URL('websocket/server.js', dist).href);
-  /** @type {typeof import('../../../../ts/gateway/frame.js')} */
-  const { frameOf } = await import(new URL('frame.js', dist).href);
-  /** @type {import('../../../../ts/gateway/websocket/listener.js').WebSocketListenerPorts} */
+  /** @type {typeof import('../../../../ts/gateway/http/uws-server.js')} */
+  const { UwsHttpServer } = await import(new URL('http/uws-server.js', dist).href);
+  /** @type {typeof import('../../../../ts/gateway/http/relayed-clients.js')} */
+  const { RelayedClients } = await import(new URL('http/relayed-clients.js', dist).href);
+  const body = new Uint8Array(20 << 20);
+  /** @type {ConstructorParameters<typeof UwsHttpServer>[0]} */
   const ports = {
-    listeners: [{ protocol: 'http', host: '127.0.0.1', port: 0, clientAuth: undefined }],
-    messageSizeMax: 1 << 20,
     bodySizeMax: 1000,
-    bodiesSizeMax: 1000,
-    idleMsMax: 60_000,
+    bodiesSizeMax: 2 ** 32,
     elementQuotaOf: () => ({ charge: () => undefined, debtMs: 0 }),
     admit: () => ({ isAdmitted: true }),
-    open: (socket) => {
-      sockets.push(socket);
-      const noop = () => undefined;
-      return {
-        onMessage: noop,
-        afterMessages: noop,
-        readInTurn: noop,
-        onActivity: noop,
-        onDrain: noop,
-        onFull: noop,
-        onClosed: noop,
-      };
-    },
-    enter: () => undefined,
     addresses: {
       clientOf: (transport) => transport,
       enterForwarded: () => true,
@@ -66,9 +51,8 @@ if (isMainThread) {
         throw new Error('only the relay needs a limiter');
       },
     },
-    serve: () => ({ status: 200, headers: {}, body: '' }),
+    serve: () => ({ status: 200, headers: {}, body }),
     rejected: () => undefined,
-    countRejection: () => undefined,
     onException: (error) => {
       throw error;
     },
@@ -77,19 +61,14 @@ if (isMainThread) {
     },
   };
   const { default: library } = await import('uWebSockets.js');
-  const server = new UwsServer(ports, {
-    library,
-    servesWebSockets: true,
-    copy: (target, at, source) => target.set(source, at),
-    frameSizeMax: 1 << 20,
-  });
-  const port = await server.listen();
+  const clients = new RelayedClients();
+  const server = new UwsHttpServer(ports, socketPath, clients, library);
+  await server.listen();
   parentPort?.once('message', () => {
-    for (let index = 0; index < 200; index++) for (const socket of sockets) socket.send(frameOf(new Uint8Array(100_000)));
-    for (let index = 0; index < 10; index++) for (const socket of sockets) socket.send(frameOf(new Uint8Array(100)));
     server.close();
     server.close();
     parentPort?.unref();
   });
-  parentPort?.postMessage(port.ok && port.value[0]);
+  const transport = { host: '127.0.0.1', isTls: false, certificate: undefined };
+  parentPort?.postMessage(clients.add({ transport, stopReading: () => undefined }));
 }

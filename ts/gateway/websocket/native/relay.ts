@@ -7,7 +7,6 @@ import type { RelayedClients } from '../../http/relayed-clients.js';
 import { AddressBudget } from '../../sockets/client-addresses.js';
 import type { Rejection, WebSocketListenerPorts } from '../listener.js';
 import { type HandshakeRejection, tooManyHttpConnections, tooManyHttpFromAddress } from './handshake.js';
-import { LimitedInput } from './limited-input.js';
 
 /** Linux's O_PATH, which Node does not export. It opens a file only as a reference, without read or write access. */
 const pathOnly = 0o10000000;
@@ -71,7 +70,7 @@ export class Relay {
     const server = connect({ path: `/proc/self/fd/${this.#socketFd}`, allowHalfOpen: true });
     const pair: Pair = { client, server, transferred: 0, sinceMs: undefined };
     this.#pairs.add(pair);
-    const header = this.#ports.clients.add({ transport, input: new LimitedInput(client, server) });
+    const header = this.#ports.clients.add({ transport, stopReading: () => client.unpipe(server) });
     const destroyBoth = () => {
       client.destroy();
       server.destroy();
@@ -88,6 +87,7 @@ export class Relay {
     server.on('error', destroyBoth);
     server.once('close', () => client.end(() => client.destroy()));
     server.write(Buffer.concat([header, ...received]));
+    client.pipe(server);
     server.pipe(client);
   }
 

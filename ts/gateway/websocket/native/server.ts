@@ -8,8 +8,10 @@ import type { ConnectionUsage, DebugLog } from '../../../model/ports.js';
 import { type Net, type NetCounters, type NetEvents, parseRequestHead } from '../../../native/net.js';
 import { type CloseCode, handshakeHead, type PartialFrame, type RejectCode } from '../../../native/net-abi.js';
 import type { HttpServer } from '../../http/message.js';
-import type { RelayedClients } from '../../http/relayed-clients.js';
+import { NodeHttpServer } from '../../http/node-server.js';
+import { RelayedClients } from '../../http/relayed-clients.js';
 import { headSizeMax } from '../../http/server.js';
+import { type HttpLibrary, UwsHttpServer } from '../../http/uws-server.js';
 import type { ReceiveBuffer } from '../../requests/queue.js';
 import type { SocketBuffers } from '../../settings.js';
 import { tooManyFromAddress } from '../../sockets/client-addresses.js';
@@ -18,7 +20,7 @@ import { type FastPathSockets, resultsOf } from '../../sockets/fast-path-results
 import { OversizeBuffers } from '../../sockets/oversize-buffers.js';
 import { busiestMax, type TrafficSource } from '../../traffic.js';
 import { closeCodes } from '../frames.js';
-import { listenErrorMessage, type WebSocketListener, type WebSocketListenerPorts } from '../listener.js';
+import { listenErrorMessage, type WebSocketListenerPorts } from '../listener.js';
 import { Budget, FragmentMemory, MessageAssembler } from '../message-assembler.js';
 import { evaluateHandshake, type HandshakeRejection, rejectMalformed, rejectUpgrade } from './handshake.js';
 import { PassthroughStream } from './passthrough.js';
@@ -41,12 +43,8 @@ export interface WebSocketSockets {
 }
 
 export interface NativeWebSocketServerOptions extends WebSocketSockets {
-  /** The backend HTTP server. */
-  readonly http: HttpServer;
-  /** Shared with the backend HTTP server. */
-  readonly relayedClients: RelayedClients;
-  /** Set if the backend serves WebSockets too. This server then relays every connection. */
-  readonly webSocketBackend: WebSocketListener | undefined;
+  /** uWebSockets.js. If `undefined`, node:http serves HTTP. */
+  readonly library: HttpLibrary | undefined;
   /** Memory budget for messages too large for the receive pool. Fragmented messages have a separate budget of the same size. */
   readonly oversizeMemoryMax: number;
   /** Allows batches to be sent zero-copy from files. */
@@ -74,7 +72,7 @@ const sweepsMax = 5;
  *
  * Runs on a gateway thread and is owned by its `Gateway`. `close` stops it.
  */
-export class NativeWebSocketServer implements WebSocketListener, NetEvents, TrafficSource {
+export class NativeWebSocketServer implements NetEvents, TrafficSource {
   readonly #ports: WebSocketListenerPorts;
   readonly #options: NativeWebSocketServerOptions;
   readonly #net: Net;
@@ -86,6 +84,7 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
   readonly #oversizeBuffers: OversizeBuffers;
   readonly #fragmentMemory: FragmentMemory;
   readonly #socketPorts: SocketPorts;
+  readonly #http: HttpServer;
   readonly #relay: Relay;
   readonly #sender: Sender;
   #nowMs = 0;
@@ -100,9 +99,13 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
     this.#net = options.net;
     this.#oversizeBuffers = new OversizeBuffers(options.net, options.oversizeMemoryMax, () => this.#scheduleTick());
     this.#fragmentMemory = new FragmentMemory(options.oversizeMemoryMax);
-    const { clock, relayedClients: clients } = options;
+    const { clock, library, socketPath } = options;
+    const clients = new RelayedClients();
+    this.#http = library
+      ? new UwsHttpServer(ports, socketPath, clients, library)
+      : new NodeHttpServer(ports, socketPath, clients);
     const { addresses, idleMsMax, rejected } = ports;
-    this.#relay = new Relay(options.socketPath, { clients, clock, addresses, idleMsMax, lingerMsMax, rejected });
+    this.#relay = new Relay(socketPath, { clients, clock, addresses, idleMsMax, lingerMsMax, rejected });
     this.#sender = new Sender({
       net: options.net,
       onBuffered: (number, bufferedSize) => this.#onBuffered(number, bufferedSize),
@@ -139,7 +142,7 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
   }
 
   async listen(): Promise<Result<readonly number[], string>> {
-    const http = await this.#options.http.listen();
+    const http = await this.#http.listen();
     if (!http.ok) return http;
     this.#relay.open();
     const { sharesPort, socketBuffers: buffers } = this.#options;
@@ -197,7 +200,7 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
     ) {
       const { connection, requestId, outcomes } = next;
       const results = resultsOf(outcomes, (fastPath as FastPathSockets).failureOf, countRejected);
-      this.#guard(() => this.#sockets.get(connection)?.events?.onFastPathRejection?.(requestId, results));
+      this.#guard(() => this.#sockets.get(connection)?.events?.onFastPathRejection(requestId, results));
     }
   }
 
@@ -215,10 +218,9 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
     socket.events?.onFull();
   }
 
-  get copied(): { readonly frame: number; readonly library: number } {
-    return (
-      this.#options.webSocketBackend?.copied ?? { frame: this.#net.posts.copiedSize, library: this.counters?.bufferedSize ?? 0 }
-    );
+  /** Bytes copied into frames. */
+  get copiedSize(): number {
+    return this.#net.posts.copiedSize;
   }
 
   markTraffic(): void {
@@ -285,7 +287,7 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
     this.#awaitingHandshake.delete(number);
     const outcome = evaluateHandshake(parseRequestHead(bytes), transport, this.#ports);
     if (outcome.do === 'reject') this.#reject(number, outcome);
-    else if (outcome.do === 'forward' || this.#options.webSocketBackend !== undefined) this.#forward(number, transport, bytes);
+    else if (outcome.do === 'forward') this.#forward(number, transport, bytes);
     else {
       const rejection = this.#ports.enter(outcome.client);
       if (rejection === undefined) this.#open(number, outcome.client, Buffer.from(outcome.response));
@@ -357,7 +359,7 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
     this.#guard(() => {
       socket.onBuffered(bufferedSize);
       // A backlog that grows from fast-path responses is not progress, and the connection may be closed for it.
-      if (hasMore) socket.events?.onFastPathBacklog?.();
+      if (hasMore) socket.events?.onFastPathBacklog();
       else socket.events?.onDrain();
     });
   }
@@ -385,7 +387,7 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
     this.#passthroughs.delete(number);
     const socket = this.#sockets.get(number);
     this.#sockets.delete(number);
-    if (code === 'slow-frame') this.#guard(() => socket?.events?.onTransportClose?.(closeCodes.tryLater));
+    if (code === 'slow-frame') this.#guard(() => socket?.events?.onTransportClose(closeCodes.tryLater));
     this.#guard(() => socket?.onSocketClosed());
     if (this.#sockets.size === 0) this.#onEmpty?.();
   }
@@ -437,13 +439,12 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
   }
 
   get hasRequests(): boolean {
-    const { http, fastPath } = this.#options;
-    return http.hasRequests || (fastPath?.fastPath.messagesCount ?? 0) > 0;
+    return this.#http.hasRequests || (this.#options.fastPath?.fastPath.messagesCount ?? 0) > 0;
   }
 
   drain(reconnectAfterMs: number): void {
     this.#sender.stopListening();
-    this.#options.http.drain(reconnectAfterMs);
+    this.#http.drain(reconnectAfterMs);
   }
 
   /**
@@ -453,7 +454,7 @@ export class NativeWebSocketServer implements WebSocketListener, NetEvents, Traf
   close(): void {
     this.#sender.stopListening();
     this.#sender.flush();
-    this.#options.http.close();
+    this.#http.close();
   }
 
   async waitUntilClosed(): Promise<void> {

@@ -193,7 +193,7 @@ export class NativeSocket implements Socket, ConnectionFastPath {
 
   /** Closes the connection because of a frame-level error, before any message could be decoded. */
   closeWithError(code: number, reason: string): void {
-    this.events?.onTransportClose?.(code);
+    this.events?.onTransportClose(code);
     this.close(code, reason);
   }
 

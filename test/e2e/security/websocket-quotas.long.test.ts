@@ -8,17 +8,14 @@ import { aclOf, setAcls } from '../../support/security/kafka-acls.js';
 import { connectAs, startSecuredNode } from '../../support/security/secured-node.js';
 import { authorization, batchWith, errorNamesIn, logIn, rest, userAuth } from '../../support/security/web-clients.js';
 
-// Quotas on the WebSocket servers that are not the default. The rates are so low that only a change of the quota ends a wait.
+// Quotas on WebSocket connections. The rates are so low that only a change of the quota ends a wait.
 
 removeDirectoriesAfterwards();
 afterAll(killAll);
 
 const large = 'x'.repeat(5000);
 
-describe.each([
-  ['--websocket-implementation', 'library'],
-  ['--http-server', 'node'],
-])('with %s %s', (...server) => {
+describe('over WebSocket', () => {
   let node: RunningNode;
   const admin = userAuth('admin');
   const setQuota = async (user: string, name: QuotaName, value: number | null) =>
@@ -31,7 +28,7 @@ describe.each([
     rest(node.url, admin, `POST /api/v1/topics/${topic}/records`, { records: [{ value }] });
 
   beforeAll(async () => {
-    node = await startSecuredNode([...server, '--quota-window-num', '2']);
+    node = await startSecuredNode(['--quota-window-num', '2']);
     await setAcls(await connectAs(node.kafka, 'admin'), [aclOf('topic', '*', 'all')]);
     for (const topic of ['written', 'read']) await write(topic, 'first');
     return () => node.kill('SIGTERM');
@@ -42,7 +39,7 @@ describe.each([
     await reader.request({ subscribe: { subscriptionId: 1, topic: 'written', credit: 1 << 20 } });
     await setQuota('alice', 'producer_byte_rate', 500);
     await writer.produce('written', batchWith(large));
-    // The library reuses a message's memory as soon as its callback returns, so a held message must be a copy.
+    // A receive buffer is reused once its message has been handled, so a held message must be a copy.
     const held = ['a', 'b', 'c'].map((value) => writer.produce('written', batchWith(value)));
     await writer.request({ ping: {} });
     await write('written', 'overtaking');

@@ -1,13 +1,72 @@
 import type uws from 'uWebSockets.js';
 import { STATUS_CODES } from 'node:http';
-import type { RelayedClient } from './relayed-clients.js';
-import type { EncodedResponse, HttpExchange } from './server.js';
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { HttpServer } from './message.js';
+import type { RelayedClient, RelayedClients } from './relayed-clients.js';
+import { type EncodedResponse, HttpDispatcher, type HttpExchange, type HttpServerPorts, socketErrorMessage } from './server.js';
 
-/** `input` is absent if the client is connected to the library directly. */
-export type Client = Pick<RelayedClient, 'transport'> & Partial<RelayedClient>;
+/** The loaded library. It is injected because it does not load on every system. */
+export type HttpLibrary = typeof uws;
+
+/** The HTTP server on uWebSockets.js. Like the one in node-server.ts, it listens on the relay's Unix socket. */
+export class UwsHttpServer implements HttpServer {
+  readonly #socketPath: string;
+  readonly #library: HttpLibrary;
+  readonly #app: uws.TemplatedApp;
+  readonly #dispatcher: HttpDispatcher;
+  #listening: uws.us_listen_socket | undefined;
+  #isClosed = false;
+
+  constructor(
+    ports: HttpServerPorts & { onFault(error: unknown): void },
+    socketPath: string,
+    clients: RelayedClients,
+    library: HttpLibrary,
+  ) {
+    this.#socketPath = socketPath;
+    this.#library = library;
+    this.#dispatcher = new HttpDispatcher(ports);
+    this.#app = library.App();
+    this.#app.any('/*', (response, request) => {
+      try {
+        const client = clients.find(new Uint8Array(response.getProxiedRemoteAddress()));
+        if (client === undefined) response.close();
+        else this.#dispatcher.dispatch(new UwsExchange(response, request, client));
+      } catch (error) {
+        ports.onFault(error);
+      }
+    });
+  }
+
+  listen(): Promise<Result<void, string>> {
+    return new Promise((resolve) => {
+      this.#app.listen_unix((listening) => {
+        // On failure, the library passes a falsy value, despite its type declarations.
+        this.#listening = listening || undefined;
+        resolve(listening ? ok(undefined) : failed(socketErrorMessage));
+      }, this.#socketPath);
+    });
+  }
+
+  get hasRequests(): boolean {
+    return this.#dispatcher.hasRequests;
+  }
+
+  drain(reconnectAfterMs: number): void {
+    this.#dispatcher.drain(reconnectAfterMs);
+  }
+
+  /** If a worker thread exits without calling this, the process aborts. */
+  close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    if (this.#listening !== undefined) this.#library.us_listen_socket_close(this.#listening);
+    this.#app.close();
+  }
+}
 
 /** Copies the headers, because the request object is valid only during the library's callback. */
-export function headersOf(request: uws.HttpRequest): (name: string) => string {
+function headersOf(request: uws.HttpRequest): (name: string) => string {
   const headers = new Map<string, string>();
   request.forEach((name, value) => {
     // A proxy may add a second X-Forwarded-For header after the client's, so repeated ones are joined. An empty
@@ -19,13 +78,13 @@ export function headersOf(request: uws.HttpRequest): (name: string) => string {
 }
 
 /** One HTTP request on uWebSockets.js. The library forbids any use of its response object after it has ended or been aborted. */
-export class UwsExchange implements HttpExchange {
+class UwsExchange implements HttpExchange {
   readonly head: HttpExchange['head'];
-  readonly input: HttpExchange['input'];
+  readonly stopReading: () => void;
   readonly #response: uws.HttpResponse;
   #onFinished: (() => void) | undefined;
 
-  constructor(response: uws.HttpResponse, request: uws.HttpRequest, { transport, input }: Client) {
+  constructor(response: uws.HttpResponse, request: uws.HttpRequest, { transport, stopReading }: RelayedClient) {
     this.head = {
       method: request.getCaseSensitiveMethod(),
       path: request.getUrl(),
@@ -33,7 +92,7 @@ export class UwsExchange implements HttpExchange {
       header: headersOf(request),
       transport,
     };
-    this.input = input;
+    this.stopReading = stopReading;
     this.#response = response;
     response.onAborted(() => this.#finish());
   }
