@@ -18,7 +18,7 @@ import { threadMetrics } from '#ts/broker/threads/thread-metrics';
 import { commandHelp } from '#ts/cli/help';
 import { coordinatorMetrics } from '#ts/coordinator/groups/metrics';
 import { transactionMetrics } from '#ts/coordinator/transactions/metrics';
-import { gatewayMetricDefinitions } from '#ts/gateway/metric-definitions';
+import { gatewayMetricDefinitions } from '#ts/gateway/metrics/definitions';
 import { describeSettings } from '#ts/model/config/broker-config';
 import { nodeConfigNameOf } from '#ts/model/config/node-configs';
 import { topicDefaultRow } from '#ts/model/config/topic-defaults';

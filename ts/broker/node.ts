@@ -12,7 +12,7 @@ import type { LocalUsage } from '../cluster/balance/usage-collector.js';
 import { ControlPlane } from '../cluster/control-plane.js';
 import type { ClusterTimeOptions } from '../cluster/node/cluster-time.js';
 import { defaultSettings } from '../gateway/settings.js';
-import { selectBusiest } from '../gateway/traffic.js';
+import { selectBusiest } from '../gateway/sockets/traffic.js';
 import type { HostResult } from '../model/assignment.js';
 import type { BrokerConfig } from '../model/config/broker-config.js';
 import { adminListenersOf, trustedProxiesOf } from '../model/config/connection-config.js';

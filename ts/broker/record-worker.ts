@@ -9,7 +9,7 @@ import type { Failure } from '@millrace/protocol/errors';
 import { decodedSizeMax } from '@millrace/protocol/record-query';
 import type { DecodedRecords, ScanResult, ScanSchema, ScanTask } from '../gateway/http/ports.js';
 import { type Decompress, decodeRecords, decompressedSizeMax } from '../gateway/http/record-views.js';
-import { type ScanPorts, scanBatches } from '../gateway/search/scan.js';
+import { type ScanPorts, scanBatches } from '../gateway/http/search/scan.js';
 import type { SchemaKey } from '../model/schema-registry.js';
 import { decompressRecordsInto } from '../native/codec.js';
 import type { DecodeTask } from './record-pool.js';

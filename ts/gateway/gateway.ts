@@ -30,9 +30,7 @@ import { MemoryBudget } from '../rpc/ring/memory-budget.js';
 import { auditAppender } from './audit/audit-topic.js';
 import { AuditWriter } from './audit/audit-writer.js';
 import { administrationRefusal } from './authorization/administration.js';
-import { createAuthorization } from './authorization/authorization.js';
-import { type Deadline, Deadlines } from './deadlines.js';
-import { FollowerReads } from './follower-reads.js';
+import { createAuthorizer } from './authorization/authorization.js';
 import { Admission } from './http/admission.js';
 import { HttpHandler } from './http/http.js';
 import type { HttpRequest, HttpResponse } from './http/message.js';
@@ -40,43 +38,54 @@ import type { RecordViews, StaticFiles } from './http/ports.js';
 import type { HttpLibrary } from './http/uws-server.js';
 import { KafkaFastPath } from './kafka/fast-path.js';
 import { KafkaServer, type KafkaSockets } from './kafka/server.js';
-import { Leaders } from './leaders.js';
-import { loginOperations } from './login.js';
 import { Members } from './members/members.js';
-import { gatewayMetricDefinitions } from './metric-definitions.js';
-import { GatewayMetrics } from './metrics.js';
-import { MetricsSampler } from './metrics-sampler.js';
+import { gatewayMetricDefinitions } from './metrics/definitions.js';
+import { GatewayMetrics } from './metrics/metrics.js';
+import { MetricsSampler } from './metrics/sampler.js';
+import { Acls } from './operations/acls.js';
 import { Fetch } from './operations/fetch.js';
 import { GroupOffsets } from './operations/group-offsets.js';
 import { GroupRouting } from './operations/group-routing.js';
 import { Groups } from './operations/groups.js';
+import { loginOperations } from './operations/login.js';
 import { MissingTopics } from './operations/missing-topics.js';
 import type { Operations } from './operations/operations.js';
 import { Produce } from './operations/produce.js';
 import { ProducerOwners } from './operations/producer-owners.js';
 import { Quotas } from './operations/quotas.js';
 import { SchemaValidator } from './operations/schema-validator.js';
+import { Shares } from './operations/shares.js';
 import { Transactions } from './operations/transactions.js';
 import { VerificationQueues } from './operations/verification-queues.js';
+import { FollowerReads } from './partitions/follower-reads.js';
+import { Leaders } from './partitions/leaders.js';
+import { Routing } from './partitions/routing.js';
+import { ShardCalls } from './partitions/shard-calls.js';
+import { Tails } from './partitions/tails.js';
 import { ProxyClient, type ProxyClientPorts } from './proxy/client.js';
 import { ProxyServer } from './proxy/server.js';
 import { QuotaEnforcer } from './quotas/quota-enforcer.js';
+import { type Deadline, Deadlines } from './requests/deadlines.js';
 import { nodeQueue } from './requests/queue.js';
 import { RequestScheduler } from './requests/scheduler.js';
-import { Routing } from './routing.js';
-import { cursorSettings, type GatewaySettings, membersDrainMs, sendBudgetSettings, sessionLimitsOf } from './settings.js';
-import { ShardCalls } from './shard-calls.js';
+import {
+  cursorSettings,
+  fetchResponseSizeMax,
+  type GatewaySettings,
+  membersDrainMs,
+  receivedSizeMax,
+  sendBudgetSettings,
+  sessionLimitsOf,
+} from './settings.js';
 import { DeadLetterWriter } from './share/dead-letters.js';
 import { QueueEvents } from './share/queue-events.js';
 import { hostLimitsWithin, SharePartitions } from './share/share-partitions.js';
-import { Shares } from './share/shares.js';
 import { ClientAddresses, tooManyFromAddress } from './sockets/client-addresses.js';
+import { TrafficSampler } from './sockets/traffic.js';
 import { SendBudget } from './subscriptions/backpressure.js';
 import { Framer } from './subscriptions/framer.js';
 import { Scanner } from './subscriptions/scanner.js';
 import { Subscriptions } from './subscriptions/subscriptions.js';
-import { Tails } from './tails.js';
-import { TrafficSampler } from './traffic.js';
 import { Connection, type ConnectionPorts, type Socket } from './websocket/connection.js';
 import { acceptInProcess } from './websocket/in-process.js';
 import type { UpgradeRejection, WebSocketListenerPorts } from './websocket/listener.js';
@@ -123,14 +132,6 @@ export interface GatewayPorts extends Pick<ProxyClientPorts, 'gateway' | 'shardO
 }
 
 const sweepMs = 1_000;
-/** Maximum bytes of batches in one Kafka Fetch response. */
-export const fetchResponseSizeMax = 8 << 20;
-/**
- * The transport accepts 1 MiB more than the protocol limit, so that a slightly oversized message gets an error response
- * before the connection closes.
- */
-export const receivedSizeMax = (messageSizeMax: number) => messageSizeMax + 1024 * 1024;
-
 /**
  * Entry point of the gateway subsystem, which serves Kafka, WebSocket and HTTP clients. Creates and connects all of its
  * components. Runs on a gateway thread.
@@ -496,9 +497,16 @@ export class Gateway implements Deadline {
     }
     const audit = this.#auditWriter ?? this.#ports.audit ?? noAuditLog;
     const { security } = cluster.view;
-    const authorizationPorts = { security, commands, audit, log, countDenied: this.#metrics.denied };
+    const authorizer = createAuthorizer(this.#settings.authorization, {
+      security,
+      audit,
+      log,
+      countDenied: this.#metrics.denied,
+    });
     return {
-      ...createAuthorization(this.#settings.authorization, authorizationPorts),
+      authorizer,
+      audit,
+      acls: new Acls(authorizer.policy, commands),
       quotas: new Quotas(security, commands, this.#settings.quotas.defaults),
       quotaEnforcer: new QuotaEnforcer(this.#settings.quotas, { security, clock, count: this.#metrics.quotas }),
       routing,

@@ -5,7 +5,6 @@ import type { NodePolicy } from '../model/security/node-policies.js';
 import { defaultLoginSettings, type LoginSettings } from '../security/settings.js';
 import type { QuotaSettings } from './quotas/quota-enforcer.js';
 import type { RequestSettings } from './requests/scheduler.js';
-import type { SessionLimits } from './websocket/session.js';
 
 /** A listener for Kafka clients. */
 export interface KafkaListenerSettings {
@@ -72,6 +71,22 @@ export interface WebSocketSettings {
   /** Whether other gateway threads of this node listen on the same port. */
   readonly sharesPort: boolean;
   readonly socketBuffers: SocketBuffers;
+}
+
+/** The limits that the WebSocket server announces in Welcome and enforces. */
+export interface SessionLimits {
+  readonly messageSizeMax: number;
+  readonly batchSizeMax: number;
+  readonly requestsMax: number;
+  readonly produceSizeInFlightMax: number;
+  readonly subscriptionsMax: number;
+  readonly creditMax: number;
+  readonly fetchSizeMax: number;
+  readonly idleMsMax: number;
+  /** How long a connection may take to send Hello and log in. Not announced. */
+  readonly helloMsMax: number;
+  /** Maximum size of a message before Welcome, if that is below `messageSizeMax`. Not announced. */
+  readonly helloSizeMax?: number | undefined;
 }
 
 export type AuthorizationSettings = NodePolicy;
@@ -189,6 +204,14 @@ export const defaultSettings: GatewaySettings = {
  * held until their session timeout.
  */
 export const membersDrainMs = 1_000;
+
+/** Maximum bytes of batches in one Kafka Fetch response. */
+export const fetchResponseSizeMax = 8 << 20;
+/**
+ * The transport accepts 1 MiB more than the protocol limit, so that a slightly oversized message gets an error response
+ * before the connection closes.
+ */
+export const receivedSizeMax = (messageSizeMax: number) => messageSizeMax + 1024 * 1024;
 
 export function sessionLimitsOf({ limits, login, authorization }: GatewaySettings) {
   return authorization === undefined ? limits : { ...limits, helloMsMax: login.timeoutMs, helloSizeMax: login.requestSizeMax };

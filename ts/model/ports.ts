@@ -99,6 +99,10 @@ export interface Appended {
   readonly isDuplicate: boolean;
 }
 
+export interface StoredBatch extends Appended {
+  readonly isLogAppendTime: boolean;
+}
+
 /** Whole batches in log order. In a compacted log their offsets may have gaps, also after `base`. The bytes are valid only until the callback returns. */
 export interface Batches {
   readonly parts: readonly Uint8Array[];

@@ -7,7 +7,7 @@ import { type Offset, offset } from '@millrace/protocol/offset';
 import { crc32c } from '@millrace/protocol/records/crc32c';
 import { layout } from '@millrace/protocol/records/header';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
+import { ShardCalls } from '../../../ts/gateway/partitions/shard-calls.js';
 import type { ShardAssignment } from '../../../ts/model/assignment.js';
 import type {
   Appended,

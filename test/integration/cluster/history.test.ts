@@ -10,7 +10,7 @@ import { RotatingLog } from '../../../ts/broker/history/rotating-log.js';
 import { deleteTopic } from '../../../ts/cluster/commands/alter-topic.js';
 import { TestCluster } from '../../../ts/cluster/commands/cluster.fixture.js';
 import { alterTopicDefaults } from '../../../ts/cluster/commands/topic-defaults.js';
-import { gatewayMetricDefinitions } from '../../../ts/gateway/metric-definitions.js';
+import { gatewayMetricDefinitions } from '../../../ts/gateway/metrics/definitions.js';
 import type { HistoryRequest } from '../../../ts/model/ports.js';
 import type { TopicUsage } from '../../../ts/native/log.js';
 import { count } from '../../../ts/rpc/schema.js';

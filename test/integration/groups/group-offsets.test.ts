@@ -4,7 +4,7 @@ import { offset } from '@millrace/protocol/offset';
 import type { ProducerIdentity } from '@millrace/protocol/records/marker';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Operations } from '../../../ts/gateway/operations/operations.js';
-import { SerialTasks } from '../../../ts/gateway/operations/serial-tasks.js';
+import { SerialTasks } from '../../../ts/gateway/requests/serial-tasks.js';
 import type { CommitGroupOffsets, GroupOffset } from '../../../ts/model/groups/group-calls.js';
 import type { TransactionalProducer } from '../../../ts/model/transactions.js';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';

@@ -1,12 +1,12 @@
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
 import { expect, test } from 'vitest';
-import { Deadlines } from '../../../ts/gateway/deadlines.js';
-import { LeaderWaits } from '../../../ts/gateway/leader-waits.js';
-import type { Leaders } from '../../../ts/gateway/leaders.js';
 import { GroupRouting } from '../../../ts/gateway/operations/group-routing.js';
 import type { Groups } from '../../../ts/gateway/operations/groups.js';
+import { LeaderWaits } from '../../../ts/gateway/partitions/leader-waits.js';
+import type { Leaders } from '../../../ts/gateway/partitions/leaders.js';
 import { RemoteShard } from '../../../ts/gateway/proxy/remote-shard.js';
+import { Deadlines } from '../../../ts/gateway/requests/deadlines.js';
 import type { OperationCall } from '../../../ts/model/groups/group-calls.js';
 import { ManualClock } from '../../support/gateway/memory-cluster.js';
 

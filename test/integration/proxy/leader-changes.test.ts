@@ -2,7 +2,7 @@ import { setImmediate } from 'node:timers/promises';
 import { topicIdBytes } from '@millrace/protocol/ids';
 import { BatchHeader } from '@millrace/protocol/records/header';
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { leaderWaitMs } from '../../../ts/gateway/leader-waits.js';
+import { leaderWaitMs } from '../../../ts/gateway/partitions/leader-waits.js';
 import { formerLeaderWaitMs } from '../../../ts/gateway/proxy/remote-shard.js';
 import { noNode } from '../../../ts/model/cluster.js';
 import type { Client } from '../../support/gateway/client.js';

@@ -7,7 +7,7 @@ import { alterUsers, createTokenKey, revokeSubject, storeInitialUsers } from '..
 import { emptyImage, type Image } from '../../../ts/cluster/metadata/image.js';
 import { reduce } from '../../../ts/cluster/metadata/reducer.js';
 import type { ClusterCommands } from '../../../ts/cluster/node/admin-commands.js';
-import { loginOperations } from '../../../ts/gateway/login.js';
+import { loginOperations } from '../../../ts/gateway/operations/login.js';
 import type { AuditEvent } from '../../../ts/model/security/audit.js';
 import type { LoginClient } from '../../../ts/model/security/login.js';
 import { SecurityReplica, securityChanges } from '../../../ts/model/security/tables.js';

@@ -4,7 +4,7 @@ import type { Failure } from '@millrace/protocol/errors';
 import { expect, test } from 'vitest';
 import { ProducerOwners } from '../../../ts/gateway/operations/producer-owners.js';
 import { Verifier } from '../../../ts/gateway/operations/verifier.js';
-import type { RoutedPartition } from '../../../ts/gateway/routing.js';
+import type { RoutedPartition } from '../../../ts/gateway/partitions/routing.js';
 import type { TransactionPort, TransactionVersion } from '../../../ts/model/ports.js';
 import type { TransactionCall } from '../../../ts/model/transactions.js';
 

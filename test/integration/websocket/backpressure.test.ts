@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { Deadlines } from '../../../ts/gateway/deadlines.js';
-import { type Frame, frameOf } from '../../../ts/gateway/frame.js';
+import { Deadlines } from '../../../ts/gateway/requests/deadlines.js';
+import { type Frame, frameOf } from '../../../ts/gateway/sockets/frame.js';
 import { Flow, SendBudget, type SocketWriter } from '../../../ts/gateway/subscriptions/backpressure.js';
 import { ReadScheduler } from '../../../ts/gateway/subscriptions/read-scheduler.js';
 import { ManualClock } from '../../support/gateway/memory-cluster.js';

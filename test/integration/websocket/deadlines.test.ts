@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { Deadlines } from '../../../ts/gateway/deadlines.js';
+import { Deadlines } from '../../../ts/gateway/requests/deadlines.js';
 import { ManualClock } from '../../support/gateway/memory-cluster.js';
 
 const command = fc.oneof(

@@ -1,7 +1,7 @@
 import { type Isolation, offset } from '@millrace/protocol/offset';
 import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
-import type { Start } from '../../../ts/gateway/operations/start.js';
+import type { Start } from '../../../ts/gateway/partitions/start.js';
 import { randomRuns } from '../../support/random-runs.js';
 import { type Consumer, Fetcher, IsolationHarness } from './isolation-harness.js';
 

@@ -4,7 +4,7 @@ import { failed } from '@millrace/common/result';
 import type { Offset } from '@millrace/protocol/offset';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
+import { ShardCalls } from '../../../ts/gateway/partitions/shard-calls.js';
 import type { AppendSubmitStatus, ShardPort } from '../../../ts/model/ports.js';
 import { MemoryShard } from '../../support/gateway/memory-shard.js';
 import { batchOf, TestGateway } from '../../support/gateway/test-gateway.js';

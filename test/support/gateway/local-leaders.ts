@@ -1,9 +1,9 @@
 import type { Clock } from '@millrace/common/clock';
 import { failed, ok } from '@millrace/common/result';
-import type { Deadlines } from '../../../ts/gateway/deadlines.js';
-import { FollowerReads } from '../../../ts/gateway/follower-reads.js';
-import { Leaders } from '../../../ts/gateway/leaders.js';
-import type { Routing } from '../../../ts/gateway/routing.js';
+import { FollowerReads } from '../../../ts/gateway/partitions/follower-reads.js';
+import { Leaders } from '../../../ts/gateway/partitions/leaders.js';
+import type { Routing } from '../../../ts/gateway/partitions/routing.js';
+import type { Deadlines } from '../../../ts/gateway/requests/deadlines.js';
 
 /** Creates `Leaders` for a gateway that can reach no other node. */
 export function localLeaders(routing: Routing, deadlines: Deadlines, clock: Clock): Leaders {

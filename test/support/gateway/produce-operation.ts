@@ -2,7 +2,7 @@ import { failed } from '@millrace/common/result';
 import { Produce, type ProduceOptions } from '../../../ts/gateway/operations/produce.js';
 import { SchemaValidator } from '../../../ts/gateway/operations/schema-validator.js';
 import { VerificationQueues } from '../../../ts/gateway/operations/verification-queues.js';
-import type { Routing } from '../../../ts/gateway/routing.js';
+import type { Routing } from '../../../ts/gateway/partitions/routing.js';
 import { noServices } from '../../../ts/model/services.js';
 import { recordWork } from '../../../ts/native/codec.js';
 import { localLeaders } from './local-leaders.js';

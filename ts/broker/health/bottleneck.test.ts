@@ -1,6 +1,6 @@
 import { createMetricsBuffer, MetricsWriter } from '@millrace/common/metrics/buffer';
 import { expect, test } from 'vitest';
-import { gatewayMetricDefinitions } from '../../gateway/metric-definitions.js';
+import { gatewayMetricDefinitions } from '../../gateway/metrics/definitions.js';
 import { shardMetrics } from '../../shard/metrics.js';
 import { threadMetrics } from '../threads/thread-metrics.js';
 import { limitingResource, limitMetrics } from './bottleneck.js';

@@ -3,7 +3,7 @@
 import { type MetricsBuffer, valuesIn } from '@millrace/common/metrics/buffer';
 import { gauge, valuesOf } from '@millrace/common/metrics/definitions';
 import type { Collected } from '@millrace/common/metrics/registry';
-import { gatewayMetricDefinitions } from '../../gateway/metric-definitions.js';
+import { gatewayMetricDefinitions } from '../../gateway/metrics/definitions.js';
 import { shardMetrics } from '../../shard/metrics.js';
 import { threadMetrics } from '../threads/thread-metrics.js';
 import { machineMetrics } from './machine-watch.js';

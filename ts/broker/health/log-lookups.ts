@@ -5,7 +5,7 @@ import type { Clock } from '@millrace/common/clock';
 import type { Offset } from '@millrace/protocol/offset';
 import { wholeBatchesOf } from '@millrace/protocol/records/batches';
 import { withDeadline } from '../../cluster/node/with-deadline.js';
-import type { RoutedPartition, Routing } from '../../gateway/routing.js';
+import type { RoutedPartition, Routing } from '../../gateway/partitions/routing.js';
 import { type LogLookup, type LookupResult, noRecord } from '../../model/log-lookup.js';
 import type { PartitionRoute, ReadResult } from '../../model/ports.js';
 import type { Extent } from '../../native/log.js';

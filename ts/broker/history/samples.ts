@@ -3,7 +3,7 @@
 import { addToCount } from '@millrace/common/collections';
 import { type MetricsBuffer, valuesIn, wordsIn } from '@millrace/common/metrics/buffer';
 import type { TopicId } from '@millrace/protocol/ids';
-import { gatewayMetricDefinitions } from '../../gateway/metric-definitions.js';
+import { gatewayMetricDefinitions } from '../../gateway/metrics/definitions.js';
 import type { DriveStatus } from '../../model/drives.js';
 import type { TopicUsage } from '../../native/log.js';
 import { array, boolean, count, number, object, optional, pair, type TypeOf, text } from '../../rpc/schema.js';

@@ -2,7 +2,7 @@ import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { createMetricsBuffer, type MetricsBuffer } from '@millrace/common/metrics/buffer';
 import { coordinatorMetrics } from '../../coordinator/groups/metrics.js';
 import { transactionMetrics } from '../../coordinator/transactions/metrics.js';
-import { gatewayMetricDefinitions } from '../../gateway/metric-definitions.js';
+import { gatewayMetricDefinitions } from '../../gateway/metrics/definitions.js';
 import type { BindingDoorbell } from '../../native/generated/addon.js';
 import { initialiseRing } from '../../native/ring.js';
 import { createDoorbell } from '../../native/wakeup.js';

@@ -1,15 +1,12 @@
 import type { ResourceType } from '@millrace/protocol/security/acl';
-import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
 import type { DebugLog } from '../../model/ports.js';
 import type { AuditLog } from '../../model/security/audit.js';
 import type { SecurityView } from '../../model/security/tables.js';
-import { Acls } from '../operations/acls.js';
 import type { AuthorizationSettings } from '../settings.js';
 import { AclAuthorizer } from './acl-authorizer.js';
 
 export interface AuthorizationPorts {
   readonly security: SecurityView;
-  readonly commands: ClusterCommands;
   readonly audit: AuditLog;
   readonly log: Pick<DebugLog, 'debug'>;
   countDenied(resourceType: ResourceType): void;
@@ -18,10 +15,10 @@ export interface AuthorizationPorts {
 /** A client chooses these names, and they can be megabytes long. */
 const loggedLengthMax = 250;
 
-/** Creates the parts of a gateway's operations that concern authorization. `settings` is undefined if security is off. */
-export function createAuthorization(settings: AuthorizationSettings | undefined, ports: AuthorizationPorts) {
-  const { security, commands, audit, log } = ports;
-  const authorizer = new AclAuthorizer(settings, {
+/** Creates an authorizer that counts, audits and logs its denials. `settings` is undefined if security is off. */
+export function createAuthorizer(settings: AuthorizationSettings | undefined, ports: AuthorizationPorts) {
+  const { security, audit, log } = ports;
+  return new AclAuthorizer(settings, {
     security,
     onDenied: (requester, action) => {
       const { principal, request } = requester;
@@ -41,5 +38,4 @@ export function createAuthorization(settings: AuthorizationSettings | undefined,
       log.debug(fields, 'request denied; millrace acl explain shows why');
     },
   });
-  return { authorizer, audit, acls: new Acls(authorizer.policy, commands) };
 }

@@ -16,7 +16,6 @@ import { isKeyLimited, type Principal } from '@millrace/protocol/security/princi
 import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
 import type { ClusterView, KeyLimit, RecordProcessor } from '../../model/ports.js';
 import { secretNames } from '../../model/security/users.js';
-import type { KeyCheck } from '../operations/topic-record-rules.js';
 import type { ConnectionGrants } from '../sockets/fast-path-grants.js';
 import type { Access } from './access.js';
 
@@ -114,3 +113,6 @@ export function checkRecordKeys(
   const outside = records.map(({ record: { key } }) => (key ? byteString(key) : null)).find((key) => !hasKey(allowed, key));
   return outside === undefined ? undefined : access.denyKey('write', topic, outside);
 }
+
+/** Returns an error unless the client may write every record of a batch. */
+export type KeyCheck = (header: BatchHeader, batch: Uint8Array) => Failure | undefined;

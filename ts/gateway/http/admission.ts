@@ -8,7 +8,7 @@ import { isWildcard } from '@millrace/common/quantities';
 import type { ConsoleAddress } from '@millrace/protocol/admin/generated/api';
 import type { ClusterNode } from '../../model/cluster.js';
 import { type ListenerKind, withGatewaysFor } from '../../model/config/listeners.js';
-import { abbreviate } from '../client-name.js';
+import { abbreviate } from '../requests/client-name.js';
 
 export interface AdmissionSettings {
   /** The addresses that the gateway is bound to. */
@@ -130,4 +130,23 @@ function hostnameOf(host: string): string | undefined {
 
 function isAddress(name: string): boolean {
   return /^\d{1,3}(\.\d{1,3}){3}$/.test(name) || name.includes(':');
+}
+
+/** Reasons for rejecting a connection or HTTP request. `protocol` means that the client uses an unsupported protocol. */
+export const rejectionKinds = [
+  'host',
+  'origin',
+  'protocol',
+  'too-many-connections',
+  'too-many-per-address',
+  'io',
+  'tls-handshake',
+  'tls-timeout',
+] as const;
+
+export interface Rejection {
+  readonly by: (typeof rejectionKinds)[number];
+  readonly reason: string;
+  /** The client's address, if known. */
+  readonly address: string | undefined;
 }

@@ -34,3 +34,13 @@ export interface HttpServer {
   /** Closes all connections. */
   close(): void;
 }
+
+/** Whether a comma-separated header value contains the token `wanted`, ignoring case. */
+export function hasToken(list: string, wanted: string): boolean {
+  return list.split(',').some((name) => name.trim().toLowerCase() === wanted);
+}
+
+/** Whether this is a WebSocket upgrade request, valid or not. */
+export function isHandshake(method: string, target: string, upgrade: string): boolean {
+  return method === 'GET' && target === '/v1' && hasToken(upgrade, 'websocket');
+}

@@ -33,7 +33,7 @@ export interface ScanTask {
   readonly start: number;
   readonly end: number;
   readonly isBackward: boolean;
-  /** The merge time (../search/search.ts) before the first batch. */
+  /** The merge time (./search/search.ts) before the first batch. */
   readonly time: number;
   /** Later timestamps do not count for the merge time. */
   readonly futureMs: number;

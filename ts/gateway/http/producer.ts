@@ -2,11 +2,12 @@ import { failed } from '@millrace/common/result';
 import type { NewRecord } from '@millrace/protocol/records/build';
 import { batchOf } from '@millrace/protocol/records/build';
 import { attributeBits } from '@millrace/protocol/records/header';
+import type { StoredBatch } from '../../model/ports.js';
 import type { TransactionalProducer } from '../../model/transactions.js';
-import { leaderWaitMs } from '../leader-waits.js';
-import { mustWait } from '../leaders.js';
 import type { Operations } from '../operations/operations.js';
-import type { Acks, ProduceEntry, ProduceResult, StoredBatch } from '../operations/produce.js';
+import type { Acks, ProduceEntry, ProduceResult } from '../operations/produce.js';
+import { leaderWaitMs } from '../partitions/leader-waits.js';
+import { mustWait } from '../partitions/leaders.js';
 import { type RequestQueue, runInSteps } from '../requests/queue.js';
 import { ProducerIds } from './producer-ids.js';
 

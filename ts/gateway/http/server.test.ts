@@ -21,6 +21,7 @@ function serverWith(bodySizeMax: number, bodiesSizeMax: number) {
     serve: async ({ body }) => ({ status: 200, headers: {}, body }),
     elementQuotaOf: () => ({ charge: () => undefined, debtMs: 0 }),
     rejected: () => undefined,
+    onFault: () => undefined,
     onException: () => undefined,
   });
   return (host = '192.0.2.7') => {

@@ -1,6 +1,9 @@
-import { AddressBudget, tooManyFromAddress } from '../sockets/client-addresses.js';
-import { isHandshake, type WebSocketListenerPorts } from '../websocket/listener.js';
+import type { ClientTransport, ListenerKind } from '../../model/config/listeners.js';
+import type { TokenBucket } from '../quotas/token-bucket.js';
+import { AddressBudget, type ClientAddresses, tooManyFromAddress } from '../sockets/client-addresses.js';
+import type { AdmissionResult, Rejection } from './admission.js';
 import type { HttpRequest, HttpResponse } from './message.js';
+import { isHandshake } from './message.js';
 import { failure, forbidden, text } from './responses.js';
 
 // The rules and limits of the HTTP server. The two implementations, uWebSockets.js (uws-server.ts) and node:http
@@ -29,10 +32,24 @@ export interface EncodedResponse extends Omit<HttpResponse, 'body'> {
   readonly closesConnection: boolean;
 }
 
-export type HttpServerPorts = Pick<
-  WebSocketListenerPorts,
-  'bodySizeMax' | 'bodiesSizeMax' | 'addresses' | 'admit' | 'serve' | 'screen' | 'elementQuotaOf' | 'rejected' | 'onException'
->;
+/** The settings and callbacks that an HTTP server needs from the gateway. */
+export interface HttpServerPorts {
+  readonly bodySizeMax: number;
+  /** Memory budget for all HTTP request bodies being received. Responses being sent have a separate budget of the same size. */
+  readonly bodiesSizeMax: number;
+  admit(host: string, origin: string, listener: ListenerKind): AdmissionResult;
+  readonly addresses: Pick<ClientAddresses, 'clientOf' | 'enterForwarded' | 'leaveForwarded' | 'limiterOf'>;
+  serve(request: HttpRequest): HttpResponse | Promise<HttpResponse>;
+  /** Called when a body has become large. Resolves with the response if the request will be rejected whatever its body is. */
+  screen?(head: Omit<HttpRequest, 'body'>): Promise<HttpResponse | undefined>;
+  /** The client's `quota.request.element.rate`, by its address. Rejected HTTP bodies are charged to it. */
+  elementQuotaOf(client: ClientTransport): Pick<TokenBucket, 'charge' | 'debtMs'>;
+  rejected(rejection: Rejection): void;
+  /** Called on an exception in a handshake or an HTTP request. The caller closes the connection. */
+  onException(error: unknown, address: string | undefined): void;
+  /** Called on an internal error in any other callback. The process must not continue. */
+  onFault(error: unknown): void;
+}
 
 /** The limit that the native listener applies to the head of a connection's first request. */
 export const headSizeMax = 8192;

@@ -17,12 +17,7 @@ export class UwsHttpServer implements HttpServer {
   #listening: uws.us_listen_socket | undefined;
   #isClosed = false;
 
-  constructor(
-    ports: HttpServerPorts & { onFault(error: unknown): void },
-    socketPath: string,
-    clients: RelayedClients,
-    library: HttpLibrary,
-  ) {
+  constructor(ports: HttpServerPorts, socketPath: string, clients: RelayedClients, library: HttpLibrary) {
     this.#socketPath = socketPath;
     this.#library = library;
     this.#dispatcher = new HttpDispatcher(ports);

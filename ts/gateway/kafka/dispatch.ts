@@ -8,8 +8,8 @@ import { saslAuthenticate, saslHandshake } from '@millrace/protocol/kafka/schema
 import { type Encoded, Writer } from '@millrace/protocol/kafka/writer';
 import { anonymous } from '@millrace/protocol/security/principal';
 import { Access } from '../authorization/access.js';
-import { clientName } from '../client-name.js';
 import { tooManyConnections } from '../quotas/connection-quota.js';
+import { clientName } from '../requests/client-name.js';
 import { inRequest, runInSteps, tooManyElements, watchRequest } from '../requests/queue.js';
 import { accessRules } from './access-rules.js';
 import type { ApiHandler, RequestContext } from './apis/handler.js';

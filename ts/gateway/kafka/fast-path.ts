@@ -6,7 +6,7 @@ import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import type { ClusterWatch, TopicRoute } from '../../model/ports.js';
 import type { Authorizer } from '../../model/security/authorizer.js';
 import type { FastPathConnection, FastPathCounters, FastPathRejection } from '../../native/fast-path.js';
-import type { FollowerReads } from '../follower-reads.js';
+import type { FollowerReads } from '../partitions/follower-reads.js';
 import type { ReplaceAllowance } from '../quotas/connection-quota.js';
 import type { QuotaEnforcer } from '../quotas/quota-enforcer.js';
 import { FastPathGrants } from '../sockets/fast-path-grants.js';

@@ -14,7 +14,7 @@ import type { SystemClock } from '../../model/ports.js';
 import type { Authenticator, Login, LoginClient, LoginResult, ScramChallenge } from '../../model/security/login.js';
 import { parseBearer, parsePlain } from '../../security/sasl-messages.js';
 import type { LoginSettings } from '../../security/settings.js';
-import { clientName } from '../client-name.js';
+import { clientName } from '../requests/client-name.js';
 import { watchRequest } from '../requests/queue.js';
 
 export interface SaslPorts {

@@ -8,14 +8,14 @@ import type { MemoryBudget } from '../../rpc/ring/memory-budget.js';
 import type { LoginSettings } from '../../security/settings.js';
 import { VisibleAssignment } from '../authorization/visible-assignment.js';
 import type { Operations } from '../operations/operations.js';
-import { ProducerSequenceGuard } from '../operations/sequence-guard.js';
+import { ProducerSequenceGuard } from '../partitions/sequence-guard.js';
 import { ConnectionQuota, tooManyConnections } from '../quotas/connection-quota.js';
 import type { RequestScheduler } from '../requests/scheduler.js';
 import { logHandshakeFailure, transportOf } from '../sockets/client-transport.js';
 import { noGrants } from '../sockets/fast-path-grants.js';
 import type { FastPathSockets } from '../sockets/fast-path-results.js';
 import { OversizeBuffers } from '../sockets/oversize-buffers.js';
-import { busiestMax, type TrafficSource } from '../traffic.js';
+import { busiestMax, type TrafficSource } from '../sockets/traffic.js';
 import { handlers } from './apis/index.js';
 import { anonymousIdentity, type Identity, SecuredIdentity, usesSasl } from './authentication.js';
 import {

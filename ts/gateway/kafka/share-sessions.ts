@@ -2,7 +2,7 @@ import { failed, ok, type Result } from '@millrace/common/result';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { shareLimits } from '@millrace/protocol/shares';
 import { type FetchedShare, partitionKeyOf, type SharedPartition, type ShareMember } from '../../model/groups/share-records.js';
-import type { Shares } from '../share/shares.js';
+import type { Shares } from '../operations/shares.js';
 
 /** Session epochs that have a special meaning in a request. */
 export const shareSessionEpochs = { open: 0, close: -1 } as const;

@@ -23,9 +23,9 @@ import {
   type NamedPartitions,
 } from '../../model/groups/group-members.js';
 import type { GroupResponse } from '../../model/groups/group-requests.js';
-import type { Deadline, Deadlines } from '../deadlines.js';
 import { type GroupRouting, groupFailure } from '../operations/group-routing.js';
 import { type Leave, leaveGroup } from '../operations/leave-group.js';
+import type { Deadline, Deadlines } from '../requests/deadlines.js';
 import { type MemberAssignment, Ownership } from './ownership.js';
 
 export interface Join extends Omit<ConsumerHeartbeat, 'memberEpoch' | 'owned' | 'rebalanceTimeoutMs' | 'topics'> {

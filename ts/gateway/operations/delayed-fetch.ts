@@ -2,8 +2,8 @@ import { ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Offset } from '@millrace/protocol/offset';
 import type { HeldRead, LargerBatch, PartitionDescription, PartitionOffsets, Tail } from '../../model/ports.js';
-import type { Deadline } from '../deadlines.js';
-import { offsetsOf, visibleEndOf } from '../isolation.js';
+import { offsetsOf, visibleEndOf } from '../partitions/isolation.js';
+import type { Deadline } from '../requests/deadlines.js';
 import { EntryFollower, type OnArrived } from './entry-follower.js';
 import type { FetchEntry, FetchedPartition, FetchPorts, FetchRequest, FetchResult } from './fetch-types.js';
 

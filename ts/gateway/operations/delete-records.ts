@@ -4,11 +4,11 @@ import { isInternalTopic } from '@millrace/protocol/internal-topics';
 import type { Offset } from '@millrace/protocol/offset';
 import { effectiveConfig, listOf } from '@millrace/protocol/topic-config';
 import type { Access } from '../authorization/access.js';
-import type { Leaders } from '../leaders.js';
-import type { Routing } from '../routing.js';
+import type { Leaders } from '../partitions/leaders.js';
+import type { Routing } from '../partitions/routing.js';
+import type { Start } from '../partitions/start.js';
+import { mapBoundedAsync } from '../requests/map-bounded.js';
 import { type ListedOffsets, listOffsets } from './list-offsets.js';
-import { mapBoundedAsync } from './map-bounded.js';
-import type { Start } from './start.js';
 
 export interface DeleteRecords {
   readonly topic: string;

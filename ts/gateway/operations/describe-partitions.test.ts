@@ -2,7 +2,7 @@ import { ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { expect, test } from 'vitest';
 import type { PartitionDescription } from '../../model/ports.js';
-import type { RoutedPartition } from '../routing.js';
+import type { RoutedPartition } from '../partitions/routing.js';
 import { describePartitions } from './describe-topic.js';
 
 type Done = (result: Result<PartitionDescription, Failure>) => void;

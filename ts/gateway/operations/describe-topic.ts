@@ -3,9 +3,9 @@ import type { ErrorName, Failure } from '@millrace/protocol/errors';
 import { noNode } from '../../model/cluster.js';
 import type { PartitionDescription, PartitionRoute, TieringState, TopicRoute } from '../../model/ports.js';
 import { remoteReadPending } from '../../model/tiering.js';
+import type { RoutedPartition } from '../partitions/routing.js';
+import { leaderCallsMax, mapBounded } from '../requests/map-bounded.js';
 import { onPartitions } from '../requests/queue.js';
-import type { RoutedPartition } from '../routing.js';
-import { leaderCallsMax, mapBounded } from './map-bounded.js';
 import type { Operations } from './operations.js';
 
 /** A partition's log, as its leader reports it. */

@@ -1,7 +1,7 @@
 import { ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Offset } from '@millrace/protocol/offset';
-import type { RoutedPartition } from '../routing.js';
+import type { RoutedPartition } from '../partitions/routing.js';
 
 export interface EpochEnd {
   /** The largest epoch that is at most the requested one. */

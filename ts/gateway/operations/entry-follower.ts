@@ -2,8 +2,8 @@ import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Isolation, Offset } from '@millrace/protocol/offset';
 import type { PartitionOffsets, Tail } from '../../model/ports.js';
-import { offsetsOf, visibleEndOf } from '../isolation.js';
-import type { TailFollower } from '../tails.js';
+import { offsetsOf, visibleEndOf } from '../partitions/isolation.js';
+import type { TailFollower } from '../partitions/tails.js';
 
 /**
  * Reports that `size` bytes arrived for the fetch's partition at `index`. An infinite size makes the fetch read its

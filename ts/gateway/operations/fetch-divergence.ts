@@ -3,9 +3,9 @@
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { PartitionDescription } from '../../model/ports.js';
+import { mapBounded } from '../requests/map-bounded.js';
 import { endOfEpoch } from './end-of-epoch.js';
 import type { FetchEntry, FetchedPartition } from './fetch-types.js';
-import { mapBounded } from './map-bounded.js';
 
 /**
  * Whether the entry needs a divergence check. The common case, the current leader epoch, does not, because that epoch has

@@ -1,7 +1,7 @@
 import { ok, type Result } from '@millrace/common/result';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { CommittedOffset, FetchedOffsets, FetchOffsetsRequest, GroupRejection } from '../../model/groups/group-requests.js';
-import type { Routing } from '../routing.js';
+import type { Routing } from '../partitions/routing.js';
 import type { Groups } from './groups.js';
 import { type NamedTopic, notFoundError, resolveTopic } from './missing-topics.js';
 import type { PartitionError } from './partition-requests.js';

@@ -3,9 +3,9 @@ import type { Failure } from '@millrace/protocol/errors';
 import type { Isolation, Offset } from '@millrace/protocol/offset';
 import type { HeldRead } from '../../model/ports.js';
 import type { MemoryBudget } from '../../rpc/ring/memory-budget.js';
-import type { Deadlines } from '../deadlines.js';
-import type { RoutedPartition } from '../routing.js';
-import type { Tails } from '../tails.js';
+import type { RoutedPartition } from '../partitions/routing.js';
+import type { Tails } from '../partitions/tails.js';
+import type { Deadlines } from '../requests/deadlines.js';
 import type { EpochEnd } from './end-of-epoch.js';
 
 /** One partition to read in a fetch. */

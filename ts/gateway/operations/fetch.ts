@@ -1,7 +1,7 @@
 import type { Offset } from '@millrace/protocol/offset';
 import type { Batches, HeldRead, LargerBatch } from '../../model/ports.js';
+import type { RoutedPartition } from '../partitions/routing.js';
 import { inRequest } from '../requests/queue.js';
-import type { RoutedPartition } from '../routing.js';
 import { DelayedFetch } from './delayed-fetch.js';
 import { findDivergences, mayHaveDiverged } from './fetch-divergence.js';
 import type { FetchPorts, FetchRequest, FetchResult } from './fetch-types.js';

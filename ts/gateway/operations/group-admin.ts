@@ -19,10 +19,10 @@ import { checkFeature } from '../../model/metadata-features.js';
 import type { Access } from '../authorization/access.js';
 import { auditedCommands } from '../authorization/audited-commands.js';
 import { visibleGroups } from '../authorization/web-rules.js';
+import { mapBoundedAsync } from '../requests/map-bounded.js';
 import { onWholeGroup } from '../requests/queue.js';
 import { describeTopic, type TopicUsage } from './describe-topic.js';
 import { groupFailure } from './group-routing.js';
-import { mapBoundedAsync } from './map-bounded.js';
 import type { Operations } from './operations.js';
 
 // The operator's view of groups of all types, for the WebSocket and REST handlers. Any node serves it for the whole cluster.

@@ -12,12 +12,12 @@ import type { Offset } from '@millrace/protocol/offset';
 import { actions } from '@millrace/protocol/security/actions';
 import type { Access } from '../authorization/access.js';
 import { ofVisibleTopics, withoutTopicNames } from '../authorization/web-rules.js';
+import type { Start } from '../partitions/start.js';
+import { mapBoundedAsync } from '../requests/map-bounded.js';
 import { onWholeGroup } from '../requests/queue.js';
 import { askCoordinator, byPartition, type GroupAdminPorts, type Outcome, progressOf } from './group-admin.js';
 import { mergeSelections } from './group-offsets.js';
 import { type ListedOffsets, listOffsets } from './list-offsets.js';
-import { mapBoundedAsync } from './map-bounded.js';
-import type { Start } from './start.js';
 
 /**
  * Sets the offsets of a group that has no members. Every new offset is worked out first, and all are stored in one request,

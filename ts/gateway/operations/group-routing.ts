@@ -5,13 +5,13 @@ import { isIsolated } from '../../model/cluster-health.js';
 import type { ForwardedOperation, GroupCall, ListGroupsCall, OperationCall } from '../../model/groups/group-calls.js';
 import type { GroupError } from '../../model/groups/group-errors.js';
 import type { GroupOperations, GroupRejection, GroupResponse, ListedGroup } from '../../model/groups/group-requests.js';
-import { isLeaderFailure, leaderWaitMs } from '../leader-waits.js';
-import { type Leaders, remoteShard } from '../leaders.js';
-import { callRemote } from '../remote-calls.js';
+import { isLeaderFailure, leaderWaitMs } from '../partitions/leader-waits.js';
+import { type Leaders, remoteShard } from '../partitions/leaders.js';
+import { callRemote } from '../partitions/remote-calls.js';
+import type { RoutedPartition } from '../partitions/routing.js';
+import { mapBounded } from '../requests/map-bounded.js';
 import { inRequest } from '../requests/queue.js';
-import type { RoutedPartition } from '../routing.js';
 import type { Groups } from './groups.js';
-import { mapBounded } from './map-bounded.js';
 
 /** The coordinator's errors that only Kafka's protocol has, and what WebSocket and REST clients get instead. */
 const counterparts: Readonly<Partial<Record<GroupError | ErrorName, Required<Pick<Failure, 'error' | 'message'>>>>> = {

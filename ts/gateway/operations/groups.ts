@@ -13,10 +13,10 @@ import type {
 } from '../../model/groups/group-requests.js';
 import { partitionOfGroup } from '../../model/groups/partition-of-group.js';
 import type { PartitionRoute } from '../../model/ports.js';
+import type { Routing } from '../partitions/routing.js';
 import { inRequest } from '../requests/queue.js';
-import type { Routing } from '../routing.js';
+import { SerialTasks } from '../requests/serial-tasks.js';
 import { InternalTopic } from './internal-topic.js';
-import { SerialTasks } from './serial-tasks.js';
 
 /**
  * The most partitions that one request to a coordinator changes. A coordinator handles a request in one step, and the request must

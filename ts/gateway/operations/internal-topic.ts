@@ -1,8 +1,8 @@
 import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicRoute } from '../../model/ports.js';
+import type { Routing } from '../partitions/routing.js';
 import { inRequest } from '../requests/queue.js';
-import type { Routing } from '../routing.js';
 
 /** A coordinators' topic, which is created when a request first needs it. */
 export class InternalTopic {

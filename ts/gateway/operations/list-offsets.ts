@@ -3,11 +3,11 @@ import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Isolation, Offset } from '@millrace/protocol/offset';
 import type { FoundOffset, PartitionDescription } from '../../model/ports.js';
-import type { Leaders } from '../leaders.js';
+import type { Leaders } from '../partitions/leaders.js';
+import type { RoutedPartition } from '../partitions/routing.js';
+import { findStartWithin, type Start, type StartLookup } from '../partitions/start.js';
+import { leaderCallsMax, mapBounded } from '../requests/map-bounded.js';
 import { onPartitions } from '../requests/queue.js';
-import type { RoutedPartition } from '../routing.js';
-import { leaderCallsMax, mapBounded } from './map-bounded.js';
-import { findStartWithin, type Start, type StartLookup } from './start.js';
 
 type Done = (result: Result<FoundOffset | undefined, Failure>) => void;
 

@@ -4,7 +4,7 @@ import type { Failure } from '@millrace/protocol/errors';
 import { noNode, type QuorumDescription } from '../../model/cluster.js';
 import { clusterStatus } from '../../model/cluster-health.js';
 import type { TopicRoute } from '../../model/ports.js';
-import type { Routing } from '../routing.js';
+import type { Routing } from '../partitions/routing.js';
 import type { MissingTopics } from './missing-topics.js';
 import type { Operations } from './operations.js';
 

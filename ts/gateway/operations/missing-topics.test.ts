@@ -2,7 +2,7 @@ import { ok } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { expect, test } from 'vitest';
 import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
-import type { Routing } from '../routing.js';
+import type { Routing } from '../partitions/routing.js';
 import { MissingTopics } from './missing-topics.js';
 
 const routing = { topic: () => undefined, view: { autoCreateTopics: true } } as unknown as Routing;

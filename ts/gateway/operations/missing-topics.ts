@@ -2,9 +2,9 @@ import type { ErrorName, Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
 import type { TopicRoute } from '../../model/ports.js';
+import type { Routing } from '../partitions/routing.js';
+import { inFlightMax } from '../requests/map-bounded.js';
 import { inRequest } from '../requests/queue.js';
-import type { Routing } from '../routing.js';
-import { inFlightMax } from './map-bounded.js';
 
 /** A request's reference to a topic. The id takes precedence if present. */
 export interface NamedTopic {

@@ -6,13 +6,20 @@ import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Offset } from '@millrace/protocol/offset';
 import type { Batches, PartitionDescription, PartitionOffsets } from '../../model/ports.js';
-import { offsetsOf } from '../isolation.js';
-import { leaderWaitMs } from '../leader-waits.js';
-import type { RoutedPartition } from '../routing.js';
-import { withoutAborted } from './aborted-batches.js';
+import { withoutAborted } from '../partitions/aborted-batches.js';
+import { offsetsOf } from '../partitions/isolation.js';
+import { leaderWaitMs } from '../partitions/leader-waits.js';
+import type { RoutedPartition } from '../partitions/routing.js';
+import {
+  checkPosition,
+  type Divergence,
+  findCommonOffset,
+  type Position,
+  readableEndOf,
+  type StartLookup,
+} from '../partitions/start.js';
 import type { FetchRequest } from './fetch-types.js';
 import type { Operations } from './operations.js';
-import { checkPosition, type Divergence, findCommonOffset, type Position, readableEndOf, type StartLookup } from './start.js';
 
 export interface PartitionFetchRequest extends Position, Pick<FetchRequest, 'sizeMax' | 'sizeMin' | 'waitMs' | 'isolation'> {
   readonly topic: string;

@@ -3,7 +3,7 @@ import type { ErrorName } from '@millrace/protocol/errors';
 import type { GroupError } from '../../model/groups/group-errors.js';
 import type { PartitionOutcomes } from '../../model/groups/group-requests.js';
 import type { TopicRoute } from '../../model/ports.js';
-import type { Routing } from '../routing.js';
+import type { Routing } from '../partitions/routing.js';
 import { type NamedTopic, notFoundError, resolveTopic } from './missing-topics.js';
 
 /** The outcome for one requested partition. `undefined` means success. */

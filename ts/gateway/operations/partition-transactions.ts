@@ -7,11 +7,11 @@ import type { TopicPartition } from '@millrace/protocol/ids';
 import type { TransactionMarker } from '@millrace/protocol/records/marker';
 import type { OpenTransaction, SubmitStatus, TransactionPort } from '../../model/ports.js';
 import type { OpenPartitionTransaction, TransactionPartitions } from '../../model/transactions.js';
-import { type Leaders, remoteShard } from '../leaders.js';
-import { callRemote } from '../remote-calls.js';
-import type { RoutedPartition, Routing } from '../routing.js';
-import type { ShardCalls } from '../shard-calls.js';
-import { mapBounded } from './map-bounded.js';
+import { type Leaders, remoteShard } from '../partitions/leaders.js';
+import { callRemote } from '../partitions/remote-calls.js';
+import type { RoutedPartition, Routing } from '../partitions/routing.js';
+import type { ShardCalls } from '../partitions/shard-calls.js';
+import { mapBounded } from '../requests/map-bounded.js';
 
 type Done<T> = (result: Result<T, Failure>) => void;
 

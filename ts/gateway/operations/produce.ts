@@ -5,23 +5,23 @@ import { auditTopic, isInternalTopic } from '@millrace/protocol/internal-topics'
 import type { TopicCompression } from '@millrace/protocol/produce-rules';
 import { attributeBits, isTransactionalBatch, layout } from '@millrace/protocol/records/header';
 import type { Durability } from '../../model/config/topic-settings.js';
-import type { Appended, NodeView, RecordProcessor, SystemClock, TransactionContext } from '../../model/ports.js';
-import type { CancelHandle } from '../call-queue.js';
-import type { Deadline, Deadlines } from '../deadlines.js';
-import { leaderWaitMs } from '../leader-waits.js';
-import { type Leaders, mustWait, remoteShard, waitKeyOf } from '../leaders.js';
+import type { Appended, NodeView, RecordProcessor, StoredBatch, SystemClock, TransactionContext } from '../../model/ports.js';
+import type { KeyCheck } from '../authorization/key-limited-writes.js';
+import type { CancelHandle } from '../partitions/call-queue.js';
+import { leaderWaitMs } from '../partitions/leader-waits.js';
+import { type Leaders, mustWait, remoteShard, waitKeyOf } from '../partitions/leaders.js';
+import type { RoutedPartition } from '../partitions/routing.js';
+import type { SequenceCheck } from '../partitions/sequence-guard.js';
+import type { Deadline, Deadlines } from '../requests/deadlines.js';
 import { inRequest } from '../requests/queue.js';
-import type { RoutedPartition } from '../routing.js';
 import type { MissingTopics } from './missing-topics.js';
 import { Recompressor } from './recompressor.js';
 import type { SchemaValidator } from './schema-validator.js';
-import type { SequenceCheck } from './sequence-guard.js';
 import {
   checkImportable,
   checkWritable,
   ExpansionBudget,
   type ImportTerms,
-  type KeyCheck,
   RecordErrorBudget,
   validateRecords,
 } from './topic-record-rules.js';
@@ -71,10 +71,6 @@ export interface ProduceRequest {
   /** How many invalid records the results may name in total, besides the first of each batch. The default is 0. */
   readonly furtherRecordsMax?: number;
   readonly entries: readonly ProduceEntry[];
-}
-
-export interface StoredBatch extends Appended {
-  readonly isLogAppendTime: boolean;
 }
 
 /** A value of `undefined` means that the batch was accepted with acks=none, so nothing more is known. */

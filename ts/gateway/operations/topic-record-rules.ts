@@ -4,7 +4,8 @@ import type { ProduceRules } from '@millrace/protocol/produce-rules';
 import { BatchHeader, compressionIdOf } from '@millrace/protocol/records/header';
 import type { ImportContext, InvalidRecord, RecordProcessor, SystemClock, TopicRoute } from '../../model/ports.js';
 import { isReadOnlyEpoch } from '../../model/read-only.js';
-import type { RoutedPartition } from '../routing.js';
+import type { KeyCheck } from '../authorization/key-limited-writes.js';
+import type { RoutedPartition } from '../partitions/routing.js';
 import { isIntact } from './intact-batch.js';
 
 // Decides whether a partition takes producers' batches or imports. The store enforces the same, but cannot explain it.
@@ -40,9 +41,6 @@ export function checkImportable(
 const freeRatio = 16;
 const batchExpansionMin = 1 << 20;
 const requestExpansionMax = 8 << 20;
-
-/** Returns an error unless the client may write every record of a batch. */
-export type KeyCheck = (header: BatchHeader, batch: Uint8Array) => Failure | undefined;
 
 /**
  * Limits what the batches of one produce request may expand to, on topics whose rules make the gateway decompress them.

@@ -12,7 +12,7 @@ import type {
   TransactionResponse,
 } from '../../model/transactions.js';
 import type { Access } from '../authorization/access.js';
-import { mapBoundedAsync } from './map-bounded.js';
+import { mapBoundedAsync } from '../requests/map-bounded.js';
 import type { Operations } from './operations.js';
 import { byAge, joinTransactions, openStates, stillOpen, untrackedStatuses } from './transaction-statuses.js';
 

@@ -11,9 +11,9 @@ import {
   type TransactionCoordinator,
   transactionalIdProblem,
 } from '../../model/transactions.js';
-import { leaderWaitMs } from '../leader-waits.js';
-import { type Leaders, remoteShard } from '../leaders.js';
-import { callRemote } from '../remote-calls.js';
+import { leaderWaitMs } from '../partitions/leader-waits.js';
+import { type Leaders, remoteShard } from '../partitions/leaders.js';
+import { callRemote } from '../partitions/remote-calls.js';
 import { InternalTopic } from './internal-topic.js';
 
 export interface TransactionRoutingOptions {

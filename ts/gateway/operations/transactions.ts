@@ -13,10 +13,10 @@ import type {
   TransactionRequest,
   TransactionResponse,
 } from '../../model/transactions.js';
-import type { Leaders } from '../leaders.js';
+import type { Leaders } from '../partitions/leaders.js';
+import type { RoutedPartition } from '../partitions/routing.js';
+import { mapBounded } from '../requests/map-bounded.js';
 import { inRequest } from '../requests/queue.js';
-import type { RoutedPartition } from '../routing.js';
-import { mapBounded } from './map-bounded.js';
 import { concatResults, listOpen, writeMarker } from './partition-transactions.js';
 import type { ProducerOwners } from './producer-owners.js';
 import { TransactionRouting, type TransactionRoutingOptions } from './transaction-routing.js';

@@ -2,7 +2,7 @@ import { setImmediate } from 'node:timers/promises';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { expect, test } from 'vitest';
-import type { RoutedPartition } from '../routing.js';
+import type { RoutedPartition } from '../partitions/routing.js';
 import { VerificationQueues } from './verification-queues.js';
 
 const routed = { route: { topicId: 't', partition: 0 } } as unknown as RoutedPartition;

@@ -1,7 +1,7 @@
 import type { Failure } from '@millrace/protocol/errors';
 import { partitionIdKey } from '@millrace/protocol/ids';
-import type { CancelHandle } from '../call-queue.js';
-import type { RoutedPartition } from '../routing.js';
+import type { CancelHandle } from '../partitions/call-queue.js';
+import type { RoutedPartition } from '../partitions/routing.js';
 import type { Claim, Verifier } from './verifier.js';
 
 /** The source of batches whose order must be kept: a connection, or else a producer ID. */

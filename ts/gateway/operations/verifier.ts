@@ -3,7 +3,7 @@ import type { Failure } from '@millrace/protocol/errors';
 import type { ProducerIdentity } from '@millrace/protocol/records/marker';
 import type { TransactionContext } from '../../model/ports.js';
 import type { AddedPartition, TransactionCall } from '../../model/transactions.js';
-import type { RoutedPartition } from '../routing.js';
+import type { RoutedPartition } from '../partitions/routing.js';
 import { callLocal } from './partition-transactions.js';
 import type { ProducerOwners } from './producer-owners.js';
 

@@ -2,7 +2,7 @@
 // the shares of all connections to a shard leave half of its queue to this node's own clients.
 
 import type { ClusterView } from '../../model/ports.js';
-import type { CallLimits } from '../call-queue.js';
+import type { CallLimits } from '../partitions/call-queue.js';
 import type { GatewaySettings } from '../settings.js';
 import { readSizeMax, type Window } from './protocol.js';
 

@@ -3,9 +3,9 @@
 import { failed, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Appended } from '../../model/ports.js';
-import type { LeaderWaits } from '../leader-waits.js';
 import type { Produce } from '../operations/produce.js';
-import type { RoutedPartition, Routing } from '../routing.js';
+import type { LeaderWaits } from '../partitions/leader-waits.js';
+import type { RoutedPartition, Routing } from '../partitions/routing.js';
 import type { AppendFields, Target } from './protocol.js';
 
 export interface LeaderPorts {

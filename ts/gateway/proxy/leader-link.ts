@@ -3,8 +3,8 @@ import type { Failure } from '@millrace/protocol/errors';
 import type { Appended } from '../../model/ports.js';
 import type { ForwarderEvent, NativeForwarding } from '../../native/fast-path.js';
 import type { PeerShard } from '../../native/replication.js';
-import type { Deadlines } from '../deadlines.js';
-import { leaderWaitMs } from '../leader-waits.js';
+import { leaderWaitMs } from '../partitions/leader-waits.js';
+import type { Deadlines } from '../requests/deadlines.js';
 import { type FastPathSockets, resultOf } from '../sockets/fast-path-results.js';
 import type { AppendFields, Target, Window } from './protocol.js';
 

@@ -18,10 +18,10 @@ import type {
 } from '../../model/ports.js';
 import type { PeerShard } from '../../native/replication.js';
 import { PendingRequests } from '../../rpc/pending-requests.js';
-import type { Deadlines } from '../deadlines.js';
-import { offsetsOf } from '../isolation.js';
 import type { EpochEnd } from '../operations/end-of-epoch.js';
-import type { ForwardedCall, RemoteShardPort } from '../remote-calls.js';
+import { offsetsOf } from '../partitions/isolation.js';
+import type { ForwardedCall, RemoteShardPort } from '../partitions/remote-calls.js';
+import type { Deadlines } from '../requests/deadlines.js';
 import type { LeaderLink } from './leader-link.js';
 import {
   headerSizeMax,

@@ -2,9 +2,9 @@ import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { partitionIdKey } from '@millrace/protocol/ids';
 import type { PartitionOffsets, ReadResult, Tail } from '../../model/ports.js';
-import { hasAdvanced, offsetsOf } from '../isolation.js';
-import type { RoutedPartition } from '../routing.js';
-import type { TailFollower, Tails } from '../tails.js';
+import { hasAdvanced, offsetsOf } from '../partitions/isolation.js';
+import type { RoutedPartition } from '../partitions/routing.js';
+import type { TailFollower, Tails } from '../partitions/tails.js';
 import type { Channel } from './channel.js';
 import { type ReadHeader, readSizeMax, type ToGateway } from './protocol.js';
 

@@ -32,7 +32,7 @@ import {
   typed,
   unchecked,
 } from '../../rpc/schema.js';
-import { acknowledgementsProblem, memberProblem } from '../share/checks.js';
+import { acknowledgementsProblem, memberProblem } from '../operations/share-checks.js';
 
 interface FetchedHeader extends SharedPartition {
   readonly result: Result<{ readonly ranges: readonly DeliveredRange[]; readonly size: number }, Failure>;

@@ -12,7 +12,7 @@ import type { GroupOperations, GroupResponse } from '../../model/groups/group-re
 import { type FetchedShare, partitionKeyOf, type SharedPartition, type ShareMember } from '../../model/groups/share-records.js';
 import { groupFailure } from '../operations/group-routing.js';
 import type { Operations } from '../operations/operations.js';
-import type { Start } from '../operations/start.js';
+import type { Start } from '../partitions/start.js';
 import { inRequest } from '../requests/queue.js';
 import { type EnsuredOffsets, ensureStartOffsets } from './start-offsets.js';
 

@@ -5,9 +5,9 @@ import type { SharedPartition } from '../../model/groups/share-records.js';
 import { groupFailure } from '../operations/group-routing.js';
 import { partitionsPerRequestMax } from '../operations/groups.js';
 import { type ListedOffsets, listOffsets } from '../operations/list-offsets.js';
-import { mapBoundedAsync } from '../operations/map-bounded.js';
 import type { Operations } from '../operations/operations.js';
-import type { Start } from '../operations/start.js';
+import type { Start } from '../partitions/start.js';
+import { mapBoundedAsync } from '../requests/map-bounded.js';
 import { configuredStart } from '../share/durable-state.js';
 
 export interface EnsuredOffsets {

@@ -19,8 +19,8 @@ import { anonymousName, type Principal } from '@millrace/protocol/security/princ
 import type { ClusterWatch, DebugLog } from '../../model/ports.js';
 import type { Authorizer } from '../../model/security/authorizer.js';
 import { createSharedTable, SharedTable, type SharedTableMemory } from '../../rpc/ring/shared-table.js';
-import { SerialTasks } from '../operations/serial-tasks.js';
 import { TokenBucket } from '../quotas/token-bucket.js';
+import { SerialTasks } from './serial-tasks.js';
 
 export interface RequestSettings {
   readonly elementsMax: number;

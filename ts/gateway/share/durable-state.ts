@@ -6,10 +6,10 @@ import type { GroupConfig } from '../../model/config/group-config.js';
 import type { GroupRejection } from '../../model/groups/group-requests.js';
 import type { SharePartitionKey, ShareState } from '../../model/groups/share-requests.js';
 import type { PartitionDescription } from '../../model/ports.js';
-import { isViewCurrent } from '../leaders.js';
 import type { GroupRouting } from '../operations/group-routing.js';
-import { findCommonOffset, findStartWithin, type Start } from '../operations/start.js';
-import type { RoutedPartition } from '../routing.js';
+import { isViewCurrent } from '../partitions/leaders.js';
+import type { RoutedPartition } from '../partitions/routing.js';
+import { findCommonOffset, findStartWithin, type Start } from '../partitions/start.js';
 import type { InFlightWindow } from './window.js';
 
 export type StateStore = Pick<GroupRouting, 'forward'>;

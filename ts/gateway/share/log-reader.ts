@@ -4,9 +4,9 @@ import type { Isolation, Offset } from '@millrace/protocol/offset';
 import { BatchHeader } from '@millrace/protocol/records/header';
 import type { AcquiredRecords, DeliveredRange } from '../../model/groups/share-records.js';
 import type { CopyInto, PartitionDescription, ReadResult } from '../../model/ports.js';
-import { visibleEndOf } from '../isolation.js';
-import { withoutAborted } from '../operations/aborted-batches.js';
-import type { RoutedPartition } from '../routing.js';
+import { withoutAborted } from '../partitions/aborted-batches.js';
+import { visibleEndOf } from '../partitions/isolation.js';
+import type { RoutedPartition } from '../partitions/routing.js';
 import type { BatchSpan, Claim, InFlightWindow, WindowRules } from './window.js';
 
 export interface LogRead {

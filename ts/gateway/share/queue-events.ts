@@ -1,7 +1,7 @@
 import type { Clock } from '@millrace/common/clock';
 import type { Failure } from '@millrace/protocol/errors';
 import type { DebugLog } from '../../model/ports.js';
-import type { RoutedPartition } from '../routing.js';
+import type { RoutedPartition } from '../partitions/routing.js';
 import { type Skipped, unfinishedMax } from './window.js';
 
 /** How many records of a topic a share group has skipped for one reason. */

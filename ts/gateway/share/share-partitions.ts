@@ -13,11 +13,11 @@ import {
   type ShareMember,
 } from '../../model/groups/share-records.js';
 import type { DebugLog } from '../../model/ports.js';
-import { SerialTasks } from '../operations/serial-tasks.js';
+import type { RoutedPartition, Routing } from '../partitions/routing.js';
+import { Alarm } from '../requests/alarm.js';
 import { type RequestQueue, runInSteps, runningQueue } from '../requests/queue.js';
-import type { RoutedPartition, Routing } from '../routing.js';
+import { SerialTasks } from '../requests/serial-tasks.js';
 import type { AdmissionsTotal } from './admissions.js';
-import { Alarm } from './alarm.js';
 import { notHeld, SharePartition, type SharePartitionPorts } from './share-partition.js';
 
 export interface SharePartitionsPorts extends SharePartitionPorts {

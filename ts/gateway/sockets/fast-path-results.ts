@@ -1,12 +1,11 @@
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { ErrorName, Failure } from '@millrace/protocol/errors';
 import { offset } from '@millrace/protocol/offset';
-import type { Appended } from '../../model/ports.js';
+import type { Appended, StoredBatch } from '../../model/ports.js';
 import type { FastPath, Outcome } from '../../native/fast-path.js';
 import { decodeRejectionReason, type RejectionReason } from '../../native/log-events.js';
 import type { PeerShard } from '../../native/replication.js';
 import { failure as failureSchema, parseJson } from '../../rpc/schema.js';
-import type { StoredBatch } from '../operations/produce.js';
 
 /** What the hosting thread provides to a server that uses the fast path. */
 export interface FastPathSockets {

@@ -1,7 +1,7 @@
 import { assert } from '@millrace/common/assert';
 import type { Clock } from '@millrace/common/clock';
-import type { Deadline, Deadlines } from '../deadlines.js';
-import type { Frame } from '../frame.js';
+import type { Deadline, Deadlines } from '../requests/deadlines.js';
+import type { Frame } from '../sockets/frame.js';
 
 // Back-pressure for WebSocket connections: bounds how much sent data can remain buffered in this process. Each connection is
 // charged for what may be in its send buffer, which is the size last observed there plus the grant for its read. All

@@ -1,6 +1,6 @@
 import type { Clock } from '@millrace/common/clock';
 import { type CursorEvent, type CursorSettings, type NativeCursors, openCursors } from '../../native/cursors.js';
-import type { Deadline, Deadlines } from '../deadlines.js';
+import type { Deadline, Deadlines } from '../requests/deadlines.js';
 import type { SendBudget } from './backpressure.js';
 import { runSteps, type Steps, type Turns } from './steps.js';
 

@@ -1,8 +1,8 @@
 import { topicIdBytes } from '@millrace/protocol/ids';
 import { pushFrame } from '@millrace/protocol/proto/messages';
 import type { Batches, PartitionOffsets, TopicRoute } from '../../model/ports.js';
-import type { Frame } from '../frame.js';
-import type { RoutedPartition } from '../routing.js';
+import type { RoutedPartition } from '../partitions/routing.js';
+import type { Frame } from '../sockets/frame.js';
 
 /** Re-reads the same batches into a private buffer. Passes `undefined` if they no longer exist. */
 export type Reread = (routed: RoutedPartition, batches: Batches, done: (bytes: Uint8Array | undefined) => void) => void;

@@ -11,9 +11,9 @@ import { type SparseRecord, sparseBatch } from '@millrace/protocol/records/spars
 import { effectiveConfig } from '@millrace/protocol/topic-config';
 import type { Batches } from '../../model/ports.js';
 import type { Access } from '../authorization/access.js';
-import type { Deadline } from '../deadlines.js';
+import type { RoutedPartition, Routing } from '../partitions/routing.js';
+import type { Deadline } from '../requests/deadlines.js';
 import { runningQueue } from '../requests/queue.js';
-import type { RoutedPartition, Routing } from '../routing.js';
 import { Flow, type SocketWriter } from './backpressure.js';
 import { Outlet } from './outlet.js';
 import type { Push, SubscriberEvent } from './ports.js';

@@ -5,12 +5,12 @@ import type { TopicId } from '@millrace/protocol/ids';
 import type { Isolation, Offset } from '@millrace/protocol/offset';
 import type { PartitionDescription, PartitionOffsets, TopicRoute } from '../../model/ports.js';
 import type { CursorEvent, CursorPosition } from '../../native/cursors.js';
-import type { CancelHandle } from '../call-queue.js';
-import type { Deadline } from '../deadlines.js';
-import { isAtFollower } from '../follower-reads.js';
-import { hasAdvanced, offsetsOf, visibleEndOf } from '../isolation.js';
-import { isLeaderFailure, leaderWaitMs } from '../leader-waits.js';
-import { mustWait, remoteShard, waitKeyOf } from '../leaders.js';
+import type { CancelHandle } from '../partitions/call-queue.js';
+import { isAtFollower } from '../partitions/follower-reads.js';
+import { hasAdvanced, offsetsOf, visibleEndOf } from '../partitions/isolation.js';
+import { isLeaderFailure, leaderWaitMs } from '../partitions/leader-waits.js';
+import { mustWait, remoteShard, waitKeyOf } from '../partitions/leaders.js';
+import type { RoutedPartition } from '../partitions/routing.js';
 import {
   type Divergence,
   findStart,
@@ -19,8 +19,8 @@ import {
   type ResolvedStart,
   readableEndOf,
   type Start,
-} from '../operations/start.js';
-import type { RoutedPartition } from '../routing.js';
+} from '../partitions/start.js';
+import type { Deadline } from '../requests/deadlines.js';
 import type { CatchUpReader, Flow } from './backpressure.js';
 import type { CursorEventTarget } from './cursors.js';
 import { type CatchUpRead, contentOf, type Feed, type FeedMember } from './feed.js';

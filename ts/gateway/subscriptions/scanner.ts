@@ -6,8 +6,8 @@ import { BatchHeader, hasValidCrc, recordsOf } from '@millrace/protocol/records/
 import { absent, RecordScan } from '@millrace/protocol/records/scan';
 import type { Batches, Decompressed, PartitionOffsets, ReadResult, RecordProcessor } from '../../model/ports.js';
 import { hasGaps, type NativeScan } from '../../native/cursors.js';
-import { withoutAborted } from '../operations/aborted-batches.js';
-import type { RoutedPartition } from '../routing.js';
+import { withoutAborted } from '../partitions/aborted-batches.js';
+import type { RoutedPartition } from '../partitions/routing.js';
 import { Semaphore, type Steps, waitFor } from './steps.js';
 
 /** A private copy of consecutive batches. The batches of aborted transactions are empty. */

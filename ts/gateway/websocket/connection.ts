@@ -12,13 +12,12 @@ import { anonymous, type Principal } from '@millrace/protocol/security/principal
 import type { ClientTransport } from '../../model/config/listeners.js';
 import type { Batches, DebugLog } from '../../model/ports.js';
 import { Access } from '../authorization/access.js';
-import { clientName } from '../client-name.js';
-import { type Frame, frameOf } from '../frame.js';
 import { ConnectionMembers, type Members } from '../members/members.js';
 import type { Operations } from '../operations/operations.js';
 import { ConnectionQueues } from '../queues/connection-queues.js';
 import type { ClientMeter } from '../quotas/client-meter.js';
 import { ConnectionQuota, type ReplaceAllowance, tooManyConnections } from '../quotas/connection-quota.js';
+import { clientName } from '../requests/client-name.js';
 import {
   type DecodedRequest,
   type ReceiveBuffer,
@@ -29,6 +28,7 @@ import {
 } from '../requests/queue.js';
 import type { RequestScheduler } from '../requests/scheduler.js';
 import { type ConnectionGrants, type FastPathGrants, noGrants } from '../sockets/fast-path-grants.js';
+import { type Frame, frameOf } from '../sockets/frame.js';
 import { Flow, type FlowOwner, type SocketWriter } from '../subscriptions/backpressure.js';
 import { withBatches } from '../subscriptions/framer.js';
 import type { SubscriberEvent } from '../subscriptions/ports.js';

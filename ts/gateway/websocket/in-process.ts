@@ -4,7 +4,7 @@
 import type { MessagePort } from 'node:worker_threads';
 import { inProcessTransport } from '../../model/config/listeners.js';
 import type { CopyInto } from '../../model/ports.js';
-import { type Frame, frameOf } from '../frame.js';
+import { type Frame, frameOf } from '../sockets/frame.js';
 import type { Socket } from './connection.js';
 import type { SocketEvents } from './listener.js';
 

@@ -1,19 +1,16 @@
 import { formatAddress } from '@millrace/common/quantities';
-import type { ClientTransport, ListenerKind } from '../../model/config/listeners.js';
-import type { AdmissionResult } from '../http/admission.js';
-import type { HttpRequest, HttpResponse } from '../http/message.js';
-import type { TokenBucket } from '../quotas/token-bucket.js';
+import type { ClientTransport } from '../../model/config/listeners.js';
+import type { Rejection } from '../http/admission.js';
+import type { HttpServerPorts } from '../http/server.js';
 import type { ReceiveBuffer } from '../requests/queue.js';
 import type { GatewayListenerSettings } from '../settings.js';
-import type { ClientAddresses } from '../sockets/client-addresses.js';
 import type { Socket } from './connection.js';
 import type { AppendResult } from './messages/produce.js';
 
-export const path = '/v1';
 export const subprotocol = 'millrace.v1';
 
 /** The settings and callbacks that a listener needs from the gateway. */
-export interface WebSocketListenerPorts {
+export interface WebSocketListenerPorts extends HttpServerPorts {
   readonly listeners: readonly GatewayListenerSettings[];
   /** A larger message closes its connection without an error message, and no memory is allocated for it. */
   readonly messageSizeMax: number;
@@ -24,10 +21,6 @@ export interface WebSocketListenerPorts {
    * Close frame.
    */
   readonly idleMsMax: number;
-  readonly bodySizeMax: number;
-  /** Memory budget for all HTTP request bodies being received. Responses being sent have a separate budget of the same size. */
-  readonly bodiesSizeMax: number;
-  admit(host: string, origin: string, listener: ListenerKind): AdmissionResult;
   /**
    * Counts a client against the connection limits, or returns the reason to reject it. After a success the caller must call `open`.
    * Checking and counting are one step, because other threads take from the same limits.
@@ -35,19 +28,8 @@ export interface WebSocketListenerPorts {
   enter(client: ClientTransport): UpgradeRejection | undefined;
   /** Registers a connection that `enter` has counted. Returns `undefined` if its address opens connections too quickly. */
   open(socket: Socket): SocketEvents | undefined;
-  readonly addresses: Pick<ClientAddresses, 'clientOf' | 'enterForwarded' | 'leaveForwarded' | 'limiterOf'>;
-  serve(request: HttpRequest): HttpResponse | Promise<HttpResponse>;
-  /** Called when a body has become large. Resolves with the response if the request will be rejected whatever its body is. */
-  screen?(head: Omit<HttpRequest, 'body'>): Promise<HttpResponse | undefined>;
-  /** The client's `quota.request.element.rate`, by its address. Rejected HTTP bodies are charged to it. */
-  elementQuotaOf(client: ClientTransport): Pick<TokenBucket, 'charge' | 'debtMs'>;
-  rejected(rejection: Rejection): void;
   /** Counts a rejection that the caller logs itself. */
   countRejection(by: Rejection['by']): void;
-  /** Called on an exception in a handshake or an HTTP request. The caller closes the connection. */
-  onException(error: unknown, address: string | undefined): void;
-  /** Called on an internal error in any other callback. The process must not continue. */
-  onFault(error: unknown): void;
 }
 
 export interface SocketEvents {
@@ -74,38 +56,9 @@ export interface SocketEvents {
   onFastPathRejection(requestId: number, results: readonly AppendResult[]): void;
 }
 
-/** Reasons for rejecting a connection or HTTP request. `protocol` means that the client uses an unsupported protocol. */
-export const rejectionKinds = [
-  'host',
-  'origin',
-  'protocol',
-  'too-many-connections',
-  'too-many-per-address',
-  'io',
-  'tls-handshake',
-  'tls-timeout',
-] as const;
-
-export interface Rejection {
-  readonly by: (typeof rejectionKinds)[number];
-  readonly reason: string;
-  /** The client's address, if known. */
-  readonly address: string | undefined;
-}
-
 /** The error message for a failure to listen. */
 export function listenErrorMessage(wanted: GatewayListenerSettings): string {
   return `${formatAddress(wanted)} is in use or is not an address of this machine; choose another with --${wanted.isAdmin ? 'admin-' : ''}gateway`;
-}
-
-/** Whether a comma-separated header value contains the token `wanted`, ignoring case. */
-export function hasToken(list: string, wanted: string): boolean {
-  return list.split(',').some((name) => name.trim().toLowerCase() === wanted);
-}
-
-/** Whether this is a WebSocket upgrade request, valid or not. */
-export function isHandshake(method: string, target: string, upgrade: string): boolean {
-  return method === 'GET' && target === path && hasToken(upgrade, 'websocket');
 }
 
 export interface UpgradeRejection extends Omit<Rejection, 'address'> {

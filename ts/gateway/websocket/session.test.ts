@@ -1,6 +1,7 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { type BodyName, type Incoming, Session, type SessionLimits } from './session.js';
+import type { SessionLimits } from '../settings.js';
+import { type BodyName, type Incoming, Session } from './session.js';
 
 const limits: SessionLimits = {
   messageSizeMax: 1000,

@@ -1,5 +1,6 @@
 import { type ErrorName, errors, type Failure } from '@millrace/protocol/errors';
 import type { ClientMessage } from '@millrace/protocol/proto/generated/messages';
+import type { SessionLimits } from '../settings.js';
 
 // The protocol state machine of one WebSocket connection. It tracks which messages are allowed next and which requests are
 // in flight. It does no I/O: each event returns a verdict, which the connection carries out.
@@ -13,22 +14,6 @@ import type { ClientMessage } from '@millrace/protocol/proto/generated/messages'
 // An invalid request gets an error response. A protocol violation closes the connection.
 
 export type BodyName = NonNullable<ClientMessage['body']>;
-
-/** The limits that the server announces in Welcome and enforces. */
-export interface SessionLimits {
-  readonly messageSizeMax: number;
-  readonly batchSizeMax: number;
-  readonly requestsMax: number;
-  readonly produceSizeInFlightMax: number;
-  readonly subscriptionsMax: number;
-  readonly creditMax: number;
-  readonly fetchSizeMax: number;
-  readonly idleMsMax: number;
-  /** How long a connection may take to send Hello and log in. Not announced. */
-  readonly helloMsMax: number;
-  /** Maximum size of a message before Welcome, if that is below `messageSizeMax`. Not announced. */
-  readonly helloSizeMax?: number | undefined;
-}
 
 /** The WebSocket close code for an error. docs/reference/websocket-protocol.md explains how clients should react. */
 export const closeCodeOf = (error: ErrorName) => 4000 + errors[error].code;

@@ -3,8 +3,8 @@ import type { Failure } from '@millrace/protocol/errors';
 import { parseFilter } from '@millrace/protocol/record-filter';
 import { parseQuery } from '@millrace/protocol/record-query';
 import { actions } from '@millrace/protocol/security/actions';
-import { Search, type Searched } from '../../search/search.js';
-import { countVolume } from '../../search/volume.js';
+import { Search, type Searched } from '../search/search.js';
+import { countVolume } from '../search/volume.js';
 import { type AdminContext, type AdminHandlers, invalid } from './handler.js';
 
 const conditionsMax = 16;

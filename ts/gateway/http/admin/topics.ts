@@ -10,7 +10,7 @@ import { auditedCommands } from '../../authorization/audited-commands.js';
 import { visibleConfigs, visibleTopics } from '../../authorization/web-rules.js';
 import { trimTopic } from '../../operations/delete-records.js';
 import { describeTopic } from '../../operations/describe-topic.js';
-import type { Start } from '../../operations/start.js';
+import type { Start } from '../../partitions/start.js';
 import { errorJson } from '../responses.js';
 import { type AdminHandlers, mapped, toConfigChange } from './handler.js';
 

@@ -6,10 +6,10 @@ import { type Decoded, type Encodable, noTopicId } from '@millrace/protocol/kafk
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { compressionOf, layout, magic } from '@millrace/protocol/records/header';
 import { actions } from '@millrace/protocol/security/actions';
-import type { ClusterView, TransactionVersion } from '../../../model/ports.js';
+import type { ClusterView, StoredBatch, TransactionVersion } from '../../../model/ports.js';
 import { keyCheckOf } from '../../authorization/key-limited-writes.js';
-import type { Acks, ProduceEntry, ProduceResult, StoredBatch } from '../../operations/produce.js';
-import type { ProducerSequenceGuard } from '../../operations/sequence-guard.js';
+import type { Acks, ProduceEntry, ProduceResult } from '../../operations/produce.js';
+import type { ProducerSequenceGuard } from '../../partitions/sequence-guard.js';
 import { runInSteps } from '../../requests/queue.js';
 import type { Listener } from '../brokers.js';
 import { firstOccurrenceTracker } from './distinct.js';

@@ -7,7 +7,7 @@ import { actions } from '@millrace/protocol/security/actions';
 import { topicNameError } from '@millrace/protocol/topic-name';
 import type { ClusterView, PartitionRoute, TopicRoute } from '../../../model/ports.js';
 import type { InternalTopic } from '../../operations/internal-topic.js';
-import { mapBounded, mapInSteps } from '../../operations/map-bounded.js';
+import { mapBounded, mapInSteps } from '../../requests/map-bounded.js';
 import { Brokers } from '../brokers.js';
 import { authorizedClusterOperations, authorizedOperationsOn } from './authorized.js';
 import { distinct } from './distinct.js';

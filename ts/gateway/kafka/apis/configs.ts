@@ -20,7 +20,7 @@ import { describeNodeSettings } from '../../../model/config/node-settings.js';
 import type { ConfigChange } from '../../../model/config/topic-changes.js';
 import { topicDefaultRow } from '../../../model/config/topic-defaults.js';
 import { auditedCommands } from '../../authorization/audited-commands.js';
-import { mapBoundedAsync } from '../../operations/map-bounded.js';
+import { mapBoundedAsync } from '../../requests/map-bounded.js';
 import {
   type ConfigEntry,
   clusterEntries,

@@ -4,7 +4,7 @@ import type { Result } from '@millrace/common/result';
 import { mapLazily } from '@millrace/protocol/kafka/field';
 import { consumerGroupDescribe, consumerGroupHeartbeat } from '@millrace/protocol/kafka/schema/consumer-groups';
 import type { DescribedMember, DescribedModernGroup, NamedPartitions } from '../../../model/groups/group-members.js';
-import { gatherBounded } from '../../operations/map-bounded.js';
+import { gatherBounded } from '../../requests/map-bounded.js';
 import { distinct } from './distinct.js';
 import { describeModernGroup, withGroupOperations } from './group-access.js';
 import { emptyIdError, formatClientHost, groupErrorOf, orUndefined } from './group-codes.js';

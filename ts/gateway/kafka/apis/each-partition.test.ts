@@ -1,7 +1,7 @@
 import { runToEnd } from '@millrace/common/stepwise';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { mapBounded } from '../../operations/map-bounded.js';
+import { mapBounded } from '../../requests/map-bounded.js';
 import { eachPartition } from './each-partition.js';
 
 test('starts calls in order with bounded concurrency, and returns results in order however they complete', () => {

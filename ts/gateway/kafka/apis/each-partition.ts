@@ -1,6 +1,6 @@
 import { mapNested, mapStepwise, type Stepwise } from '@millrace/common/stepwise';
 import type { Failure } from '@millrace/protocol/errors';
-import { mapBounded } from '../../operations/map-bounded.js';
+import { mapBounded } from '../../requests/map-bounded.js';
 import { AuthorizedItems } from './authorized.js';
 
 /**

@@ -8,8 +8,8 @@ import { deleteGroups, describeGroups, findCoordinator, listGroups } from '@mill
 import { actions } from '@millrace/protocol/security/actions';
 import { noNode } from '../../../model/cluster.js';
 import type { GroupResponse } from '../../../model/groups/group-requests.js';
-import { gatherBounded, mapBounded, mapInSteps } from '../../operations/map-bounded.js';
 import type { PartitionError } from '../../operations/partition-requests.js';
+import { gatherBounded, mapBounded, mapInSteps } from '../../requests/map-bounded.js';
 import { Brokers } from '../brokers.js';
 import { distinct } from './distinct.js';
 import { withGroupOperations } from './group-access.js';

@@ -6,7 +6,7 @@ import type { Isolation } from '@millrace/protocol/offset';
 import type { Access } from '../../authorization/access.js';
 import type { VisibleAssignment } from '../../authorization/visible-assignment.js';
 import type { Operations } from '../../operations/operations.js';
-import type { ProducerSequenceGuard } from '../../operations/sequence-guard.js';
+import type { ProducerSequenceGuard } from '../../partitions/sequence-guard.js';
 import type { ConnectionGrants } from '../../sockets/fast-path-grants.js';
 import type { Identity } from '../authentication.js';
 import type { Listener } from '../brokers.js';

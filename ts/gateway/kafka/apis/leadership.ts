@@ -2,10 +2,10 @@ import { failed, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import type { ClusterView, PartitionRoute } from '../../../model/ports.js';
-import { isAtFollower } from '../../follower-reads.js';
-import type { Leaders } from '../../leaders.js';
+import { isAtFollower } from '../../partitions/follower-reads.js';
+import type { Leaders } from '../../partitions/leaders.js';
+import type { RoutedPartition, Routing } from '../../partitions/routing.js';
 import { inRequest } from '../../requests/queue.js';
-import type { RoutedPartition, Routing } from '../../routing.js';
 import { type Broker, Brokers, type Listener } from '../brokers.js';
 import { codeOf } from './handler.js';
 

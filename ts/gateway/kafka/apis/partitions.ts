@@ -3,7 +3,7 @@ import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import type { PartitionRoute } from '../../../model/ports.js';
-import type { Routing } from '../../routing.js';
+import type { Routing } from '../../partitions/routing.js';
 import type { Brokers } from '../brokers.js';
 
 /**

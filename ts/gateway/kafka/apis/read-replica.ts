@@ -1,6 +1,6 @@
 import { failed, ok, type Result } from '@millrace/common/result';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
-import type { RoutedPartition } from '../../routing.js';
+import type { RoutedPartition } from '../../partitions/routing.js';
 import { Brokers } from '../brokers.js';
 import type { RequestContext } from './handler.js';
 import { findLed, routeIn } from './leadership.js';

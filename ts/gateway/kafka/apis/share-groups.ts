@@ -16,7 +16,7 @@ import {
   type SharedPartition,
   type ShareFetchRequest,
 } from '../../../model/groups/share-records.js';
-import { gatherBounded } from '../../operations/map-bounded.js';
+import { gatherBounded } from '../../requests/map-bounded.js';
 import { type ShareSession, shareSessionEpochs } from '../share-sessions.js';
 import { AuthorizedItems } from './authorized.js';
 import { distinct } from './distinct.js';

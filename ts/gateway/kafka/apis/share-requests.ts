@@ -15,7 +15,7 @@ import {
   type SharedPartition,
   type ShareMember,
 } from '../../../model/groups/share-records.js';
-import { memberProblem } from '../../share/checks.js';
+import { memberProblem } from '../../operations/share-checks.js';
 import { topicDenial } from './authorized.js';
 import { consumerCodeOf, messageOf, type Outcome, type RequestContext, succeeded } from './handler.js';
 import { LeaderHints } from './leadership.js';

@@ -10,7 +10,7 @@ import { describeProducers, describeTransactions, listTransactions } from '@mill
 import { actions } from '@millrace/protocol/security/actions';
 import type { KnownProducer } from '../../../model/ports.js';
 import type { TransactionResponse } from '../../../model/transactions.js';
-import { gatherBounded } from '../../operations/map-bounded.js';
+import { gatherBounded } from '../../requests/map-bounded.js';
 import { distinct, distinctPartitions } from './distinct.js';
 import { eachAllowedPartition } from './each-partition.js';
 import { apiHandler, codeOf, messageOf } from './handler.js';

@@ -17,8 +17,8 @@ import {
 import { actions } from '@millrace/protocol/security/actions';
 import { allocateProducerFor } from '../../authorization/key-limited-writes.js';
 import { commitOffsets } from '../../operations/commit-offsets.js';
-import { mapBounded } from '../../operations/map-bounded.js';
 import type { PartitionError } from '../../operations/partition-requests.js';
+import { mapBounded } from '../../requests/map-bounded.js';
 import { runInSteps } from '../../requests/queue.js';
 import { AuthorizedItems, errorPerPartition, topicDenial } from './authorized.js';
 import { distinctPartitions } from './distinct.js';

@@ -3,8 +3,8 @@ import type { ServerMessage } from '@millrace/protocol/proto/generated/messages'
 import type { Draft } from '@millrace/protocol/proto/messages';
 import { excludeInternalPrefix } from '../../../model/groups/group-cluster.js';
 import { ofVisibleTopics } from '../../authorization/web-rules.js';
-import { clientName } from '../../client-name.js';
 import type { MemberEvent, OnConfirmed } from '../../members/member.js';
+import { clientName } from '../../requests/client-name.js';
 import { type MessageContext, type MessageHandler, wireError } from './handler.js';
 
 const defaultRebalanceTimeoutMs = 30_000;

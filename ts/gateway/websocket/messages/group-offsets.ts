@@ -6,8 +6,8 @@ import type { Offset } from '@millrace/protocol/offset';
 import type { CommitOffsetsRequest, TopicPartitions } from '@millrace/protocol/proto/generated/messages';
 import type { CommitGroupOffsets, GroupOffset } from '../../../model/groups/group-calls.js';
 import { ofVisibleTopics, withoutTopicNames } from '../../authorization/web-rules.js';
+import type { Routing } from '../../partitions/routing.js';
 import { onPartitions } from '../../requests/queue.js';
-import type { Routing } from '../../routing.js';
 import type { MessageHandler } from './handler.js';
 import { identityOf, missingProducer } from './transactions.js';
 

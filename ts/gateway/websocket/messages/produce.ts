@@ -6,12 +6,12 @@ import { acksNameOf, durabilities, durabilityNameOf } from '@millrace/protocol/p
 import type { ProduceRequest, ProduceResult as WireResult } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
 import { actions } from '@millrace/protocol/security/actions';
-import type { KnownProducer } from '../../../model/ports.js';
+import type { KnownProducer, StoredBatch } from '../../../model/ports.js';
 import { transactionalIdProblem } from '../../../model/transactions.js';
 import type { Access } from '../../authorization/access.js';
 import { allocateProducerFor, keyCheckOf } from '../../authorization/key-limited-writes.js';
 import { checkProduce } from '../../authorization/web-rules.js';
-import type { ProduceEntry, StoredBatch } from '../../operations/produce.js';
+import type { ProduceEntry } from '../../operations/produce.js';
 import { type MessageContext, type MessageHandler, wireError } from './handler.js';
 
 const timeoutMsDefault = 30_000;

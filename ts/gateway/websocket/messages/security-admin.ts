@@ -5,8 +5,8 @@ import type { Draft } from '@millrace/protocol/proto/messages';
 import { quotasOfWire, wireQuotas } from '@millrace/protocol/proto/quotas';
 import { type AccessQuestion, type AclFilter, aclFields, type NewAcl } from '@millrace/protocol/security/acl';
 import type { ScopeEntry } from '@millrace/protocol/security/principal';
-import { issueToken as issueTokenOperation, revokeSubject as revokeSubjectOperation } from '../../authorization/issue-token.js';
 import * as requests from '../../operations/acl-requests.js';
+import { issueToken as issueTokenOperation, revokeSubject as revokeSubjectOperation } from '../../operations/issue-token.js';
 import type { MessageContext, MessageHandler } from './handler.js';
 
 export const refreshLogin: MessageHandler<'refreshLogin'> = async (context, requestId, { token }) => {

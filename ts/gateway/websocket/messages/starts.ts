@@ -4,7 +4,7 @@ import { topicIdOf } from '@millrace/protocol/ids';
 import type { Isolation, Offset } from '@millrace/protocol/offset';
 import { isolationNameOf } from '@millrace/protocol/proto/enums';
 import type { StartAt } from '@millrace/protocol/proto/generated/messages';
-import type { Start } from '../../operations/start.js';
+import type { Start } from '../../partitions/start.js';
 
 /** Converts a `StartAt` from the wire. The value is `undefined` if the field is absent. */
 export function startOf(wire: StartAt | null): Result<Start | undefined, Failure> {

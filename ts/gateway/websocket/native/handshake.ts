@@ -2,16 +2,10 @@ import { createHash } from 'node:crypto';
 import type { ClientTransport } from '../../../model/config/listeners.js';
 import type { RequestHead } from '../../../native/generated/addon.js';
 import type { CloseCode } from '../../../native/net-abi.js';
+import type { Rejection } from '../../http/admission.js';
+import { hasToken, isHandshake } from '../../http/message.js';
 import { tooManyFromAddress } from '../../sockets/client-addresses.js';
-import {
-  checkUpgrade,
-  hasToken,
-  isHandshake,
-  type Rejection,
-  subprotocol,
-  type UpgradeRejection,
-  type WebSocketListenerPorts,
-} from '../listener.js';
+import { checkUpgrade, subprotocol, type UpgradeRejection, type WebSocketListenerPorts } from '../listener.js';
 
 // The WebSocket opening handshake (RFC 6455, section 4.2). Decides from a connection's first request whether to upgrade it,
 // reject it or relay it as plain HTTP.

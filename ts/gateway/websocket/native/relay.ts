@@ -3,9 +3,10 @@ import { connect, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { Clock } from '@millrace/common/clock';
 import type { ClientTransport } from '../../../model/config/listeners.js';
+import type { Rejection } from '../../http/admission.js';
 import type { RelayedClients } from '../../http/relayed-clients.js';
 import { AddressBudget } from '../../sockets/client-addresses.js';
-import type { Rejection, WebSocketListenerPorts } from '../listener.js';
+import type { WebSocketListenerPorts } from '../listener.js';
 import { type HandshakeRejection, tooManyHttpConnections, tooManyHttpFromAddress } from './handshake.js';
 
 /** Linux's O_PATH, which Node does not export. It opens a file only as a reference, without read or write access. */

@@ -1,7 +1,7 @@
 import type { FileLocation } from '../../../model/ports.js';
 import type { Net } from '../../../native/net.js';
 import type { SlowPathState } from '../../../native/net-abi.js';
-import type { Frame } from '../../frame.js';
+import type { Frame } from '../../sockets/frame.js';
 import { frameHeader, opcodes } from '../frames.js';
 
 /** Prepends the WebSocket frame header for an unfragmented binary message. */

@@ -18,7 +18,7 @@ import { tooManyFromAddress } from '../../sockets/client-addresses.js';
 import { logHandshakeFailure, transportOf } from '../../sockets/client-transport.js';
 import { type FastPathSockets, resultsOf } from '../../sockets/fast-path-results.js';
 import { OversizeBuffers } from '../../sockets/oversize-buffers.js';
-import { busiestMax, type TrafficSource } from '../../traffic.js';
+import { busiestMax, type TrafficSource } from '../../sockets/traffic.js';
 import { closeCodes } from '../frames.js';
 import { listenErrorMessage, type WebSocketListenerPorts } from '../listener.js';
 import { Budget, FragmentMemory, MessageAssembler } from '../message-assembler.js';

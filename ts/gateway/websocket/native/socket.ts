@@ -2,7 +2,7 @@ import { assert } from '@millrace/common/assert';
 import { smallInteger } from '@millrace/common/small-integer';
 import type { ClientTransport } from '../../../model/config/listeners.js';
 import type { SlowPathState } from '../../../native/net-abi.js';
-import { type FilePart, type Frame, frameOf } from '../../frame.js';
+import { type FilePart, type Frame, frameOf } from '../../sockets/frame.js';
 import type { ConnectionFastPath, Socket } from '../connection.js';
 import { closePayload, frameHeader, opcodes } from '../frames.js';
 import type { SocketEvents } from '../listener.js';

@@ -3,9 +3,9 @@ import type { Failure } from '@millrace/protocol/errors';
 import { actions } from '@millrace/protocol/security/actions';
 import type { IssuedToken } from '@millrace/protocol/security/token-limits';
 import type { Authenticator, TokenRequest } from '../../model/security/login.js';
-import type { Users } from '../operations/users.js';
-import type { Access } from './access.js';
-import type { Caller } from './caller.js';
+import type { Access } from '../authorization/access.js';
+import type { Caller } from '../authorization/caller.js';
+import type { Users } from './users.js';
 
 /** Issues a token for the caller's own principal, over WebSocket or HTTP. */
 export async function issueToken(

@@ -1,10 +1,10 @@
 import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TransactionMarker } from '@millrace/protocol/records/marker';
-import type { GroupCall } from '../model/groups/group-calls.js';
-import type { ShareCall } from '../model/groups/share-records.js';
-import type { ShardPort, SubmitStatus } from '../model/ports.js';
-import type { TransactionCall } from '../model/transactions.js';
+import type { GroupCall } from '../../model/groups/group-calls.js';
+import type { ShareCall } from '../../model/groups/share-records.js';
+import type { ShardPort, SubmitStatus } from '../../model/ports.js';
+import type { TransactionCall } from '../../model/transactions.js';
 import type { RoutedPartition } from './routing.js';
 
 /** The calls for groups, share partitions and transactions that a gateway forwards to the node that leads a partition. */

@@ -1,6 +1,6 @@
 import { appendTo } from '@millrace/common/collections';
 import type { Failure } from '@millrace/protocol/errors';
-import type { AppendSubmitStatus, ShardPort } from '../model/ports.js';
+import type { AppendSubmitStatus, ShardPort } from '../../model/ports.js';
 
 export interface CallLimits {
   /** Maximum total bytes of queued batches. */

@@ -1,7 +1,7 @@
 import type { TopicId } from '@millrace/protocol/ids';
 import { produceRulesOf } from '@millrace/protocol/produce-rules';
 import { expect, test } from 'vitest';
-import type { ClusterView, TopicRoute } from '../model/ports.js';
+import type { ClusterView, TopicRoute } from '../../model/ports.js';
 import { Routing } from './routing.js';
 import type { ShardCalls } from './shard-calls.js';
 

@@ -11,14 +11,14 @@ import type {
   ShareMember,
 } from '../../model/groups/share-records.js';
 import type { TopicRoute } from '../../model/ports.js';
-import type { Deadlines } from '../deadlines.js';
-import { type Leaders, remoteShard } from '../leaders.js';
-import { mapBounded } from '../operations/map-bounded.js';
-import { callRemote } from '../remote-calls.js';
+import { type Leaders, remoteShard } from '../partitions/leaders.js';
+import { callRemote } from '../partitions/remote-calls.js';
+import type { RoutedPartition } from '../partitions/routing.js';
+import type { ShardCalls } from '../partitions/shard-calls.js';
+import type { Deadlines } from '../requests/deadlines.js';
+import { mapBounded } from '../requests/map-bounded.js';
 import { inRequest } from '../requests/queue.js';
-import type { RoutedPartition } from '../routing.js';
-import type { ShardCalls } from '../shard-calls.js';
-import { acknowledgementsProblem } from './checks.js';
+import { acknowledgementsProblem } from './share-checks.js';
 import { type HostedPartitions, ShareFetch, type ShareFetchPorts } from './share-fetch.js';
 
 export interface SharesPorts {

@@ -1,4 +1,4 @@
-import type { Deadline, Deadlines } from '../deadlines.js';
+import type { Deadline, Deadlines } from './deadlines.js';
 
 /** A deadline that is set at most once at a time. */
 export class Alarm implements Deadline {

@@ -1,4 +1,4 @@
-import type { LeasedRegion } from '../model/ports.js';
+import type { LeasedRegion } from '../../model/ports.js';
 
 /** Batches sent zero-copy from their segment file to the socket, protected by a lease. */
 export interface FilePart {

@@ -4,9 +4,9 @@
 import { ok, type Result } from '@millrace/common/result';
 import type { TopicVolume } from '@millrace/protocol/admin/generated/api';
 import type { Failure } from '@millrace/protocol/errors';
-import type { FoundOffset, TopicRoute } from '../../model/ports.js';
-import type { RouteContext } from '../http/route.js';
-import { type ListedOffsets, listOffsets } from '../operations/list-offsets.js';
+import type { FoundOffset, TopicRoute } from '../../../model/ports.js';
+import { type ListedOffsets, listOffsets } from '../../operations/list-offsets.js';
+import type { RouteContext } from '../route.js';
 import { clockSkewMsMax } from './search.js';
 
 const partitionsMax = 64;

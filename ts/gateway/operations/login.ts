@@ -1,8 +1,8 @@
-import { type AuthenticatorPorts, NodeAuthenticator } from '../security/authenticator.js';
-import { FairQueue } from '../security/fair-queue.js';
-import type { LoginSettings } from '../security/settings.js';
-import type { Operations } from './operations/operations.js';
-import { Users, type UsersPorts } from './operations/users.js';
+import { type AuthenticatorPorts, NodeAuthenticator } from '../../security/authenticator.js';
+import { FairQueue } from '../../security/fair-queue.js';
+import type { LoginSettings } from '../../security/settings.js';
+import type { Operations } from './operations.js';
+import { Users, type UsersPorts } from './users.js';
 
 /** Each thread hashes one password at a time, which takes a few milliseconds. */
 const hashesWaitingMax = 512;

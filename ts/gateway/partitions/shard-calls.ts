@@ -2,9 +2,17 @@ import { StorageFault } from '@millrace/common/assert';
 import { failed, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Isolation } from '@millrace/protocol/offset';
-import type { Acks, AppendContext, Appended, AppendSubmitStatus, FoundOffset, ShardPort, SubmitStatus } from '../model/ports.js';
+import type {
+  Acks,
+  AppendContext,
+  Appended,
+  AppendSubmitStatus,
+  FoundOffset,
+  ShardPort,
+  SubmitStatus,
+} from '../../model/ports.js';
 import { type CallLimits, CallQueue, type SubmitResult } from './call-queue.js';
-import type { SequenceCheck } from './operations/sequence-guard.js';
+import type { SequenceCheck } from './sequence-guard.js';
 
 const noBatch = new Uint8Array(0);
 /** Calls other than appends all use this key, so they share one queue. */

@@ -1,10 +1,10 @@
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
-import type { SchemaContent, SchemaKey } from '../../model/schema-registry.js';
-import type { ScanSchema } from '../http/ports.js';
-import { RegistryAccess } from '../http/registry/call.js';
-import { Rejection } from '../http/registry/responses.js';
-import type { RouteContext } from '../http/route.js';
+import type { SchemaContent, SchemaKey } from '../../../model/schema-registry.js';
+import type { ScanSchema } from '../ports.js';
+import { RegistryAccess } from '../registry/call.js';
+import { Rejection } from '../registry/responses.js';
+import type { RouteContext } from '../route.js';
 
 /** Binary data can name a different schema ID in every record. Beyond these limits, a request's records count as undecoded. */
 const lookupsMax = 256;

@@ -4,9 +4,9 @@ import type { TopicId } from '@millrace/protocol/ids';
 import type { Isolation, Offset } from '@millrace/protocol/offset';
 import type { PartitionDescription, PartitionOffsets } from '../../model/ports.js';
 import { remoteReadPending } from '../../model/tiering.js';
-import { offsetsOf, visibleEndOf } from '../isolation.js';
-import type { Leaders, ViewCheck } from '../leaders.js';
-import type { RoutedPartition } from '../routing.js';
+import { offsetsOf, visibleEndOf } from './isolation.js';
+import type { Leaders, ViewCheck } from './leaders.js';
+import type { RoutedPartition } from './routing.js';
 
 /** A consumer's position. `offset` is the next offset to read. */
 export interface Position {

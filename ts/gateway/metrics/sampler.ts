@@ -1,12 +1,12 @@
-import { isAtFollower } from './follower-reads.js';
-import type { FastPathCounters } from './kafka/fast-path.js';
-import type { KafkaServer, NetCounters } from './kafka/server.js';
+import type { FastPathCounters } from '../kafka/fast-path.js';
+import type { KafkaServer, NetCounters } from '../kafka/server.js';
+import type { Fetch } from '../operations/fetch.js';
+import { isAtFollower } from '../partitions/follower-reads.js';
+import type { ShardCalls } from '../partitions/shard-calls.js';
+import type { SendBudget } from '../subscriptions/backpressure.js';
+import type { Subscriptions } from '../subscriptions/subscriptions.js';
+import type { NativeWebSocketServer } from '../websocket/native/server.js';
 import type { GatewayMetrics } from './metrics.js';
-import type { Fetch } from './operations/fetch.js';
-import type { ShardCalls } from './shard-calls.js';
-import type { SendBudget } from './subscriptions/backpressure.js';
-import type { Subscriptions } from './subscriptions/subscriptions.js';
-import type { NativeWebSocketServer } from './websocket/native/server.js';
 
 /** The gateway components that metrics are read from. */
 export interface MetricsSources {

@@ -4,7 +4,7 @@
 import { tryParseJson } from '@millrace/common/json';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
-import type { TopicRoute } from '../../model/ports.js';
+import type { TopicRoute } from '../../../model/ports.js';
 
 /** The part of one partition that is still to be searched. */
 export interface Remainder {

@@ -9,10 +9,10 @@ import {
   type ShareFetchRequest,
   type ShareHost,
 } from '../../model/groups/share-records.js';
-import type { Deadlines } from '../deadlines.js';
-import { isLeaderFailure } from '../leader-waits.js';
+import { isLeaderFailure } from '../partitions/leader-waits.js';
+import { Alarm } from '../requests/alarm.js';
+import type { Deadlines } from '../requests/deadlines.js';
 import { runningQueue } from '../requests/queue.js';
-import { Alarm } from './alarm.js';
 
 /** The partitions of a fetch that one shard leads. */
 export interface HostedPartitions {

@@ -1,6 +1,6 @@
 import { ok } from '@millrace/common/result';
 import { expect, test } from 'vitest';
-import type { ShardPort } from '../model/ports.js';
+import type { ShardPort } from '../../model/ports.js';
 import { ShardCalls } from './shard-calls.js';
 
 test('timestamp searches are sent one at a time for each partition, and other partitions do not wait for them', async () => {

@@ -1,7 +1,7 @@
-import type { ClusterNode } from '../model/cluster.js';
-import { isIsolated } from '../model/cluster-health.js';
-import { hasFeature } from '../model/metadata-features.js';
-import type { ClusterView, PartitionRoute, TopicRoute } from '../model/ports.js';
+import type { ClusterNode } from '../../model/cluster.js';
+import { isIsolated } from '../../model/cluster-health.js';
+import { hasFeature } from '../../model/metadata-features.js';
+import type { ClusterView, PartitionRoute, TopicRoute } from '../../model/ports.js';
 import type { RoutedPartition, Routing } from './routing.js';
 
 export interface FollowerReadCounts {

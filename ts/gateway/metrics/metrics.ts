@@ -1,15 +1,25 @@
 import { type Counter, type MetricsBuffer, MetricsWriter } from '@millrace/common/metrics/buffer';
 import type { ResourceType } from '@millrace/protocol/security/acl';
 import { quotaNames } from '@millrace/protocol/security/quotas';
-import { type AuditStream, auditStreams } from '../model/security/audit.js';
-import { loginMechanisms } from '../model/security/login.js';
-import { type LoginCounts, loginOutcomes } from '../security/authenticator.js';
-import { sessionEndReasons } from '../security/sessions.js';
-import type { AuditCounts } from './audit/audit-writer.js';
-import type { FollowerReadCounts } from './follower-reads.js';
-import { closeReasons, rejectCodes } from './kafka/close-reasons.js';
-import type { FastPathCounters } from './kafka/fast-path.js';
-import type { KafkaServerMetrics, NetCounters } from './kafka/server.js';
+import { type AuditStream, auditStreams } from '../../model/security/audit.js';
+import { loginMechanisms } from '../../model/security/login.js';
+import { type LoginCounts, loginOutcomes } from '../../security/authenticator.js';
+import { sessionEndReasons } from '../../security/sessions.js';
+import type { AuditCounts } from '../audit/audit-writer.js';
+import { type Rejection, rejectionKinds } from '../http/admission.js';
+import { closeReasons, rejectCodes } from '../kafka/close-reasons.js';
+import type { FastPathCounters } from '../kafka/fast-path.js';
+import type { KafkaServerMetrics, NetCounters } from '../kafka/server.js';
+import type { ProduceCounts } from '../operations/produce.js';
+import type { FollowerReadCounts } from '../partitions/follower-reads.js';
+import type { ProxyCounts } from '../proxy/channel.js';
+import { type QuotaCounts, rateQuotas } from '../quotas/client-meter.js';
+import { type RequestCounts, requestOutcomes } from '../requests/scheduler.js';
+import { type CountRecords, recordEvents } from '../share/window.js';
+import type { ConnectionCounts } from '../websocket/connection.js';
+import { closeCodes } from '../websocket/frames.js';
+import { type RequestName, requestNames } from '../websocket/messages/names.js';
+import { closeCodeOf, tooBig } from '../websocket/session.js';
 import {
   copySites,
   deniedResourceTypes,
@@ -19,17 +29,7 @@ import {
   redirectTargets,
   rejectionErrors,
   schemaVerdicts,
-} from './metric-definitions.js';
-import type { ProduceCounts } from './operations/produce.js';
-import type { ProxyCounts } from './proxy/channel.js';
-import { type QuotaCounts, rateQuotas } from './quotas/client-meter.js';
-import { type RequestCounts, requestOutcomes } from './requests/scheduler.js';
-import { type CountRecords, recordEvents } from './share/window.js';
-import type { ConnectionCounts } from './websocket/connection.js';
-import { closeCodes } from './websocket/frames.js';
-import { type Rejection, rejectionKinds } from './websocket/listener.js';
-import { type RequestName, requestNames } from './websocket/messages/names.js';
-import { closeCodeOf, tooBig } from './websocket/session.js';
+} from './definitions.js';
 
 const requestIndex = new Map(requestNames.map((name, index) => [name, index]));
 const reasons = gatewayMetricDefinitions.connectionsClosed.series.map(({ reason }) => reason);

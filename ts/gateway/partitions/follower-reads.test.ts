@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { type ClusterNode, noNode } from '../model/cluster.js';
-import type { ClusterView, ClusterWatch, PartitionRoute, TopicRoute } from '../model/ports.js';
+import { type ClusterNode, noNode } from '../../model/cluster.js';
+import type { ClusterView, ClusterWatch, PartitionRoute, TopicRoute } from '../../model/ports.js';
 import { FollowerReads, isAtFollower } from './follower-reads.js';
 import { type RoutedPartition, Routing } from './routing.js';
 import type { ShardCalls } from './shard-calls.js';

@@ -1,11 +1,11 @@
 import type { Clock } from '@millrace/common/clock';
 import { failed, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
-import type { ClusterCommands } from '../cluster/node/admin-commands.js';
-import { noNode } from '../model/cluster.js';
-import { isIsolated } from '../model/cluster-health.js';
-import type { PartitionRoute, TopicRoute } from '../model/ports.js';
-import type { Deadlines } from './deadlines.js';
+import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
+import { noNode } from '../../model/cluster.js';
+import { isIsolated } from '../../model/cluster-health.js';
+import type { PartitionRoute, TopicRoute } from '../../model/ports.js';
+import type { Deadlines } from '../requests/deadlines.js';
 import { isAtFollower } from './follower-reads.js';
 import { isLeaderFailure, LeaderWaits, leaderWaitMs } from './leader-waits.js';
 import type { RoutedPartition, Routing } from './routing.js';

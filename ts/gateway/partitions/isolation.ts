@@ -1,5 +1,5 @@
 import type { Isolation, Offset } from '@millrace/protocol/offset';
-import type { PartitionOffsets } from '../model/ports.js';
+import type { PartitionOffsets } from '../../model/ports.js';
 
 /** The offset below which a reader sees records. Without an isolation level, that is the high watermark. */
 export function visibleEndOf(offsets: PartitionOffsets, isolation: Isolation | undefined): Offset {

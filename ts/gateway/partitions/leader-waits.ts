@@ -1,6 +1,6 @@
 import type { ErrorName, Failure } from '@millrace/protocol/errors';
+import type { Deadline, Deadlines } from '../requests/deadlines.js';
 import type { CancelHandle } from './call-queue.js';
-import type { Deadline, Deadlines } from './deadlines.js';
 
 /** How long a request waits for a leader. It covers the failover from a frozen node, which is fenced after three seconds. */
 export const leaderWaitMs = 5000;

@@ -1,5 +1,5 @@
 import { mapStepwise } from '@millrace/common/stepwise';
-import { continueLater, inRequest, mustYield, runInSteps, runningQueue } from '../requests/queue.js';
+import { continueLater, inRequest, mustYield, runInSteps, runningQueue } from './queue.js';
 
 /** Maximum concurrent calls per request, so that a request listing a huge number of items cannot crowd out others. */
 export const inFlightMax = 64;

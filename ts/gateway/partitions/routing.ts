@@ -1,7 +1,7 @@
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
-import { noNode } from '../model/cluster.js';
-import type { ClusterView, ClusterWatch, PartitionRoute, TopicRoute } from '../model/ports.js';
+import { noNode } from '../../model/cluster.js';
+import type { ClusterView, ClusterWatch, PartitionRoute, TopicRoute } from '../../model/ports.js';
 import type { ShardCalls } from './shard-calls.js';
 
 /** A partition's topic and route, and the handle for calling its shard. */

@@ -1,6 +1,6 @@
 import { sleep } from '@millrace/common/async';
 import type { Clock } from '@millrace/common/clock';
-import type { ConnectionUsage } from '../model/ports.js';
+import type { ConnectionUsage } from '../../model/ports.js';
 
 /** Maximum number of connections reported. */
 export const busiestMax = 20;

@@ -1,6 +1,6 @@
 import { failed, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
-import type { PartitionDescription, PartitionOffsets, Tail } from '../model/ports.js';
+import type { PartitionDescription, PartitionOffsets, Tail } from '../../model/ports.js';
 import { offsetsOf } from './isolation.js';
 import { remoteShard } from './leaders.js';
 import type { RoutedPartition } from './routing.js';

@@ -9,8 +9,8 @@ import { batchesOf } from '@millrace/protocol/records/batches';
 import type { BatchHeader } from '@millrace/protocol/records/header';
 import { recordAt } from '@millrace/protocol/records/iterate';
 import { absent, type RecordPlace, RecordScan } from '@millrace/protocol/records/scan';
-import type { ScanResult, ScanStop, ScanTask } from '../http/ports.js';
-import { type Decompress, recordsIn, recordViewOf } from '../http/record-views.js';
+import type { ScanResult, ScanStop, ScanTask } from '../ports.js';
+import { type Decompress, recordsIn, recordViewOf } from '../record-views.js';
 
 export interface ScanPorts {
   readonly decompress: Decompress;

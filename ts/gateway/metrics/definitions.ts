@@ -1,16 +1,16 @@
 import { counter, gauge, histogram, latencyBounds, valuesOf } from '@millrace/common/metrics/definitions';
 import type { ErrorName } from '@millrace/protocol/errors';
 import { quotaNames } from '@millrace/protocol/security/quotas';
-import { auditStreams } from '../model/security/audit.js';
-import { loginMechanisms } from '../model/security/login.js';
-import { loginOutcomes } from '../security/authenticator.js';
-import { sessionEndReasons } from '../security/sessions.js';
-import { closeReasons, rejectCodes } from './kafka/close-reasons.js';
-import { rateQuotas } from './quotas/client-meter.js';
-import { requestOutcomes } from './requests/scheduler.js';
-import { recordEvents } from './share/window.js';
-import { rejectionKinds } from './websocket/listener.js';
-import { requestNames } from './websocket/messages/names.js';
+import { auditStreams } from '../../model/security/audit.js';
+import { loginMechanisms } from '../../model/security/login.js';
+import { loginOutcomes } from '../../security/authenticator.js';
+import { sessionEndReasons } from '../../security/sessions.js';
+import { rejectionKinds } from '../http/admission.js';
+import { closeReasons, rejectCodes } from '../kafka/close-reasons.js';
+import { rateQuotas } from '../quotas/client-meter.js';
+import { requestOutcomes } from '../requests/scheduler.js';
+import { recordEvents } from '../share/window.js';
+import { requestNames } from '../websocket/messages/names.js';
 
 /** The places where bytes are copied, in the order in which a record passes through them. */
 export const copySites = ['kafka-receive', 'waiting', 'shard', 'frame', 'library', 'kafka-send'] as const;
