@@ -114,8 +114,8 @@ export class GatewaySubsystem {
       createServiceTopic: commands.createServiceTopic,
       callService: commands.callService,
       requireService: commands.requireService,
-      serve: (request) => this.#gateway.serve(request),
-      accept: (port) => this.#gateway.acceptInProcess(port),
+      serve: (request) => this.#gateway.web.serve(request),
+      accept: (port) => this.#gateway.web.acceptInProcess(port),
     });
     const largeSizeMax = settings.waitingSizeMax / largeShare;
     this.#links = openGatewayLinks(wiring, {
@@ -126,7 +126,7 @@ export class GatewaySubsystem {
       largeReadSizeMax: settings.largeReadSizeMax,
       copy: options.copy,
       hold: (shard, isHeld) => this.#kafka?.fastPath?.fastPath.setShardPaused(shard, isHeld),
-      onRecall: (file) => this.#gateway.webSockets.revokeFile(file),
+      onRecall: (file) => this.#gateway.web.server.revokeFile(file),
     });
     const startedMs = clock.monotonicMs();
     this.#kafka = settings.kafka && new KafkaListener(settings.kafka, connectionLimiter, loop, clock);
@@ -177,7 +177,7 @@ export class GatewaySubsystem {
       ...(this.#kafka === undefined ? {} : { kafka: this.#kafka }),
       webSockets: this.#webSockets,
     });
-    this.#webSockets.serve(this.#gateway.webSockets);
+    this.#webSockets.serve(this.#gateway.web.server);
     if (this.#gateway.kafkaServer !== undefined) this.#kafka?.serve(this.#gateway.kafkaServer);
   }
 

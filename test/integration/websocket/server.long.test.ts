@@ -20,7 +20,7 @@ test('delivers every record once to thousands of subscribers, and cleans up when
   expect(subscribers.every((client) => client.values.join() === expected)).toBe(true);
   for (const client of subscribers) client.close();
   await producer.until(() => true);
-  for (let tries = 0; server.gateway.connections > 1 && tries < 10_000; tries++)
+  for (let tries = 0; server.gateway.web.connectionsCount > 1 && tries < 10_000; tries++)
     await new Promise((resolve) => setImmediate(resolve));
   const described = await producer.request({ describeNode: {} });
   expect(described).toMatchObject({ describeNode: { connections: 1, subscriptions: 0 } });

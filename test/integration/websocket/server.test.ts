@@ -368,7 +368,7 @@ test('closes the connection on a message far over the size limit', async () => {
   const bad = await open(server);
   bad.socket.send(new Uint8Array(20 << 20));
   await bad.until(() => bad.closed !== undefined);
-  expect(server.gateway.connections).toBe(0);
+  expect(server.gateway.web.connectionsCount).toBe(0);
 });
 
 test('rejects requests over the limit, and closes on a request id that is in flight', async () => {
@@ -428,7 +428,7 @@ test('rejects connections over the limit', async () => {
   await expect(open(server)).rejects.toThrow('503');
   second.close();
   await second.until(() => second.closed !== undefined);
-  for (let tries = 0; server.gateway.connections > 1 && tries < 1000; tries++)
+  for (let tries = 0; server.gateway.web.connectionsCount > 1 && tries < 1000; tries++)
     await new Promise((resolve) => setImmediate(resolve));
   await open(server);
 });

@@ -233,7 +233,7 @@ export class TestGateway {
       },
     );
     this.shard.onPending = () => this.#schedule();
-    this.#sockets.serve(this.gateway.webSockets);
+    this.#sockets.serve(this.gateway.web.server);
   }
 
   #schedule(): void {

@@ -1,0 +1,104 @@
+import type { ShareHost } from '../../model/groups/share-records.js';
+import { noAuditLog } from '../../model/security/audit.js';
+import { noServices } from '../../model/services.js';
+import { auditAppender } from '../audit/audit-topic.js';
+import { AuditWriter } from '../audit/audit-writer.js';
+import { administrationRefusal } from '../authorization/administration.js';
+import { createAuthorizer } from '../authorization/authorization.js';
+import { Acls } from '../operations/acls.js';
+import { Fetch } from '../operations/fetch.js';
+import { GroupOffsets } from '../operations/group-offsets.js';
+import { GroupRouting } from '../operations/group-routing.js';
+import { Groups } from '../operations/groups.js';
+import { loginOperations } from '../operations/login.js';
+import { MissingTopics } from '../operations/missing-topics.js';
+import type { Operations } from '../operations/operations.js';
+import { Produce } from '../operations/produce.js';
+import { ProducerOwners } from '../operations/producer-owners.js';
+import { Quotas } from '../operations/quotas.js';
+import { SchemaValidator } from '../operations/schema-validator.js';
+import { Shares } from '../operations/shares.js';
+import { Transactions } from '../operations/transactions.js';
+import { VerificationQueues } from '../operations/verification-queues.js';
+import { QuotaEnforcer } from '../quotas/quota-enforcer.js';
+import { fetchResponseSizeMax, sessionLimitsOf } from '../settings.js';
+import type { GatewayContext } from './context.js';
+import type { PartitionAccess } from './partition-access.js';
+
+/**
+ * Creates the operations that all protocols share, and the writer of the audit topic if there is one. `localHost` serves the share
+ * partitions of this thread's shard.
+ */
+export function createOperations(
+  { settings, ports, metrics, deadlines, fetchMemory }: GatewayContext,
+  { routing, leaders, followerReads, tails }: PartitionAccess,
+  localHost: ShareHost,
+  counts: Operations['counts'],
+) {
+  const fetch = new Fetch({
+    tails,
+    deadlines,
+    memory: fetchMemory,
+    sizeMax: Math.min(fetchResponseSizeMax, settings.fetchMemoryMax / 4),
+    waitingMax: settings.waitingFetchesMax,
+  });
+  const { commands, nodeCommands, node, clock, coordinators, recordWork, services = noServices } = ports;
+  const missing = new MissingTopics(routing, commands, settings.waitingSizeMax / 4);
+  const count = metrics.produce;
+  const { batchSizeMax } = settings.limits;
+  const owners = settings.authorization === undefined ? undefined : new ProducerOwners();
+  const transactions = new Transactions({ leaders, commands, coordinators: ports.transactionCoordinators }, owners);
+  const verifications = new VerificationQueues(transactions.verifier, settings.waitingSizeMax);
+  const common = { deadlines, clock, recordWork };
+  const schemaPorts = { ...common, services, count: metrics.schemaValidated };
+  const schemas = new SchemaValidator(schemaPorts, settings.waitingSizeMax);
+  const produce = new Produce({ ...common, leaders, verifications, schemas, missing, node, batchSizeMax, count });
+  const groups = new Groups({ routing, commands, coordinators });
+  const groupRouting = new GroupRouting(leaders, groups);
+  const hosts = [...ports.shareHosts];
+  hosts[ports.gateway] = localHost;
+  const { cluster, log, gateway } = ports;
+  let auditWriter: AuditWriter | undefined;
+  if (settings.hasAuditTopic) {
+    const append = auditAppender({ routing, commands, produce, clock });
+    const { nodeId } = cluster.view;
+    auditWriter = new AuditWriter({ nodeId, gateway, batchSizeMax, clock, log, count: metrics.audit, append });
+  }
+  const audit = auditWriter ?? ports.audit ?? noAuditLog;
+  const { security } = cluster.view;
+  const authorizer = createAuthorizer(settings.authorization, {
+    security,
+    audit,
+    log,
+    countDenied: metrics.denied,
+  });
+  const operations: Operations = {
+    authorizer,
+    audit,
+    acls: new Acls(authorizer.policy, commands),
+    quotas: new Quotas(security, commands, settings.quotas.defaults),
+    quotaEnforcer: new QuotaEnforcer(settings.quotas, { security, clock, count: metrics.quotas }),
+    routing,
+    leaders,
+    followerReads,
+    commands,
+    nodeCommands,
+    services,
+    missing,
+    produce,
+    fetch,
+    groups,
+    groupRouting,
+    groupOffsets: new GroupOffsets(groupRouting, { routing, groups, transactions }),
+    shares: new Shares({ leaders, deadlines, hosts }, true),
+    localShares: new Shares({ leaders, deadlines, hosts }, false),
+    transactions,
+    ...loginOperations(settings.login, { cluster, commands, clock, audit, log, count: metrics.logins }),
+    node,
+    clock,
+    limits: sessionLimitsOf(settings),
+    counts,
+    administrationRefusal: administrationRefusal(settings.listeners),
+  };
+  return { operations, auditWriter };
+}

@@ -1,0 +1,123 @@
+import { KafkaFastPath } from '../kafka/fast-path.js';
+import { KafkaServer } from '../kafka/server.js';
+import type { Operations } from '../operations/operations.js';
+import { ProxyServer } from '../proxy/server.js';
+import { nodeQueue } from '../requests/queue.js';
+import type { RequestScheduler } from '../requests/scheduler.js';
+import { cursorSettings, sendBudgetSettings } from '../settings.js';
+import { DeadLetterWriter } from '../share/dead-letters.js';
+import type { QueueEvents } from '../share/queue-events.js';
+import { hostLimitsWithin, SharePartitions } from '../share/share-partitions.js';
+import { SendBudget } from '../subscriptions/backpressure.js';
+import { Framer } from '../subscriptions/framer.js';
+import { Scanner } from '../subscriptions/scanner.js';
+import { Subscriptions } from '../subscriptions/subscriptions.js';
+import { type GatewayContext, proxyPortsOf } from './context.js';
+import type { PartitionAccess } from './partition-access.js';
+
+/** The context of the parts that are built on the operations. */
+export interface ServerContext extends GatewayContext {
+  readonly partitions: PartitionAccess;
+  readonly operations: Operations;
+  readonly scheduler: RequestScheduler;
+}
+
+/** Creates the share partitions of this thread's shard, and the writer of their dead letters. */
+export function createSharePartitions(context: ServerContext, events: QueueEvents): SharePartitions {
+  const { settings, ports, metrics, partitions, operations, scheduler, onException } = context;
+  const { routing, tails } = partitions;
+  const scanner = new Scanner(ports.recordWork);
+  return new SharePartitions({
+    ...proxyPortsOf(context),
+    onException,
+    routing,
+    shard: ports.gateway,
+    limits: hostLimitsWithin(settings.sharePartitionsSizeMax),
+    turns: { runInTurn: (work) => nodeQueue(scheduler).runInTurn(work) },
+    store: operations.groupRouting,
+    tails,
+    count: metrics.shareRecords,
+    events,
+    deadLetters: new DeadLetterWriter({ ...operations, clock: ports.clock, scanner, turns: nodeQueue(scheduler), events }),
+    configOf: (groupId) => routing.view.groupConfigOf(groupId),
+  });
+}
+
+export function createSubscriptions({ settings, ports, metrics, deadlines, partitions, operations, scheduler }: ServerContext) {
+  const { limits, readsMax, partitionsPerConnectionMax, unsentSizeMax } = settings;
+  const { leaders, followerReads, tails } = partitions;
+  const { fastPath, wake } = ports.webSockets;
+  const cursors = cursorSettings(settings);
+  const sendBudget = new SendBudget(sendBudgetSettings(settings), ports.clock, deadlines);
+  const framer = new Framer((routed, batches, done) => operations.fetch.reread(routed, batches, done));
+  return new Subscriptions({
+    shard: ports.gateway,
+    leaders,
+    followerReads,
+    tails,
+    sendBudget,
+    deadlines,
+    limits: {
+      subscriptionsMax: limits.subscriptionsMax,
+      partitionsMax: partitionsPerConnectionMax,
+      creditMax: limits.creditMax,
+      readsMax,
+    },
+    countCaughtUp: (size) => metrics.caughtUp.add(size),
+    countScanned: (size) => metrics.filterScanned.add(size),
+    wallMs: () => ports.clock.wallMs(),
+    frame: (routed, batches, ends, tag) => framer.push(routed, batches, ends, tag),
+    records: ports.recordWork,
+    turns: nodeQueue(scheduler),
+    settings: cursors,
+    fastPath: fastPath && { native: fastPath.fastPath.openCursors(cursors, unsentSizeMax), wake },
+  });
+}
+
+export function createProxyServer(context: ServerContext, sharePartitions: SharePartitions): ProxyServer {
+  const { settings, operations, onException } = context;
+  const { routing, tails } = context.partitions;
+  return new ProxyServer(settings, {
+    ...proxyPortsOf(context),
+    routing,
+    produce: operations.produce,
+    onException,
+    coordinators: operations.transactions.coordinators,
+    groupRouting: operations.groupRouting,
+    groupOffsets: operations.groupOffsets,
+    sharePartitions,
+    tails,
+  });
+}
+
+export function createKafkaServer(context: ServerContext, proxyServer: ProxyServer): KafkaServer | undefined {
+  const { settings, metrics, fetchMemory, partitions, operations, scheduler } = context;
+  const { kafka, cluster, clock, log } = context.ports;
+  if (kafka === undefined || settings.kafka === undefined) return undefined;
+  const { listeners, oversizeMemoryMax, requestMemoryMax } = settings.kafka;
+  const { batchSizeMax } = settings.limits;
+  const countRejected = metrics.produce.rejected;
+  const { authorizer, quotaEnforcer, followerReads } = operations;
+  const fastPathPorts = { cluster, followerReads, authorizer, quotaEnforcer, wake: kafka.wake, batchSizeMax, countRejected };
+  const onForwardingEvents = () => {
+    partitions.proxyClient.handleLinkEvents();
+    proxyServer.handleLinkEvents();
+  };
+  const fastPath = kafka.fastPath && new KafkaFastPath({ ...kafka.fastPath, ...fastPathPorts, onForwardingEvents });
+  return new KafkaServer({
+    ...kafka,
+    fastPath,
+    operations,
+    scheduler,
+    cluster,
+    listeners,
+    login: settings.login,
+    oversizeMemoryMax,
+    requestMemoryMax,
+    fetchMemory,
+    stallMsMin: settings.stallMsMin,
+    clock,
+    log,
+    count: metrics.kafka,
+  });
+}

@@ -1,0 +1,181 @@
+import type { MessagePort } from 'node:worker_threads';
+import type { Failure } from '@millrace/protocol/errors';
+import { networkOf } from '@millrace/protocol/security/host';
+import type { ClientTransport } from '../../model/config/listeners.js';
+import { Admission } from '../http/admission.js';
+import { HttpHandler } from '../http/http.js';
+import type { HttpRequest, HttpResponse } from '../http/message.js';
+import type { KafkaFastPath } from '../kafka/fast-path.js';
+import { Members } from '../members/members.js';
+import { receivedSizeMax } from '../settings.js';
+import { ClientAddresses, tooManyFromAddress } from '../sockets/client-addresses.js';
+import type { Subscriptions } from '../subscriptions/subscriptions.js';
+import { Connection, type ConnectionPorts, type Socket } from '../websocket/connection.js';
+import { acceptInProcess } from '../websocket/in-process.js';
+import type { UpgradeRejection, WebSocketListenerPorts } from '../websocket/listener.js';
+import { Budget } from '../websocket/message-assembler.js';
+import { NativeWebSocketServer } from '../websocket/native/server.js';
+import { ResponseBatcher } from '../websocket/response-batcher.js';
+import type { ServerContext } from './servers.js';
+
+/** Serves the WebSocket and HTTP clients of one gateway, which share its listeners. Owns the open WebSocket connections. */
+export class WebClients {
+  readonly server: NativeWebSocketServer;
+  readonly #context: ServerContext;
+  readonly #http: HttpHandler;
+  readonly #addresses: ClientAddresses;
+  readonly #connectionPorts: ConnectionPorts;
+  readonly #connections = new Set<Connection>();
+  #isAccepting = true;
+
+  constructor(
+    context: ServerContext,
+    subscriptions: Subscriptions,
+    fastPath: KafkaFastPath | undefined,
+    beforeMetrics: () => void,
+  ) {
+    const { settings, ports, metrics, deadlines, operations, scheduler } = context;
+    const { clock, log } = ports;
+    this.#context = context;
+    this.#addresses = new ClientAddresses(ports.connectionLimiter);
+    this.#connectionPorts = {
+      operations,
+      scheduler,
+      grants: fastPath?.grants,
+      allowanceOf: (number) => fastPath?.allowanceOf({ protocol: 'websocket', number }),
+      heldMessages: new Budget(settings.waitingSizeMax),
+      subscriptions,
+      members: new Members(
+        { groupRouting: operations.groupRouting, deadlines, clock },
+        { perConnectionMax: settings.limits.subscriptionsMax, totalMax: settings.membersMax },
+      ),
+      responses: new ResponseBatcher(),
+      server: `millrace/${ports.node.version}`,
+      unreadSizeMax: settings.unreadSizeMax,
+      count: metrics,
+      log,
+      onClosed: (connection) => {
+        const { transport } = connection;
+        if (this.#connections.delete(connection) && !transport.isInProcess) this.#leave(transport);
+      },
+    };
+    const admission = new Admission(settings, () => operations.routing.view.nodes);
+    this.#http = new HttpHandler({ operations, settings, ports, admission, subscriptions, scheduler, beforeMetrics });
+    this.server = new NativeWebSocketServer(this.#listenerPorts(admission), {
+      ...ports.webSockets,
+      library: ports.library,
+      oversizeMemoryMax: settings.messagesSizeMax,
+      allowsZeroCopy: settings.sendsFiles,
+      onCursorEvents: () => subscriptions.cursors.handleEvents(),
+      countRejected: metrics.produce.rejected,
+      clock,
+      log,
+    });
+    operations.quotaEnforcer.onChange(() => {
+      for (const connection of [...this.#connections]) connection.onQuotasChanged();
+    });
+  }
+
+  get connectionsCount(): number {
+    return this.#connections.size;
+  }
+
+  get hasGroupMembers(): boolean {
+    return this.#connectionPorts.members.count > 0;
+  }
+
+  get hasRequests(): boolean {
+    for (const connection of this.#connections) if (connection.hasRequests) return true;
+    return this.server.hasRequests;
+  }
+
+  async serve(request: HttpRequest): Promise<HttpResponse> {
+    const reply = await this.#http.serve(request);
+    this.#context.metrics.http(reply.status);
+    return reply;
+  }
+
+  /** Serves one of the node's services, which the connection limits do not apply to. */
+  acceptInProcess(port: MessagePort): void {
+    acceptInProcess(port, this.#context.ports.copy, (socket) => this.#addConnection(socket));
+  }
+
+  /** Enforces the timeouts. */
+  onTime(nowMs: number): void {
+    for (const connection of [...this.#connections]) connection.onTime(nowMs);
+    this.server.onTime(nowMs);
+  }
+
+  /** Closes all WebSocket connections except those of the node's own services. */
+  endSessions(failure: Failure): void {
+    for (const connection of [...this.#connections]) if (!connection.transport.isInProcess) connection.onSessionEnded(failure);
+  }
+
+  drain(reason: string, reconnectAfterMs: number): void {
+    this.#isAccepting = false;
+    this.server.drain(reconnectAfterMs);
+    for (const connection of [...this.#connections]) connection.sendGoodbye(reason, reconnectAfterMs);
+  }
+
+  close(): void {
+    this.#isAccepting = false;
+    for (const connection of [...this.#connections]) connection.closeForRestart();
+    this.server.close();
+    for (const connection of [...this.#connections]) connection.onClosed();
+  }
+
+  #listenerPorts(admission: Admission): WebSocketListenerPorts {
+    const { settings, ports, metrics, operations, scheduler } = this.#context;
+    const { listeners, limits, bodySizeMax, bodiesSizeMax } = settings;
+    return {
+      listeners,
+      messageSizeMax: receivedSizeMax(limits.messageSizeMax),
+      helloSizeMax: operations.limits.helloSizeMax,
+      bodySizeMax,
+      bodiesSizeMax,
+      idleMsMax: limits.idleMsMax * 2,
+      admit: (name, origin, listener) => admission.check(name, origin, listener),
+      open: (socket) => this.#open(socket),
+      enter: (client) => this.#enter(client),
+      addresses: this.#addresses,
+      serve: (request) => this.serve(request),
+      screen: (head) => this.#http.screen(head),
+      elementQuotaOf: ({ host }) => scheduler.elementQuotaOf(networkOf(host)),
+      rejected: ({ by, reason, address }) => {
+        metrics.rejected(by);
+        // A page retries, and is also rejected for each file that it loads. An address at its limit retries too.
+        const onceKey = by === 'origin' ? reason : by === 'too-many-per-address' ? `${by} ${address}` : undefined;
+        ports.log.info({ address, reason }, 'connection or request rejected', onceKey);
+      },
+      countRejection: (by) => metrics.rejected(by),
+      onException: (error, address) => scheduler.onException(error, { protocol: 'http', address }),
+      onFault: ports.onFault,
+    };
+  }
+
+  #enter(client: ClientTransport): UpgradeRejection | undefined {
+    const status = '503 Service Unavailable';
+    if (!this.#addresses.enterForwarded(client)) return { status, ...tooManyFromAddress };
+    if (this.#isAccepting && this.#addresses.limiterOf(client).enter(client.host)) return undefined;
+    this.#addresses.leaveForwarded(client);
+    return { status, by: 'too-many-connections', reason: 'the node is not accepting more connections' };
+  }
+
+  #leave(client: ClientTransport): void {
+    this.#addresses.limiterOf(client).leave(client.host);
+    this.#addresses.leaveForwarded(client);
+  }
+
+  #open(socket: Socket): Connection | undefined {
+    if (this.#context.operations.quotaEnforcer.admitsAddress(socket.transport.host)) return this.#addConnection(socket);
+    this.#leave(socket.transport);
+    return undefined;
+  }
+
+  #addConnection(socket: Socket): Connection {
+    const connection = new Connection(socket, this.#connectionPorts);
+    this.#connections.add(connection);
+    this.#context.metrics.opened.add();
+    return connection;
+  }
+}
