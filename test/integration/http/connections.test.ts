@@ -4,8 +4,8 @@ import { once } from 'node:events';
 import { Agent, request } from 'node:http';
 import { createConnection, type Socket } from 'node:net';
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { RelayedClients } from '../../../ts/gateway/http/relayed-clients.js';
 import { defaultLimits, defaultSettings, type GatewaySettings } from '../../../ts/gateway/settings.js';
-import { LimitedInput } from '../../../ts/gateway/websocket/native/limited-input.js';
 import { large, TestGateway } from '../../support/gateway/test-gateway.js';
 import { httpTransports, type Transport } from '../../support/gateway/transports.js';
 
@@ -225,11 +225,15 @@ describe.each(httpTransports)('an address whose rejected bodies have used up its
 
   test('is told that a body is too large, and the rest of that body is not read', async () => {
     const { port } = await start();
-    const limit = vi.spyOn(LimitedInput.prototype, 'limit');
+    const stopped = vi.fn();
+    const { add } = RelayedClients.prototype;
+    const adding = vi.spyOn(RelayedClients.prototype, 'add').mockImplementation(function (this: RelayedClients, client) {
+      return add.call(this, { ...client, stopReading: () => stopped(client.stopReading()) });
+    });
     expect(await statusOf(port, postHead(10 << 20))).toBe('413');
-    expect(limit).not.toHaveBeenCalled();
+    expect(stopped).not.toHaveBeenCalled();
     expect(await statusOf(port, postHead(64 << 20))).toBe('413');
-    expect(limit.mock.calls).toEqual([[0]]);
-    limit.mockRestore();
+    expect(stopped).toHaveBeenCalledOnce();
+    adding.mockRestore();
   });
 });
