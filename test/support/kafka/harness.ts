@@ -49,7 +49,7 @@ import { MemoryBudget } from '../../../ts/rpc/ring/memory-budget.js';
 import { FakeGroupCluster } from '../fake-group-cluster.js';
 import { quietAuthorization } from '../gateway/authorization.js';
 import { localLeaders, quietFollowerReads } from '../gateway/local-leaders.js';
-import { quietLoginOperations } from '../gateway/operations/login.js';
+import { quietLoginOperations } from '../gateway/login.js';
 import { newProduce } from '../gateway/produce-operation.js';
 import { openDirectory, opened } from '../store.js';
 import { toWireBytes } from './messages.js';
