@@ -1,5 +1,5 @@
 import type { ClusterCommands } from '../../../ts/cluster/node/admin-commands.js';
-import { createAuthorization } from '../../../ts/gateway/authorization/authorization.js';
+import { createAuthorization } from '../../../ts/gateway/operations/authorization.js';
 import { Quotas } from '../../../ts/gateway/operations/quotas.js';
 import { QuotaEnforcer } from '../../../ts/gateway/quotas/quota-enforcer.js';
 import type { AuthorizationSettings } from '../../../ts/gateway/settings.js';

@@ -4,8 +4,7 @@ import { noServices } from '../../model/services.js';
 import { auditAppender } from '../audit/audit-topic.js';
 import { AuditWriter } from '../audit/audit-writer.js';
 import { administrationRefusal } from '../authorization/administration.js';
-import { createAuthorizer } from '../authorization/authorization.js';
-import { Acls } from '../operations/acls.js';
+import { createAuthorization } from '../operations/authorization.js';
 import { Fetch } from '../operations/fetch.js';
 import { GroupOffsets } from '../operations/group-offsets.js';
 import { GroupRouting } from '../operations/group-routing.js';
@@ -66,16 +65,8 @@ export function createOperations(
   }
   const audit = auditWriter ?? ports.audit ?? noAuditLog;
   const { security } = cluster.view;
-  const authorizer = createAuthorizer(settings.authorization, {
-    security,
-    audit,
-    log,
-    countDenied: metrics.denied,
-  });
   const operations: Operations = {
-    authorizer,
-    audit,
-    acls: new Acls(authorizer.policy, commands),
+    ...createAuthorization(settings.authorization, { security, commands, audit, log, countDenied: metrics.denied }),
     quotas: new Quotas(security, commands, settings.quotas.defaults),
     quotaEnforcer: new QuotaEnforcer(settings.quotas, { security, clock, count: metrics.quotas }),
     routing,

@@ -1,12 +1,15 @@
 import type { ResourceType } from '@millrace/protocol/security/acl';
+import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
 import type { DebugLog } from '../../model/ports.js';
 import type { AuditLog } from '../../model/security/audit.js';
 import type { SecurityView } from '../../model/security/tables.js';
+import { AclAuthorizer } from '../authorization/acl-authorizer.js';
 import type { AuthorizationSettings } from '../settings.js';
-import { AclAuthorizer } from './acl-authorizer.js';
+import { Acls } from './acls.js';
 
 export interface AuthorizationPorts {
   readonly security: SecurityView;
+  readonly commands: ClusterCommands;
   readonly audit: AuditLog;
   readonly log: Pick<DebugLog, 'debug'>;
   countDenied(resourceType: ResourceType): void;
@@ -15,10 +18,10 @@ export interface AuthorizationPorts {
 /** A client chooses these names, and they can be megabytes long. */
 const loggedLengthMax = 250;
 
-/** Creates an authorizer that counts, audits and logs its denials. `settings` is undefined if security is off. */
-export function createAuthorizer(settings: AuthorizationSettings | undefined, ports: AuthorizationPorts) {
-  const { security, audit, log } = ports;
-  return new AclAuthorizer(settings, {
+/** Creates the parts of a gateway's operations that concern authorization. `settings` is undefined if security is off. */
+export function createAuthorization(settings: AuthorizationSettings | undefined, ports: AuthorizationPorts) {
+  const { security, commands, audit, log } = ports;
+  const authorizer = new AclAuthorizer(settings, {
     security,
     onDenied: (requester, action) => {
       const { principal, request } = requester;
@@ -38,4 +41,5 @@ export function createAuthorizer(settings: AuthorizationSettings | undefined, po
       log.debug(fields, 'request denied; millrace acl explain shows why');
     },
   });
+  return { authorizer, audit, acls: new Acls(authorizer.policy, commands) };
 }
