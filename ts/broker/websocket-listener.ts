@@ -2,8 +2,9 @@ import { randomUUID } from 'node:crypto';
 import { accessSync, closeSync, constants, openSync } from 'node:fs';
 import { assert } from '@millrace/common/assert';
 import type { Clock } from '@millrace/common/clock';
-import { type Gateway, receivedSizeMax } from '../gateway/gateway.js';
+import type { Gateway } from '../gateway/gateway.js';
 import type { GatewaySettings, SocketBuffers } from '../gateway/settings.js';
+import { receivedSizeMax } from '../gateway/settings.js';
 import type { FastPathSockets } from '../gateway/sockets/fast-path-results.js';
 import { slowFrameMs } from '../gateway/websocket/message-assembler.js';
 import type { NativeWebSocketServer, WebSocketSockets } from '../gateway/websocket/native/server.js';
@@ -64,7 +65,6 @@ export class WebSocketListener implements WebSocketSockets {
     { directory, connectionLimiter, loop, clock }: ListenerContext,
   ) {
     const { webSockets, limits } = settings;
-    assert(webSockets !== undefined, 'native WebSocket settings are missing: the library implementation is selected');
     const opened = Net.open({
       pool: allocateShared(webSockets.poolSize),
       limiter: connectionLimiter,
@@ -76,7 +76,7 @@ export class WebSocketListener implements WebSocketSockets {
     });
     assert(opened.ok, opened.ok ? '' : `could not open the WebSocket socket layer: ${opened.error.message}`);
     this.net = opened.value;
-    this.fastPath = webSockets.relaysWebSockets ? undefined : fastPath;
+    this.fastPath = fastPath;
     if (this.fastPath !== undefined) this.net.joinFastPath(this.fastPath.fastPath, messageLimits(settings));
     this.sharesPort = webSockets.sharesPort;
     this.socketBuffers = webSockets.socketBuffers;

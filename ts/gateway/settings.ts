@@ -5,7 +5,6 @@ import type { NodePolicy } from '../model/security/node-policies.js';
 import { defaultLoginSettings, type LoginSettings } from '../security/settings.js';
 import type { QuotaSettings } from './quotas/quota-enforcer.js';
 import type { RequestSettings } from './requests/scheduler.js';
-import type { SessionLimits } from './websocket/session.js';
 
 /** A listener for Kafka clients. */
 export interface KafkaListenerSettings {
@@ -64,16 +63,30 @@ export interface KafkaSettings {
   readonly fastPathMemoryMax: number;
 }
 
-/** Settings for WebSockets on native sockets. */
+/** Settings for the sockets of WebSocket and HTTP clients. */
 export interface WebSocketSettings {
   readonly tls: TlsSettings | undefined;
-  /** The native sockets only end TLS and limit input before the login, and relay WebSocket connections to uWebSockets.js like HTTP connections. */
-  readonly relaysWebSockets: boolean;
   /** Size of the receive buffer pool, in bytes. */
   readonly poolSize: number;
   /** Whether other gateway threads of this node listen on the same port. */
   readonly sharesPort: boolean;
   readonly socketBuffers: SocketBuffers;
+}
+
+/** The limits that the WebSocket server announces in Welcome and enforces. */
+export interface SessionLimits {
+  readonly messageSizeMax: number;
+  readonly batchSizeMax: number;
+  readonly requestsMax: number;
+  readonly produceSizeInFlightMax: number;
+  readonly subscriptionsMax: number;
+  readonly creditMax: number;
+  readonly fetchSizeMax: number;
+  readonly idleMsMax: number;
+  /** How long a connection may take to send Hello and log in. Not announced. */
+  readonly helloMsMax: number;
+  /** Maximum size of a message before Welcome, if that is below `messageSizeMax`. Not announced. */
+  readonly helloSizeMax?: number | undefined;
 }
 
 export type AuthorizationSettings = NodePolicy;
@@ -87,13 +100,11 @@ export interface GatewaySettings {
   readonly hasAuditTopic: boolean;
   /** If absent, security is off and every request is allowed. */
   readonly authorization?: AuthorizationSettings | undefined;
-  /** If absent, uWebSockets.js handles WebSocket connections as well as HTTP. */
-  readonly webSockets?: WebSocketSettings;
+  readonly webSockets: WebSocketSettings;
   /** The HTTP server. `auto` means uWebSockets.js where it loads, and node:http elsewhere. */
   readonly httpServer: 'auto' | 'library' | 'node';
   /** If absent, there is no Kafka listener. */
   readonly kafka?: KafkaSettings;
-  /** Without `webSockets`, there is exactly one, and it is plain. */
   readonly listeners: readonly GatewayListenerSettings[];
   /** Host names by which clients know this node, with or without a port. */
   readonly advertised: readonly string[];
@@ -156,6 +167,12 @@ export const defaultSettings: GatewaySettings = {
   quotas: { windowMs: 1000, windowsCount: 11 },
   requests: { elementsMax: 65_536, elementRate: 500, waitingSizeMax: 32 * mebibyte },
   hasAuditTopic: false,
+  webSockets: {
+    tls: undefined,
+    poolSize: 32 * mebibyte,
+    sharesPort: false,
+    socketBuffers: { receive: undefined, send: undefined },
+  },
   httpServer: 'auto',
   listeners: [{ protocol: 'http', host: '127.0.0.1', port: 9080, clientAuth: undefined }],
   advertised: [],
@@ -187,6 +204,14 @@ export const defaultSettings: GatewaySettings = {
  * held until their session timeout.
  */
 export const membersDrainMs = 1_000;
+
+/** Maximum bytes of batches in one Kafka Fetch response. */
+export const fetchResponseSizeMax = 8 << 20;
+/**
+ * The transport accepts 1 MiB more than the protocol limit, so that a slightly oversized message gets an error response
+ * before the connection closes.
+ */
+export const receivedSizeMax = (messageSizeMax: number) => messageSizeMax + 1024 * 1024;
 
 export function sessionLimitsOf({ limits, login, authorization }: GatewaySettings) {
   return authorization === undefined ? limits : { ...limits, helloMsMax: login.timeoutMs, helloSizeMax: login.requestSizeMax };

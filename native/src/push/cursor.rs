@@ -1,7 +1,7 @@
 //! One step of one cursor: it sends a push, or finds out what it has to wait for.
 
 use super::feed::{Feed, Window};
-use super::flow::{Outlet, Subscription};
+use super::flow::{Outlet, Subscription, Turn};
 use super::hub::{lock, Hub};
 use super::matcher::{Progress, Recent};
 use super::payload::{Payload, SelectedRecords};
@@ -70,6 +70,7 @@ pub struct Cursor {
     /// The end of the partition when the cursor started, as its leader reported it.
     start_end: Offset,
     pace: Pace,
+    served_at: u64,
     /// A cursor that is behind uses the window only from this offset, because the log may have deleted older batches.
     window_from: Offset,
     queued: VecDeque<Encoded>,
@@ -86,10 +87,15 @@ impl Cursor {
             position: Position::default(),
             start_end,
             pace: Pace::Behind,
+            served_at: 0,
             window_from: start_end,
             queued: VecDeque::new(),
             recent: None,
         }
+    }
+
+    pub fn turn(&self, id: CursorId) -> Turn {
+        Turn { served_at: self.served_at, cursor: id }
     }
 }
 
@@ -169,7 +175,7 @@ impl Attached<'_> {
             self.fall_behind();
             self.cursor.window_from = Offset::MAX;
             if is_writable {
-                self.subscription.credit.wait(self.id);
+                self.subscription.credit.wait(self.cursor.turn(self.id));
             } else {
                 self.outlet.waiting.cursors.push_back(self.id);
             }
@@ -199,8 +205,8 @@ impl Attached<'_> {
         // A filtered read leaves credit for the live cursors of other partitions, which would otherwise have to leave their audiences.
         let share = self.subscription.credit.left().div_ceil(if self.subscription.selection.is_some() { 2 } else { 1 });
         let size_max = if is_latest { push_size_max } else { push_size_max.min(share) };
-        if self.subscription.credit.start_read(self.id, if is_latest { 0 } else { size_max }) {
-            self.cursor.state = State::Stopped;
+        if self.subscription.credit.start_read(self.cursor.turn(self.id), if is_latest { 0 } else { size_max }) {
+            (self.cursor.state, self.cursor.served_at) = (State::Stopped, self.subscription.credit.count_turn());
             self.env.events.push(Event::CursorRead { cursor: self.id, position: self.cursor.position, size_max });
         }
         Next::Later
@@ -421,6 +427,7 @@ impl Attached<'_> {
         run.room -= framed_size;
         self.outlet.on_pushed(run.number, size);
         self.subscription.credit.spend(size);
+        self.cursor.served_at = self.subscription.credit.count_turn();
         run.filled.extend(self.is_outlet_busy(run).then_some(self.subscription.outlet));
         Ok(())
     }

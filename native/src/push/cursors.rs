@@ -152,7 +152,7 @@ impl Cursors {
 
     fn pass_turn(&mut self, id: SubscriptionId) {
         let credit = &mut self.subscriptions.get_mut(&id).expect("the subscription is open").credit;
-        self.tasks.extend(credit.take_next(|cursor| self.cursors.contains_key(cursor)).into_iter().flatten().map(Task::Step));
+        self.tasks.extend(credit.take_next().into_iter().flatten().map(|turn| Task::Step(turn.cursor)));
     }
 
     // Feeds. Each outlives its cursors.
@@ -252,7 +252,7 @@ impl Cursors {
         let cursor = self.cursors.remove(&id).expect("the cursor is open");
         let exists = |id: &CursorId| self.cursors.contains_key(id);
         let subscription = self.subscriptions.get_mut(&cursor.subscription).expect("the subscription is open");
-        subscription.credit.on_removed(id, exists);
+        subscription.credit.on_removed(cursor.turn(id));
         self.outlets.get_mut(&subscription.outlet).expect("the outlet is open").waiting.on_removed(exists);
         self.feeds.get_mut(&cursor.feed).expect("the feed is open").waiting.on_removed(exists);
         // The closed cursor may have been next to send, so wake the next waiting one.

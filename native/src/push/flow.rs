@@ -3,7 +3,7 @@
 use super::filter::Selection;
 use super::{CursorId, Host, OutletId, Quota};
 use crate::net::ConnectionNumber;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 /// Cursors that wait for the same thing, oldest first. A removed cursor stays listed for a while, so that removing it is cheap.
@@ -49,6 +49,14 @@ impl Subscription {
     }
 }
 
+/// A cursor's place in the queue for its subscription's credit. The cursor that was served longest ago comes first, so one that
+/// wakes up and has to wait again keeps its place.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Turn {
+    pub served_at: u64,
+    pub cursor: CursorId,
+}
+
 /// The bytes that a client has allowed one subscription, and the cursors that wait for them.
 #[derive(Default)]
 pub struct Credit {
@@ -57,9 +65,10 @@ pub struct Credit {
     balance_max: i64,
     /// The cursor that TypeScript reads for, and the bytes that are reserved for it.
     read: Option<(CursorId, usize)>,
-    starved: WaitList,
+    starved: BTreeSet<Turn>,
     /// The cursors that wait for the read to end.
-    unread: WaitList,
+    unread: BTreeSet<Turn>,
+    turns_count: u64,
 }
 
 impl Credit {
@@ -84,18 +93,24 @@ impl Credit {
         self.read.is_none()
     }
 
-    pub fn wait(&mut self, cursor: CursorId) {
-        self.starved.cursors.push_back(cursor);
+    pub fn wait(&mut self, turn: Turn) {
+        self.starved.insert(turn);
+    }
+
+    /// Returns `Turn::served_at` for a cursor that has just got a push or a read.
+    pub fn count_turn(&mut self) -> u64 {
+        self.turns_count += 1;
+        self.turns_count
     }
 
     /// Returns false if the cursor has to wait for another one's read.
-    pub fn start_read(&mut self, cursor: CursorId, reserved_size: usize) -> bool {
+    pub fn start_read(&mut self, turn: Turn, reserved_size: usize) -> bool {
         if self.read.is_some() {
-            self.unread.cursors.push_back(cursor);
+            self.unread.insert(turn);
             return false;
         }
         self.spend(reserved_size);
-        self.read = Some((cursor, reserved_size));
+        self.read = Some((turn.cursor, reserved_size));
         true
     }
 
@@ -105,18 +120,20 @@ impl Credit {
         }
     }
 
-    pub fn on_removed(&mut self, cursor: CursorId, exists: impl Fn(&CursorId) -> bool) {
-        self.end_read(cursor);
-        self.starved.on_removed(&exists);
-        self.unread.on_removed(&exists);
+    pub fn on_removed(&mut self, turn: Turn) {
+        self.end_read(turn.cursor);
+        self.starved.remove(&turn);
+        self.unread.remove(&turn);
     }
 
     /// The cursors whose turn it is. Each calls this again after its step, so a little credit does not wake thousands.
-    pub fn take_next(&mut self, exists: impl Fn(&CursorId) -> bool) -> [Option<CursorId>; 2] {
+    pub fn take_next(&mut self) -> [Option<Turn>; 2] {
         if self.balance <= 0 {
             return [None; 2];
         }
-        [self.starved.pop(&exists), if self.read.is_none() { self.unread.pop(&exists) } else { None }]
+        let mut next = [self.starved.pop_first(), if self.read.is_none() { self.unread.pop_first() } else { None }];
+        next.sort_unstable();
+        next
     }
 }
 

@@ -284,7 +284,7 @@ fn a_table_with_more_matches_than_its_audience_notes_needs_no_read() {
 }
 
 #[test]
-fn cursors_that_share_little_credit_all_become_live() {
+fn cursors_that_share_little_credit_read_in_turn_and_all_become_live() {
     let mut node = Node::new(1, SETTINGS);
     node.write([0; 3]);
     node.settle(0);
@@ -295,14 +295,16 @@ fn cursors_that_share_little_credit_all_become_live() {
         thread.cursors.start_cursor(id, Position::default());
         thread.subscribers.push(Subscriber { key: Some(1), is_latest: false, next: Offset(0), received: Vec::new() });
     }
-    let mut reads_count = 0;
+    let mut readers = Vec::new();
     for _ in 0..20 {
         node.write([0; 3]);
         node.threads[0].run(&mut node.log, 0);
-        reads_count += node.threads[0].scans.len();
+        if let Some((Reader::Cursor(cursor, _), ..)) = node.threads[0].scans.front() {
+            readers.push(cursor.0);
+        }
         while node.threads[0].scan(&node.log) {}
     }
-    assert_eq!(reads_count, 8);
+    assert_eq!(readers, [0, 1, 2, 3, 4, 5, 6, 7]);
 }
 
 #[test]

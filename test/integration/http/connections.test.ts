@@ -4,10 +4,10 @@ import { once } from 'node:events';
 import { Agent, request } from 'node:http';
 import { createConnection, type Socket } from 'node:net';
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { RelayedClients } from '../../../ts/gateway/http/relayed-clients.js';
 import { defaultLimits, defaultSettings, type GatewaySettings } from '../../../ts/gateway/settings.js';
-import { LimitedInput } from '../../../ts/gateway/websocket/native/limited-input.js';
 import { large, TestGateway } from '../../support/gateway/test-gateway.js';
-import { httpTransports, relayedTransports, type Transport } from '../../support/gateway/transports.js';
+import { httpTransports, type Transport } from '../../support/gateway/transports.js';
 
 // Tests the limits and the shutdown of HTTP connections. Both HTTP servers must look the same to clients.
 
@@ -102,8 +102,7 @@ describe.each(httpTransports)('%s', (transport) => {
     const socket = createConnection({ port: server.port, host: '127.0.0.1', allowHalfOpen: true });
     socket.on('error', () => undefined).resume();
     socket.write('GET /healthz HTTP/1.1\r\nhost: 127.0.0.1\r\n\r\n');
-    // uWebSockets.js has its own fixed timeout.
-    if (transport !== 'library') await new Promise((resolve) => socket.once('end', resolve).once('close', resolve));
+    await new Promise((resolve) => socket.once('end', resolve).once('close', resolve));
     socket.destroy();
   });
 
@@ -184,7 +183,7 @@ describe('node:http', () => {
   });
 });
 
-test.each(relayedTransports)('rejects HTTP connections over the share of one address with 503 (%s)', async (transport) => {
+test.each(httpTransports)('rejects HTTP connections over the share of one address with 503 (%s)', async (transport) => {
   const own = await startOn(transport);
   const port = Number(new URL(own.url).port);
   const connectAndGet = async () => {
@@ -201,7 +200,7 @@ test.each(relayedTransports)('rejects HTTP connections over the share of one add
   await expect.poll(async () => (await fetch(`${own.url}/healthz`)).status).toBe(200);
 });
 
-describe.each(relayedTransports)('an address whose rejected bodies have used up its element quota (%s)', (transport) => {
+describe.each(httpTransports)('an address whose rejected bodies have used up its element quota (%s)', (transport) => {
   /** The quota allows a first 1,200 elements. */
   const start = () => startOn(transport, { requests: { ...defaultSettings.requests, elementRate: 30 } });
   const chunkedHead = 'POST /healthz HTTP/1.1\r\nhost: 127.0.0.1\r\ntransfer-encoding: chunked\r\n\r\n';
@@ -226,11 +225,15 @@ describe.each(relayedTransports)('an address whose rejected bodies have used up 
 
   test('is told that a body is too large, and the rest of that body is not read', async () => {
     const { port } = await start();
-    const limit = vi.spyOn(LimitedInput.prototype, 'limit');
+    const stopped = vi.fn();
+    const { add } = RelayedClients.prototype;
+    const adding = vi.spyOn(RelayedClients.prototype, 'add').mockImplementation(function (this: RelayedClients, client) {
+      return add.call(this, { ...client, stopReading: () => stopped(client.stopReading()) });
+    });
     expect(await statusOf(port, postHead(10 << 20))).toBe('413');
-    expect(limit).not.toHaveBeenCalled();
+    expect(stopped).not.toHaveBeenCalled();
     expect(await statusOf(port, postHead(64 << 20))).toBe('413');
-    expect(limit.mock.calls).toEqual([[0]]);
-    limit.mockRestore();
+    expect(stopped).toHaveBeenCalledOnce();
+    adding.mockRestore();
   });
 });

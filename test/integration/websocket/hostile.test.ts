@@ -3,23 +3,23 @@ import type { ClientMessage } from '@millrace/protocol/proto/generated/messages'
 import { type Draft, decodeClientMessage, decodeServerMessage, encodeClientMessage } from '@millrace/protocol/proto/messages';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { Deadlines } from '../../../ts/gateway/deadlines.js';
-import type { Frame } from '../../../ts/gateway/frame.js';
 import { Members } from '../../../ts/gateway/members/members.js';
 import { Fetch } from '../../../ts/gateway/operations/fetch.js';
 import { GroupOffsets } from '../../../ts/gateway/operations/group-offsets.js';
 import { GroupRouting } from '../../../ts/gateway/operations/group-routing.js';
 import { Groups } from '../../../ts/gateway/operations/groups.js';
 import { MissingTopics } from '../../../ts/gateway/operations/missing-topics.js';
+import { Shares } from '../../../ts/gateway/operations/shares.js';
 import { Transactions } from '../../../ts/gateway/operations/transactions.js';
-import { Routing } from '../../../ts/gateway/routing.js';
+import { Routing } from '../../../ts/gateway/partitions/routing.js';
+import { ShardCalls } from '../../../ts/gateway/partitions/shard-calls.js';
+import { Tails } from '../../../ts/gateway/partitions/tails.js';
+import { Deadlines } from '../../../ts/gateway/requests/deadlines.js';
 import { defaultLimits } from '../../../ts/gateway/settings.js';
-import { ShardCalls } from '../../../ts/gateway/shard-calls.js';
-import { Shares } from '../../../ts/gateway/share/shares.js';
+import type { Frame } from '../../../ts/gateway/sockets/frame.js';
 import { SendBudget } from '../../../ts/gateway/subscriptions/backpressure.js';
 import { Framer } from '../../../ts/gateway/subscriptions/framer.js';
 import { Subscriptions } from '../../../ts/gateway/subscriptions/subscriptions.js';
-import { Tails } from '../../../ts/gateway/tails.js';
 import { Connection, type Socket } from '../../../ts/gateway/websocket/connection.js';
 import { Budget } from '../../../ts/gateway/websocket/message-assembler.js';
 import { ResponseBatcher } from '../../../ts/gateway/websocket/response-batcher.js';
@@ -173,7 +173,7 @@ class Harness implements Socket {
     if (decoded.ok) this.requestCounts.set(decoded.value.requestId, (this.requestCounts.get(decoded.value.requestId) ?? 0) + 1);
     const copy = bytes.slice();
     this.connection.onMessage(copy, true);
-    // As in uWebSockets.js, the buffer is invalid once the call returns.
+    // Without a receive buffer, the bytes are invalid once the call returns.
     copy.fill(0xee);
   }
 

@@ -3,7 +3,7 @@
 import { type MetricsBuffer, valuesIn } from '@millrace/common/metrics/buffer';
 import { gauge, valuesOf } from '@millrace/common/metrics/definitions';
 import type { Collected } from '@millrace/common/metrics/registry';
-import { gatewayMetricDefinitions } from '../../gateway/metric-definitions.js';
+import { gatewayMetricDefinitions } from '../../gateway/metrics/definitions.js';
 import { shardMetrics } from '../../shard/metrics.js';
 import { threadMetrics } from '../threads/thread-metrics.js';
 import { machineMetrics } from './machine-watch.js';
@@ -83,7 +83,7 @@ function readIndicators(metricsBuffers: readonly MetricsBuffer[]): LoadIndicator
   };
   const connections = Math.max(1, sum('connections', 'kafkaConnections'));
   const congested = sum('congestedSockets');
-  // For sockets of the WebSocket library, we know only that they are full and not why.
+  // A stalled connection counts as unread unless its socket is known to be congested.
   const unread = Math.max(sum('unreadSockets'), sum('stalled') - congested);
   return {
     coresBusy: Math.max(0, ...valuesIn(metricsBuffers, machineMetrics, 'coresBusy')),

@@ -1,17 +1,19 @@
-import { AddressBudget, tooManyFromAddress } from '../sockets/client-addresses.js';
-import { isHandshake, type WebSocketListenerPorts } from '../websocket/listener.js';
+import type { ClientTransport, ListenerKind } from '../../model/config/listeners.js';
+import type { TokenBucket } from '../quotas/token-bucket.js';
+import { AddressBudget, type ClientAddresses, tooManyFromAddress } from '../sockets/client-addresses.js';
+import type { AdmissionResult, Rejection } from './admission.js';
 import type { HttpRequest, HttpResponse } from './message.js';
-import type { RelayedClient } from './relayed-clients.js';
+import { isHandshake } from './message.js';
 import { failure, forbidden, text } from './responses.js';
 
-// The rules and limits of the HTTP server. The two implementations, uWebSockets.js (../websocket/server.ts) and node:http
+// The rules and limits of the HTTP server. The two implementations, uWebSockets.js (uws-server.ts) and node:http
 // (node-server.ts), only move bytes: each wraps a request in an `HttpExchange` and passes it to the `HttpDispatcher`.
 
 /** One request and its response. */
 export interface HttpExchange {
   readonly head: Omit<HttpRequest, 'body'>;
-  /** The limiter of a relayed client's input. Absent if the connection is not relayed. */
-  readonly input?: RelayedClient['input'] | undefined;
+  /** Leaves all further input of the connection unread. */
+  stopReading(): void;
   /** Registers the callback that runs once, when the response has been fully sent or the connection has closed. */
   onFinished(callback: () => void): void;
   /** Receives the body. A chunk is valid only during the call. */
@@ -30,10 +32,24 @@ export interface EncodedResponse extends Omit<HttpResponse, 'body'> {
   readonly closesConnection: boolean;
 }
 
-export type HttpServerPorts = Pick<
-  WebSocketListenerPorts,
-  'bodySizeMax' | 'bodiesSizeMax' | 'addresses' | 'admit' | 'serve' | 'screen' | 'elementQuotaOf' | 'rejected' | 'onException'
->;
+/** The settings and callbacks that an HTTP server needs from the gateway. */
+export interface HttpServerPorts {
+  readonly bodySizeMax: number;
+  /** Memory budget for all HTTP request bodies being received. Responses being sent have a separate budget of the same size. */
+  readonly bodiesSizeMax: number;
+  admit(host: string, origin: string, listener: ListenerKind): AdmissionResult;
+  readonly addresses: Pick<ClientAddresses, 'clientOf' | 'enterForwarded' | 'leaveForwarded' | 'limiterOf'>;
+  serve(request: HttpRequest): HttpResponse | Promise<HttpResponse>;
+  /** Called when a body has become large. Resolves with the response if the request will be rejected whatever its body is. */
+  screen?(head: Omit<HttpRequest, 'body'>): Promise<HttpResponse | undefined>;
+  /** The client's `quota.request.element.rate`, by its address. Rejected HTTP bodies are charged to it. */
+  elementQuotaOf(client: ClientTransport): Pick<TokenBucket, 'charge' | 'debtMs'>;
+  rejected(rejection: Rejection): void;
+  /** Called on an exception in a handshake or an HTTP request. The caller closes the connection. */
+  onException(error: unknown, address: string | undefined): void;
+  /** Called on an internal error in any other callback. The process must not continue. */
+  onFault(error: unknown): void;
+}
 
 /** The limit that the native listener applies to the head of a connection's first request. */
 export const headSizeMax = 8192;
@@ -87,7 +103,6 @@ interface InFlightRequest {
 /** Admits requests, receives their bodies and sends their responses, within the memory limits. */
 export class HttpDispatcher {
   readonly #ports: HttpServerPorts;
-  readonly #isRelayed: boolean;
   /** Memory budget for responses that sockets do not accept at once. */
   readonly #responseBudget: AddressBudget;
   readonly #bodyBudget: AddressBudget;
@@ -95,20 +110,14 @@ export class HttpDispatcher {
   /** The response to all new requests while the server is draining. */
   #shutdownResponse: HttpResponse | undefined;
 
-  /** `isRelayed` means that the native listener handles WebSocket upgrades, and relays only other connections here. */
-  constructor(ports: HttpServerPorts, isRelayed: boolean) {
+  constructor(ports: HttpServerPorts) {
     this.#ports = ports;
-    this.#isRelayed = isRelayed;
     this.#responseBudget = new AddressBudget(ports.bodiesSizeMax);
     this.#bodyBudget = new AddressBudget(ports.bodiesSizeMax);
   }
 
   get hasRequests(): boolean {
     return this.#requestsInFlight > 0;
-  }
-
-  get isDraining(): boolean {
-    return this.#shutdownResponse !== undefined;
   }
 
   drain(reconnectAfterMs: number): void {
@@ -143,7 +152,7 @@ export class HttpDispatcher {
     } else if (!request.isWithinLimit) {
       this.#ports.rejected({ ...tooManyFromAddress, address: transport.host });
       this.#respond(request, tooManyRequests);
-    } else if (this.#isRelayed && isHandshake(method, path, header('upgrade'))) {
+    } else if (isHandshake(method, path, header('upgrade'))) {
       // Only a connection's first request can upgrade it to a WebSocket. If a proxy reuses a connection for an upgrade,
       // closing it makes the proxy retry on another.
       exchange.abort();
@@ -234,7 +243,7 @@ export class HttpDispatcher {
    */
   #rejectUnread(request: InFlightRequest, rejection: HttpResponse): void {
     const isWithinQuota = this.#chargeRejected(request);
-    if (!isWithinQuota) request.exchange.input?.limit(0);
+    if (!isWithinQuota) request.exchange.stopReading();
     this.#respond(request, isWithinQuota ? rejection : { ...rejection, closesConnection: true });
   }
 
@@ -294,7 +303,7 @@ export class HttpDispatcher {
       headers,
       body: bytes,
       contentLength,
-      closesConnection: this.isDraining || response.closesConnection === true,
+      closesConnection: this.#shutdownResponse !== undefined || response.closesConnection === true,
     });
   }
 }

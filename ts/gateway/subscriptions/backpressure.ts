@@ -1,7 +1,7 @@
 import { assert } from '@millrace/common/assert';
 import type { Clock } from '@millrace/common/clock';
-import type { Deadline, Deadlines } from '../deadlines.js';
-import type { Frame } from '../frame.js';
+import type { Deadline, Deadlines } from '../requests/deadlines.js';
+import type { Frame } from '../sockets/frame.js';
 
 // Back-pressure for WebSocket connections: bounds how much sent data can remain buffered in this process. Each connection is
 // charged for what may be in its send buffer, which is the size last observed there plus the grant for its read. All
@@ -296,7 +296,7 @@ export class SendBudget implements Deadline {
     if (!flow.isBlocked) return;
     flow.isBlocked = false;
     this.#stalled.delete(flow);
-    // There is no other notification: the WebSocket library reports a drain only for data that it buffered itself.
+    // There is no other notification: a socket reports a drain only for data that it buffered itself.
     flow.owner.onWritable();
   }
 

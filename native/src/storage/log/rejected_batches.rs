@@ -12,7 +12,7 @@ const COUNT_MAX: usize = 256;
 /// How long an entry is kept. This is longer than clients keep retrying.
 const EXPIRATION_MS: u64 = 600_000;
 /// More premature batches than two connections can have in flight mean that the producer has abandoned the rejected one. It
-/// then needs the sequence error to start a new epoch. ts/gateway/operations/sequence-guard.ts has the same limit.
+/// then needs the sequence error to start a new epoch. ts/gateway/partitions/sequence-guard.ts has the same limit.
 pub const PREMATURE_MAX: u8 = 10;
 
 #[derive(Clone, Copy)]

@@ -2,7 +2,7 @@ import { assert } from '@millrace/common/assert';
 import { smallInteger } from '@millrace/common/small-integer';
 import type { ClientTransport } from '../../../model/config/listeners.js';
 import type { SlowPathState } from '../../../native/net-abi.js';
-import { type FilePart, type Frame, frameOf } from '../../frame.js';
+import { type FilePart, type Frame, frameOf } from '../../sockets/frame.js';
 import type { ConnectionFastPath, Socket } from '../connection.js';
 import { closePayload, frameHeader, opcodes } from '../frames.js';
 import type { SocketEvents } from '../listener.js';
@@ -193,7 +193,7 @@ export class NativeSocket implements Socket, ConnectionFastPath {
 
   /** Closes the connection because of a frame-level error, before any message could be decoded. */
   closeWithError(code: number, reason: string): void {
-    this.events?.onTransportClose?.(code);
+    this.events?.onTransportClose(code);
     this.close(code, reason);
   }
 

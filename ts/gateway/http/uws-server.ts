@@ -1,0 +1,143 @@
+import type uws from 'uWebSockets.js';
+import { STATUS_CODES } from 'node:http';
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { HttpServer } from './message.js';
+import type { RelayedClient, RelayedClients } from './relayed-clients.js';
+import { type EncodedResponse, HttpDispatcher, type HttpExchange, type HttpServerPorts, socketErrorMessage } from './server.js';
+
+/** The loaded library. It is injected because it does not load on every system. */
+export type HttpLibrary = typeof uws;
+
+/** The HTTP server on uWebSockets.js. Like the one in node-server.ts, it listens on the relay's Unix socket. */
+export class UwsHttpServer implements HttpServer {
+  readonly #socketPath: string;
+  readonly #library: HttpLibrary;
+  readonly #app: uws.TemplatedApp;
+  readonly #dispatcher: HttpDispatcher;
+  #listening: uws.us_listen_socket | undefined;
+  #isClosed = false;
+
+  constructor(ports: HttpServerPorts, socketPath: string, clients: RelayedClients, library: HttpLibrary) {
+    this.#socketPath = socketPath;
+    this.#library = library;
+    this.#dispatcher = new HttpDispatcher(ports);
+    this.#app = library.App();
+    this.#app.any('/*', (response, request) => {
+      try {
+        const client = clients.find(new Uint8Array(response.getProxiedRemoteAddress()));
+        if (client === undefined) response.close();
+        else this.#dispatcher.dispatch(new UwsExchange(response, request, client));
+      } catch (error) {
+        ports.onFault(error);
+      }
+    });
+  }
+
+  listen(): Promise<Result<void, string>> {
+    return new Promise((resolve) => {
+      this.#app.listen_unix((listening) => {
+        // On failure, the library passes a falsy value, despite its type declarations.
+        this.#listening = listening || undefined;
+        resolve(listening ? ok(undefined) : failed(socketErrorMessage));
+      }, this.#socketPath);
+    });
+  }
+
+  get hasRequests(): boolean {
+    return this.#dispatcher.hasRequests;
+  }
+
+  drain(reconnectAfterMs: number): void {
+    this.#dispatcher.drain(reconnectAfterMs);
+  }
+
+  /** If a worker thread exits without calling this, the process aborts. */
+  close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    if (this.#listening !== undefined) this.#library.us_listen_socket_close(this.#listening);
+    this.#app.close();
+  }
+}
+
+/** Copies the headers, because the request object is valid only during the library's callback. */
+function headersOf(request: uws.HttpRequest): (name: string) => string {
+  const headers = new Map<string, string>();
+  request.forEach((name, value) => {
+    // A proxy may add a second X-Forwarded-For header after the client's, so repeated ones are joined. An empty
+    // Transfer-Encoding header must not hide an earlier one either.
+    const earlier = name === 'x-forwarded-for' || name === 'transfer-encoding' ? headers.get(name) : undefined;
+    headers.set(name, earlier === undefined ? value : `${earlier}, ${value}`);
+  });
+  return (name) => headers.get(name) ?? '';
+}
+
+/** One HTTP request on uWebSockets.js. The library forbids any use of its response object after it has ended or been aborted. */
+class UwsExchange implements HttpExchange {
+  readonly head: HttpExchange['head'];
+  readonly stopReading: () => void;
+  readonly #response: uws.HttpResponse;
+  #onFinished: (() => void) | undefined;
+
+  constructor(response: uws.HttpResponse, request: uws.HttpRequest, { transport, stopReading }: RelayedClient) {
+    this.head = {
+      method: request.getCaseSensitiveMethod(),
+      path: request.getUrl(),
+      query: new URLSearchParams(request.getQuery()),
+      header: headersOf(request),
+      transport,
+    };
+    this.stopReading = stopReading;
+    this.#response = response;
+    response.onAborted(() => this.#finish());
+  }
+
+  onFinished(callback: () => void): void {
+    this.#onFinished = callback;
+  }
+
+  onBody(callback: (chunk: Uint8Array, isLast: boolean) => void): void {
+    this.#response.onData((chunk, isLast) => callback(new Uint8Array(chunk), isLast));
+  }
+
+  send({ status, headers, body, contentLength, closesConnection }: EncodedResponse): void {
+    this.#response.cork(() => {
+      this.#response.writeStatus(`${status} ${STATUS_CODES[status] ?? 'Status'}`);
+      for (const [name, value] of Object.entries(headers)) this.#response.writeHeader(name, value);
+      if (body.length > 0) {
+        if (closesConnection) this.#response.writeHeader('connection', 'close');
+        this.#sendBody(body);
+        return;
+      }
+      this.#response.endWithoutBody(contentLength, closesConnection);
+      this.#finish();
+    });
+  }
+
+  abort(): void {
+    this.#response.close();
+  }
+
+  /**
+   * Sends as much as the socket accepts, and the rest when it is writable. Data left in the library's own buffer would be
+   * dropped on close.
+   */
+  #sendBody(body: Uint8Array): void {
+    const [, isSent] = this.#response.tryEnd(body, body.length);
+    if (isSent) {
+      this.#finish();
+      return;
+    }
+    this.#response.onWritable((offset) => {
+      const [isTaken, isDone] = this.#response.tryEnd(body.subarray(offset), body.length);
+      if (isDone) this.#finish();
+      return isTaken;
+    });
+  }
+
+  #finish(): void {
+    const onFinished = this.#onFinished;
+    this.#onFinished = undefined;
+    onFinished?.();
+  }
+}

@@ -1,0 +1,113 @@
+import type { FastPathCounters } from '../kafka/fast-path.js';
+import type { KafkaServer, NetCounters } from '../kafka/server.js';
+import type { Fetch } from '../operations/fetch.js';
+import { isAtFollower } from '../partitions/follower-reads.js';
+import type { ShardCalls } from '../partitions/shard-calls.js';
+import type { SendBudget } from '../subscriptions/backpressure.js';
+import type { Subscriptions } from '../subscriptions/subscriptions.js';
+import type { NativeWebSocketServer } from '../websocket/native/server.js';
+import type { GatewayMetrics } from './metrics.js';
+
+/** The gateway components that metrics are read from. */
+export interface MetricsSources {
+  readonly metrics: GatewayMetrics;
+  readonly shards: readonly ShardCalls[];
+  readonly kafkaServer: KafkaServer | undefined;
+  /** True if the Kafka sockets use epoll instead of io_uring. */
+  readonly isFallback: boolean;
+  readonly webSocketServer: NativeWebSocketServer;
+  readonly sendBudget: SendBudget;
+  readonly subscriptions: Subscriptions;
+  /** Of the threads that share latest values, only one reports their size. */
+  readonly reportsLatestValues: boolean;
+  readonly fetch: Fetch;
+  readonly sharePartitions: { readonly count: number };
+  readonly connectionsCount: () => number;
+}
+
+/** Collects metrics that are read from component state on demand, instead of being counted as events occur. */
+export class MetricsSampler {
+  readonly #sources: MetricsSources;
+  #stalledSeen = 0;
+
+  constructor(sources: MetricsSources) {
+    this.#sources = sources;
+  }
+
+  sample(): void {
+    const { metrics, kafkaServer, webSocketServer } = this.#sources;
+    const fastPath = kafkaServer?.fastPath?.counters();
+    if (fastPath !== undefined) metrics.fastPath(fastPath);
+    const sockets = kafkaServer?.counters;
+    if (sockets !== undefined) metrics.kafkaSockets(sockets, this.#sources.isFallback);
+    // Read the getter only once, because it scans all connections.
+    const { counters } = webSocketServer;
+    this.#sampleCopies(fastPath, sockets, counters);
+    if (counters !== undefined) metrics.sockets(counters);
+    metrics.fullSockets([sockets, counters]);
+    this.#sampleStalled();
+    this.#sampleCursors();
+    this.#sampleGauges(fastPath);
+  }
+
+  #sum(select: (calls: ShardCalls) => number): number {
+    return this.#sources.shards.reduce((total, calls) => total + select(calls), 0);
+  }
+
+  #sampleCopies(
+    fastPath: FastPathCounters | undefined,
+    sockets: NetCounters | undefined,
+    webSockets: NetCounters | undefined,
+  ): void {
+    const { metrics, kafkaServer, webSocketServer } = this.#sources;
+    metrics.copied({
+      'kafka-receive': sockets?.movedSize ?? 0,
+      waiting: this.#sum(({ copied }) => copied.waiting),
+      shard: this.#sum(({ copied }) => copied.sent) + (fastPath?.copiedSize ?? 0),
+      frame: webSocketServer.copiedSize,
+      library: webSockets?.bufferedSize ?? 0,
+      'kafka-send': kafkaServer?.copiedSize ?? 0,
+    });
+  }
+
+  #sampleCursors(): void {
+    const { metrics, subscriptions, reportsLatestValues } = this.#sources;
+    const counters = subscriptions.cursors.native.takeCounters();
+    metrics.pushed.add(counters.publishedSize);
+    metrics.publishes.add(counters.publishes);
+    metrics.deliveries.add(counters.deliveries);
+    metrics.caughtUp.add(counters.caughtUpSize);
+    metrics.filterScanned.add(counters.scannedSize);
+    metrics.latestValuesEvicted.add(counters.evictedSize);
+    if (reportsLatestValues) metrics.set('latestValues', counters.latestValuesSize);
+  }
+
+  #sampleStalled(): void {
+    const { metrics, sendBudget } = this.#sources;
+    metrics.stalled(sendBudget.terminatedCount - this.#stalledSeen);
+    this.#stalledSeen = sendBudget.terminatedCount;
+  }
+
+  #sampleGauges(fastPath: FastPathCounters | undefined): void {
+    const { metrics, kafkaServer, sendBudget, subscriptions, fetch, connectionsCount } = this.#sources;
+    metrics.set('connections', connectionsCount());
+    metrics.set('subscriptions', subscriptions.count);
+    metrics.set('followerFeeds', [...subscriptions.feeds].filter(({ routed }) => isAtFollower(routed)).length);
+    metrics.set('unsent', sendBudget.used);
+    metrics.set('stalled', sendBudget.stalledCount);
+    metrics.set('kafkaRequestMemory', kafkaServer?.requestMemorySize ?? 0);
+    metrics.set('kafkaMemoryBlocked', kafkaServer?.postponedCount ?? 0);
+    metrics.set('kafkaFetchSessions', fastPath?.sessions ?? 0);
+    metrics.set('kafkaFetchSessionsSize', fastPath?.sessionsSize ?? 0);
+    metrics.set('sharePartitions', this.#sources.sharePartitions.count);
+    metrics.set('delayedFetches', fetch.waiting.size + (fastPath?.waiting ?? 0));
+    metrics.set(
+      'queuedAppends',
+      this.#sum(({ waiting }) => waiting.count),
+    );
+    metrics.set(
+      'waitingSize',
+      this.#sum(({ waiting }) => waiting.size),
+    );
+  }
+}

@@ -1,0 +1,154 @@
+import { StorageFault } from '@millrace/common/assert';
+import { failed, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import type { Isolation } from '@millrace/protocol/offset';
+import type {
+  Acks,
+  AppendContext,
+  Appended,
+  AppendSubmitStatus,
+  FoundOffset,
+  ShardPort,
+  SubmitStatus,
+} from '../../model/ports.js';
+import { type CallLimits, CallQueue, type SubmitResult } from './call-queue.js';
+import type { SequenceCheck } from './sequence-guard.js';
+
+const noBatch = new Uint8Array(0);
+/** Calls other than appends all use this key, so they share one queue. */
+const noPartition = -1;
+const closed: Failure = { error: 'shutting-down' };
+
+type Found = Result<FoundOffset | undefined, Failure>;
+
+/** Sends calls to one shard. Calls that cannot be sent yet wait in bounded FIFO queues. */
+export class ShardCalls {
+  readonly port: ShardPort;
+  readonly #appends: CallQueue;
+  readonly #others: CallQueue;
+  /** The queued timestamp searches of each partition that has a search in flight. */
+  readonly #searches = new Map<number, (() => void)[]>();
+  readonly #searchesMax: number;
+  readonly #onException: (error: unknown) => void;
+  #sentSize = 0;
+
+  /** If `onException` returns, only the call that threw fails. By default it does not, because a local ring may be half written. */
+  constructor(port: ShardPort, limits: CallLimits, onException: (error: unknown) => void = throwStorageFault) {
+    this.port = port;
+    this.#onException = onException;
+    this.#searchesMax = limits.countMax;
+    this.#appends = new CallQueue(port, limits);
+    this.#others = new CallQueue(port, { sizeMax: Number.MAX_SAFE_INTEGER, countMax: limits.countMax });
+  }
+
+  /** The number and total size of the calls waiting for ring space. */
+  get waiting(): { readonly count: number; readonly size: number } {
+    return { count: this.#appends.count + this.#others.count, size: this.#appends.size };
+  }
+
+  /** Bytes of batches copied so far: to the shard (`sent`) and into the queue (`waiting`). */
+  get copied(): { readonly sent: number; readonly waiting: number } {
+    return { sent: this.#sentSize, waiting: this.#appends.copiedSize };
+  }
+
+  /**
+   * Appends a batch. The batch is copied into the ring or the queue before this returns. `done` is not called if the result
+   * is `overloaded` or `closed`.
+   */
+  append(
+    handle: number,
+    batch: Uint8Array,
+    done: (result: Result<Appended, Failure>) => void,
+    sequenceCheck?: Pick<SequenceCheck, 'rejection'>,
+    acks: Acks = 'all',
+    context?: AppendContext,
+  ): SubmitResult {
+    let status: AppendSubmitStatus | undefined;
+    if (!this.#appends.mustQueue(handle)) {
+      status = this.#append(handle, batch, done, acks, context);
+      if (status === 'accepted') return 'started';
+      if (status === 'closed' || status === 'unordered') return status;
+    }
+    // The queued copy is passed as an argument. If the closure captured it, it would stay alive as long as the queue entry,
+    // even after cancellation.
+    const call = (copy: Uint8Array) => this.#append(handle, copy, done, acks, context);
+    // An earlier batch of the same producer may be abandoned while this one is queued.
+    const rejection = () => sequenceCheck?.rejection();
+    const waiting = { partition: handle, batch, call, rejection, fail: (error: Failure) => done({ ok: false, error }) };
+    return this.#appends.add(waiting, status === 'blocked');
+  }
+
+  /**
+   * Fails all queued appends. A failed log may never release the slots that fill the ring, so they could otherwise wait
+   * forever.
+   */
+  rejectAppends(failure: Failure): void {
+    this.#appends.rejectAll(failure);
+  }
+
+  #append(
+    handle: number,
+    batch: Uint8Array,
+    done: (result: Result<Appended, Failure>) => void,
+    acks: Acks,
+    context: AppendContext | undefined,
+  ): AppendSubmitStatus {
+    const status = this.#guard(() => this.port.append(handle, batch, done, acks, context), done);
+    if (status === 'accepted' || status === 'unordered') this.#sentSize += batch.length;
+    return status;
+  }
+
+  /**
+   * Finds the first record at or after a time. That can mean decompressing 64 MiB, so a partition's searches are sent one by one.
+   * A flood of searches on one partition then cannot crowd out other partitions' searches or other calls.
+   */
+  find(handle: number, timestampMs: number, isolation: Isolation | undefined, done: (result: Found) => void): void {
+    const onFound = (result: Found) => {
+      const next = this.#searches.get(handle)?.shift();
+      // A call can fail at once, so starting the next one directly would recurse as deep as the queue is long.
+      if (next === undefined) this.#searches.delete(handle);
+      else queueMicrotask(next);
+      done(result);
+    };
+    const start = () => this.call((port, respond) => port.find(handle, timestampMs, respond, isolation), onFound);
+    const waiting = this.#searches.get(handle);
+    if (waiting === undefined) {
+      this.#searches.set(handle, []);
+      start();
+    } else if (waiting.length < this.#searchesMax) waiting.push(start);
+    else done({ ok: false, error: { error: 'overloaded' } });
+  }
+
+  /** Makes a call other than an append. If the call is rejected, `done` receives the failure synchronously. */
+  call<T>(
+    start: (port: ShardPort, done: (result: Result<T, Failure>) => void) => SubmitStatus,
+    done: (result: Result<T, Failure>) => void,
+  ): void {
+    const call = () => this.#guard(() => start(this.port, done), done);
+    const fail = (error: Failure) => done({ ok: false, error });
+    if (!this.#others.mustQueue(noPartition)) {
+      const status = call();
+      if (status === 'accepted') return;
+      if (status === 'closed') {
+        fail(closed);
+        return;
+      }
+    }
+    const submitted = this.#others.add({ partition: noPartition, batch: noBatch, call, fail }, false);
+    if (submitted === 'overloaded') fail({ error: 'overloaded' });
+  }
+
+  #guard<Status>(call: () => Status, done: (result: Result<never, Failure>) => void): Status | 'accepted' {
+    try {
+      return call();
+    } catch (error) {
+      this.#onException(error);
+      queueMicrotask(() => done(failed({ error: 'internal' })));
+      return 'accepted';
+    }
+  }
+}
+
+function throwStorageFault(error: unknown): never {
+  throw new StorageFault(error);
+}
