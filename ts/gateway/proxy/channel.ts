@@ -101,9 +101,11 @@ export class Channel {
   /** Messages in both directions replace heartbeats, even if there is only one call a second. */
   #postponeHeartbeat(): void {
     const [{ clock }, { bytesRead }] = [this.#ports, this.#socket];
-    if (this.#isPaused || bytesRead === this.#receivedSize || clock.monotonicMs() < this.#postponedAtMs + heartbeatMs / 10)
-      return;
-    [this.#receivedSize, this.#silentCount, this.#postponedAtMs] = [bytesRead, 0, clock.monotonicMs()];
+    if (this.#isPaused || bytesRead === this.#receivedSize) return;
+    [this.#receivedSize, this.#silentCount] = [bytesRead, 0];
+    // Resetting the timer for every message would be expensive.
+    if (clock.monotonicMs() < this.#postponedAtMs + heartbeatMs / 10) return;
+    this.#postponedAtMs = clock.monotonicMs();
     this.#cancelTimer();
     this.#cancelTimer = clock.after(1.25 * heartbeatMs, () => this.#onTimer());
   }
