@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import type { Worker } from 'node:worker_threads';
 import { assert } from '@millrace/common/assert';
 import type { Clock } from '@millrace/common/clock';
@@ -42,7 +43,7 @@ import { transactionSettings } from './config/transaction-settings.js';
 import { DriveMonitor } from './drives/drive-monitor.js';
 import { DynamicSettings } from './dynamic-settings.js';
 import { ClientRedirector, leadsReplicatedPartition } from './health/client-redirector.js';
-import { GroupLags, ownLags } from './health/group-lags.js';
+import { type GroupLagReport, GroupLags, ownLags } from './health/group-lags.js';
 import { LookupServer } from './health/log-lookups.js';
 import { MachineWatch } from './health/machine-watch.js';
 import { leaseExpired, MetadataLease } from './health/metadata-lease.js';
@@ -150,6 +151,7 @@ export class Node {
   readonly #health: HealthMonitor;
   /** Runs only on a secured node that can have peers. */
   readonly #lease: MetadataLease;
+  #broadcastLeaseEndMs = 0;
   readonly #shardFailures: ShardFailures;
   readonly #redirector: ClientRedirector;
   /** Deduplicates log messages about failing requests that clients keep retrying. */
@@ -348,18 +350,21 @@ export class Node {
     );
     this.#machine = new MachineWatch(clock, machineMetricsBuffer);
     this.#stallDetector = new StallDetector(clock, threads[0]?.metricsBuffers ?? [], log, config['disk.stall.timeout.ms']);
+    let sentLags: GroupLagReport | undefined;
     const groupLags = new GroupLags({
       clock,
       topicOf: (name) => this.#controlPlane.image.byName.get(name),
       lookUp: (nodeId, each) => this.#controlPlane.lookUp(nodeId, each),
       onReport: (report) => {
         this.#history.sampler.setGroupLags(report);
-        for (const thread of this.#threads) thread.send.setGroupLags(report);
+        if (!isDeepStrictEqual(report, sentLags)) for (const thread of this.#threads) thread.send.setGroupLags(report);
+        sentLags = report;
       },
     });
     const broadcast = (health: NodeHealth) => {
       const { balanceCounts: balance, exceptionsCount: controllerExceptionsCount } = this.#controlPlane;
       const leaseRemainingMs = this.#lease.remainingMs;
+      this.#broadcastLeaseEndMs = clock.monotonicMs() + (leaseRemainingMs ?? 0);
       for (const thread of this.#threads)
         thread.send.setHealth({ ...health, balance, controllerExceptionsCount, leaseRemainingMs });
     };
@@ -415,7 +420,8 @@ export class Node {
         return quorum.ok ? quorum.value.commitIndex : undefined;
       },
       appliedIndex: () => this.#controlPlane.appliedIndex,
-      onRenewed: () => this.#health.broadcast(),
+      // A lease with time to spare reaches the data threads with the next usage report.
+      onRenewed: () => (this.#broadcastLeaseEndMs < clock.monotonicMs() + 60_000 ? this.#health.broadcast() : undefined),
       onExpiryChanged: (isExpired) => {
         if (isExpired) this.#log.error({ durationMs }, leaseExpired.message);
         else this.#log.info('this node has caught up with the controller, and serves clients again');

@@ -78,3 +78,13 @@ const resolved = Promise.resolve();
 export function inMicrotask(callback: () => void): void {
   void resolved.then(callback);
 }
+
+const { process } = globalThis as {
+  readonly process?: { readonly nextTick?: (callback: () => void) => void; readonly browser?: boolean };
+};
+
+/** Runs `callback` once no microtask is left, and before any I/O. A browser cannot tell when that is, and runs it in a microtask. */
+export function afterMicrotasks(callback: () => void): void {
+  // A bundler's stand-in for `process` would use a timer.
+  inMicrotask(() => (process?.nextTick === undefined || process.browser ? callback() : process.nextTick(callback)));
+}

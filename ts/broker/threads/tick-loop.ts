@@ -1,3 +1,4 @@
+import { afterMicrotasks } from '@millrace/common/async';
 import type { Clock } from '@millrace/common/clock';
 import { type Doorbell, type Sleeper, Wakeup } from '../../rpc/ring/wakeup.js';
 
@@ -26,6 +27,8 @@ export class TickLoop {
     () => this.#tick(),
     (callback) => this.defer(callback),
   );
+  /** The deferred callbacks that have not returned yet, and when the last one returned. */
+  #pendingCount = 0;
   #lastDeferredMs = 0;
   /** Calls of `defer` since the thread was last quiet. */
   #deferredCount = 0;
@@ -66,11 +69,16 @@ export class TickLoop {
    * so that one tick handles them all. A quiet thread has none, so a single request completes without extra turns of the loop.
    */
   defer(callback: () => void): void {
-    const nowMs = this.#clock.monotonicMs();
-    this.#deferredCount = nowMs - this.#lastDeferredMs > quietMs ? 1 : this.#deferredCount + 1;
-    this.#lastDeferredMs = nowMs;
-    if (this.#deferredCount > immediateCallsMax) setImmediate(callback);
-    else queueMicrotask(() => process.nextTick(callback));
+    const isQuiet = this.#pendingCount === 0 && this.#clock.monotonicMs() - this.#lastDeferredMs > quietMs;
+    this.#deferredCount = isQuiet ? 1 : this.#deferredCount + 1;
+    this.#pendingCount += 1;
+    const run = () => {
+      callback();
+      this.#pendingCount -= 1;
+      this.#lastDeferredMs = this.#clock.monotonicMs();
+    };
+    if (this.#deferredCount > immediateCallsMax) setImmediate(run);
+    else afterMicrotasks(run);
   }
 
   #tick(): boolean {

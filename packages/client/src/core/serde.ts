@@ -30,6 +30,18 @@ export type Prepare = (records: Iterable<SerializedRecord>, part: RecordPart, si
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: true });
 
+/** V8 keeps arrays of up to 64 bytes on its heap, so a loop encodes short ASCII keys and headers faster than `TextEncoder`. */
+export function encodeUtf8(value: string): Uint8Array {
+  if (value.length > 64) return encoder.encode(value);
+  const bytes = new Uint8Array(value.length);
+  for (let index = 0; index < value.length; index++) {
+    const code = value.charCodeAt(index);
+    if (code > 0x7f) return encoder.encode(value);
+    bytes[index] = code;
+  }
+  return bytes;
+}
+
 export type Bytes = Uint8Array | string | null;
 
 /**
@@ -38,7 +50,7 @@ export type Bytes = Uint8Array | string | null;
  */
 export function defaultSerializer(part: 'key' | 'value' | 'header'): Serializer<unknown> {
   return (value) => {
-    if (typeof value === 'string') return encoder.encode(value);
+    if (typeof value === 'string') return encodeUtf8(value);
     if (value instanceof Uint8Array) return value;
     if (value === null || value === undefined) return null;
     const advice = part === 'header' ? '' : `; for other types, set the option ${part}Serializer: json.serialize`;

@@ -352,7 +352,8 @@ export class Connection {
         this.#pending.abandon(id);
         end(timedOut(responseType, timeoutMs));
       });
-      this.#send(encodeClientMessage({ ...body, requestId: id }));
+      // A property after a spread would give each message its own hidden class in V8, which makes encoding several times slower.
+      this.#send(encodeClientMessage({ requestId: id, ...body }));
     });
   }
 

@@ -98,7 +98,10 @@ export function decide(phase: Phase, event: LifecycleEvent, now: number, setting
       return phase.name === 'draining' ? dropAndWait(phase, now, settings, random) : { phase, actions: noActions };
     case 'received':
       return {
-        phase: phase.name === 'open' ? { ...phase, responseDeadline: Number.POSITIVE_INFINITY } : phase,
+        phase:
+          phase.name === 'open' && Number.isFinite(phase.responseDeadline)
+            ? { ...phase, responseDeadline: Number.POSITIVE_INFINITY }
+            : phase,
         actions: noActions,
       };
     case 'wake':

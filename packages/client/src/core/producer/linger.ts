@@ -1,4 +1,4 @@
-import { inMicrotask } from '@millrace/common/async';
+import { afterMicrotasks, inMicrotask } from '@millrace/common/async';
 import type { Clock } from '@millrace/common/clock';
 import type { PartitionQueue } from './partition-queue.js';
 
@@ -32,7 +32,8 @@ export class Linger {
       this.#armTimer();
       return;
     }
-    if (this.#soon.size === 0) inMicrotask(() => this.#closeSoon());
+    // Concurrent handlers send their records a few microtasks apart, and should share a batch.
+    if (this.#soon.size === 0) (queue.isBusy ? afterMicrotasks : inMicrotask)(() => this.#closeSoon());
     this.#soon.add(queue);
   }
 

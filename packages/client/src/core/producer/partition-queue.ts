@@ -96,7 +96,10 @@ export class PartitionQueue {
   stampedBytes({ batch, identity, sequence }: Entry<OpenBatch>): Uint8Array {
     const { bytes } = batch;
     if (bytes === undefined) throw new MillraceError('unknown-error', 'a batch was sent before it was closed');
-    const sequenced = identity === undefined || sequence === undefined ? undefined : { ...identity, baseSequence: sequence };
+    const sequenced =
+      identity === undefined || sequence === undefined
+        ? undefined
+        : { producerId: identity.producerId, producerEpoch: identity.producerEpoch, baseSequence: sequence };
     stampBatch(bytes, this.#context.crc32c, sequenced, this.#transactionIdentity !== undefined);
     return bytes;
   }

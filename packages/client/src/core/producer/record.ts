@@ -2,7 +2,7 @@ import type { AckedDurability } from '@millrace/protocol/proto/enums';
 import type { RecordHeader } from '@millrace/protocol/records/iterate';
 import { aString, checkArgument, describe, isPlainObject, unknownName } from '../arguments.js';
 import { invalidArgument } from '../errors.js';
-import { type Bytes, defaultSerializer, type Serializer } from '../serde.js';
+import { type Bytes, defaultSerializer, encodeUtf8, type Serializer } from '../serde.js';
 
 export interface ProducerRecord<Key = Bytes, Value = Bytes> {
   readonly topic: string;
@@ -47,7 +47,6 @@ export interface DeliveryObserver {
 
 const recordFields: readonly string[] = ['topic', 'key', 'value', 'headers', 'timestamp', 'partition'];
 const noHeaders: readonly RecordHeader[] = [];
-const encoder = new TextEncoder();
 const serializeHeader = defaultSerializer('header');
 
 /** Rejects a record with an unknown field or without a value. This runs for every record, so it allocates nothing. */
@@ -71,7 +70,7 @@ export function serialize(serializer: Serializer<unknown>, value: unknown, topic
 
 export function headersOf(headers: ProducerRecord['headers']): readonly RecordHeader[] {
   if (headers === undefined) return noHeaders;
-  return headerPairs(headers).map(([name, value]) => ({ name: encoder.encode(name), value: serializeHeader(value, '') }));
+  return headerPairs(headers).map(([name, value]) => ({ name: encodeUtf8(name), value: serializeHeader(value, '') }));
 }
 
 export function headerPairs(headers: NonNullable<ProducerRecord['headers']> = []): readonly (readonly [string, Bytes])[] {

@@ -93,9 +93,11 @@ export class Caller {
       const message = `${callsMax} requests are already waiting for replies`;
       throw new LimitExceededError('buffer-full', message, true, 'await some of them before sending more');
     }
-    const reply = await this.#call({ ...record, key, value }, replyTopic, timeoutMs, signal).catch((error: unknown) => {
-      throw withPermissionHint(error, `a caller needs write on the topic '${topic}' and read on '${replyTopic}'`);
-    });
+    const reply = await this.#call(Object.assign({}, record, { key, value }), replyTopic, timeoutMs, signal).catch(
+      (error: unknown) => {
+        throw withPermissionHint(error, `a caller needs write on the topic '${topic}' and read on '${replyTopic}'`);
+      },
+    );
     const errorMessage = headerText(reply, headerNames.errorMessage);
     if (errorMessage !== undefined)
       throw new RequestFailedError(topic, headerText(reply, headerNames.errorName) ?? 'Error', errorMessage);
@@ -127,7 +129,7 @@ export class Caller {
         [headerNames.replyTopic, replyTopic],
         [headerNames.deadline, String(Math.ceil(connection.clusterTimeMs + remainingMs))],
       ] as const;
-      await sendWithRetries(this.#context, this.#producer, { ...record, headers }, remainingMs, isWaiting);
+      await sendWithRetries(this.#context, this.#producer, Object.assign({}, record, { headers }), remainingMs, isWaiting);
       call.stage = 'sent';
     };
     return new Promise((resolve, reject) => {
@@ -206,16 +208,17 @@ function noReply(topic: string, { stage, replyTopic }: Call, timeoutMs: number):
 }
 
 /** One call of `getRandomValues` costs about as much for 256 ids as for one. */
-const randomWords = new Uint32Array(3 * 256);
-let usedWordsCount = randomWords.length;
+const randomBytes = new Uint8Array(12 * 256);
+let usedBytesCount = randomBytes.length;
+const hexOfByte = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
 
 /** 96 unpredictable bits as text. */
 function randomId(): string {
-  if (usedWordsCount === randomWords.length) {
-    crypto.getRandomValues(randomWords);
-    usedWordsCount = 0;
+  if (usedBytesCount === randomBytes.length) {
+    crypto.getRandomValues(randomBytes);
+    usedBytesCount = 0;
   }
   let id = '';
-  while (id.length < 24) id += (randomWords[usedWordsCount++] as number).toString(16).padStart(8, '0');
+  while (id.length < 24) id += hexOfByte[randomBytes[usedBytesCount++] as number];
   return id;
 }

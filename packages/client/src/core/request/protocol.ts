@@ -58,7 +58,7 @@ export function sendWithRetries(
   isWanted: () => boolean,
 ): Promise<unknown> {
   // The node rejects timestamps that are far ahead, which a wrong local clock would give.
-  const send = () => producer.send({ ...record, timestamp: context.connection.clusterTimeMs });
+  const send = () => producer.send(Object.assign({}, record, { timestamp: context.connection.clusterTimeMs }));
   return withRetries(context, timeoutMs, send, (error) => isTransient(error) && isWanted());
 }
 
