@@ -34,7 +34,7 @@ for (const compression of ['none', 'gzip'] as const) {
     const values: (string | null)[] = [];
     let fetches = 0;
     for (let at: number | Position = 37; ; fetches++) {
-      const fetched: FetchResult<unknown, string | null> = await client.fetch({ ...asText, offset: at, maxBytes: 500 });
+      const fetched: FetchResult<unknown, string | null> = await client.fetch({ ...asText, offset: at, maxBytes: 300 });
       const got = Array.from(fetched.records, ({ value }) => value);
       expect([...fetched.records].length).toBe(got.length);
       expect(fetched).toMatchObject({ logStartOffset: 0, highWatermark: 100, event: undefined });
