@@ -29,6 +29,8 @@ const MATCHED_SIZE_MAX: usize = 64 << 10;
 /// The period between progress reports grows with the number of live cursors, so that a thread sends at most 500 a second.
 const PROGRESS_MS_PER_CURSOR: u64 = 2;
 const PROGRESS_PERIOD_MS: (u64, u64) = (1000, 30_000);
+/// The reports of a period are spread over it in slices of this length, because thousands at once would delay records.
+const PROGRESS_SLICE_MS: u64 = 50;
 
 #[derive(Clone, Copy)]
 enum Task {
@@ -54,6 +56,8 @@ pub struct Cursors {
     selections: Selections,
     tasks: VecDeque<Task>,
     progress_due_ms: Option<u64>,
+    /// The remaining progress reports of this period, each with its time.
+    reports: VecDeque<(u64, CursorId)>,
     runs_count: u64,
 }
 
@@ -78,6 +82,7 @@ impl Cursors {
             selections,
             tasks,
             progress_due_ms: None,
+            reports: VecDeque::new(),
             runs_count: 0,
         }
     }
@@ -361,15 +366,21 @@ impl Cursors {
             self.feed(feed).membership().audiences.get_mut(&selection).expect("a timer ends with its audience").due_ms = None;
             self.tasks.push_back(Task::Distribute(feed, selection));
         }
-        if self.progress_due_ms.take_if(|due_ms| *due_ms <= now_ms).is_some() {
-            let mut memberships = self.feeds.values().filter_map(|feed| feed.membership.as_ref()).peekable();
-            let (has_memberships, count) = (memberships.peek().is_some(), self.tasks.len());
-            let live = memberships.flat_map(|membership| membership.audiences.values()).flat_map(|audience| &audience.cursors);
-            self.tasks.extend(live.map(|cursor| Task::Report(*cursor, false)));
-            let period_ms = (self.tasks.len() - count) as u64 * PROGRESS_MS_PER_CURSOR;
-            self.progress_due_ms =
-                has_memberships.then_some(now_ms + period_ms.clamp(PROGRESS_PERIOD_MS.0, PROGRESS_PERIOD_MS.1));
+        if self.reports.is_empty() && self.progress_due_ms.take_if(|due_ms| *due_ms <= now_ms).is_some() {
+            self.plan_reports(now_ms);
         }
+        let due_count = self.reports.partition_point(|(due_ms, _)| *due_ms <= now_ms);
+        self.tasks.extend(self.reports.drain(..due_count).map(|(_, cursor)| Task::Report(cursor, false)));
+    }
+
+    fn plan_reports(&mut self, now_ms: u64) {
+        let memberships = || self.feeds.values().filter_map(|feed| feed.membership.as_ref());
+        let live = memberships().flat_map(|membership| membership.audiences.values()).flat_map(|audience| &audience.cursors);
+        let count = live.clone().count() as u64;
+        let span_ms = (count * PROGRESS_MS_PER_CURSOR).min(PROGRESS_PERIOD_MS.1);
+        let times = (0..count).map(|index| now_ms + index * span_ms / count / PROGRESS_SLICE_MS * PROGRESS_SLICE_MS);
+        self.reports = times.zip(live.copied()).collect();
+        self.progress_due_ms = memberships().next().map(|_| now_ms + span_ms.max(PROGRESS_PERIOD_MS.0));
     }
 
     fn step(&mut self, run: &mut Run<impl Host>, id: CursorId) -> Next {
@@ -491,7 +502,13 @@ impl Cursors {
     /// The time at which `run` must be called even if nothing happens.
     #[must_use]
     pub fn deadline_ms(&self) -> Option<u64> {
-        self.env.timers.first().map(|(due_ms, ..)| *due_ms).into_iter().chain(self.progress_due_ms).min()
+        self.env
+            .timers
+            .first()
+            .map(|(due_ms, ..)| *due_ms)
+            .into_iter()
+            .chain(self.reports.front().map(|(due_ms, _)| *due_ms).or(self.progress_due_ms))
+            .min()
     }
 
     #[must_use]

@@ -221,7 +221,7 @@ impl Node {
 
     fn assert_complete(&mut self) {
         self.threads.iter_mut().for_each(|thread| thread.add_credit(1 << 24));
-        [0, 2000, 2000].into_iter().for_each(|passed_ms| self.settle(passed_ms));
+        [0, 2000, 2000, 2000].into_iter().for_each(|passed_ms| self.settle(passed_ms));
         let mut subscribers = self.threads.iter().flat_map(|thread| &thread.subscribers);
         assert!(subscribers.all(|subscriber| subscriber.next == self.log.ends().last_stable));
     }
@@ -318,4 +318,16 @@ fn a_resumed_outlet_wakes_all_its_cursors_even_if_the_first_ones_have_nothing_to
     node.write([49; 3]);
     node.settle(0);
     assert_eq!(node.threads[0].subscribers[49].received, [0, 1, 2]);
+}
+
+#[test]
+fn the_progress_reports_of_many_cursors_are_spread_over_time() {
+    let mut node = Node::new(1, SETTINGS);
+    (0..500).for_each(|_| node.threads[0].subscribe(&node.log, Some(1), None, 1 << 20));
+    node.settle(0);
+    node.write([0; 3]);
+    for (passed_ms, reported_count) in [(0, 0), (1000, 25), (50, 50), (900, 500)] {
+        node.settle(passed_ms);
+        assert_eq!(node.threads[0].subscribers.iter().filter(|subscriber| subscriber.next == Offset(3)).count(), reported_count);
+    }
 }
