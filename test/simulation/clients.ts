@@ -221,6 +221,11 @@ export class Clients {
     }
   }
 
+  /** The offset below which a client has asked to delete the partition's records. */
+  deletedBelow(name: string): number {
+    return this.#deleted.get(name)?.length ?? 0;
+  }
+
   /** Stops the producers. Describes them until all their records are acknowledged. */
   stopProducing(): string | undefined {
     this.#isProducing = false;

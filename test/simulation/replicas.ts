@@ -12,9 +12,15 @@ import { kernel } from './runtime/kernel.js';
 
 /**
  * Checks the files of the stopped nodes from each partition's log start on. Every batch must be intact. The replicas must be equal
- * byte for byte, unless the topic is compacted: each replica runs its own cleaner.
+ * byte for byte, unless the topic is compacted: each replica runs its own cleaner. As in Kafka, a deletion that a change of
+ * leader has interrupted may have reached only some replicas, so the records that it asked for are not compared.
  */
-export function compareReplicas(topic: TopicDetails, nodes: readonly SimulatedNode[], report: Report): void {
+export function compareReplicas(
+  topic: TopicDetails,
+  nodes: readonly SimulatedNode[],
+  report: Report,
+  deletedBelow: (name: string) => number,
+): void {
   const isCompacted = topic.name.startsWith('__') || topic.name === table.topic;
   for (const { partition, replicas } of topic.partitions) {
     const name = `${topic.name}-${partition}`;
@@ -28,13 +34,16 @@ export function compareReplicas(topic: TopicDetails, nodes: readonly SimulatedNo
           if (header.ok && header.value.lastOffset < logStart) return false;
           if (!header.ok || !hasValidCrc(batch, header.value, kernel.crc32c))
             report.onViolation('damaged-replica', `${name}: node ${id} has a damaged batch at ${batch.readBigInt64BE()}`);
-          return true;
+          return !header.ok || header.value.lastOffset >= deletedBelow(name);
         });
         return { id, bytes: Buffer.concat(batches) };
       });
-    const hasRecords = highWatermark > logStart;
+    const hasRecords = highWatermark > Math.max(logStart, deletedBelow(name));
     if (!isCompacted && logs.some(({ bytes }) => (hasRecords && bytes.length === 0) || !bytes.equals(logs[0]?.bytes ?? bytes)))
-      report.onViolation('replicas-differ', `${name}: ${logs.map(({ id, bytes }) => `node ${id} has ${bytes.length} bytes`)}`);
+      report.onViolation(
+        'replicas-differ',
+        `${name}: ${logs.map(({ id, bytes }) => `node ${id} has ${bytes.length} bytes from offset ${bytes.length > 0 ? bytes.readBigInt64BE() : logStart}`)}; the log starts at ${logStart}`,
+      );
   }
 }
 

@@ -194,6 +194,6 @@ class Run implements Scene {
     const topics = await Promise.all(names.map((name) => client.admin.describeTopic(name)));
     for (const node of nodes) node.terminate();
     await this.waitFor(() => (nodes.some(({ process }) => process !== undefined) ? 'a node has not stopped' : undefined));
-    for (const topic of topics) compareReplicas(topic, nodes, this.report);
+    for (const topic of topics) compareReplicas(topic, nodes, this.report, (name) => clients.deletedBelow(name));
   }
 }
