@@ -67,6 +67,7 @@ export interface FeedPorts {
 
 /** How long a feed stays with the proxy connection after its leader has refused a fetch, or the replication link has closed. */
 const rewatchMs = 1000;
+const retryMs = { min: 100, max: 10_000 };
 
 /** Equal on all threads for feeds that read the same replica, in the same leader epoch and in the same way. */
 export function feedName({ route }: RoutedPartition, isolation: Isolation, isFiltered: boolean): string {
@@ -91,6 +92,7 @@ export class Feed implements TailFollower, CursorEventTarget {
   #state: 'opening' | 'passing-tails' | 'native' | 'closed' = 'opening';
   /** The high watermark that the watch last reported. */
   #tailEnd = 0;
+  #cancelRetry: (() => void) | undefined;
   #rewatchAtMs = Number.NEGATIVE_INFINITY;
   /** Why the feed failed to open, or ended. Kept for readers that attach after the others were notified. */
   failure: Failure | undefined;
@@ -137,6 +139,7 @@ export class Feed implements TailFollower, CursorEventTarget {
     const { cursors, tails } = this.ports;
     if (this.isOpen) cursors.change().closeFeed(this.id);
     this.#state = 'closed';
+    this.#cancelRetry?.();
     cursors.forget(this.id);
     tails.unfollow(this.routed, this);
   }
@@ -158,6 +161,18 @@ export class Feed implements TailFollower, CursorEventTarget {
       this.#tryFastPath();
       for (const reader of [...this.members]) reader.onOpened();
     }
+    this.#retryFastPath(retryMs.min);
+  }
+
+  /** The link to the leader may still be connecting, and a quiet partition has no tail that would cause another attempt. */
+  #retryFastPath(delayMs: number): void {
+    this.#cancelRetry?.();
+    const isWanted = () => this.#state === 'passing-tails' && this.routed.route.shard === remoteShard;
+    if (!isWanted() || !this.ports.cursors.hasFastPath || delayMs > retryMs.max) return;
+    this.#cancelRetry = this.ports.clock.after(delayMs, () => {
+      if (isWanted()) this.#tryFastPath();
+      this.#retryFastPath(2 * delayMs);
+    });
   }
 
   protected get partition() {
