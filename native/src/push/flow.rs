@@ -200,7 +200,8 @@ impl Outlet {
         self.allowance = self.allowance.saturating_sub(size);
     }
 
-    /// Returns the total once it is due to be reported. A paused outlet gets no records, and pays when it reads them later.
+    /// Adds to the connection's cost of matching filters, and returns the total once it must be charged to the client's quota.
+    /// A paused connection is charged later instead, when it reads the records from the log.
     pub fn add_matching_cost(&mut self, cost: f64) -> Option<f64> {
         let cost_max = self.quota.matching_cost_max.filter(|_| !self.is_paused)?;
         self.matching_cost += cost;

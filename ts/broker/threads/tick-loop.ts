@@ -27,8 +27,9 @@ export class TickLoop {
     () => this.#tick(),
     (callback) => this.defer(callback),
   );
-  /** The deferred callbacks that have not returned yet, and when the last one returned. */
+  /** The number of callbacks passed to `defer` that have not returned yet. */
   #pendingCount = 0;
+  /** The time at which a deferred callback last returned. */
   #lastDeferredMs = 0;
   /** Calls of `defer` since the thread was last quiet. */
   #deferredCount = 0;
