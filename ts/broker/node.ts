@@ -339,13 +339,12 @@ export class Node {
     const cleanedShards = this.#threads.map((thread, shard) => thread.cleaning(shard));
     this.#repair = this.#createRepair(config, clock, new RepairReporter(repairMetricsBuffer, log, nameOf));
     const cleanerReporter = new CleanerReporter(cleanerMetricsBuffer, log, nameOf);
-    const directoryOf = (name: PartitionName) => (this.#drives.driveOf(this.#controlPlane.shardOf(name)) ?? storage.home).path;
     this.#cleaner = new LogCleaner(
       config,
       clock,
       cleanedShards,
       cleanerReporter,
-      directoryOf,
+      (name, pass) => this.#drives.compact(name, pass),
       (name) => void this.#repair.examine(name),
     );
     this.#machine = new MachineWatch(clock, machineMetricsBuffer);

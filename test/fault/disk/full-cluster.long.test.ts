@@ -167,21 +167,25 @@ test.each(['1', '2'])(
   },
 );
 
-test('on full disks, commits that are larger than the reserve together and hundreds of metadata changes succeed', async () => {
-  const cluster = await SmallCluster.start(['--log-cleaner-backoff-ms', '500']);
-  const { admin } = cluster.client;
-  await admin.createTopic('t', { partitions: 16 });
-  await cluster.fill();
-  // Each commit takes about 4 KiB, and the reserve holds 7 MiB.
-  const group = 'g'.repeat(200);
-  for (let offset = 0; offset < 3000; offset++) {
-    const offsets = Array.from({ length: 16 }, (_, partition) => ({ topic: 't', partition, offset }));
-    // A commit fails with a retriable error while it waits for the next part of the reserve.
-    await vi.waitFor(() => admin.commitOffsets(group, offsets), patience);
-    if (offset % 8 === 0) await admin.alterTopicConfigs('t', { 'retention.bytes': String(2 ** 30 + offset) });
-  }
-  expect(await cluster.fullCount()).toBe(3);
-});
+// With the longer backoff, the commits use up the reserve between two passes.
+test.each(['500', '15000'])(
+  'on full disks with a cleaner backoff of %s ms, commits that are larger than the reserve together and hundreds of metadata changes succeed',
+  async (backoffMs) => {
+    const cluster = await SmallCluster.start(['--log-cleaner-backoff-ms', backoffMs]);
+    const { admin } = cluster.client;
+    await admin.createTopic('t', { partitions: 16 });
+    await cluster.fill();
+    // Each commit takes about 4 KiB, and the reserve holds 7 MiB.
+    const group = 'g'.repeat(200);
+    for (let offset = 0; offset < 3000; offset++) {
+      const offsets = Array.from({ length: 16 }, (_, partition) => ({ topic: 't', partition, offset }));
+      // A commit fails with a retriable error while it waits for the next part of the reserve.
+      await vi.waitFor(() => admin.commitOffsets(group, offsets), patience);
+      if (offset % 8 === 0) await admin.alterTopicConfigs('t', { 'retention.bytes': String(2 ** 30 + offset) });
+    }
+    expect(await cluster.fullCount()).toBe(3);
+  },
+);
 
 test('a node whose metadata finds no space at all exits with a code after which systemd restarts it', async () => {
   const disk = new FaultyDisk(96);

@@ -12,13 +12,16 @@ export class LogCleaner {
   readonly #pool: CleanerPool;
   readonly #scheduler: CleanerScheduler;
 
-  /** `directoryOf` returns a replica's data directory. `onFailed` is called when a pass fails, because the log may be damaged. */
+  /**
+   * `onDriveOf` runs a pass, which it gives the replica's data directory. `onFailed` is called when a pass fails, because the log
+   * may be damaged.
+   */
   constructor(
     config: BrokerConfig,
     clock: Clock,
     shards: readonly CleanedShard[],
     reporter: CleanerReporter,
-    directoryOf: (name: PartitionName) => string,
+    onDriveOf: <T>(name: PartitionName, pass: (data: string) => Promise<T>) => Promise<T>,
     onFailed: (name: PartitionName) => void,
   ) {
     const threadsCount = config['log.cleaner.threads'];
@@ -27,7 +30,7 @@ export class LogCleaner {
       {
         clock,
         shards,
-        run: (planId, log) => this.#pool.run({ planId, limits: limitsOf(config, directoryOf(log)) }),
+        run: (planId, log) => onDriveOf(log, (data) => this.#pool.run({ planId, limits: limitsOf(config, data) })),
         cancel: cancelCleaning,
         onSurvey: (logs, uncleanableCount) => reporter.onSurvey(logs, uncleanableCount),
         onPass: (pass) => {

@@ -1,5 +1,6 @@
 import type { Clock } from '@millrace/common/clock';
 import type { PartitionName } from '@millrace/protocol/ids';
+import { isCoordinatorTopic } from '@millrace/protocol/internal-topics';
 import type { Logger } from 'pino';
 import type { ControlPlane } from '../../cluster/control-plane.js';
 import type { ReplicaCopy } from '../../cluster/publisher/drive-mover.js';
@@ -121,6 +122,15 @@ export class DriveMonitor {
       space.stop();
       stall.stop();
     }
+  }
+
+  /** Runs a compaction pass with the data directory of a replica. Only a coordinator's log may borrow from the reserve. */
+  compact<T>(name: PartitionName, pass: (data: string) => Promise<T>): Promise<T> {
+    const controlPlane = this.#ports.controlPlane();
+    const drive = this.driveOf(controlPlane.shardOf(name));
+    const run = () => pass((drive ?? this.#storage.home).path);
+    const topic = controlPlane.image.topics.get(name.topicId);
+    return drive && topic && isCoordinatorTopic(topic.name) ? drive.space.withRoomToCompact(run) : run();
   }
 
   copyReplica(name: PartitionName, fromId: number, toId: number): ReplicaCopy {

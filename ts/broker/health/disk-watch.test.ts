@@ -25,6 +25,14 @@ function createFixture(fullPercent: number) {
       reserve.held = 4;
     },
     releasePart: () => reserve.held > 0 && reserve.held-- > 0,
+    holdsCleanerPart: true,
+    releaseCleanerPart: () => {
+      reserve.holdsCleanerPart = false;
+    },
+    fillCleanerPart: (): boolean => {
+      reserve.holdsCleanerPart = free > 0;
+      return reserve.holdsCleanerPart;
+    },
   };
   const watch = new DiskWatch(clock, space, fullPercent, reserve, {
     onReserveReleased: () => undefined,
@@ -110,4 +118,15 @@ test('releases one part of the reserve when nothing is free, another after each 
   expect([heldAt(96, 96), heldAt(100), heldAt(100, 100)]).toEqual([4, 3, 3]);
   watch.noSpace();
   expect([heldAt(100, 100), heldAt(90), heldAt(80), heldAt(100, 100)]).toEqual([2, 2, 4, 3]);
+});
+
+test('lends the cleaner its part of the reserve only when nothing is free, and takes it back once the pass has freed space', async () => {
+  const { watch, at, reserve } = createFixture(95);
+  const isHeldDuringPass = () => watch.withRoomToCompact(async () => reserve.holdsCleanerPart);
+  at(96);
+  expect(await isHeldDuringPass()).toBe(true);
+  at(100);
+  expect([await isHeldDuringPass(), reserve.holdsCleanerPart]).toEqual([false, false]);
+  at(98);
+  expect(reserve.holdsCleanerPart).toBe(true);
 });

@@ -23,6 +23,9 @@ export interface Reserve {
   fill(partSize: number): void;
   /** Returns false if no part is left. */
   releasePart(): boolean;
+  releaseCleanerPart(): void;
+  /** Takes as much of `partSize` as is free. Returns false if that was not all of it. */
+  fillCleanerPart(partSize: number): boolean;
 }
 
 const intervalMs = 1000;
@@ -52,6 +55,9 @@ export class DiskWatch {
   #isReserveFilled = false;
   /** No part of the reserve has been released since the disk became full or a write failed. */
   #needsSpace = true;
+  /** The passes that are using the cleaner's part of the reserve. */
+  #borrowersCount = 0;
+  #isCleanerPartShort = false;
   #isFull = false;
   #pauseMs = 0;
   #pausedUntilMs = Number.NEGATIVE_INFINITY;
@@ -94,6 +100,26 @@ export class DiskWatch {
     this.#events.onFull({ error: 'disk-full', message: `the log ran out of disk space${left}: ${advice}` });
   }
 
+  /** Runs a pass over a coordinator's log. If commits have left no space for its output, it borrows that from the reserve. */
+  async withRoomToCompact<T>(pass: () => Promise<T>): Promise<T> {
+    const space = this.#isFull ? this.#space() : undefined;
+    if (!space?.ok || space.value.freeSize >= reservePartSize(space.value) / 2) return pass();
+    this.#reserve.releaseCleanerPart();
+    this.#isCleanerPartShort = true;
+    this.#borrowersCount++;
+    try {
+      return await pass();
+    } finally {
+      this.#borrowersCount--;
+      this.#refillCleanerPart(space.value);
+    }
+  }
+
+  #refillCleanerPart(space: DiskSpace): void {
+    if (!this.#isCleanerPartShort || this.#borrowersCount > 0) return;
+    this.#isCleanerPartShort = !this.#reserve.fillCleanerPart(reservePartSize(space));
+  }
+
   /**
    * Polling sees only free bytes. If those do not explain the error, produce would be accepted and rejected again every
    * second, so consecutive errors back off exponentially.
@@ -123,6 +149,7 @@ export class DiskWatch {
     const reservedSize = totalSize * (1 - this.#fullPercent / 100);
     const headroomSize = isFull ? 0 : Math.max(0, Math.floor(freeSize - reservedSize));
     this.#events.onSpace({ ...space.value, headroomSize });
+    this.#refillCleanerPart(space.value);
     // The release waits for the next poll, by which time producers and large preallocations have stopped.
     if (isFull && this.#isFull) this.#releaseReserveIfNeeded(space.value);
     else if (!isFull) this.#fillReserve({ ...space.value, headroomSize });
