@@ -760,6 +760,8 @@ export interface SubscribeRequest {
   readonly latestValues: LatestValues | null;
   /** Asks for pushes that carry the subscription id. A connection can have any number of such subscriptions to a partition, but only one of the other kind. `filter` and `latest_values` imply it. */
   readonly tagPushes: boolean;
+  /** Thins out the history, which is what the partitions hold when the subscription starts. Time is cut into intervals of this many milliseconds from the Unix epoch, and the first record of each key with a timestamp in each interval is pushed. The server may push further records of an interval, and an older server pushes all, so the client must drop those. Later records are all pushed. 0 means no sampling. It implies `tag_pushes`, and cannot be combined with `latest_values`. */
+  readonly sampleMs: number;
 }
 
 /** A record matches if its key is in `keys` and it has all of `headers`. An empty filter matches every record. */

@@ -7311,6 +7311,7 @@ export const millrace = $root.millrace = (() => {
             SubscribeRequest.prototype.filter = null;
             SubscribeRequest.prototype.latestValues = null;
             SubscribeRequest.prototype.tagPushes = false;
+            SubscribeRequest.prototype.sampleMs = 0;
 
             SubscribeRequest.encode = function (message, writer, _depth) {
                 if (!writer)
@@ -7342,6 +7343,8 @@ export const millrace = $root.millrace = (() => {
                     $root.millrace.v1.LatestValues.encode(message.latestValues, writer.uint32(82).fork(), _depth + 1).ldelim();
                 if (message.tagPushes != null && $Object.hasOwnProperty.call(message, "tagPushes") && message.tagPushes !== false)
                     writer.uint32(88).bool(message.tagPushes);
+                if (message.sampleMs != null && $Object.hasOwnProperty.call(message, "sampleMs") && message.sampleMs !== 0)
+                    writer.uint32(96).uint32(message.sampleMs);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -7467,6 +7470,15 @@ export const millrace = $root.millrace = (() => {
                                 message.tagPushes = value;
                             else
                                 delete message.tagPushes;
+                            continue;
+                        }
+                    case 12: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.uint32())
+                                message.sampleMs = value;
+                            else
+                                delete message.sampleMs;
                             continue;
                         }
                     }
