@@ -267,12 +267,20 @@ export const sdkTables: readonly Table[] = [
   {
     title: 'Live data: loading a table, against a NATS key-value watch',
     description:
-      'A table of 1000 keys with values of 100 B, after 500,000 updates that were written in bulk, with default settings. Time is in ms, on an open connection. Millrace keeps every update, and scans them for the first table. NATS keeps only the latest value of each key. All live data cases use each system’s official JavaScript client, and check every value that arrives. NATS uses its own protocol instead of WebSocket, and its watches keep their state in memory instead of files. Both make it cheaper.',
+      'A table of 1000 keys with values of 100 B, after 500,000 updates that were written in bulk, with default settings. Time is in ms, on an open connection. Millrace keeps every update, and finds the latest by its key index. NATS keeps only the latest value of each key. All live data cases use each system’s official JavaScript client, and check every value that arrives. NATS uses its own protocol instead of WebSocket, and its watches keep their state in memory instead of files. Both make it cheaper.',
     columns: {
       ...{ 'Time ratio': 'time_ratio', 'Bytes ratio': 'bytes_ratio', Time: 'ours_p50_ms', 'NATS: time': 'nats_p50_ms' },
       ...{ KiB: 'ours_kib', 'NATS: KiB': 'nats_kib', 'CPU µs': 'ours_cpu_us', 'NATS: CPU µs': 'nats_cpu_us' },
     },
     rows: { 'live-data/first table': 'The first table after a restart', 'live-data/later tables': 'Later tables' },
+  },
+  {
+    title: 'Live data: the key index',
+    description: 'Records have 100 B, and the SDK writes them in batches of 1000. Lower is better.',
+    rows: {
+      'live-data/history of one key': '600 records of one key among 600,000, against a filtered JetStream consumer',
+      'live-data/indexing': 'Writing 100,000 keys, against the same without the index',
+    },
   },
   {
     title: 'Live data: one key per subscriber, against JetStream and Centrifugo',

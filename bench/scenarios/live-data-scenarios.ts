@@ -13,6 +13,20 @@ export const liveDataScenarios: readonly Scenario[] = [
   })),
   {
     ...common,
+    cases: cases('history of one key'),
+    headline: { ours: 'ours_p50_ms', peer: 'jetstream_p50_ms', unit: 'ms to load' },
+    goals: [atMost('time_ratio', 1)],
+    remarks: [],
+  },
+  {
+    ...common,
+    cases: cases('indexing'),
+    headline: { ours: 'ours_cpu_per_million', peer: 'plain_cpu_per_million', unit: 'CPU-s per million records' },
+    goals: [atMost('cpu_ratio', 1.5)],
+    remarks: [],
+  },
+  {
+    ...common,
     cases: cases('one key each'),
     headline: { ours: 'ours_cpu_per_million', peer: 'jetstream_cpu_per_million', unit: 'CPU-s per million records' },
     goals: [atMost('centrifugo_cpu_ratio', 0.5)],

@@ -48,17 +48,18 @@ interface Variant<Run> extends System {
 
 const addressOf = ({ port }: { readonly port: number }) => `127.0.0.1:${port}`;
 
-function millrace(client: ClientName, durability: Durability, partitions = 1): System {
+function millrace(client: ClientName, durability: Durability, partitions = 1, keyIndex = 'auto'): System {
+  const name = keyIndex === 'off' ? 'plain' : 'ours';
   let hasTopic = false;
   const start = async () => {
-    const node = await startMillrace(join(directory, 'ours'));
+    const node = await startMillrace(join(directory, name));
     const creator = await sdk.connect(node.address);
-    if (!hasTopic) await creator.admin.createTopic(topic, { partitions, configs: { durability } });
+    if (!hasTopic) await creator.admin.createTopic(topic, { partitions, configs: { durability, 'key.index': keyIndex } });
     hasTopic = true;
     await creator.close();
     return { value: node };
   };
-  return { name: 'ours', client, start };
+  return { name, client, start };
 }
 
 const nats: System = { name: 'nats', client: 'watch', start: () => startNats(cache, join(directory, 'nats')) };
@@ -122,12 +123,13 @@ const cpuPerUnit = (run: MeteredRun) => serverSeconds(run) / run.count;
 
 /**
  * The time from subscribing on an open connection until all keys have arrived. A first table follows a restart of its
- * server, so Millrace has to scan the log. Bytes are counted in a separate load through a proxy, and include the handshake.
+ * server. A history has all records of one key. Bytes are counted in a separate load through a proxy, and include the handshake.
  */
-async function measureLoading(isFirst: boolean): Promise<Fields> {
+async function measureLoading(kind: 'first' | 'later' | 'history'): Promise<Fields> {
+  const [isFirst, historyCount] = [kind === 'first', kind === 'history' ? scaled(600) : undefined];
   const count = isFirst ? 1 : scaled(50);
   const loadOnce = async (load: LiveLoad, address: string) => {
-    const ms = await load.subscribe({ address });
+    const ms = await load.subscribe({ address, historyCount });
     await load.verify(0);
     await load.unsubscribe();
     return ms;
@@ -141,10 +143,10 @@ async function measureLoading(isFirst: boolean): Promise<Fields> {
     await sleep(1500);
   };
   const fields = await compare<MeteredRun & { readonly ms: number; readonly size: number }>('start', {
-    systems: [millrace('table', 'fsync'), nats],
-    keys: { groupsCount: 1, keysPerGroup: 1000 },
+    systems: historyCount ? [millrace('consumer', 'fsync'), jetstream] : [millrace('table', 'fsync'), nats],
+    keys: historyCount ? { groupsCount: 1000, keysPerGroup: 1 } : { groupsCount: 1, keysPerGroup: 1000 },
     async prepare({ load, server }) {
-      await load.write(scaled(500_000));
+      await load.write(1000 * (historyCount ?? scaled(500)));
       for (let index = 0; index < scaled(20); index++) await loadOnce(load, addressOf(server));
     },
     async run(variant) {
@@ -163,7 +165,31 @@ async function measureLoading(isFirst: boolean): Promise<Fields> {
     metrics: { p50_ms: ({ ms }) => ms, kib: ({ size }) => size / 1024, cpu_us: (run) => cpuPerUnit(run) * 1e6 },
     ratios: { time: ({ ms }) => ms, bytes: ({ size }) => size },
   });
-  return { ack: guarantees.fsync, peer: natsWatches, ...fields };
+  return {
+    ack: guarantees.fsync,
+    peer: historyCount ? `NATS JetStream ${natsVersion} over its own protocol: page cache` : natsWatches,
+    ...fields,
+  };
+}
+
+/** Server CPU for writing in bulk, and for the seconds after that in which the index catches up and is merged. */
+async function measureIndexing(): Promise<Fields> {
+  const count = scaled(1_000_000);
+  const fields = await compare<MeteredRun>('million', {
+    systems: ['on', 'off'].map((keyIndex) => millrace('table', 'fsync', 1, keyIndex)),
+    keys: { groupsCount: 10_000, keysPerGroup: 10 },
+    prepare: ({ load }) => load.write(count / 10),
+    run: ({ load, server }) =>
+      meterWork(server.pid, () =>
+        load
+          .write(count)
+          .then(() => sleep(scaled(9000)))
+          .then(() => ({ count })),
+      ),
+    metrics: { cpu_per_million: (run) => cpuPerUnit(run) * 1e6 },
+    ratios: { cpu: cpuPerUnit },
+  });
+  return { ack: guarantees.fsync, peer: `Millrace with key.index=off: ${guarantees.fsync}`, ...fields };
 }
 
 interface SteadyRun extends MeteredRun {
@@ -316,8 +342,10 @@ async function measureReconnect(): Promise<Fields> {
 }
 
 const cases: Readonly<Record<string, () => Promise<Fields>>> = {
-  'first table': () => measureLoading(true),
-  'later tables': () => measureLoading(false),
+  'first table': () => measureLoading('first'),
+  'later tables': () => measureLoading('later'),
+  'history of one key': () => measureLoading('history'),
+  indexing: measureIndexing,
   'one key each': measureKeySubscribers,
   '1000 tables': () => measureTables({ groupsCount: scaled(1000), subscribersCount: scaled(1000), seconds: 3 }),
   // With 1000 watches of the same keys, NATS on two cores needs minutes to acknowledge the updates of a few seconds.

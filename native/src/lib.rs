@@ -16,6 +16,8 @@ pub mod fast_path;
 pub mod fatal;
 pub mod io;
 #[cfg(not(feature = "loom"))]
+pub mod key_index;
+#[cfg(not(feature = "loom"))]
 pub mod latency_histogram;
 #[cfg(not(feature = "loom"))]
 pub mod net;

@@ -1,4 +1,4 @@
-// The simulated load. Unchanged SDK clients produce, consume, share a group and run transactions, and the Kafka client of
+// The simulated load. Unchanged SDK clients produce, consume, read by key, share a group and run transactions, and the Kafka client of
 // `millrace load` produces, consumes and runs classic transactions. The real campaign's checkers receive what they see.
 
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -11,6 +11,7 @@ import { TransactionLoad } from '../support/transactions/load.mjs';
 import { connectSdkTransactor } from '../support/transactions/sdk-commands.mjs';
 import type { Transactor } from '../support/transactions/workload.mjs';
 import { connectClassicTransactor } from './classic-transactor.js';
+import { KeyReaders } from './key-readers.js';
 import type { SimulatedNode } from './nodes.js';
 import { oneOf, type Plan } from './plan.mjs';
 import type { Report } from './report.js';
@@ -80,6 +81,7 @@ export class Clients {
   readonly history: History;
   readonly transactions: TransactionLoad | undefined;
   readonly partitions: readonly Partition[];
+  readonly keyReaders: KeyReaders;
   readonly #plan: Plan;
   readonly #nodes: readonly SimulatedNode[];
   readonly #report: Report;
@@ -99,6 +101,7 @@ export class Clients {
     this.partitions = plan.topics.flatMap(({ topic, partitions: length }) =>
       Array.from({ length }, (_, partition) => ({ topic, partition })),
     );
+    this.keyReaders = new KeyReaders(new Random(plan.seed + 2), report);
     this.history = new History(this.partitions.map(nameOf), report.onViolation);
     // Only failures are worth a line of the timeline.
     const log = (line: string) => line.includes('failed') && report.note('clients', line);
@@ -120,6 +123,7 @@ export class Clients {
     const admin = await this.connect();
     const replicationFactor = Math.min(3, this.#nodes.length);
     for (const { topic, ...rest } of topics) await admin.admin.createTopic(topic, { ...rest, replicationFactor });
+    await this.keyReaders.createTopic(admin, replicationFactor);
     const brokers = this.#nodes.map((node) => node.address('kafka'));
     const transactors = Array.from({ length: load.transactorsCount }, (_, index) => {
       const isClassic = (seed + index) % 2 === 1;
@@ -141,6 +145,12 @@ export class Clients {
       for (const task of [this.#produce(name, send), this.#consume(name, client), this.#joinGroup(`${name}-member`, client)])
         void watch(name, task);
       void watch(name, this.#consume(`${name}-filtered`, client, { filter: { keys: [key] } }));
+      void watch(name, this.keyReaders.read(name, client));
+      if (name === 'direct')
+        void watch(
+          name,
+          this.keyReaders.produce(client, patienceMs, () => this.#isProducing),
+        );
     }
     void watch('kafka', this.#produce('kafka', await this.#startKafkaClient()));
   }

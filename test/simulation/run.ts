@@ -153,7 +153,7 @@ class Run implements Scene {
     const [{ clients }, sinceMs] = [this, performance.now()];
     await this.waitFor(() => clients.findWaitingProducer(sinceMs) ?? clients.transactions?.findStuck(sinceMs), violation);
     const ends = clients.history.ends();
-    await this.waitFor(() => clients.findLaggingConsumer(ends), violation);
+    await this.waitFor(() => clients.findLaggingConsumer(ends) ?? clients.keyReaders.findWaiting(sinceMs), violation);
   }
 
   /** Returns why the cluster is unhealthy, if it is. With `isThorough`, the cluster is described even if a node is not ready. */

@@ -55,12 +55,14 @@ const mayUse: Readonly<Record<string, readonly string[]>> = {
   fast_path: ['io', 'latency_histogram', 'net', 'protocol', 'push', 'replication', 'ring', 'storage'],
   replication: ['io', 'protocol::records', 'storage'],
   compaction: ['io', 'protocol::records', 'storage'],
+  key_index: ['compaction', 'io', 'protocol::records', 'push', 'storage'],
   binding: [
     'compaction',
     'consensus',
     'fast_path',
     'fatal',
     'io',
+    'key_index',
     'latency_histogram',
     'net',
     'protocol',
@@ -69,7 +71,19 @@ const mayUse: Readonly<Record<string, readonly string[]>> = {
     'ring',
     'storage',
   ],
-  testing: ['compaction', 'consensus', 'fast_path', 'io', 'net', 'protocol', 'push', 'replication', 'ring', 'storage'],
+  testing: [
+    'compaction',
+    'consensus',
+    'fast_path',
+    'io',
+    'key_index',
+    'net',
+    'protocol',
+    'push',
+    'replication',
+    'ring',
+    'storage',
+  ],
 };
 
 const isWithin = (path: string, module: string) => path === module || path.startsWith(`${module}::`);

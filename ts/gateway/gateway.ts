@@ -83,7 +83,6 @@ export class Gateway {
       subscriptions: this.#subscriptions,
       fetch: operations.fetch,
       sharePartitions: this.sharePartitions,
-      reportsLatestValues: ports.gateway === 0 || ports.webSockets.fastPath === undefined,
       connectionsCount: () => this.web.connectionsCount,
     });
     ports.cluster.onChange((changed) => this.#onViewChanged(changed));

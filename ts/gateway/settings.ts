@@ -128,7 +128,7 @@ export interface GatewaySettings {
   readonly hasFollowerReads: boolean;
   /** Maximum number of in-flight catch-up reads for subscribers. */
   readonly readsMax: number;
-  /** Memory budget for the latest record of each key, in the partitions that tables and lookups use. */
+  /** Memory budget for the changed values that wait for the intervals of tables. */
   readonly latestValuesSizeMax: number;
   /** Memory budget for the share partitions of this thread's shard. */
   readonly sharePartitionsSizeMax: number;

@@ -1,6 +1,6 @@
 import type { Failure } from '@millrace/protocol/errors';
 import type { PartitionName, TopicId } from '@millrace/protocol/ids';
-import type { CompactionSettings, CompleteSettings, TieringSettings } from './config/topic-settings.js';
+import type { CompactionSettings, CompleteSettings, KeyIndexSetting, TieringSettings } from './config/topic-settings.js';
 
 /**
  * A partition that a shard must host from now on. The shard creates it if it does not exist, and otherwise applies any
@@ -12,6 +12,8 @@ export interface HostedPartition extends PartitionName {
   readonly compaction?: CompactionSettings;
   /** Absent unless the topic has tiered storage. */
   readonly tiering?: TieringSettings;
+  /** See `keyIndexOf`. */
+  readonly keyIndex?: KeyIndexSetting;
 }
 
 /** The changes to one shard's set of partitions. Partitions in neither list are unaffected. */

@@ -32,6 +32,7 @@ export const metadataFeatures = {
   'sharing a backup among the nodes': 8,
   'skipping a record': 8,
   "listing a topic's groups": 8,
+  'a key index on every replica': 9,
 } as const;
 
 export type MetadataFeature = keyof typeof metadataFeatures;

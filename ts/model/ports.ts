@@ -17,7 +17,7 @@ import type { GroupConfig, GroupConfigTable } from './config/group-config.js';
 import type { LogLevel } from './config/log-level.js';
 import type { ClusterNodeConfigs } from './config/node-configs.js';
 import type { Assignments } from './config/topic-changes.js';
-import type { Durability } from './config/topic-settings.js';
+import type { Durability, KeyIndexSetting } from './config/topic-settings.js';
 import type { DriveStatus, ReplicaDrives } from './drives.js';
 import type { SecurityView } from './security/tables.js';
 import type { ReplicaShards } from './shard-moves.js';
@@ -82,6 +82,8 @@ export interface TopicRoute {
   readonly rules: ProduceRules;
   /** Present if the topic has tiered storage. */
   readonly isTiered?: true;
+  /** See `keyIndexOf`. */
+  readonly keyIndex?: KeyIndexSetting;
   /** `min.insync.replicas`, before it is capped by a partition's number of replicas. */
   readonly minInSyncReplicas: number;
   /** All partitions, indexed by partition number. */
@@ -141,6 +143,34 @@ export interface ReadResult extends PartitionOffsets {
    * Batches that have any are never returned as a file region.
    */
   readonly aborted?: readonly AbortedTransaction[] | undefined;
+}
+
+/** Which records a read of the key index wants. The result may have others too, so the caller filters it again. */
+export interface KeyQuery {
+  /** Absent if every key is wanted. */
+  readonly keys?: KeySet | undefined;
+  readonly isolation: Isolation;
+  /** Only the last record of each key below `until` is wanted. */
+  readonly isLatest?: boolean | undefined;
+  /** Only the first record of each key and interval is wanted, counted from the offset at which the reader began. */
+  readonly sampling?: { readonly intervalMs: number; readonly from: Offset } | undefined;
+  readonly from: Offset;
+  readonly until: Offset;
+  readonly sizeMax: number;
+}
+
+export interface KeyRead {
+  /** Every wanted record below their `next`, in memory that stays valid. If absent, the caller must read the log at `from`. */
+  readonly batches?: Batches | undefined;
+  /** Whether compaction may have removed tombstones from their range. */
+  readonly isCompacted: boolean;
+  /** Without batches: the record at `from` is wanted, and no other near it. */
+  readonly isIsolated: boolean;
+  /** The offsets that the index has. */
+  readonly indexStart: number;
+  readonly indexEnd: number;
+  /** How long the read took on the index's thread. */
+  readonly durationMs: number;
 }
 
 /** A position in a file that any thread may send from. The file number is never reused. */
@@ -433,6 +463,8 @@ export interface ShardPort {
    * reserved, and never exceed `sizeMax`.
    */
   hold(handle: number, range: HeldRange, done: (result: Result<HeldRead | LargerBatch, Failure>) => void): SubmitStatus;
+  /** Reads by the replica's key index, which this opens unless it is off. The result is `undefined` if there is no index. */
+  select(handle: number, query: KeyQuery, done: (result: Result<KeyRead | undefined, Failure>) => void): SubmitStatus;
   /** Finds the first record at or after the timestamp. The result is `undefined` if the isolation level may read none. */
   find(
     handle: number,

@@ -27,6 +27,7 @@ import type {
   TopicUsage,
 } from './generated/addon.js';
 import { StoreHandovers } from './handovers.js';
+import type { StoreKeyIndexes } from './key-index.js';
 import { loadAddon } from './load.js';
 import { deliverEvents, eventWords, headerWords, type LogEvents, type StoreFailure, storeFailureOf } from './log-events.js';
 import { Consensus } from './raft.js';
@@ -228,6 +229,7 @@ const slicesMax = 256;
 export class LogStore {
   readonly transactions: StoreTransactions;
   readonly cleaning: StoreCleaning;
+  readonly keyIndexes: StoreKeyIndexes;
   readonly handovers: StoreHandovers;
   readonly repair: StoreRepair;
   readonly tiering: StoreTiering;
@@ -246,6 +248,7 @@ export class LogStore {
   private constructor(native: BindingStore, clock: LogClock) {
     this.#native = native;
     this.cleaning = new StoreCleaning(native);
+    this.keyIndexes = native;
     this.handovers = new StoreHandovers(native);
     this.repair = native;
     this.tiering = native;

@@ -51,6 +51,7 @@ function setUp(...handles: readonly number[]) {
     requestIds: idSequence,
     operations: new Operations(store, idSequence, clock),
     roles: { added: () => undefined, dropped: () => undefined, deleted: () => undefined },
+    keyIndexes: { configure: () => undefined, close: () => undefined },
     removals: new Removals(store, idSequence, clock, () => undefined),
   });
   const responses: (readonly HostResult[])[] = [];

@@ -4,6 +4,7 @@ import { type PartitionName, partitionIdKey, type TopicId } from '@millrace/prot
 import type { HostedPartition, HostResult, ShardAssignment } from '../model/assignment.js';
 import type { LogStore, PartitionState, StoreFailure } from '../native/log.js';
 import { failureOfStore } from './failures.js';
+import type { KeyIndexes } from './key-indexes.js';
 import type { Operations } from './operations.js';
 import { Partition } from './partition.js';
 import type { Removals } from './removals.js';
@@ -55,6 +56,7 @@ export interface AssignmentHandlerPorts {
   readonly operations: Operations;
   readonly removals: Removals;
   readonly roles: Pick<Roles, 'added' | 'dropped' | 'deleted'>;
+  readonly keyIndexes: Pick<KeyIndexes, 'configure' | 'close'>;
 }
 
 /**
@@ -69,13 +71,15 @@ export class AssignmentHandler {
   readonly #operations: Operations;
   readonly #removals: Removals;
   readonly #roles: AssignmentHandlerPorts['roles'];
+  readonly #keyIndexes: AssignmentHandlerPorts['keyIndexes'];
 
-  constructor({ store, partitions, requestIds, operations, removals, roles }: AssignmentHandlerPorts) {
+  constructor({ store, partitions, requestIds, operations, removals, roles, keyIndexes }: AssignmentHandlerPorts) {
     this.#store = store;
     this.#requestIds = requestIds;
     this.#operations = operations;
     this.#removals = removals;
     this.#roles = roles;
+    this.#keyIndexes = keyIndexes;
     this.#byHandle = partitions;
     for (const state of store.partitions()) this.#add(state);
   }
@@ -100,14 +104,23 @@ export class AssignmentHandler {
     const known = host.filter((hosted) => !isNew(hosted));
     for (const hosted of known) this.#change(hosted, pending);
     if (fresh.length > 0) this.#create(fresh, pending);
-    for (const hosted of host) this.#configureTiering(hosted, hosted.tiering);
+    for (const hosted of host) this.#configure(hosted);
     for (const name of [...remove, ...this.#leftovers(new Set(knownTopics), host)]) this.#remove(name, pending);
     pending.end();
   }
 
-  #configureTiering(name: PartitionName, settings: HostedPartition['tiering']): void {
-    const partition = this.#byName.get(partitionIdKey(name));
+  #forget(partition: Partition): void {
+    this.#byName.delete(partitionIdKey(partition.name));
+    this.#byHandle.delete(partition.handle);
+    this.#keyIndexes.close(partition);
+    partition.tier = undefined;
+  }
+
+  /** Applies the settings that the store does not keep. */
+  #configure(hosted: HostedPartition): void {
+    const [partition, settings] = [this.#byName.get(partitionIdKey(hosted)), hosted.tiering];
     if (partition === undefined) return;
+    this.#keyIndexes.configure(partition, hosted.keyIndex);
     if (settings === undefined) partition.tier = undefined;
     else if (partition.tier !== undefined) partition.tier.settings = settings;
     else {
@@ -122,19 +135,19 @@ export class AssignmentHandler {
 
   /** Called when a partition has left for another shard. */
   released(name: PartitionName): void {
-    this.#configureTiering(name, undefined);
-    this.#byHandle.delete(this.handleOf(name) ?? -1);
-    this.#byName.delete(partitionIdKey(name));
+    const partition = this.#byName.get(partitionIdKey(name));
+    if (partition !== undefined) this.#forget(partition);
     this.#roles.deleted(name);
   }
 
   /** Called when a partition has arrived from another shard. */
-  adopted(handle: number, { topicId, partition, compaction, tiering }: HostedPartition): HostResult {
+  adopted(handle: number, hosted: HostedPartition): HostResult {
+    const { topicId, partition, compaction } = hosted;
     const state = this.#store.partition(handle);
     assert(state !== undefined, `partition ${handle} was just adopted`);
     this.#store.configureCompaction(handle, compaction);
     this.#add(state);
-    this.#configureTiering({ topicId, partition }, tiering);
+    this.#configure(hosted);
     return { topicId, partition, handle };
   }
 
@@ -200,9 +213,7 @@ export class AssignmentHandler {
     this.#roles.deleted({ topicId, partition: index });
     // Recovery has already applied the deletion.
     if (partition === undefined) return;
-    this.#byName.delete(partitionIdKey({ topicId, partition: index }));
-    this.#byHandle.delete(partition.handle);
-    partition.tier = undefined;
+    this.#forget(partition);
     pending.expect(1);
     this.#removals.start(partition, (failure) => {
       if (failure !== undefined) pending.unremoved.push({ topicId, partition: index, isRemoval: true, failure });
@@ -236,9 +247,9 @@ export class AssignmentHandler {
    * Forgets a partition whose creation failed, as the log has. Whatever the cause, creation is retried until it succeeds.
    * Producers to other partitions are unaffected until one of their own appends runs out of space.
    */
-  #onCreateFailed({ topicId, index, handle }: Partition, failure: Failure): Failure {
-    this.#byName.delete(partitionIdKey({ topicId, partition: index }));
-    this.#byHandle.delete(handle);
+  #onCreateFailed(partition: Partition, failure: Failure): Failure {
+    const { topicId, index } = partition;
+    this.#forget(partition);
     this.#roles.dropped({ topicId, partition: index });
     const isFull = failure.error === 'disk-full';
     const what = isFull ? 'has no disk space for its files' : 'could not be created';

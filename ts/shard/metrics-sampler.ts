@@ -1,5 +1,6 @@
 import { type Counter, type Gauge, type Histogram, type MetricsBuffer, MetricsWriter } from '@millrace/common/metrics/buffer';
 import type { LogStore, TopicUsage } from '../native/log.js';
+import type { KeyIndexes } from './key-indexes.js';
 import { shardMetrics } from './metrics.js';
 
 const counted = [
@@ -21,6 +22,8 @@ const counted = [
   'readCopiedSize',
   'isrShrinks',
   'isrExpands',
+  'keyIndexRead',
+  'keyIndexFailures',
 ] as const satisfies readonly (keyof typeof shardMetrics)[];
 
 const gauges = [
@@ -32,6 +35,8 @@ const gauges = [
   'journalBusy',
   'journalUsed',
   'dataSize',
+  'keyIndexSize',
+  'keyIndexLag',
   'segments',
   'unremoved',
   'isOffline',
@@ -40,13 +45,15 @@ const gauges = [
 /** Copies the log's counters into the shard's metrics buffer. Sampling scans every partition, so it runs only periodically. */
 export class MetricsSampler {
   readonly #store: LogStore;
+  readonly #keyIndexes: KeyIndexes;
   readonly #counters: readonly (readonly [(typeof counted)[number], Counter])[];
   readonly #gauges: Readonly<Record<(typeof gauges)[number], Gauge>>;
   readonly #commitLatency: Histogram;
   #usage: readonly TopicUsage[] = [];
   #lastSample = { atMs: 0, journalBusyTime: 0 };
 
-  constructor(store: LogStore, buffer: MetricsBuffer) {
+  constructor(store: LogStore, buffer: MetricsBuffer, keyIndexes: KeyIndexes) {
+    this.#keyIndexes = keyIndexes;
     const writer = new MetricsWriter(buffer);
     this.#store = store;
     this.#counters = counted.map((name) => [name, writer.counter(name)]);
@@ -71,12 +78,14 @@ export class MetricsSampler {
   }
 
   sample(nowMs: number): void {
-    const counters = this.#store.counters();
+    const { readSize: keyIndexRead, failuresCount: keyIndexFailures } = this.#store.keyIndexes.keyIndexCounters();
+    const counters = { keyIndexRead, keyIndexFailures, ...this.#store.counters() };
     this.#setJournalBusy(nowMs, counters.journalBusyTime);
     for (const [name, counter] of this.#counters) counter.add(counters[name] - counter.value);
     this.#commitLatency.add(this.#store.takeJournalWriteTimes());
     this.#gauges.journalUsed.set(counters.journalUsed);
-    this.#usage = this.#store.topics();
+    const indexSizes = this.#sampleKeyIndexes();
+    this.#usage = this.#store.topics().map((topic) => ({ ...topic, size: topic.size + (indexSizes.get(topic.topicId) ?? 0) }));
     this.#gauges.partitions.set(sumOf(this.#usage, ({ partitionsCount }) => partitionsCount));
     this.#gauges.heldAcks.set(counters.heldAcks);
     this.#gauges.followerLagMax.set(this.#usage.reduce((most, { followerLagMax }) => Math.max(most, followerLagMax), 0));
@@ -86,6 +95,16 @@ export class MetricsSampler {
     this.#gauges.segments.set(sumOf(this.#usage, ({ segmentsCount }) => segmentsCount));
   }
 
+  /** Returns their sizes by topic ID. */
+  #sampleKeyIndexes(): ReadonlyMap<string, number> {
+    this.#keyIndexes.surveyIfDue();
+    const [indexes, sizes] = [[...this.#keyIndexes.statuses], new Map<string, number>()];
+    for (const [{ topicId }, { size }] of indexes) sizes.set(topicId, size + (sizes.get(topicId) ?? 0));
+    this.#gauges.keyIndexSize.set(sumOf(indexes, ([, { size }]) => size));
+    this.#gauges.keyIndexLag.set(sumOf(indexes, ([, { unindexedSize }]) => unindexedSize));
+    return sizes;
+  }
+
   #setJournalBusy(atMs: number, journalBusyTime: number): void {
     const { atMs: beforeMs, journalBusyTime: before } = this.#lastSample;
     if (atMs > beforeMs) this.#gauges.journalBusy.set(((journalBusyTime - before) * 1000) / (atMs - beforeMs));
@@ -93,6 +112,6 @@ export class MetricsSampler {
   }
 }
 
-function sumOf(usage: readonly TopicUsage[], of: (usage: TopicUsage) => number): number {
-  return usage.reduce((sum, each) => sum + of(each), 0);
+function sumOf<T>(items: readonly T[], of: (item: T) => number): number {
+  return items.reduce((sum, each) => sum + of(each), 0);
 }

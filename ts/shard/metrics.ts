@@ -54,7 +54,19 @@ export const shardMetrics = {
     'none',
     'The most offsets that open transactions hide from read_committed consumers of a partition that this shard leads.',
   ),
-  dataSize: gauge('shard_data', 'bytes', 'Total size of all segments.'),
+  dataSize: gauge('shard_data', 'bytes', 'Total size of all segments and key indexes.'),
+  keyIndexSize: gauge('shard_key_index', 'bytes', 'Total size of the key indexes.'),
+  keyIndexLag: gauge('shard_key_index_lag', 'bytes', 'Log that the key indexes have yet to cover. Reads by key scan it.'),
+  keyIndexRead: counter(
+    'shard_key_index_read',
+    'bytes',
+    'Bytes that reads by key have read from indexes and logs, or decompressed.',
+  ),
+  keyIndexFailures: counter(
+    'shard_key_index_failures',
+    'none',
+    'Damaged index files, and failed attempts to write one. Both are retried.',
+  ),
   segments: gauge('shard_segments', 'none', 'Number of segment files.'),
   unremoved: gauge('shard_orphaned_partitions', 'none', 'Partitions of deleted topics whose files could not be removed.'),
   isOffline: gauge(

@@ -1,4 +1,5 @@
 import type { PartitionName, TopicId } from '@millrace/protocol/ids';
+import type { KeyIndexSetting } from '../model/config/topic-settings.js';
 import type { CompactionState } from '../model/ports.js';
 import type { LogStore } from '../native/log.js';
 import type { ShardEnd } from '../rpc/ring/link/shard-end.js';
@@ -29,6 +30,7 @@ export class Partition {
   compaction: CompactionState | undefined;
   /** Undefined unless the topic has tiered storage, and again once the replica has left this shard. */
   tier: TieredLog | undefined;
+  keyIndex: KeyIndexSetting | undefined;
   readonly #store: Store;
   /** The watching gateways, each with the offsets it was last notified of. */
   readonly #watchers = new Map<ShardEnd, Notified>();

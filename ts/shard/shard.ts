@@ -36,6 +36,7 @@ import { Cleaning } from './cleaning.js';
 import { failureOfRejection } from './failures.js';
 import { Handovers } from './handovers.js';
 import { InternalLogs } from './internal-logs.js';
+import { KeyIndexes } from './key-indexes.js';
 import { LogStarts } from './log-starts.js';
 import { MetricsSampler } from './metrics-sampler.js';
 import { Operations } from './operations.js';
@@ -50,11 +51,17 @@ import { ShardLocalLogs } from './tiering/local-logs.js';
 import { RemoteCalls } from './tiering/remote-calls.js';
 
 /** The size of each replica, and for those that lead, how far their followers are behind. */
-function replicaUsages(store: Pick<LogStore, 'extent'>, partitions: Iterable<Partition>): readonly ReplicaUsage[] {
-  return [...partitions].flatMap(({ handle, topicId, index: partition, isLeader }) => {
+function replicaUsages(
+  store: Pick<LogStore, 'extent'>,
+  keyIndexes: KeyIndexes,
+  partitions: Iterable<Partition>,
+): readonly ReplicaUsage[] {
+  return [...partitions].flatMap((replica) => {
+    const { handle, topicId, index: partition, isLeader } = replica;
     const extent = store.extent(handle);
     if (extent === undefined) return [];
-    const { size, logEnd, followers = [] } = extent;
+    const { logEnd, followers = [] } = extent;
+    const size = extent.size + keyIndexes.sizeOf(replica);
     if (!isLeader) return { topicId, partition, size };
     const lags = Array.from({ length: followers.length / 2 }, (_, at) => {
       return [followers[2 * at] ?? 0, Math.max(0, logEnd - (followers[2 * at + 1] ?? 0))] as const;
@@ -74,6 +81,7 @@ const consumerRequests: ReadonlySet<number> = new Set([
   requestKind.largeRead,
   requestKind.epochEnd,
   requestKind.watch,
+  requestKind.keyIndex,
 ]);
 
 export interface ShardPorts {
@@ -115,6 +123,7 @@ export class Shard implements LogEvents {
   readonly metricsSampler: MetricsSampler;
   readonly #ports: ShardPorts;
   readonly #partitions = new Map<number, Partition>();
+  readonly #keyIndexes: KeyIndexes;
   readonly #reads: Reads;
   readonly #tails: Tails;
   readonly #removals: Removals;
@@ -129,7 +138,8 @@ export class Shard implements LogEvents {
     this.#ports = ports;
     this.#retentionDueMs = ports.clock.monotonicMs() + retentionIntervalMs;
     const requestIds = new RequestIds();
-    this.metricsSampler = new MetricsSampler(ports.store, ports.metricsBuffer);
+    this.#keyIndexes = new KeyIndexes(ports.store.keyIndexes, ports.clock);
+    this.metricsSampler = new MetricsSampler(ports.store, ports.metricsBuffer, this.#keyIndexes);
     this.#removals = new Removals(ports.store, requestIds, ports.clock, (count) => this.metricsSampler.setUnremovedCount(count));
     this.#operations = new Operations(ports.store, requestIds, ports.clock);
     this.remoteCalls = new RemoteCalls(ports.store, ports.clock, ports.wake);
@@ -146,6 +156,7 @@ export class Shard implements LogEvents {
       requestIds,
       operations: this.#operations,
       removals: this.#removals,
+      keyIndexes: this.#keyIndexes,
       roles: this.roles,
     });
     this.handovers = new Handovers({ ...ports, requestIds, assignments: this.assignments });
@@ -181,6 +192,7 @@ export class Shard implements LogEvents {
     this.handovers.tick();
     this.internalLogs.deliverMarkers();
     this.#applyRetentionIfDue();
+    this.#keyIndexes.surveyIfDue();
     isBusy = this.#reads.recall() || isBusy;
     isBusy = this.#reads.startSearches() || isBusy;
     this.#tails.notify();
@@ -205,6 +217,7 @@ export class Shard implements LogEvents {
       this.#removals.deadlineMs(),
       this.#operations.deadlineMs(),
       this.#logStarts.deadlineMs(),
+      this.#keyIndexes.deadlineMs(),
     );
   }
 
@@ -250,6 +263,9 @@ export class Shard implements LogEvents {
         this.#read(gateway, partition, slot);
         return;
       }
+      case requestKind.keyIndex:
+        gateway.respond(handle, requestId, [this.#keyIndexes.update(partition)]);
+        return;
       case requestKind.find:
         this.#reads.find(gateway, partition, requestId, first, gateway.word(slot, 1) === 1);
         return;
@@ -321,7 +337,8 @@ export class Shard implements LogEvents {
       gateway.failed(partition.handle, requestId, { error: 'unknown-partition' });
       return;
     }
-    const { logStart, highWatermark, lastStable, size, segmentsCount, logEnd, followers } = extent;
+    const { logStart, highWatermark, lastStable, segmentsCount, logEnd, followers } = extent;
+    const size = extent.size + this.#keyIndexes.sizeOf(partition);
     partition.logStart = logStart;
     const known = extent.isHighWatermarkKnown ? descriptionFlag.highWatermarkKnown : 0;
     const { compaction } = partition;
@@ -383,7 +400,7 @@ export class Shard implements LogEvents {
   }
 
   replicaUsages(): readonly ReplicaUsage[] {
-    return replicaUsages(this.#ports.store, this.#partitions.values());
+    return replicaUsages(this.#ports.store, this.#keyIndexes, this.#partitions.values());
   }
 
   /** Maps a rejection to the failure that the client sees, for either protocol. */

@@ -18,6 +18,8 @@ interface Writer {
 export interface Subscription {
   /** A table holds the keys with this prefix, or all keys. A consumer reads exactly this key. */
   readonly selection: string | undefined;
+  /** A consumer starts at the beginning, and has subscribed once it has received this many records. */
+  readonly historyCount?: number | undefined;
   /** Only Millrace's tables have an interval and a status. */
   readonly intervalMs?: number | undefined;
   onStatus?(table: object, status: string, nodeId: number | undefined): void;
@@ -67,9 +69,14 @@ const consumer: LiveClient = {
   connectWriter: connectMillraceWriter,
   async connectSubscriber(address) {
     const client = await connectToMillrace(address);
-    const subscribe = ({ selection = '', onValue }: Subscription) => {
+    const subscribe = ({ selection = '', historyCount, onValue }: Subscription) => {
       const filter = { keys: [selection] };
-      const reader = client.consumer({ topics: [topic], from: 'end', filter, keyDeserializer: sdk.text.deserialize });
+      const reader = client.consumer({
+        topics: [topic],
+        from: historyCount ? 'beginning' : 'end',
+        filter,
+        keyDeserializer: sdk.text.deserialize,
+      });
       void (async () => {
         for await (const { key, value } of reader) onValue(key ?? '', value ?? new Uint8Array());
       })();
@@ -85,10 +92,10 @@ const consumer: LiveClient = {
  */
 async function connectNatsSubscriber(servers: string, stream: string, prefix: string, isWatch: boolean): Promise<Subscriber> {
   const connection = await connectToNats({ servers });
-  const subscribe = async ({ selection = '', onValue }: Subscription) => {
+  const subscribe = async ({ selection = '', historyCount, onValue }: Subscription) => {
     const options = {
       filter_subjects: `${prefix}${selection}${isWatch ? '>' : ''}`,
-      deliver_policy: isWatch ? DeliverPolicy.LastPerSubject : DeliverPolicy.New,
+      deliver_policy: isWatch ? DeliverPolicy.LastPerSubject : historyCount ? DeliverPolicy.All : DeliverPolicy.New,
       mem_storage: true,
     };
     const reader = await jetstream(connection, { timeout }).consumers.getPushConsumer(stream, options);

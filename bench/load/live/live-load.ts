@@ -1,3 +1,4 @@
+import { deferred } from '@nats-io/transport-node';
 import { Piscina } from 'piscina';
 import { sleep } from '../../harness/scenario.js';
 import { type ClientName, clients, type Subscriber, type Subscription } from './clients.js';
@@ -10,7 +11,7 @@ const catchUpSecondsMax = 120;
 /** The latency of one in this many deliveries is recorded. A prime number samples all keys and subscribers. */
 const latencySampleInterval = 7;
 
-interface SubscribeOptions extends Pick<Subscription, 'intervalMs' | 'onStatus'> {
+interface SubscribeOptions extends Pick<Subscription, 'historyCount' | 'intervalMs' | 'onStatus'> {
   readonly count?: number;
   /** By default, the address of the writer. */
   readonly address?: string;
@@ -59,12 +60,16 @@ export class LiveLoad {
         const connection = await clients[this.#client].connectSubscriber(address);
         this.#subscribers.push({ connection, received });
         const prefix = groupsCount === 1 ? undefined : `g${group}.`;
+        const loaded = deferred<void>();
+        let leftCount = options.historyCount ?? 0;
         const onValue = (key: string, value: Uint8Array) => {
+          if (--leftCount === 0) loaded.resolve();
           const dueMs = received.add(key, value);
           if (this.deliveredCount++ % latencySampleInterval === 0) this.latenciesMs.push(nowMs() - dueMs);
         };
         const startMs = nowMs();
         await connection.subscribe({ ...options, selection: isTable ? prefix : keyOfUpdate(this.#keys, group), onValue });
+        if (leftCount > 0) await loaded;
         slowestMs = Math.max(slowestMs, nowMs() - startMs);
       }
     };

@@ -11,8 +11,8 @@ use crate::protocol::records::key_set::KeySet;
 use crate::push::filter::Filter;
 use crate::push::walk::{self, Input};
 use crate::push::{
-    Chunk, CursorId, Cursors, Ends, Event, FeedId, FeedSpec, LatestUse, MatcherSpec, NoHost, OutletId, Payload, Position, Quota,
-    Scan, ScanStep, SelectionSpec, Settings, SubscriptionId, SubscriptionSpec,
+    CaughtUp, Chunk, CursorId, Cursors, Ends, Event, FeedId, FeedSpec, MatcherSpec, NoHost, OutletId, Payload, Position, Quota,
+    Sampling, Scan, ScanStep, SelectionSpec, Settings, SubscriptionId, SubscriptionSpec,
 };
 use crate::replication::frame::Fetch;
 use crate::storage::types::{Offset, PartitionId, TopicId};
@@ -174,7 +174,7 @@ impl From<Event> for BindingCursorEvent {
     }
 }
 
-/// The counts since the last call, and the current size of the whole node's latest values.
+/// The counts since the last call, and the current size of the latest values that wait.
 #[napi(object, js_name = "CursorCounters")]
 pub struct BindingCursorCounters {
     pub publishes: i64,
@@ -364,16 +364,6 @@ impl BindingCursors {
     }
 
     #[napi]
-    pub fn set_latest_use(&mut self, feed: i64, #[napi(ts_arg_type = "'none' | 'idle' | 'active'")] name: String) {
-        let latest_use = match name.as_str() {
-            "active" => LatestUse::Active,
-            "idle" => LatestUse::Idle,
-            _ => LatestUse::None,
-        };
-        self.with(|cursors| cursors.set_latest_use(FeedId(feed as u64), latest_use));
-    }
-
-    #[napi]
     pub fn open_cursor(&mut self, id: i64, subscription: i64, feed: i64, start_end: i64) {
         let (subscription, feed) = (SubscriptionId(subscription as u64), FeedId(feed as u64));
         self.with(|cursors| cursors.open_cursor(CursorId(id as u64), subscription, feed, at(start_end)));
@@ -401,23 +391,16 @@ impl BindingCursors {
     }
 
     #[napi]
-    pub fn is_covered(&mut self, cursor: i64) -> bool {
-        self.with(|cursors| cursors.is_covered(CursorId(cursor as u64)))
-    }
-
-    #[napi]
     pub fn scan_for_feed(&mut self, feed: i64) -> BindingScan {
         BindingScan { scan: Some(self.with(|cursors| cursors.scan_for_feed(FeedId(feed as u64)))) }
     }
 
     #[napi]
-    pub fn scan_older(&mut self, feed: i64, from_min: i64, span: i64) -> BindingScan {
-        BindingScan { scan: Some(self.with(|cursors| cursors.scan_older(FeedId(feed as u64), at(from_min), span as u64))) }
-    }
-
-    #[napi]
-    pub fn scan_for_cursor(&mut self, cursor: i64, size_max: u32) -> BindingScan {
-        BindingScan { scan: Some(self.with(|cursors| cursors.scan_for_cursor(CursorId(cursor as u64), size_max as usize))) }
+    pub fn scan_for_cursor(&mut self, cursor: i64, size_max: u32, sample_ms: u32, sampled_until: i64) -> BindingScan {
+        let sampling = (sample_ms > 0).then_some(Sampling { interval_ms: sample_ms, until: at(sampled_until) });
+        BindingScan {
+            scan: Some(self.with(|cursors| cursors.scan_for_cursor(CursorId(cursor as u64), size_max as usize, sampling))),
+        }
     }
 
     /// Only for cursors without a fast path. Returns when it must be called again, if at all: `now_ms` means that work is left.
@@ -453,17 +436,19 @@ impl BindingCursors {
 /// See `ScanStep`.
 #[napi(object, js_name = "ScanStep")]
 pub struct BindingScanStep {
-    #[napi(ts_type = "'read' | 'decompress' | 'done' | 'full' | 'damaged' | 'too-large'")]
+    #[napi(ts_type = "'read' | 'decompress' | 'done' | 'damaged'")]
     pub kind: String,
     /// An offset, or the position of the batch to decompress.
     pub at: i64,
-    pub size: u32,
+    /// The number of offsets that are wanted, or the size of the batch.
+    pub size: i64,
     pub reason: String,
 }
 
 #[napi(object, js_name = "CaughtUp")]
 pub struct BindingCaughtUp {
     pub pushes: Vec<BindingPush>,
+    pub too_large: Option<i64>,
     pub scanned_size: i64,
 }
 
@@ -484,41 +469,28 @@ impl BindingScan {
         let plain = |kind: &str, at: i64, size: usize| BindingScanStep {
             kind: kind.to_owned(),
             at,
-            size: size as u32,
+            size: size as i64,
             reason: String::new(),
         };
         Some(match self.with(|scan| scan.step(Input { batches, decompressed: Some(decompressed) })) {
             ScanStep::Paused => return None,
-            ScanStep::Read { from, size_max } => plain("read", from.signed(), size_max),
+            ScanStep::Read(range) => plain("read", range.start.signed(), range.end.0.saturating_sub(range.start.0) as usize),
             ScanStep::Decompress(position) => plain("decompress", position.start as i64, position.len()),
             ScanStep::Done => plain("done", 0, 0),
-            ScanStep::Full => plain("full", 0, 0),
             ScanStep::Damaged { offset, reason } => BindingScanStep { reason, ..plain("damaged", offset.signed(), 0) },
-            ScanStep::TooLarge(offset) => plain("too-large", offset.signed(), 0),
         })
     }
 
     #[napi]
-    pub fn on_read(&mut self, range: BindingBatchRange, size: u32, has_gaps: bool) {
-        let (base, next, size) = (at(range.base), at(range.next), size as usize);
-        self.with(|scan| scan.on_read(Chunk { base, next, leader_epoch: range.leader_epoch, size, has_gaps }));
-    }
-
-    #[napi]
-    pub fn on_empty_read(&mut self, end: i64) {
-        self.with(|scan| scan.on_empty_read(at(end)));
-    }
-
-    #[napi]
-    pub fn next_span(&mut self) -> Option<i64> {
-        self.with(|scan| scan.next_span().map(u64::cast_signed))
+    pub fn on_read(&mut self, range: BindingBatchRange, has_gaps: bool) {
+        self.with(|scan| scan.on_read(Chunk { next: at(range.next), leader_epoch: range.leader_epoch, has_gaps }));
     }
 
     /// `pushed_next` is where the cursor's last push ended.
     #[napi]
-    pub fn caught_up(&mut self, pushed_next: i64, now_ms: f64) -> BindingCaughtUp {
-        let (payloads, progress, scanned_size) = self.with(|scan| scan.caught_up());
-        let end = payloads.last().map_or(progress.next, |last| last.next.max(progress.next));
+    pub fn finish(&mut self, pushed_next: i64, now_ms: f64, empty_until: Option<i64>) -> BindingCaughtUp {
+        let CaughtUp { payloads, progress, scanned_size, too_large } =
+            guarded(|| self.scan.take().expect("the scan is open").finish(empty_until.map(at)));
         let pushes = payloads.iter().map(|payload| BindingPush {
             range: BindingBatchRange {
                 base: payload.base.signed(),
@@ -527,11 +499,11 @@ impl BindingScan {
             },
             bytes: payload.to_vec().into(),
             high_watermark: progress.ends.high_watermark.signed(),
-            is_behind: payload.next < end,
+            is_behind: payload.next < progress.next,
             lag_ms: progress.lag_ms(now_ms as u64) as i64,
             is_compacted: at(pushed_next) < progress.compacted_below,
         });
-        BindingCaughtUp { pushes: pushes.collect(), scanned_size: scanned_size as i64 }
+        BindingCaughtUp { pushes: pushes.collect(), too_large: too_large.map(Offset::signed), scanned_size: scanned_size as i64 }
     }
 
     /// Frees the scan's memory without waiting for the garbage collector.

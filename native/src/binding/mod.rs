@@ -21,6 +21,7 @@ pub mod fast_path_reads;
 pub mod forwarding;
 pub mod handover;
 pub mod inspection;
+pub mod key_index;
 pub mod net;
 pub mod net_abi;
 mod partition;

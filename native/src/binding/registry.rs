@@ -22,7 +22,9 @@ impl<T> Default for Registry<T> {
 impl<T> Registry<T> {
     pub fn add(&self, shared: &Arc<T>) -> u32 {
         let mut numbered = self.lock();
-        numbered.by_number.retain(|_, shared| shared.strong_count() > 0);
+        if numbered.by_number.len() == numbered.by_number.capacity() {
+            numbered.by_number.retain(|_, shared| shared.strong_count() > 0);
+        }
         numbered.last += 1;
         let number = numbered.last;
         numbered.by_number.insert(number, Arc::downgrade(shared));

@@ -14,6 +14,7 @@ use super::event_abi::{encode, exact, EVENT_WORDS, HEADER_WORDS};
 use super::failure::{BindingFailure, FailureCode};
 use super::fast_path::DriverSlot;
 use super::guarded;
+use super::key_index::KeyIndexes;
 use super::partition::{describe, new_partition, parse_operation, BindingEpochEnd, BindingNewPartition, BindingPartition};
 use super::read_abi::{encode_read, failed_read, put_extent, put_tail};
 use super::replica::{BindingIsrProposal, BindingNodeEpoch, BindingRole};
@@ -50,6 +51,7 @@ pub struct BindingStore {
     pub(super) driver: DriverSlot,
     pub(super) replication: ReplicationSlot,
     pub(super) passes: Passes,
+    pub(super) key_indexes: KeyIndexes,
     pub(super) directory: Option<Arc<Directory>>,
     pub(super) shard: u32,
     events: VecDeque<Event>,
@@ -96,6 +98,7 @@ fn open(directory: u32, shard: u32, clocks: Clocks, needs_roles: bool) -> Result
         driver: DriverSlot::default(),
         replication: ReplicationSlot::default(),
         passes: Passes::default(),
+        key_indexes: KeyIndexes::default(),
         directory: Some(directory),
         shard,
         events: VecDeque::new(),
@@ -664,7 +667,7 @@ impl BindingStore {
         guarded(|| {
             self.native_calls += 1;
             self.reads.clear();
-            self.passes = Passes::default();
+            (self.passes, self.key_indexes) = Default::default();
             *self.driver.borrow_mut() = None;
             *self.store.borrow_mut() = None;
             self.directory = None;

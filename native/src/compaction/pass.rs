@@ -4,12 +4,11 @@ use super::filter::{Filter, Filtered};
 use super::input::{Disk, ReadBuffers, SegmentReader};
 use super::output::Group;
 use super::survey::Survey;
-use super::transactions::{Aborted, AbortedRange};
+use super::transactions::Aborted;
 use super::{CleanError, CleanOptions, Cleaned, Proceed};
 use crate::io::disk::task::Files;
 use crate::io::AlignedBuffer;
 use crate::storage::cleaning::{CleaningPlan, CleaningResult, PendingRemoval, PlannedSegment, Replacement};
-use crate::storage::log::transactions::aborted::AbortedEntry;
 use crate::storage::types::Offset;
 
 /// A pass ends before more aborted transactions than this have begun, which bounds the memory for their list.
@@ -25,13 +24,7 @@ pub async fn clean(
     options: &CleanOptions,
     proceed: &mut dyn FnMut(u64) -> bool,
 ) -> Result<Cleaned, CleanError> {
-    let list = plan.aborted.run(files, ABORTED_MAX).await?;
-    let range_of = |entry: &AbortedEntry| AbortedRange {
-        producer_id: entry.producer_id,
-        first: entry.first.signed(),
-        marker: entry.marker.signed(),
-    };
-    let aborted = Aborted::new(list.transactions.iter().map(range_of).collect(), list.until.signed());
+    let aborted = Aborted::of(&plan.aborted.run(files, ABORTED_MAX).await?);
     clean_with(files, plan, &aborted, options, proceed).await
 }
 

@@ -2,6 +2,7 @@
 //! last stable offset.
 
 use crate::protocol::records::batch::BatchHeader;
+use crate::storage::log::transactions::aborted::{AbortedEntry, AbortedList};
 use std::collections::HashMap;
 
 /// The offsets from an aborted transaction's first record up to its marker.
@@ -23,6 +24,15 @@ impl Aborted {
     pub fn new(mut ranges: Vec<AbortedRange>, known_below: i64) -> Self {
         ranges.sort_unstable();
         Self { ranges, known_below }
+    }
+
+    pub fn of(list: &AbortedList) -> Self {
+        let range_of = |entry: &AbortedEntry| AbortedRange {
+            producer_id: entry.producer_id,
+            first: entry.first.signed(),
+            marker: entry.marker.signed(),
+        };
+        Self::new(list.transactions.iter().map(range_of).collect(), list.until.signed())
     }
 
     /// Whether the batch holds records of an aborted transaction.

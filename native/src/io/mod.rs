@@ -42,10 +42,10 @@ pub use shared_slice::SharedSlice;
 
 // Everything through which a node reaches its machine. The cluster simulator's addon has simulated machines instead.
 #[cfg(feature = "simulation")]
-pub use machine::{is_directory, open_background_io, open_io, open_sockets, EventFd, Instant, Timer};
+pub use machine::{is_directory, open_background_io, open_io, open_lookup_io, open_sockets, EventFd, Instant, Timer};
 #[cfg(not(feature = "simulation"))]
 pub use {
-    disk::open::{is_directory, open_background_io, open_io},
+    disk::open::{is_directory, open_background_io, open_io, open_lookup_io},
     os::doorbell::EventFd,
     os::timer::Timer,
     socket::open_sockets,
@@ -266,6 +266,10 @@ pub trait Io {
     fn list(&mut self, directory: &Path) -> IoResult<Vec<DirEntry>>;
     /// The file's size, or `None` if it does not exist.
     fn file_size(&mut self, path: &Path) -> IoResult<Option<u64>>;
+    /// The free bytes on the directory's file system, if this `Io` can tell.
+    fn free_size(&mut self, _directory: &Path) -> u64 {
+        u64::MAX
+    }
     /// Takes an exclusive flock that is held for the lifetime of this `Io`. Returns `Err(WouldBlock)` if another process
     /// holds it.
     fn lock(&mut self, path: &Path) -> IoResult<()>;

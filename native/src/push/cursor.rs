@@ -303,8 +303,9 @@ impl Attached<'_> {
             }
             if from < progress.next {
                 let recent = recent.filter(|_| progress.next >= self.cursor.start_end).ok_or(Refusal::NeedsRead)?;
-                let (catch_up, mut budget) = (CatchUp::new(Arc::clone(&selection), from, push_size_max), 4 * step_cost);
-                let records = catch_up.close_gap(matcher, &lock(&recent), &mut budget, &self.env.hub);
+                let (catch_up, mut budget) =
+                    (CatchUp::new(Arc::clone(&selection), from..progress.next, push_size_max, None), 4 * step_cost);
+                let records = catch_up.close_gap(&lock(&recent), &mut budget, &self.env.hub);
                 run.spend(4 * step_cost - budget);
                 self.cursor.queued.push_back(Encoded::of(&records.ok_or(Refusal::NeedsRead)?, from, progress));
             }

@@ -5,9 +5,9 @@ use super::feed::{Driving, Feed, Window};
 use super::filter::Selection;
 use super::flow::{Credit, Outlet, Subscription};
 use super::hub::{Hub, Inbox, Selections};
-use super::matcher::{LatestUse, Matcher, Matches};
+use super::matcher::{Matcher, Matches};
 use super::payload::Payload;
-use super::scan::{Backfill, CatchUp, Purpose, Scan};
+use super::scan::{CatchUp, Purpose, Sampling, Scan};
 use super::walk::BYTES_PER_COST;
 use super::{
     Broken, Counters, CursorId, Ends, Event, FeedId, FeedSpec, Host, OutletId, Position, Quota, SelectionSpec, Settings,
@@ -65,11 +65,12 @@ impl Cursors {
     /// Other threads ring `doorbell` when this one must run.
     #[must_use]
     pub fn new(settings: Settings, hub: Arc<Hub>, doorbell: Option<Arc<Doorbell>>) -> Self {
-        hub.latest.size_max.fetch_add(settings.latest_values_size_max, Relaxed);
         let (window, timers, counters) = (Window::default(), BTreeSet::new(), Counters::default());
         let (outlets, subscriptions, feeds, cursors, by_socket, by_number, selections, tasks) = Default::default();
-        let (env, inbox) =
-            (Environment { settings, hub, window, timers, events: Vec::new(), counters }, Arc::new(Inbox::new(doorbell)));
+        let (env, inbox) = (
+            Environment { settings, hub, window, timers, events: Vec::new(), counters },
+            Arc::new(Inbox::new(doorbell, settings.latest_values_size_max)),
+        );
         Self {
             env,
             inbox,
@@ -218,11 +219,6 @@ impl Cursors {
         self.env.events.push(Event::FeedUnwatched(id));
     }
 
-    pub fn set_latest_use(&mut self, id: FeedId, latest_use: LatestUse) {
-        let membership = self.feed(id).membership();
-        membership.matcher.with(|matcher| matcher.set_latest_use(membership.member, latest_use));
-    }
-
     // Cursors.
 
     /// The cursor is stopped at first.
@@ -287,27 +283,13 @@ impl Cursors {
         self.scan(feed, |_| Purpose::Follow { has_read: false })
     }
 
-    /// Loads up to `span` older offsets into the latest values, which the feed must be using.
-    pub fn scan_older(&mut self, feed: FeedId, from_min: Offset, span: u64) -> Scan {
-        self.scan(feed, |matcher| Purpose::Backfill(Backfill::new(matcher.latest().expect("latest values"), from_min, span)))
-    }
-
     /// Answers `Event::CursorRead`.
-    pub fn scan_for_cursor(&mut self, id: CursorId, size_max: usize) -> Scan {
+    pub fn scan_for_cursor(&mut self, id: CursorId, size_max: usize, sampling: Option<Sampling>) -> Scan {
         let Attached { cursor, subscription, feed, .. } = self.attach(id).expect("the cursor is open");
         cursor.recent = Some(feed.membership().matcher.with(Matcher::keep_recent));
         let selection = subscription.selection.clone().expect("the subscription has a selection");
-        let (feed, catch_up) = (cursor.feed, CatchUp::new(selection, cursor.position.next, size_max));
-        self.scan(feed, |_| Purpose::CatchUp(catch_up))
-    }
-
-    /// Whether the latest values have everything that a stopped cursor wants.
-    pub fn is_covered(&mut self, id: CursorId) -> bool {
-        let Attached { cursor, subscription, feed, .. } = self.attach(id).expect("the cursor is open");
-        let filter = &subscription.selection.as_ref().expect("the subscription has a selection").filter;
-        feed.membership()
-            .matcher
-            .with(|matcher| matcher.latest().is_some_and(|latest| latest.covers(cursor.position.next, filter)))
+        let (feed, from) = (cursor.feed, cursor.position.next);
+        self.scan(feed, |matcher| Purpose::CatchUp(CatchUp::new(selection, from..matcher.progress().next, size_max, sampling)))
     }
 
     // Running.
@@ -413,7 +395,6 @@ impl Cursors {
         if driving.is_ok_and(|driving| driving == Driving::Continue) {
             self.wake_feed(id);
         }
-        self.env.hub.limit_latest_values(None);
     }
 
     fn advance_matcher(&mut self, run: &mut Run<impl Host>, id: FeedId, matcher: &mut Matcher) -> Result<Driving, Broken> {
@@ -520,12 +501,12 @@ impl Cursors {
         std::mem::take(&mut self.env.events)
     }
 
-    /// The counts since the last call, and the bytes of the whole node's latest values.
+    /// The counts since the last call, and the bytes of the latest values that wait.
     pub fn take_counters(&mut self) -> (Counters, usize) {
         let Environment { hub, counters, .. } = &mut self.env;
         counters.scanned_size = hub.scanned_size.swap(0, Relaxed) as u64;
-        counters.evicted_size = hub.evicted_size.swap(0, Relaxed) as u64;
-        (std::mem::take(counters), hub.latest.size.load(Relaxed))
+        counters.evicted_size = self.inbox.evicted_size.swap(0, Relaxed) as u64;
+        (std::mem::take(counters), self.inbox.latest_size.load(Relaxed))
     }
 }
 

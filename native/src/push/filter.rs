@@ -31,12 +31,6 @@ impl Filter {
     pub fn matches(&self, candidate: &Candidate) -> bool {
         self.matches_key(candidate.record.key) && self.headers.iter().all(|term| candidate.terms().binary_search(term).is_ok())
     }
-
-    /// The keys of a filter that names each of its keys.
-    #[must_use]
-    pub fn exact_keys(&self) -> Option<&[Box<[u8]>]> {
-        self.keys.as_ref().filter(|keys| keys.prefixes().is_empty()).map(KeySet::keys)
-    }
 }
 
 /// Which records a subscription wants, and how often. A thread's subscriptions with the same selection share their pushes.

@@ -4,7 +4,6 @@
 //! holds a lock for longer than one step of bounded cost.
 
 use super::filter::{FilterIndex, Selection};
-use super::latest_values::{LatestMemory, LatestValues};
 use super::matcher::SharedMatcher;
 use super::FeedId;
 use crate::io::Doorbell;
@@ -55,41 +54,14 @@ pub struct Hub {
     pub(super) matchers: Mutex<Registry<SharedMatcher>>,
     /// By topic name.
     pub(super) indexes: Mutex<Registry<RwLock<FilterIndex>>>,
-    pub(super) latest: Arc<LatestMemory>,
-    /// Bytes of records decoded, and of latest values evicted, that no thread has reported yet.
+    /// Bytes of records decoded that no thread has reported yet.
     pub(super) scanned_size: AtomicUsize,
-    pub(super) evicted_size: AtomicUsize,
     last_id: AtomicU64,
 }
 
 impl Hub {
     pub(super) fn new_id(&self) -> u64 {
         self.last_id.fetch_add(1, Relaxed)
-    }
-
-    /// Evicts latest values if they exceed their memory: idle ones first, and then the largest, so that a topic with too many keys
-    /// leaves small ones complete. `loading` belongs to no matcher yet. The caller must hold no lock.
-    pub(super) fn limit_latest_values(&self, mut loading: Option<&mut LatestValues>) {
-        let size_max = self.latest.size_max.load(Relaxed);
-        if self.latest.size.load(Relaxed) <= size_max {
-            return;
-        }
-        // Evicting more than necessary spreads the cost of sorting over many records.
-        let target = size_max - (size_max / 16).min(1 << 20);
-        let matchers: Vec<_> = lock(&self.matchers).entries.values().filter_map(Weak::upgrade).collect();
-        let mut ranked: Vec<_> =
-            matchers.iter().map(|shared| (shared.with(|matcher| matcher.eviction_rank()), Some(shared))).collect();
-        ranked.extend(loading.as_ref().map(|values| ((false, values.size()), None)));
-        ranked.sort_by_key(|(rank, _)| *rank);
-        for (_, shared) in ranked.into_iter().rev().filter(|((_, size), _)| *size > 0) {
-            let excess = self.latest.size.load(Relaxed).saturating_sub(target);
-            let evicted_size = match shared {
-                _ if excess == 0 => return,
-                Some(shared) => shared.with(|matcher| matcher.latest_mut().map(|values| values.evict(excess))),
-                None => loading.as_mut().map(|values| values.evict(excess)),
-            };
-            self.evicted_size.fetch_add(evicted_size.unwrap_or(0), Relaxed);
-        }
     }
 }
 
@@ -101,11 +73,15 @@ pub(super) struct Inbox {
     doorbell: Option<Arc<Doorbell>>,
     /// Bytes of matched records that wait for this thread.
     pub pending_size: AtomicUsize,
+    /// The same for latest values, their limit, and the bytes that were dropped for it since the last report.
+    pub latest_size: AtomicUsize,
+    pub latest_size_max: usize,
+    pub evicted_size: AtomicUsize,
 }
 
 impl Inbox {
-    pub fn new(doorbell: Option<Arc<Doorbell>>) -> Self {
-        Self { doorbell, ..Self::default() }
+    pub fn new(doorbell: Option<Arc<Doorbell>>, latest_size_max: usize) -> Self {
+        Self { doorbell, latest_size_max, ..Self::default() }
     }
 
     pub fn put(&self, feed: FeedId) {

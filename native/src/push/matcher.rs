@@ -6,18 +6,18 @@
 //!
 //! Invariants, whenever the lock is free:
 //!
-//! 1. Every record below `next` is reflected in the latest values, and was offered to the audiences that existed at the time.
+//! 1. Every record below `next` was offered to the audiences that existed at the time.
 //! 2. An audience has taken all its matches below `Pending::from`, or below `next` if nothing is pending.
 //! 3. An audience that cannot keep a match keeps `from`. Its cursors then read the log from there, so no limit loses a record.
 
 use super::filter::{FilterIndex, Selection};
 use super::hub::{lock, Hub, Inbox};
-use super::latest_values::LatestValues;
 use super::payload::{Selected, SelectedRecords};
-use super::walk::{Input, Record, Step, Walk, BYTES_PER_COST};
+use super::walk::{Input, KeyHash, Record, Step, Walk, BYTES_PER_COST};
 use super::{Ends, FeedId};
 use crate::storage::types::Offset;
 use rustc_hash::FxHashMap;
+use std::cell::LazyCell;
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockWriteGuard, Weak};
@@ -28,12 +28,6 @@ const OVERLAPS_MAX: usize = 32;
 const OVERLAP_CHECK_EVERY: u64 = 16;
 /// The most bytes of matched records that wait for one thread.
 const PENDING_SIZE_MAX: usize = 16 << 20;
-/// An audience of latest values notes the offsets of this many matches. With more, it searches the latest values when its push is
-/// due, and may look at `VISITS_PER_MATCH` entries for each match.
-const PENDING_OFFSETS_MAX: usize = 512;
-const VISITS_PER_MATCH: usize = 16;
-/// The most entries of the latest values that one step looks at. That takes less than a millisecond.
-pub const ENTRY_VISITS_MAX: usize = 20_000;
 const RECENT_SIZE_MAX: usize = 256 << 10;
 
 pub struct SharedMatcher(Mutex<Matcher>);
@@ -44,7 +38,6 @@ impl SharedMatcher {
         Self(Mutex::new(Matcher {
             hub: Arc::clone(hub),
             progress: Progress { next, ends, leader_epoch, compacted_below: Offset(0), lag: None, is_broken: false },
-            latest: None,
             index,
             audiences: Audiences::default(),
             recent: Weak::new(),
@@ -63,15 +56,6 @@ impl SharedMatcher {
     }
 }
 
-/// How much a thread needs the latest values. They are dropped when no member does.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum LatestUse {
-    None,
-    /// They are kept up to date for the next subscriber, and evicted first.
-    Idle,
-    Active,
-}
-
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum News {
     None,
@@ -83,7 +67,6 @@ struct Member {
     id: u64,
     inbox: Arc<Inbox>,
     feed: FeedId,
-    latest_use: LatestUse,
     news: News,
     /// The selections of its audiences that have got a first pending record.
     due: Vec<u64>,
@@ -139,12 +122,11 @@ impl Progress {
 struct Pending {
     /// The offset of the first match.
     from: Option<Offset>,
-    /// A filter's matches are kept as records. Those of latest values are kept as offsets.
+    /// A filter's matches are in `records`, and those of latest values in `latest`.
     records: Vec<Selected>,
-    offsets: Vec<Offset>,
-    count: usize,
+    latest: FxHashMap<KeyHash, (Selected, usize)>,
     cost: usize,
-    /// The bytes that these matches count in `Inbox::pending_size`.
+    /// The bytes that these matches count in the inbox. Each entry of `latest` has its part of them.
     size: usize,
 }
 
@@ -161,7 +143,8 @@ struct Audience {
 
 impl Audience {
     fn take_pending(&mut self) -> Pending {
-        self.inbox.pending_size.fetch_sub(self.pending.size, Relaxed);
+        let total = if self.selection.is_latest { &self.inbox.latest_size } else { &self.inbox.pending_size };
+        total.fetch_sub(self.pending.size, Relaxed);
         std::mem::take(&mut self.pending)
     }
 
@@ -175,19 +158,27 @@ impl Audience {
     }
 
     /// Returns false if the record cannot be kept. `shares_count` audiences hold its bytes together.
-    fn add(&mut self, record: &Selected, shares_count: usize) -> bool {
-        let pending = &mut self.pending;
-        pending.count += 1;
+    fn add(&mut self, record: &Selected, key: &LazyCell<KeyHash, impl FnOnce() -> KeyHash>, shares_count: usize) -> bool {
+        let Self { pending, inbox, .. } = self;
         pending.cost += 2 + record.size() / BYTES_PER_COST;
-        if self.selection.is_latest {
-            pending.offsets.extend((pending.count <= PENDING_OFFSETS_MAX).then_some(record.offset));
+        // Other threads may free their shares long before this one does.
+        let size = size_of::<(KeyHash, Selected, usize)>() + record.size() / shares_count.min(8);
+        pending.size += size;
+        if !self.selection.is_latest {
+            pending.records.push(record.clone());
+            return inbox.pending_size.fetch_add(size, Relaxed) < PENDING_SIZE_MAX;
+        }
+        let replaced_size = pending.latest.insert(**key, (record.clone(), size)).map_or(0, |(_, size)| size);
+        pending.size -= replaced_size;
+        let growth = size.wrapping_sub(replaced_size);
+        if growth == 0 || inbox.latest_size.fetch_add(growth, Relaxed).wrapping_add(growth) <= inbox.latest_size_max {
             return true;
         }
-        // Other threads may free their shares long before this one does.
-        let size = size_of::<Selected>() + record.size() / shares_count.min(8);
-        pending.records.push(record.clone());
-        pending.size += size;
-        self.inbox.pending_size.fetch_add(size, Relaxed) < PENDING_SIZE_MAX
+        // The interval may have a minute to go, so the memory is freed now.
+        let Pending { from, cost, size, .. } = self.take_pending();
+        (self.pending.from, self.pending.cost) = (from, cost);
+        self.inbox.evicted_size.fetch_add(size, Relaxed);
+        false
     }
 }
 
@@ -202,7 +193,8 @@ struct Audiences {
 }
 
 impl Audiences {
-    fn offer(&mut self, record: &Selected, selections: &[u64]) {
+    fn offer(&mut self, record: &Record, selections: &[u64]) {
+        let (selected, key) = (Selected::of(record), LazyCell::new(|| record.key_hash()));
         let is_wide = selections.len() > OVERLAPS_MAX;
         let mut overlaps = (is_wide && self.wide_matches_count.is_multiple_of(OVERLAP_CHECK_EVERY)).then(FxHashMap::default);
         self.wide_matches_count += u64::from(is_wide);
@@ -211,7 +203,7 @@ impl Audiences {
             audience.set_due(record.offset, &mut self.members);
             let count =
                 overlaps.as_mut().map(|counts| *counts.entry(audience.client).and_modify(|count| *count += 1).or_insert(1));
-            audience.is_collecting = audience.add(record, selections.len()) && count <= Some(OVERLAPS_MAX);
+            audience.is_collecting = audience.add(&selected, &key, selections.len()) && count <= Some(OVERLAPS_MAX);
             if !audience.is_collecting {
                 self.stopped.push(Arc::clone(&audience.selection));
             }
@@ -240,7 +232,6 @@ pub struct Recent {
 pub struct Matcher {
     hub: Arc<Hub>,
     progress: Progress,
-    latest: Option<LatestValues>,
     index: Arc<RwLock<FilterIndex>>,
     audiences: Audiences,
     recent: Weak<Mutex<Recent>>,
@@ -251,31 +242,16 @@ impl Matcher {
         self.progress
     }
 
-    pub fn latest(&self) -> Option<&LatestValues> {
-        self.latest.as_ref()
-    }
-
-    pub fn latest_mut(&mut self) -> Option<&mut LatestValues> {
-        self.latest.as_mut()
-    }
-
-    /// Whether the latest values are idle, and their size.
-    pub fn eviction_rank(&self) -> (bool, usize) {
-        (self.latest_use() != LatestUse::Active, self.latest().map_or(0, LatestValues::size))
-    }
-
     // Members.
 
     pub fn add_member(&mut self, inbox: Arc<Inbox>, feed: FeedId, has_partition: bool) -> u64 {
         let (id, members) = (self.hub.new_id(), &mut self.audiences.members);
-        let member =
-            Member { id, inbox, feed, latest_use: LatestUse::None, news: News::None, due: Vec::new(), awaits_progress: false };
+        let member = Member { id, inbox, feed, news: News::None, due: Vec::new(), awaits_progress: false };
         members.insert(if has_partition { 0 } else { members.len() }, member);
         id
     }
 
     pub fn remove_member(&mut self, id: u64) {
-        self.set_latest_use(id, LatestUse::None);
         self.audiences.members.retain(|member| member.id != id);
         self.audiences.members.first_mut().into_iter().for_each(Member::notify);
     }
@@ -298,19 +274,6 @@ impl Matcher {
     /// Notifies the member once, when `next` advances.
     pub fn await_progress(&mut self, member: u64) {
         self.member(member).awaits_progress = true;
-    }
-
-    pub fn set_latest_use(&mut self, member: u64, latest_use: LatestUse) {
-        self.member(member).latest_use = latest_use;
-        if self.latest_use() == LatestUse::None {
-            self.latest = None;
-        } else if self.latest.is_none() {
-            self.latest = Some(LatestValues::new(Arc::clone(&self.hub.latest), self.progress.next));
-        }
-    }
-
-    fn latest_use(&self) -> LatestUse {
-        self.audiences.members.iter().map(|member| member.latest_use).max().unwrap_or(LatestUse::None)
     }
 
     /// Returns false if it was broken already.
@@ -357,27 +320,18 @@ impl Matcher {
         let audience = self.audiences.by_selection.get_mut(&selection)?;
         let (pending, mut records) = (audience.take_pending(), SelectedRecords::new(size_max));
         let from = pending.from?;
-        let visits_max = (pending.count * VISITS_PER_MATCH).min(ENTRY_VISITS_MAX);
-        let mut budget = visits_max;
-        let is_complete = match self.latest.as_ref().filter(|latest| from >= latest.evicted_below()) {
-            _ if !audience.is_collecting => false,
-            _ if !audience.selection.is_latest => pending.records.iter().all(|record| records.add(record)),
-            None => false,
-            Some(latest) if pending.count > pending.offsets.len() => {
-                latest.select(from, &audience.selection.filter, &mut budget, &mut records).is_none()
-            }
-            Some(latest) => pending.offsets.iter().filter_map(|offset| latest.at(*offset)).all(|record| records.add(record)),
-        };
+        let cost = pending.records.len() + pending.latest.len();
+        let matched = pending.records.into_iter().chain(pending.latest.into_values().map(|(record, _)| record));
+        let is_complete = audience.is_collecting && records.add_all(matched).is_none();
         // The audience keeps its position until its cursors have left.
         audience.pending.from = (!is_complete).then_some(from);
-        let cost = pending.records.len() + pending.offsets.len() + visits_max - budget;
         Some(Matches { from, records: is_complete.then_some(records), matching_cost: pending.cost, cost })
     }
 
     // Following the log.
 
     pub fn needs_records(&self) -> bool {
-        !self.audiences.by_selection.is_empty() || self.latest.is_some() || self.recent.strong_count() > 0
+        !self.audiences.by_selection.is_empty() || self.recent.strong_count() > 0
     }
 
     /// `end` is the offset up to which the cursors may read.
@@ -400,8 +354,6 @@ impl Matcher {
         let next = self.progress.next;
         self.progress.leader_epoch = self.progress.leader_epoch.max(leader_epoch);
         if has_gaps {
-            // Compaction may have removed the tombstone of a key that is still in the latest values.
-            self.latest.iter_mut().for_each(|latest| latest.restart(next));
             self.note_compacted(until);
         }
         Walk::new(next..until)
@@ -416,14 +368,10 @@ impl Matcher {
             }
             found.clear();
             let cost = index.find(record, &mut found);
-            if found.is_empty() && self.latest.is_none() {
+            if found.is_empty() {
                 return Some(cost);
             }
-            let selected = Selected::of(record);
-            self.audiences.offer(&selected, &found);
-            if let Some(latest) = &mut self.latest {
-                latest.put(record.key, selected);
-            }
+            self.audiences.offer(record, &found);
             Some(cost + 2 + found.len() + record.body.len() / BYTES_PER_COST)
         });
         drop(index);
@@ -443,7 +391,6 @@ impl Matcher {
             audience.is_collecting = false;
             stopped.push(Arc::clone(&audience.selection));
         }
-        self.latest.iter_mut().for_each(|latest| latest.restart(end));
         self.advance_to(end);
     }
 

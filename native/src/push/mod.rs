@@ -25,9 +25,8 @@ mod feed;
 pub mod filter;
 mod flow;
 mod hub;
-mod latest_values;
 mod matcher;
-mod payload;
+pub mod payload;
 mod scan;
 #[cfg(test)]
 mod tests;
@@ -35,9 +34,9 @@ pub mod walk;
 
 pub use cursors::Cursors;
 pub use hub::Hub;
-pub use matcher::{LatestUse, Progress};
+pub use matcher::Progress;
 pub use payload::{Bytes, Payload};
-pub use scan::{Chunk, Scan, ScanStep};
+pub use scan::{CaughtUp, Chunk, Sampling, Scan, ScanStep};
 
 use crate::net::ConnectionNumber;
 use crate::protocol::websocket::Push;
@@ -61,7 +60,7 @@ pub struct Settings {
     pub push_size_max: usize,
     /// An outlet gets no further push in a run once it has this many bytes, because its socket may be full by then.
     pub round_size: usize,
-    /// This thread's share of the node's memory for latest values.
+    /// The most bytes of latest values that wait for their intervals on this thread.
     pub latest_values_size_max: usize,
     /// The cost (see `walk.rs`) of one step of filtering.
     pub step_cost: usize,

@@ -1,11 +1,9 @@
 //! The record batches in a Push message: batches as stored in the log, or one built from the records that match a filter.
 
-use super::walk::{take_field, Record};
+use super::walk::Record;
 use crate::io::SharedSlice;
 use crate::protocol::records::batch::NO_TIMESTAMP;
 use crate::protocol::records::build::BatchBuilder;
-use crate::protocol::records::key_set::KEY_SIZE_MAX;
-use crate::protocol::records::varint::write_varint;
 use crate::storage::types::Offset;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -15,7 +13,7 @@ pub const RECORD_SIZE_MAX: usize = 8 << 20;
 /// A timestamp this far from the epoch is sent as none. A JavaScript client could otherwise not decode the records beside it.
 const TIMESTAMP_LIMIT: u64 = 1 << 52;
 /// The most that a record's length, attributes, timestamp delta and offset delta add to its body.
-const RECORD_OVERHEAD_MAX: usize = 20;
+pub const RECORD_OVERHEAD_MAX: usize = 20;
 /// Filtered records are split into batches of about this size, so that a client on a slow link receives data steadily.
 const SELECTED_PUSH_SIZE: usize = 32 << 10;
 
@@ -66,27 +64,19 @@ impl Payload {
 pub struct Selected {
     pub offset: Offset,
     timestamp: i64,
-    /// For a record that is too large to send, only as much of the key as a filter compares.
+    /// Empty for a record that is too large to send.
     body: Arc<[u8]>,
-    is_too_large: bool,
 }
 
 impl Selected {
-    pub fn of(record: &Record) -> Self {
-        let is_too_large = record.body.len() > RECORD_SIZE_MAX;
-        let body = if is_too_large {
-            let (key, mut body) = (record.key.map(|key| &key[..key.len().min(KEY_SIZE_MAX + 1)]), Vec::new());
-            write_varint(&mut body, key.map_or(-1, |key| key.len() as i64));
-            [&body, key.unwrap_or_default()].concat().into()
-        } else {
-            record.body.into()
-        };
-        let timestamp = if record.timestamp.unsigned_abs() < TIMESTAMP_LIMIT { record.timestamp } else { NO_TIMESTAMP };
-        Self { offset: record.offset, timestamp, body, is_too_large }
+    /// `body` is the encoded key, value and headers.
+    pub fn new(offset: Offset, timestamp: i64, body: &[u8]) -> Self {
+        let timestamp = if timestamp.unsigned_abs() < TIMESTAMP_LIMIT { timestamp } else { NO_TIMESTAMP };
+        Self { offset, timestamp, body: if body.len() > RECORD_SIZE_MAX { Arc::default() } else { body.into() } }
     }
 
-    pub fn key(&self) -> Option<&[u8]> {
-        take_field(&mut &self.body[..]).expect("the walk has parsed the key")
+    pub fn of(record: &Record) -> Self {
+        Self::new(record.offset, record.timestamp, record.body)
     }
 
     pub fn size(&self) -> usize {
@@ -121,13 +111,20 @@ impl SelectedRecords {
     /// Returns false if the record has to wait for a later push.
     pub fn add(&mut self, record: &Selected) -> bool {
         let size = self.size + RECORD_OVERHEAD_MAX + record.size();
-        if record.is_too_large || (size > self.size_max && !self.records.is_empty()) {
+        if record.body.is_empty() || (size > self.size_max && !self.records.is_empty()) {
             self.too_large = self.records.is_empty().then_some(record.offset);
             return false;
         }
         self.records.push(record.clone());
         self.size = size;
         true
+    }
+
+    /// Adds the records in offset order. Returns the offset of the first that has to wait.
+    pub fn add_all(&mut self, records: impl Iterator<Item = Selected>) -> Option<Offset> {
+        let mut records: Vec<Selected> = records.collect();
+        records.sort_unstable_by_key(|record| record.offset);
+        records.iter().find(|record| !self.add(record)).map(|record| record.offset)
     }
 
     /// Encodes the records from `from` on. The last batch ends at `next`, and is empty if it has to be.

@@ -1,51 +1,109 @@
-//! Filters batches that are no longer in memory. A scan says what to read, and TypeScript reads it from wherever the log is: a
-//! drive, another node or tiered storage. TypeScript also decides when each step runs, and charges its time to the client.
+//! Filters batches that are no longer in memory. A scan says what to read, and TypeScript reads it from the key index, or from
+//! wherever the log is: a drive, another node or tiered storage. TypeScript also decides when each step runs, and charges its time
+//! to the client.
 
 use super::filter::{Candidate, Selection};
 use super::hub::Hub;
-use super::latest_values::LatestValues;
-use super::matcher::{Matcher, Progress, Recent, SharedMatcher, ENTRY_VISITS_MAX};
-use super::payload::{Payload, Selected, SelectedRecords};
-use super::walk::{Input, Step, Walk, BYTES_PER_COST};
+use super::matcher::{Matcher, Progress, Recent, SharedMatcher};
+use super::payload::{Payload, Selected, SelectedRecords, RECORD_OVERHEAD_MAX};
+use super::walk::{Input, KeyHash, Record, Step, Walk, BYTES_PER_COST};
 use crate::storage::types::Offset;
+use rustc_hash::{FxHashMap, FxHashSet};
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::Arc;
 
-const READ_SIZE: usize = 256 << 10;
-const BACKFILL_READ_SIZE: usize = 1 << 20;
 /// One catch-up scans about this many bytes and makes at most this many reads, and then lets other subscribers read.
 const CATCH_UP_SIZE_MAX: usize = 4 << 20;
 const CATCH_UP_READS_MAX: usize = 16;
+/// A catch-up of latest values may go this many times as far once it has replaced a record, because each one sends the keys again.
+const REPLACING_FACTOR: usize = 16;
 
 /// Describes the batches that a read has returned. Those of aborted transactions are empty.
 #[derive(Clone, Copy)]
 pub struct Chunk {
-    pub base: Offset,
     pub next: Offset,
     pub leader_epoch: i32,
-    pub size: usize,
     pub has_gaps: bool,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum ScanStep {
-    /// The caller must read, and then call `on_read`, or give the scan up.
-    Read {
-        from: Offset,
-        size_max: usize,
-    },
+    /// The caller must read at the start of the range, and then call `on_read`, or give the scan up.
+    Read(Range<Offset>),
     Decompress(Range<usize>),
     Paused,
     Done,
-    /// A backfill has used up the memory for latest values.
-    Full,
     Damaged {
         offset: Offset,
         reason: String,
     },
-    TooLarge(Offset),
+}
+
+/// Below `until`, only the first record of each key in each interval is wanted.
+#[derive(Clone, Copy)]
+pub struct Sampling {
+    pub interval_ms: u32,
+    pub until: Offset,
+}
+
+/// The records that one catch-up sends.
+enum Kept {
+    All(SelectedRecords),
+    /// The set has the keys and intervals of the records. It ends with the catch-up, so the client has to drop a few more.
+    Sampled(SelectedRecords, Sampling, FxHashSet<(KeyHash, i64)>),
+    Latest {
+        by_key: FxHashMap<KeyHash, Selected>,
+        size: usize,
+        size_max: usize,
+        has_replaced: bool,
+    },
+}
+
+impl Kept {
+    /// Returns false if the record has to wait for the next catch-up.
+    fn add(&mut self, record: &Record) -> bool {
+        match self {
+            Self::All(records) => records.add(&Selected::of(record)),
+            Self::Sampled(records, Sampling { interval_ms, until }, seen) => {
+                let interval = record.timestamp.div_euclid((*interval_ms).into());
+                (record.offset < *until && !seen.insert((record.key_hash(), interval))) || records.add(&Selected::of(record))
+            }
+            Self::Latest { by_key, size, size_max, has_replaced } => {
+                let (key, selected) = (record.key_hash(), Selected::of(record));
+                let others_size = *size - by_key.get(&key).map_or(0, |replaced| RECORD_OVERHEAD_MAX + replaced.size());
+                let new_size = others_size + RECORD_OVERHEAD_MAX + selected.size();
+                let has_room = others_size == 0 || new_size <= *size_max;
+                if has_room {
+                    *size = new_size;
+                    *has_replaced |= by_key.insert(key, selected).is_some();
+                }
+                has_room
+            }
+        }
+    }
+
+    /// Also returns the offset of a latest value that is too large to send. The records then end before it.
+    fn finish(self) -> (SelectedRecords, Option<Offset>) {
+        match self {
+            Self::All(records) | Self::Sampled(records, ..) => (records, None),
+            Self::Latest { by_key, size_max, .. } => {
+                let mut records = SelectedRecords::new(size_max);
+                let end = records.add_all(by_key.into_values());
+                (records, end)
+            }
+        }
+    }
+}
+
+pub struct CaughtUp {
+    pub payloads: Rc<[Rc<Payload>]>,
+    /// The matcher's state. Its `next` is the offset at which latest values are complete.
+    pub progress: Progress,
+    pub scanned_size: usize,
+    /// The offset of the next record, if that can never be sent.
+    pub too_large: Option<Offset>,
 }
 
 /// Selects the records for a cursor that is behind its matcher.
@@ -53,69 +111,66 @@ pub(super) struct CatchUp {
     selection: Arc<Selection>,
     start: Offset,
     next: Offset,
-    records: SelectedRecords,
-    /// The epoch of the last batch read, unless the records end with latest values.
-    leader_epoch: Option<i32>,
-    reads_left: usize,
+    /// The matcher's offset when the catch-up began. The index leaves out a record only for a later one below this offset.
+    goal: Offset,
+    kept: Kept,
+    /// The epoch of the last batch read.
+    leader_epoch: i32,
+    reads_count: usize,
     scanned_size: usize,
+    is_full: bool,
 }
 
 impl CatchUp {
-    pub fn new(selection: Arc<Selection>, start: Offset, size_max: usize) -> Self {
-        let records = SelectedRecords::new(size_max);
-        Self { selection, start, next: start, records, leader_epoch: None, reads_left: CATCH_UP_READS_MAX, scanned_size: 0 }
+    pub fn new(selection: Arc<Selection>, range: Range<Offset>, size_max: usize, sampling: Option<Sampling>) -> Self {
+        let kept = match sampling {
+            _ if selection.is_latest => Kept::Latest { by_key: FxHashMap::default(), size: 0, size_max, has_replaced: false },
+            Some(sampling) => Kept::Sampled(SelectedRecords::new(size_max), sampling, FxHashSet::default()),
+            None => Kept::All(SelectedRecords::new(size_max)),
+        };
+        let Range { start, end: goal } = range;
+        Self { selection, start, next: start, goal, kept, leader_epoch: -1, reads_count: 0, scanned_size: 0, is_full: false }
     }
 
-    /// Returns false if the log must be read first.
-    fn take_latest(&mut self, matcher: &Matcher, budget: &mut usize) -> bool {
-        let Selection { filter, is_latest, .. } = &*self.selection;
-        let Some(latest) = matcher.latest().filter(|latest| *is_latest && latest.covers(self.next, filter)) else { return false };
-        self.next = latest.select(self.next, filter, budget, &mut self.records).unwrap_or(matcher.progress().next);
-        self.leader_epoch = None;
-        true
+    fn limit(&self, limit: usize) -> usize {
+        limit * if matches!(self.kept, Kept::Latest { has_replaced: true, .. }) { REPLACING_FACTOR } else { 1 }
     }
 
-    fn plan(&mut self, matcher: &Matcher) -> ScanStep {
-        let is_done =
-            self.reads_left == 0 || self.next >= matcher.progress().next || self.take_latest(matcher, &mut { ENTRY_VISITS_MAX });
-        if is_done {
-            return self.records.too_large().map_or(ScanStep::Done, ScanStep::TooLarge);
+    fn plan(&mut self) -> ScanStep {
+        if self.is_full || self.next >= self.goal || self.reads_count >= self.limit(CATCH_UP_READS_MAX) {
+            return ScanStep::Done;
         }
-        self.reads_left -= 1;
-        ScanStep::Read { from: self.next, size_max: READ_SIZE }
+        self.reads_count += 1;
+        ScanStep::Read(self.next..self.goal)
     }
 
     fn start_walk(&mut self, matcher: &mut Matcher, chunk: Chunk) -> Walk {
-        let base = matcher.latest().map(LatestValues::base).filter(|base| self.selection.is_latest && *base > self.next);
-        let until = base.map_or(chunk.next, |base| base.min(chunk.next));
         if self.selection.is_latest && chunk.has_gaps {
-            matcher.note_compacted(until);
+            matcher.note_compacted(chunk.next);
         }
-        self.leader_epoch = Some(chunk.leader_epoch);
-        Walk::new(self.next..until)
+        self.leader_epoch = chunk.leader_epoch;
+        Walk::new(self.next..chunk.next)
     }
 
-    /// Leaves out the records that `latest` has a later one for.
-    fn step(&mut self, walk: &mut Walk, input: Input, budget: &mut usize, latest: Option<&LatestValues>, hub: &Hub) -> Step {
+    fn step(&mut self, walk: &mut Walk, input: Input, budget: &mut usize, hub: &Hub) -> Step {
         let step = walk.step(input, budget, |record| {
             let candidate = Candidate::new(record);
-            let is_replaced = |latest: &LatestValues| record.offset < latest.base() && latest.has(record.key);
             if !self.selection.filter.matches(&candidate) {
                 return Some(candidate.cost());
             }
-            if !latest.is_some_and(is_replaced) && !self.records.add(&Selected::of(record)) {
-                self.reads_left = 0;
+            if !self.kept.add(record) {
+                self.is_full = true;
                 return None;
             }
             Some(1 + candidate.cost() + record.body.len() / BYTES_PER_COST)
         });
-        let (size, was_over) = (walk.take_decoded_size(), self.scanned_size >= CATCH_UP_SIZE_MAX);
+        let (size, was_over) = (walk.take_decoded_size(), self.scanned_size >= self.limit(CATCH_UP_SIZE_MAX));
         hub.scanned_size.fetch_add(size, Relaxed);
         (self.next, self.scanned_size) = (walk.next(), self.scanned_size + size);
-        if self.scanned_size < CATCH_UP_SIZE_MAX {
+        if self.scanned_size < self.limit(CATCH_UP_SIZE_MAX) {
             return step;
         }
-        self.reads_left = 0;
+        self.is_full = true;
         // The batch that exceeds the limit is finished, because the next catch-up would have to decompress it again.
         let has_left_batch = walk.is_between_batches() || (was_over && size > 0);
         match step {
@@ -125,88 +180,17 @@ impl CatchUp {
         }
     }
 
-    /// Selects everything up to the matcher's offset from memory, or returns `None`.
-    pub fn close_gap(mut self, matcher: &Matcher, recent: &Recent, budget: &mut usize, hub: &Hub) -> Option<SelectedRecords> {
-        let end = matcher.progress().next;
-        if !self.take_latest(matcher, budget) {
-            let first = recent.batches.partition_point(|(from, _)| *from <= self.next).checked_sub(1)?;
-            for (from, batches) in recent.batches.range(first..) {
-                let (mut walk, input) = (Walk::new(self.next..end), Input { batches, decompressed: None });
-                if *from > self.next || self.reads_left == 0 || self.step(&mut walk, input, budget, None, hub) != Step::Done {
-                    return None;
-                }
+    /// Selects everything up to the goal from memory, or returns `None`.
+    pub fn close_gap(mut self, recent: &Recent, budget: &mut usize, hub: &Hub) -> Option<SelectedRecords> {
+        let first = recent.batches.partition_point(|(from, _)| *from <= self.next).checked_sub(1)?;
+        for (from, batches) in recent.batches.range(first..) {
+            let (mut walk, input) = (Walk::new(self.next..self.goal), Input { batches, decompressed: None });
+            if *from > self.next || self.is_full || self.step(&mut walk, input, budget, hub) != Step::Done {
+                return None;
             }
         }
-        (self.next == end).then_some(self.records)
-    }
-}
-
-/// Extends the latest values backwards by one read. Going backwards ends as soon as the memory is full or a wanted key is found,
-/// and copies no replaced records. It is also safe against compaction: a tombstone is removed only after the older records of its
-/// key, so a record that is read later cannot have lost its tombstone earlier.
-pub(super) struct Backfill {
-    /// Ends at the base of the latest values.
-    range: Range<Offset>,
-    evictions_count: u64,
-    older: Option<LatestValues>,
-    /// The number of offsets for the next backfill to try. It is known once the read has returned.
-    next_span: Option<u64>,
-}
-
-impl Backfill {
-    pub fn new(latest: &LatestValues, from_min: Offset, span: u64) -> Self {
-        let from = from_min.max(Offset(latest.base().0.saturating_sub(span)));
-        Self { range: from..latest.base(), evictions_count: latest.evictions_count(), older: None, next_span: None }
-    }
-
-    fn plan(&mut self, matcher: &mut Matcher, budget: usize) -> ScanStep {
-        let Some(latest) = matcher.latest_mut().filter(|latest| latest.evictions_count() == self.evictions_count) else {
-            return ScanStep::Full;
-        };
-        match &mut self.older {
-            // Another thread has loaded this part.
-            _ if latest.base() != self.range.end => ScanStep::Done,
-            None if self.next_span.is_some() || self.range.is_empty() => ScanStep::Done,
-            None => ScanStep::Read { from: self.range.start, size_max: BACKFILL_READ_SIZE },
-            Some(older) => {
-                let is_done = latest.prepend(older, budget);
-                self.range.end = latest.base();
-                match older.evictions_count() {
-                    _ if !is_done => ScanStep::Paused,
-                    0 => ScanStep::Done,
-                    _ => ScanStep::Full,
-                }
-            }
-        }
-    }
-
-    /// Returns `None` if the read has not returned the whole range.
-    fn start_walk(&mut self, matcher: &mut Matcher, chunk: Chunk, hub: &Hub) -> Option<Walk> {
-        let read_count = chunk.next.0 - self.range.start.0;
-        if chunk.next < self.range.end {
-            self.next_span = Some((self.range.end.0 - chunk.next.0).min(read_count * 4 / 5));
-            return None;
-        }
-        self.next_span = Some(if chunk.size < BACKFILL_READ_SIZE / 4 { read_count * 2 } else { read_count * 4 / 5 });
-        if chunk.has_gaps {
-            matcher.note_compacted(self.range.end);
-        }
-        let from = self.range.start.min(chunk.base);
-        self.older = Some(LatestValues::new(Arc::clone(&hub.latest), from));
-        Some(Walk::new(from..self.range.end))
-    }
-
-    fn step(&mut self, walk: &mut Walk, input: Input, budget: &mut usize, latest: Option<&LatestValues>) -> Step {
-        let (Some(older), Some(latest)) = (&mut self.older, latest) else {
-            self.older = None;
-            return Step::Done;
-        };
-        walk.step(input, budget, |record| {
-            if !latest.has(record.key) {
-                older.put(record.key, Selected::of(record));
-            }
-            Some(1 + record.body.len() / BYTES_PER_COST)
-        })
+        let (records, end) = self.kept.finish();
+        (end.unwrap_or(self.next) == self.goal).then_some(records)
     }
 }
 
@@ -215,7 +199,6 @@ pub(super) enum Purpose {
     Follow {
         has_read: bool,
     },
-    Backfill(Backfill),
     CatchUp(CatchUp),
 }
 
@@ -225,14 +208,11 @@ pub struct Scan {
     purpose: Purpose,
     walk: Option<Walk>,
     step_cost: usize,
-    /// The matcher's state when the scan last decided what to do.
-    progress: Progress,
 }
 
 impl Scan {
     pub(super) fn new(hub: &Arc<Hub>, matcher: &Arc<SharedMatcher>, purpose: Purpose, step_cost: usize) -> Self {
-        let progress = matcher.with(|matcher| matcher.progress());
-        Self { hub: Arc::clone(hub), matcher: Arc::clone(matcher), purpose, walk: None, step_cost, progress }
+        Self { hub: Arc::clone(hub), matcher: Arc::clone(matcher), purpose, walk: None, step_cost }
     }
 
     pub fn on_read(&mut self, chunk: Chunk) {
@@ -241,14 +221,8 @@ impl Scan {
                 *has_read = true;
                 Some(matcher.start_walk(chunk.next, chunk.leader_epoch, chunk.has_gaps))
             }
-            Purpose::Backfill(backfill) => backfill.start_walk(matcher, chunk, &self.hub),
             Purpose::CatchUp(catch_up) => Some(catch_up.start_walk(matcher, chunk)),
         });
-    }
-
-    /// A read has found no batches below `end`.
-    pub fn on_empty_read(&self, end: Offset) {
-        self.matcher.with(|matcher| matcher.note_compacted(end));
     }
 
     pub fn step(&mut self, input: Input) -> ScanStep {
@@ -256,14 +230,9 @@ impl Scan {
         let budget = &mut { *step_cost };
         let step = match purpose {
             Purpose::Follow { .. } => matcher.with(|matcher| matcher.follow(walk, input, budget)),
-            Purpose::Backfill(backfill) => matcher.with(|matcher| backfill.step(walk, input, budget, matcher.latest())),
-            Purpose::CatchUp(catch_up) if catch_up.selection.is_latest => {
-                matcher.with(|matcher| catch_up.step(walk, input, budget, matcher.latest(), hub))
-            }
-            Purpose::CatchUp(catch_up) => catch_up.step(walk, input, budget, None, hub),
+            Purpose::CatchUp(catch_up) => catch_up.step(walk, input, budget, hub),
         };
         hub.scanned_size.fetch_add(walk.take_decoded_size(), Relaxed);
-        hub.limit_latest_values(if let Purpose::Backfill(backfill) = purpose { backfill.older.as_mut() } else { None });
         match step {
             Step::Paused => ScanStep::Paused,
             Step::Decompress(position) => ScanStep::Decompress(position),
@@ -274,32 +243,29 @@ impl Scan {
 
     fn plan(&mut self) -> ScanStep {
         self.walk = None;
-        self.matcher.with(|matcher| {
-            self.progress = matcher.progress();
-            match &mut self.purpose {
-                Purpose::Follow { has_read: true } => ScanStep::Done,
-                Purpose::Follow { .. } => ScanStep::Read { from: self.progress.next, size_max: READ_SIZE },
-                Purpose::Backfill(backfill) => backfill.plan(matcher, self.step_cost),
-                Purpose::CatchUp(catch_up) => catch_up.plan(matcher),
+        match &mut self.purpose {
+            Purpose::Follow { has_read: true } => ScanStep::Done,
+            Purpose::Follow { .. } => {
+                ScanStep::Read(self.matcher.with(|matcher| matcher.progress().next..matcher.progress().ends.high_watermark))
             }
-        })
+            Purpose::CatchUp(catch_up) => catch_up.plan(),
+        }
     }
 
-    /// See `Backfill::next_span`.
+    /// Ends a catch-up, and encodes what it has selected. `empty_until` is set if the log has no further batches below that offset.
     #[must_use]
-    pub fn next_span(&self) -> Option<u64> {
-        let Purpose::Backfill(backfill) = &self.purpose else { panic!("the scan is not a backfill") };
-        backfill.next_span.map(|span| span.max(1))
-    }
-
-    /// Encodes what a catch-up has selected so far. Also returns the matcher's state at that point, and the bytes decoded.
-    #[must_use]
-    pub fn caught_up(&self) -> (Rc<[Rc<Payload>]>, Progress, usize) {
-        let Purpose::CatchUp(CatchUp { start, next, records, leader_epoch, scanned_size, .. }) = &self.purpose else {
+    pub fn finish(self, empty_until: Option<Offset>) -> CaughtUp {
+        let Purpose::CatchUp(CatchUp { selection, start, next, goal, kept, leader_epoch, scanned_size, .. }) = self.purpose
+        else {
             panic!("the scan is not a catch-up")
         };
-        let leader_epoch = leader_epoch.unwrap_or(self.progress.leader_epoch);
-        let payloads = if next > start { records.encode(*start, *next, leader_epoch) } else { Rc::default() };
-        (payloads, self.progress, *scanned_size)
+        let progress = self.matcher.with(|matcher| {
+            empty_until.into_iter().filter(|_| selection.is_latest).for_each(|end| matcher.note_compacted(end));
+            matcher.progress().at(goal.max(next))
+        });
+        let (records, end) = kept.finish();
+        let end = end.unwrap_or(next);
+        let payloads = if end > start { records.encode(start, end, leader_epoch) } else { Rc::default() };
+        CaughtUp { payloads, progress, scanned_size, too_large: records.too_large() }
     }
 }

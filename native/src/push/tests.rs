@@ -72,7 +72,6 @@ impl Subscriber {
 
 enum Reader {
     Feed,
-    Backfill,
     Cursor(CursorId, Position),
 }
 
@@ -107,10 +106,6 @@ impl Thread {
             client: id,
             selection,
         };
-        if interval_ms.is_some() {
-            self.cursors.set_latest_use(self.feed, LatestUse::Active);
-            self.scans.push_back((Reader::Backfill, self.cursors.scan_older(self.feed, Offset(0), 2), Vec::new()));
-        }
         self.cursors.open_subscription(SubscriptionId(id), spec);
         self.cursors.open_cursor(CursorId(id), SubscriptionId(id), self.feed, log.ends().last_stable);
         self.cursors.start_cursor(CursorId(id), Position::default());
@@ -133,7 +128,7 @@ impl Thread {
                 Event::CursorRead { cursor, position, size_max } => {
                     self.scans.push_back((
                         Reader::Cursor(cursor, position),
-                        self.cursors.scan_for_cursor(cursor, size_max),
+                        self.cursors.scan_for_cursor(cursor, size_max, None),
                         Vec::new(),
                     ));
                 }
@@ -148,13 +143,13 @@ impl Thread {
         let Some((reader, mut scan, mut batches)) = self.scans.pop_front() else { return false };
         match scan.step(Input { batches: &batches, decompressed: None }) {
             ScanStep::Paused => {}
-            ScanStep::Read { from, .. } if from < log.ends().last_stable => {
+            ScanStep::Read(std::ops::Range { start: from, .. }) if from < log.ends().last_stable => {
                 let read = log.batch_at(from);
                 batches = read.to_vec();
-                scan.on_read(Chunk { base: read.base, next: read.next, leader_epoch: 1, size: read.size, has_gaps: false });
+                scan.on_read(Chunk { next: read.next, leader_epoch: 1, has_gaps: false });
             }
             end => {
-                self.finish(log, reader, &scan, end != ScanStep::Done);
+                self.finish(log, reader, scan, end != ScanStep::Done);
                 return true;
             }
         }
@@ -162,12 +157,11 @@ impl Thread {
         true
     }
 
-    fn finish(&mut self, log: &Log, reader: Reader, scan: &Scan, has_failed: bool) {
+    fn finish(&mut self, log: &Log, reader: Reader, scan: Scan, has_failed: bool) {
         match reader {
-            Reader::Backfill => {}
             Reader::Feed => self.cursors.end_feed_read(self.feed, has_failed),
             Reader::Cursor(cursor, mut position) => {
-                let (payloads, progress, _) = scan.caught_up();
+                let CaughtUp { payloads, progress, .. } = scan.finish(None);
                 for payload in payloads.iter() {
                     self.subscribers[cursor.0 as usize].receive(
                         log,
@@ -250,8 +244,7 @@ proptest! {
             }
         }
         node.assert_complete();
-        node.threads.clear();
-        assert_eq!(node.hub.latest.size.load(std::sync::atomic::Ordering::Relaxed), 0);
+        assert_eq!(node.threads.iter_mut().map(|thread| thread.cursors.take_counters().1).sum::<usize>(), 0);
     }
 }
 
@@ -271,7 +264,7 @@ fn a_cursor_becomes_live_although_the_matcher_advances_after_each_of_its_reads()
 }
 
 #[test]
-fn a_table_with_more_matches_than_its_audience_notes_needs_no_read() {
+fn a_table_with_many_matches_in_one_interval_needs_no_read() {
     let mut node = Node::new(1, SETTINGS);
     node.threads[0].subscribe(&node.log, None, Some(100), 1 << 20);
     for key in 0..=u8::MAX {

@@ -9,12 +9,18 @@ use crate::protocol::records::crc32c::crc32c;
 use crate::protocol::records::decode::split_payload;
 use crate::protocol::records::varint::{take_varint, take_varlong};
 use crate::storage::types::Offset;
+use siphasher::sip128::SipHasher13;
+use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
+use std::sync::LazyLock;
 
 /// Copying this many bytes costs about as much as visiting a record.
 pub const BYTES_PER_COST: usize = 256;
 /// A batch that decompresses to more is left to the thread pool.
 const INLINE_SIZE_MAX: usize = 256 << 10;
+
+/// Stands for a key, as in compaction. Its hash function has a secret seed, so a client cannot make two keys collide.
+pub type KeyHash = (u64, u64);
 
 pub struct Record<'bytes> {
     pub offset: Offset,
@@ -41,6 +47,15 @@ impl<'bytes> Record<'bytes> {
         Some(Self { offset: Offset(offset as u64), timestamp, key, body, headers })
     }
 
+    #[must_use]
+    pub fn key_hash(&self) -> KeyHash {
+        static HASHER: LazyLock<SipHasher13> = LazyLock::new(|| {
+            let random = RandomState::new();
+            SipHasher13::new_with_keys(random.hash_one(0), random.hash_one(1))
+        });
+        self.key.map_or((0, 0), |key| HASHER.hash(key).as_u64())
+    }
+
     /// The name and value of each header.
     pub fn headers(&self) -> impl Iterator<Item = (&'bytes [u8], Option<&'bytes [u8]>)> {
         let mut rest = self.headers;
@@ -49,7 +64,7 @@ impl<'bytes> Record<'bytes> {
 }
 
 /// Reads a length and that many bytes. The length -1 means null.
-pub(super) fn take_field<'bytes>(bytes: &mut &'bytes [u8]) -> Result<Option<&'bytes [u8]>, ()> {
+fn take_field<'bytes>(bytes: &mut &'bytes [u8]) -> Result<Option<&'bytes [u8]>, ()> {
     match take_varint(bytes).map_err(drop)? {
         -1 => Ok(None),
         size => bytes.split_off(..usize::try_from(size).map_err(drop)?).map(Some).ok_or(()),
@@ -94,12 +109,13 @@ pub struct Walk {
     position: usize,
     batch: Option<OpenBatch>,
     decoded_size: usize,
+    inline_size_max: usize,
 }
 
 impl Walk {
     #[must_use]
     pub fn new(range: Range<Offset>) -> Self {
-        Self { range, position: 0, batch: None, decoded_size: 0 }
+        Self { range, position: 0, batch: None, decoded_size: 0, inline_size_max: INLINE_SIZE_MAX }
     }
 
     /// Every record below this offset has been visited.
@@ -146,7 +162,7 @@ impl Walk {
         if left_count <= 0 || compression == Compression::None {
             return Ok(());
         }
-        match decompress(compression, payload, INLINE_SIZE_MAX) {
+        match decompress(compression, payload, self.inline_size_max) {
             Ok(records) => {
                 *budget = budget.saturating_sub(64 + 8 * records.len() / BYTES_PER_COST);
                 batch.records = Records::Inline(records);
@@ -199,6 +215,14 @@ impl Walk {
         (self.position, self.batch) = (end, None);
         Ok(())
     }
+}
+
+/// Visits the records of one batch without a pause, until `visit` returns false. It is not for data threads. Returns `None` if the
+/// batch is damaged, or decompresses to more than `size_max` bytes.
+pub fn walk_batch(batch: &[u8], range: Range<Offset>, size_max: usize, mut visit: impl FnMut(&Record) -> bool) -> Option<Walk> {
+    let (mut walk, input) =
+        (Walk { inline_size_max: size_max, ..Walk::new(range) }, Input { batches: batch, decompressed: None });
+    (walk.step(input, &mut { usize::MAX }, |record| visit(record).then_some(0)) == Step::Done).then_some(walk)
 }
 
 /// Whether compaction has removed records between `from` and the end of the batches.

@@ -1,6 +1,6 @@
 // The table of Kafka topic configs. Each row has the key, type, default, bounds and description, the component that uses the
 // config, and the broker setting that supplies its default. Names, types and bounds match Kafka 4.4, except that
-// record.validation and read.only exist only in Millrace, and confluent.* come from Confluent Server.
+// key.index, record.validation and read.only exist only in Millrace, and confluent.* come from Confluent Server.
 // docs/generated/topic-configs.md, the config descriptions sent to clients and the broker-level topic defaults
 // (topic-defaults.ts) are all derived from this table.
 //
@@ -174,6 +174,13 @@ export const topicConfigs = {
     reader: 'log',
     synonym: 'log.index.interval.bytes',
     doc: 'Bytes of log data between offset index entries.',
+  },
+  'key.index': {
+    type: 'choice',
+    choices: ['auto', 'on', 'off'],
+    default: 'auto',
+    reader: 'log',
+    doc: 'Whether each replica keeps an index by key, so that tables, key lookups, filters and searches by key need not scan the log. With auto, the first such read turns it on. With off, its files are deleted. Kafka does not have this config.',
   },
   'leader.replication.throttled.replicas': {
     type: 'list',

@@ -1,8 +1,10 @@
 import { concatBytes } from '@millrace/common/bytes';
-import type { Result } from '@millrace/common/result';
-import type { Isolation } from '@millrace/protocol/offset';
+import { ok, type Result } from '@millrace/common/result';
+import type { Isolation, Offset } from '@millrace/protocol/offset';
 import { decodeServerMessage } from '@millrace/protocol/proto/messages';
-import { parseFilter } from '@millrace/protocol/record-filter';
+import { type ByteString, hasKey, parseFilter } from '@millrace/protocol/record-filter';
+import { BatchHeader, recordsOf } from '@millrace/protocol/records/header';
+import { type SparseRecord, sparseBatch } from '@millrace/protocol/records/sparse';
 import { expect } from 'vitest';
 import { Routing } from '../../../ts/gateway/partitions/routing.js';
 import { ShardCalls } from '../../../ts/gateway/partitions/shard-calls.js';
@@ -13,9 +15,11 @@ import type { Frame } from '../../../ts/gateway/sockets/frame.js';
 import { Flow, type PushQuota, SendBudget, type SocketWriter } from '../../../ts/gateway/subscriptions/backpressure.js';
 import { Framer } from '../../../ts/gateway/subscriptions/framer.js';
 import type { SubscriberEvent } from '../../../ts/gateway/subscriptions/ports.js';
+import { ScannedRecord } from '../../../ts/gateway/subscriptions/scanner.js';
 import { selectionOf } from '../../../ts/gateway/subscriptions/selection.js';
 import { ConnectionSubscriptions, Subscriptions } from '../../../ts/gateway/subscriptions/subscriptions.js';
-import type { ShardPort } from '../../../ts/model/ports.js';
+import type { KeyQuery, KeyRead, ShardPort } from '../../../ts/model/ports.js';
+import { crc32c } from '../../../ts/native/codec.js';
 import { cursorOptions } from '../../support/gateway/cursor-options.js';
 import { localLeaders, quietFollowerReads } from '../../support/gateway/local-leaders.js';
 import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
@@ -58,6 +62,12 @@ const stateOf = (records: readonly ModelRecord[]) => {
   const latest = new Map(records.map((record) => [record.key, record]));
   return new Map([...latest].flatMap(([key, { offset, isTombstone }]) => (isTombstone ? [] : [[key, offset] as const])));
 };
+
+const encode = ({ key, isTombstone, headers = {}, offset, size = 0 }: ModelRecord) => ({
+  key: key === null ? null : Buffer.from(key),
+  value: isTombstone ? null : Buffer.from(String(offset).padEnd(size)),
+  headers: Object.entries(headers).map(([name, value]) => ({ name: Buffer.from(name), value: Buffer.from(value) })),
+});
 
 export class Subscriber implements SocketWriter {
   readonly canSendFile = false;
@@ -194,6 +204,8 @@ export class FilterHarness {
   readonly #paused: (() => void)[] = [];
   readonly #handle: number;
   isCompacted = false;
+  /** The end of the stand-in for the key index. */
+  #indexEnd = 0;
   #scannedSize = 0;
   #encodedCount = 0;
 
@@ -210,6 +222,7 @@ export class FilterHarness {
     const read = shard.read.bind(shard);
     shard.read = (...[handle, offset, sizeMax, ...rest]: Parameters<ShardPort['read']>) =>
       read(handle, offset, Math.min(sizeMax, readSizeMax), ...rest);
+    shard.select = (handle, query, done) => shard.describe(handle, () => done(ok(this.#select(query))));
     const leaders = localLeaders(
       new Routing(cluster, [new ShardCalls(shard, { sizeMax: 1 << 20, countMax: 10_000 })]),
       deadlines,
@@ -274,12 +287,7 @@ export class FilterHarness {
     );
     for (const record of records) this.records.set(record.offset, record);
     if (producerId !== undefined) this.#open.set(producerId, [...(this.#open.get(producerId) ?? []), ...records]);
-    const encoded = records.map(({ key, isTombstone, headers = {}, offset, size = 0 }) => ({
-      key: key === null ? null : Buffer.from(key),
-      value: isTombstone ? null : Buffer.from(String(offset).padEnd(size)),
-      headers: Object.entries(headers).map(([name, value]) => ({ name: Buffer.from(name), value: Buffer.from(value) })),
-    }));
-    storeValues(this.shard, this.#handle, encoded, producerId === undefined ? undefined : { producerId });
+    storeValues(this.shard, this.#handle, records.map(encode), producerId === undefined ? undefined : { producerId });
   }
 
   end(producerId: number, isCommit: boolean): void {
@@ -308,6 +316,40 @@ export class FilterHarness {
       partition.tailHasBatches &&= next <= partition.notifiedEnd;
       return false;
     });
+  }
+
+  extendIndex(): void {
+    this.#indexEnd = this.partition.lastStable;
+  }
+
+  /** Returns as little as the key index may. native/src/key_index/tests.rs checks the real one. */
+  #select({ keys, isLatest, isolation, from, until, sizeMax }: KeyQuery): KeyRead {
+    const read = { isCompacted: this.isCompacted, isIsolated: false, indexStart: 0, indexEnd: this.#indexEnd, durationMs: 0 };
+    const end = Math.min(until, this.#indexEnd);
+    if (from >= end) return read;
+    const stored = this.partition.batches.flatMap(({ bytes }) => {
+      const [header, records] = [unwrap(BatchHeader.parse(bytes)), []] as [
+        BatchHeader,
+        (SparseRecord & { key: ByteString | null })[],
+      ];
+      for (const each = new ScannedRecord(header, recordsOf(bytes, header)); !header.isControl && each.next(); )
+        records.push({
+          offset: each.offset as Offset,
+          timestamp: each.timestamp,
+          key: each.key,
+          body: each.slice(each.bodyFrom, each.recordEnd),
+        });
+      return records;
+    });
+    const matching = stored
+      .filter(({ offset, key }) => offset >= from && offset < end && (keys === undefined || (key !== null && hasKey(keys, key))))
+      .filter(({ offset }) => isolation === 'read_uncommitted' || this.records.get(offset)?.outcome === 'committed');
+    const latest = new Map(matching.map((record) => [record.key, record]));
+    const wanted = matching.filter((record) => !isLatest || latest.get(record.key) === record);
+    const count = Math.ceil(sizeMax / 30);
+    const [next, { leaderEpoch }] = [wanted[count]?.offset ?? (end as Offset), this.partition];
+    const bytes = sparseBatch(wanted.slice(0, count), next, leaderEpoch, crc32c);
+    return { ...read, batches: { base: from, next, leaderEpoch, parts: [bytes], size: bytes.length } };
   }
 
   takeTurn(): void {

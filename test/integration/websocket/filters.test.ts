@@ -49,7 +49,7 @@ const aStep = fc.oneof(
   weighted(2, fc.record({ passMs: fc.constantFrom(50, 1000) })),
   weighted(
     8,
-    fc.constantFrom('turn', 'turn', 'turn', 'turn', 'settle', 'compact').map((action) => ({ action })),
+    fc.constantFrom('turn', 'turn', 'turn', 'turn', 'settle', 'compact', 'index').map((action) => ({ action })),
   ),
 );
 const someOptions = fc.record({
@@ -76,6 +76,7 @@ async function take(harness: FilterHarness, step: Step): Promise<void> {
   else if ('passMs' in step) harness.clock.advance(step.passMs);
   else if (step.action === 'turn') harness.takeTurn();
   else if (step.action === 'compact') harness.compact();
+  else if (step.action === 'index') harness.extendIndex();
   else await harness.settle();
 }
 
@@ -103,16 +104,17 @@ test('in any order of writes, transactions, compaction, credit and pauses, subsc
 const updates = (count: number, keysCount: number, size = 0): readonly Written[] =>
   Array.from({ length: count }, (_, index) => ({ key: `k${index % keysCount}`, size }));
 
-test('a new table gets one record for each key, and the log is scanned only for the first table', async () => {
+test('a new table gets one record for each key, and the log is scanned only until it is indexed', async () => {
   const harness = new FilterHarness({ readSizeMax: 20_000 });
   for (let count = 0; count < 50; count++) harness.write(updates(200, 20));
   const first = harness.subscribe({ intervalMs: 0 });
   await harness.settle();
   first.subscriptions.close();
-  const { scannedSize } = harness;
+  harness.extendIndex();
+  const read = vi.spyOn(harness.shard, 'read');
   const second = harness.subscribe({ intervalMs: 0 });
   await harness.settle();
-  expect([first.received.length, second.received.length, harness.scannedSize]).toEqual([20, 20, scannedSize]);
+  expect([first.received.length, second.received.length, read.mock.calls.length]).toEqual([20, 20, 0]);
   second.expectComplete();
 });
 
@@ -131,6 +133,7 @@ test('a value that is evicted and loaded again within an interval still reaches 
 test('a table of recently written keys does not wait for the rest of the log', async () => {
   const harness = new FilterHarness({ readSizeMax: 5000 });
   for (let count = 0; count < 50; count++) harness.write(updates(200, 20));
+  harness.extendIndex();
   const table = harness.subscribe({ intervalMs: 0, keys: { keys: ['k3'], prefixes: [] } });
   await harness.settle();
   table.expectComplete();
@@ -206,9 +209,15 @@ test('a lookup finds a record whose tail has not arrived yet, and leaves nothing
   expect(harness.sendBudget.used).toBe(0);
 });
 
+/** Writes a large value, and then as many other batches as one catch-up reads. */
+function writeOnePush(harness: FilterHarness): void {
+  harness.write([{ key: 'k', size: 5000 }]);
+  for (let count = 0; count < 16; count++) harness.write([{ key: 'other' }]);
+}
+
 test('a lookup that reads the history of its key reserves memory for one record, and counts the bytes that it scans', async () => {
   const harness = new FilterHarness({ latestValuesSizeMax: 1, readSizeMax: 1, pushSizeMax: 60 });
-  for (let count = 0; count < 10; count++) harness.write([{ key: 'k', size: 5000 }]);
+  for (let count = 0; count < 10; count++) writeOnePush(harness);
   const [queue, flow] = [nodeQueue(quietScheduler({ cluster: new MemoryCluster(), clock: harness.clock })), new RequestFlow()];
   const reserved = { count: 0, countMax: 0 };
   vi.spyOn(queue, 'tryReserveResult').mockImplementation(() => {
@@ -226,7 +235,7 @@ test.each([{ waitingSizeMax: 1 }, { elementsMax: 1 }])(
   'a lookup that finds no memory with %o can be retried',
   async (settings) => {
     const harness = new FilterHarness({ latestValuesSizeMax: 1, readSizeMax: 1, pushSizeMax: 60 });
-    for (let count = 0; count < 2; count++) harness.write([{ key: 'k', size: 5000 }]);
+    for (let count = 0; count < 2; count++) writeOnePush(harness);
     const queue = nodeQueue(quietScheduler({ cluster: new MemoryCluster(), clock: harness.clock }, settings));
     const found = new Promise((resolve) => queue.run(() => resolve(lookUp(harness))));
     await harness.settle();

@@ -188,6 +188,8 @@ export class MemoryCluster implements Partial<ClusterCommands>, ClusterWatch {
     return topic === undefined ? failed({ error: 'unknown-topic' }) : ok(topic.topicId);
   }
 
+  markReadByKey = async () => ok(undefined);
+
   async addPartitions(name: string, partitions: number, validateOnly: boolean): Promise<Result<TopicRoute, Failure>> {
     await undefined;
     const topic = this.topics.get(name);

@@ -253,6 +253,12 @@ export class MemoryShard implements ShardPort {
     return ok({ ...partition.ends, batches, aborted: aborted.length > 0 ? aborted : undefined });
   }
 
+  /** It has no key index. */
+  select(...[, , done]: Parameters<ShardPort['select']>): SubmitStatus {
+    done(ok(undefined));
+    return 'accepted';
+  }
+
   find(...[handle, timestampMs, done, isolation]: Parameters<ShardPort['find']>): SubmitStatus {
     return this.#call('find', () => {
       const found = this.partition(handle).batches.find((batch) => batch.timestampMs >= timestampMs);

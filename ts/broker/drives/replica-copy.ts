@@ -25,6 +25,8 @@ export interface ReplicaCopyPorts {
 
 /** Must equal `ARRIVING_MARKER` in native/src/storage/log/segment.rs. */
 const marker = 'arriving';
+/** The key index changes even while its replica is paused, so the new drive builds its own. */
+const keyIndexSuffix = '.keys';
 const chunkSize = 4 << 20;
 /** A file is synced after this many bytes, so that its dirty pages never hold up the drive's journals for long. */
 const syncIntervalSize = 32 << 20;
@@ -127,7 +129,7 @@ export class ReplicaFileCopy implements ReplicaCopy {
     const files = new Map<string, BigIntStats>();
     for (const name of await readdir(this.#original)) {
       const stats = await unlessAbsent(stat(join(this.#original, name), { bigint: true }));
-      if (stats !== undefined) files.set(name, stats);
+      if (stats !== undefined && !name.endsWith(keyIndexSuffix)) files.set(name, stats);
     }
     return files;
   }

@@ -3,6 +3,7 @@ import type { Clock } from '@millrace/common/clock';
 import { encodeMarker, type TransactionMarker } from '@millrace/protocol/records/marker';
 import type { CopyInto } from '../../model/ports.js';
 import { crc32c } from '../../native/codec.js';
+import { selectByKey } from '../../native/key-index.js';
 import { openDoorbell } from '../../native/wakeup.js';
 import { Lease } from '../../rpc/ring/lease.js';
 import { GatewayEnd } from '../../rpc/ring/link/gateway-end.js';
@@ -81,6 +82,7 @@ function gatewayEnd(
     replyWords: ringWords(memory.replies),
     replyCapacity: memory.replies.capacity,
     copy: options.copy,
+    selectByKey,
     encodeMarker: (marker: TransactionMarker) => encodeMarker(marker, marker.decidedMs ?? options.clock.wallMs(), crc32c),
   };
   const { onRecall } = options;

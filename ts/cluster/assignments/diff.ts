@@ -4,7 +4,7 @@
 import { appendTo } from '@millrace/common/collections';
 import { type PartitionName, partitionIdKey, type TopicId } from '@millrace/protocol/ids';
 import type { HostedPartition, ShardAssignment } from '../../model/assignment.js';
-import { areSameSettings, compactionOf, tieringOf } from '../../model/config/topic-settings.js';
+import { areSameSettings, compactionOf, keyIndexOf, tieringOf } from '../../model/config/topic-settings.js';
 import { shardsOfDrive } from '../../model/drives.js';
 import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
 import { localShards, type NodeLayout } from './layout.js';
@@ -70,17 +70,19 @@ export function hostedPartition(image: Image, topic: TopicImage, partition: numb
   return { topicId: topic.topicId, partition, ...logSettingsOf(image, topic) };
 }
 
-type LogSettings = Pick<HostedPartition, 'settings' | 'compaction' | 'tiering'>;
+type LogSettings = Pick<HostedPartition, 'settings' | 'compaction' | 'tiering' | 'keyIndex'>;
 
-function logSettingsOf({ topicDefaults }: Image, { settings, configs }: TopicImage): LogSettings {
+function logSettingsOf({ topicDefaults }: Image, topic: TopicImage): LogSettings {
+  const [{ settings, configs }, keyIndex] = [topic, keyIndexOf(topic)];
   const compaction = compactionOf(configs, topicDefaults);
   const tiering = tieringOf(configs, topicDefaults);
-  return { settings, ...(compaction && { compaction }), ...(tiering && { tiering }) };
+  return { settings, ...(compaction && { compaction }), ...(tiering && { tiering }), ...(keyIndex && { keyIndex }) };
 }
 
 function areSame(a: LogSettings, b: LogSettings): boolean {
   return (
     areSameSettings(a.settings, b.settings) &&
+    a.keyIndex === b.keyIndex &&
     JSON.stringify([a.compaction, a.tiering]) === JSON.stringify([b.compaction, b.tiering])
   );
 }

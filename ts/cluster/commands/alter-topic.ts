@@ -17,7 +17,7 @@ import type { ConfigChange } from '../../model/config/topic-changes.js';
 import { settingsOf } from '../../model/config/topic-settings.js';
 import { array, number, object, optional, type TypeOf, text, topicId, typed } from '../../rpc/schema.js';
 import type { Image, TopicImage } from '../metadata/image.js';
-import { configChange, once } from './command.js';
+import { configChange, once, repeatable } from './command.js';
 import { areSameValues, type ClusterDefaults, clientTopicOfName, type Decision, topicOfName } from './decision.js';
 import { PartitionChanges } from './partition-changes.js';
 import { placePartitions } from './place.js';
@@ -50,7 +50,14 @@ export const alterTopicCommands = {
   ),
   addPartitions: once(newPartitions, (image, body, { defaults }) => addPartitions(image, body, defaults)),
   deleteTopic: once(topicDeletion, deleteTopic),
+  markReadByKey: repeatable(object({ topicId }), markReadByKey),
 };
+
+function markReadByKey(image: Image, { topicId }: { readonly topicId: TopicId }): Decision<undefined> {
+  const topic = image.topics.get(topicId);
+  if (topic === undefined) return failed({ error: 'unknown-topic' });
+  return ok({ records: topic.isReadByKey ? [] : [{ type: 'topic-read-by-key', topicId }], response: undefined });
+}
 
 export function alterTopic(image: Image, request: AlterTopic, node: NodeFeatures = {}): Decision<{ readonly topicId: TopicId }> {
   const topic = topicOfName(image, request.name);
@@ -142,6 +149,7 @@ const alterableInternalConfigs: ReadonlySet<string> = new Set([
   'segment.bytes',
   'segment.ms',
   'index.interval.bytes',
+  'key.index',
   'leader.replication.throttled.replicas',
   'follower.replication.throttled.replicas',
 ]);

@@ -14,6 +14,7 @@ const newerConfigs = [
   ['max.decompressed.message.bytes', 'a topic config of Kafka 4.4'],
   ['remote.copy.lag.bytes', 'a topic config of Kafka 4.4'],
   ['remote.copy.lag.ms', 'a topic config of Kafka 4.4'],
+  ['key.index', 'a key index on every replica'],
 ] as const;
 
 /** Returns an error if the cluster cannot provide what the topic's configs ask for. */

@@ -114,6 +114,7 @@ export interface TopicImage {
    * hold acknowledged records that they have not synced.
    */
   readonly bufferedUntilEpoch: number;
+  readonly isReadByKey?: true;
   readonly partitions: readonly PartitionImage[];
 }
 

@@ -124,6 +124,8 @@ export class Draft {
         return this.#configure(record);
       case 'topic-was-buffered':
         return this.#change(record.topicId, (topic) => ({ ...topic, bufferedUntilEpoch: record.brokerEpoch }));
+      case 'topic-read-by-key':
+        return this.#change(record.topicId, (topic) => ({ ...topic, isReadByKey: true }));
       case 'topic-configs-set':
         return this.#change(record.topicId, (topic) => ({ ...topic, configs: record.configs }));
       case 'topic-deleted':

@@ -50,6 +50,7 @@ function topicRecords(topic: TopicImage): readonly MetadataRecord[] {
   return [
     { type: 'topic-created', topicId, name, partitions: partitions.length, settings },
     { type: 'topic-configs-set', topicId, configs },
+    ...(topic.isReadByKey ? [{ type: 'topic-read-by-key', topicId } as const] : []),
     ...(bufferedUntilEpoch === 0 ? [] : [{ type: 'topic-was-buffered', topicId, brokerEpoch: bufferedUntilEpoch } as const]),
     partitionsRecord(
       topicId,

@@ -6,7 +6,7 @@ import { minInSyncReplicasOf } from '@millrace/protocol/topic-config';
 import type { HostResult } from '../../model/assignment.js';
 import { noNode } from '../../model/cluster.js';
 import type { GroupConfigChanges } from '../../model/config/group-config.js';
-import { areSameSettings, type CompleteSettings, isTiered } from '../../model/config/topic-settings.js';
+import { areSameSettings, type CompleteSettings, isTiered, keyIndexOf } from '../../model/config/topic-settings.js';
 import { describeDrive, driveOfReplica } from '../../model/drives.js';
 import type { PartitionRoute, TopicRoute } from '../../model/ports.js';
 import { securityChanges } from '../../model/security/tables.js';
@@ -74,8 +74,9 @@ export class ViewPublisher {
     const [{ durability, batchSizeMax, isLogAppendTime } = topic.settings] = this.#held.get(topicId)?.values() ?? [];
     const rules = produceRulesOf(configs, topicDefaults);
     const minInSyncReplicas = minInSyncReplicasOf(configs, topicDefaults);
-    const tiering = isTiered(configs) && { isTiered: true as const };
-    return { topicId, name, ...tiering, durability, batchSizeMax, isLogAppendTime, rules, minInSyncReplicas, partitions };
+    const keyIndex = keyIndexOf(topic);
+    const storage = { ...(isTiered(configs) && { isTiered: true as const }), ...(keyIndex && { keyIndex }) };
+    return { topicId, name, ...storage, durability, batchSizeMax, isLogAppendTime, rules, minInSyncReplicas, partitions };
   }
 
   record(record: HostResult, shard: number): void {

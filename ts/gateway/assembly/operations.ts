@@ -19,6 +19,7 @@ import { SchemaValidator } from '../operations/schema-validator.js';
 import { Shares } from '../operations/shares.js';
 import { Transactions } from '../operations/transactions.js';
 import { VerificationQueues } from '../operations/verification-queues.js';
+import { KeyReads } from '../partitions/key-reads.js';
 import { QuotaEnforcer } from '../quotas/quota-enforcer.js';
 import { fetchResponseSizeMax, sessionLimitsOf } from '../settings.js';
 import type { GatewayContext } from './context.js';
@@ -72,6 +73,7 @@ export function createOperations(
     routing,
     leaders,
     followerReads,
+    keyReads: new KeyReads(routing, (topic) => commands.markReadByKey(topic)),
     commands,
     nodeCommands,
     services,

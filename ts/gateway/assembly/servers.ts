@@ -52,6 +52,7 @@ export function createSubscriptions({ settings, ports, metrics, deadlines, parti
   const framer = new Framer((routed, batches, done) => operations.fetch.reread(routed, batches, done));
   return new Subscriptions({
     shard: ports.gateway,
+    keyReads: operations.keyReads,
     leaders,
     followerReads,
     tails,

@@ -329,13 +329,15 @@ interface FetchedBytes extends PartitionOffsets {
   readonly bytes: Uint8Array<ArrayBuffer>;
 }
 
-/** Returns a copy of the batches at an offset. The first batch may exceed `sizeMax`. */
+/** Returns a copy of the batches at an offset. The first batch may exceed `sizeMax`. With `keys`, other records may be left out. */
 export function fetchBytes(
   context: RouteContext,
   from: Omit<ReadRequest, 'countMax' | 'filter'>,
   sizeMax: number,
+  keys?: RecordFilter['keys'],
 ): Promise<Result<FetchedBytes, Failure>> {
-  const request = { ...from, sizeMax, sizeMin: 0, waitMs: 0, topicId: undefined, leaderEpoch: undefined };
+  const wanted = keys && { keys, until: Number.MAX_SAFE_INTEGER };
+  const request = { ...from, wanted, sizeMax, sizeMin: 0, waitMs: 0, topicId: undefined, leaderEpoch: undefined };
   return new Promise((resolve) => {
     fetchPartition(context.operations, request, (result) => {
       if (!result.ok) return resolve(result);
@@ -353,7 +355,7 @@ export function fetchBytes(
 
 async function read(context: RouteContext, { countMax, filter, ...from }: ReadRequest): Promise<HttpResponse> {
   const { sizeMax } = context;
-  const fetched = await fetchBytes(context, from, sizeMax);
+  const fetched = await fetchBytes(context, from, sizeMax, filter.keys);
   if (!fetched.ok) return failure(fetched.error);
   // The fetch may have waited for a leader while the ACLs changed.
   const allowed = context.access.checkFiltered(from.topic, filter);

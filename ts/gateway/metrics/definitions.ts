@@ -164,15 +164,11 @@ export const gatewayMetricDefinitions = {
     'bytes',
     'Bytes of records decoded for filters, latest values, key lookups and searches.',
   ),
-  latestValues: gauge(
-    'gateway_latest_values',
-    'bytes',
-    'Memory that holds the latest record of each key, for tables and key lookups.',
-  ),
+  latestValues: gauge('gateway_latest_values', 'bytes', 'Memory of the changed values that wait for the intervals of tables.'),
   latestValuesEvicted: counter(
     'gateway_latest_values_evicted',
     'bytes',
-    'Latest values dropped for lack of memory. New tables then read part of the log; raise --latest-values-memory if this keeps growing.',
+    'Latest values dropped for lack of memory. Their tables then read them from the log; raise --latest-values-memory if this keeps growing.',
   ),
   subscriptions: gauge('gateway_subscriptions', 'none', 'Open subscriptions.'),
   unsent: gauge(

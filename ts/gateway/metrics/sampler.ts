@@ -18,8 +18,6 @@ export interface MetricsSources {
   readonly webSocketServer: NativeWebSocketServer;
   readonly sendBudget: SendBudget;
   readonly subscriptions: Subscriptions;
-  /** Of the threads that share latest values, only one reports their size. */
-  readonly reportsLatestValues: boolean;
   readonly fetch: Fetch;
   readonly sharePartitions: { readonly count: number };
   readonly connectionsCount: () => number;
@@ -71,7 +69,7 @@ export class MetricsSampler {
   }
 
   #sampleCursors(): void {
-    const { metrics, subscriptions, reportsLatestValues } = this.#sources;
+    const { metrics, subscriptions } = this.#sources;
     const counters = subscriptions.cursors.native.takeCounters();
     metrics.pushed.add(counters.publishedSize);
     metrics.publishes.add(counters.publishes);
@@ -79,7 +77,7 @@ export class MetricsSampler {
     metrics.caughtUp.add(counters.caughtUpSize);
     metrics.filterScanned.add(counters.scannedSize);
     metrics.latestValuesEvicted.add(counters.evictedSize);
-    if (reportsLatestValues) metrics.set('latestValues', counters.latestValuesSize);
+    metrics.set('latestValues', counters.latestValuesSize);
   }
 
   #sampleStalled(): void {

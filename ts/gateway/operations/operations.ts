@@ -7,6 +7,7 @@ import type { Authenticator } from '../../model/security/login.js';
 import type { ServiceCaller } from '../../model/services.js';
 import type { AdministrationRefusal } from '../authorization/administration.js';
 import type { FollowerReads } from '../partitions/follower-reads.js';
+import type { KeyReads } from '../partitions/key-reads.js';
 import type { Leaders } from '../partitions/leaders.js';
 import type { Routing } from '../partitions/routing.js';
 import type { QuotaEnforcer } from '../quotas/quota-enforcer.js';
@@ -35,6 +36,7 @@ export interface Operations {
   readonly routing: Routing;
   readonly leaders: Leaders;
   readonly followerReads: FollowerReads;
+  readonly keyReads: KeyReads;
   readonly commands: ClusterCommands;
   readonly nodeCommands: NodeCommands;
   readonly services: ServiceCaller;

@@ -5,6 +5,7 @@ import { assert } from '@millrace/common/assert';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Offset } from '@millrace/protocol/offset';
+import type { KeySet } from '@millrace/protocol/record-filter';
 import type { Batches, PartitionDescription, PartitionOffsets } from '../../model/ports.js';
 import { withoutAborted } from '../partitions/aborted-batches.js';
 import { offsetsOf } from '../partitions/isolation.js';
@@ -24,6 +25,8 @@ import type { Operations } from './operations.js';
 export interface PartitionFetchRequest extends Position, Pick<FetchRequest, 'sizeMax' | 'sizeMin' | 'waitMs' | 'isolation'> {
   readonly topic: string;
   readonly partition: number;
+  /** Allows leaving out the records of other keys, and ending at `until`. The key index then serves the fetch if it can. */
+  readonly wanted?: { readonly keys: KeySet; readonly until: number } | undefined;
 }
 
 export interface Fetched extends PartitionOffsets {
@@ -33,7 +36,7 @@ export interface Fetched extends PartitionOffsets {
   readonly divergence: Divergence | undefined;
 }
 
-type FetchOperations = Pick<Operations, 'leaders' | 'fetch'>;
+type FetchOperations = Pick<Operations, 'leaders' | 'fetch' | 'keyReads'>;
 type Done = (result: Result<Fetched, Failure>) => void;
 
 /** Continues on the new leader if the leader changes meanwhile. `done` is called once, possibly before this returns. */
@@ -52,31 +55,47 @@ export function fetchPartition(operations: FetchOperations, request: PartitionFe
 }
 
 function fetchFrom(
-  { leaders, fetch }: FetchOperations,
+  { leaders, fetch, keyReads }: FetchOperations,
   lookup: Omit<StartLookup, 'start'>,
   request: PartitionFetchRequest,
   done: Done,
 ): void {
-  const { topicId, offset, leaderEpoch, sizeMax, sizeMin, waitMs, isolation } = request;
+  const { topicId, offset, leaderEpoch, sizeMax, sizeMin, waitMs, isolation, wanted } = request;
   const { routed } = lookup;
 
-  const reportDivergence = (kind: Divergence['kind'], common = 0) =>
+  const describe = (then: (log: PartitionDescription) => void) =>
     routed.calls.call<PartitionDescription>(
       (port, callback) => port.describe(routed.route.handle, callback),
-      (result) => {
-        if (!result.ok) return done(result);
-        const { logStart } = result.value;
-        // An offset above the log end is an error: there is no position to resume at.
-        if (kind === 'offset-out-of-range' && offset >= logStart)
-          return done(
-            failed(checkPosition(lookup, request, readableEndOf(routed, result.value)) ?? { error: 'offset-out-of-range' }),
-          );
-        const divergence = { kind, requested: offset, offset: Math.max(common, logStart) as Offset };
-        done(ok({ ...offsetsOf(result.value), routed, batches: undefined, divergence }));
-      },
+      (result) => (result.ok ? then(result.value) : done(result)),
     );
 
+  const reportDivergence = (kind: Divergence['kind'], common = 0) =>
+    describe((log) => {
+      const { logStart } = log;
+      // An offset above the log end is an error: there is no position to resume at.
+      if (kind === 'offset-out-of-range' && offset >= logStart)
+        return done(failed(checkPosition(lookup, request, readableEndOf(routed, log)) ?? { error: 'offset-out-of-range' }));
+      const divergence = { kind, requested: offset, offset: Math.max(common, logStart) as Offset };
+      done(ok({ ...offsetsOf(log), routed, batches: undefined, divergence }));
+    });
+
   const read = () => {
+    if (wanted === undefined) return readLog();
+    const query = {
+      keys: wanted.keys,
+      from: offset,
+      until: wanted.until as Offset,
+      sizeMax,
+      isolation: isolation ?? 'read_uncommitted',
+    };
+    keyReads.select(routed, query, (selected) => {
+      const batches = selected.ok ? selected.value?.batches : undefined;
+      if (batches === undefined) readLog();
+      else describe((log) => done(ok({ ...offsetsOf(log), routed, batches, divergence: undefined })));
+    });
+  };
+
+  const readLog = () => {
     const entries = [{ routed, offset, sizeMax }];
     fetch.start({ entries, sizeMax, sizeMin, waitMs, isolation, isBorrowed: true }, ({ results: [result], release }) => {
       assert(result !== undefined, () => 'a fetch has no result for its partition');

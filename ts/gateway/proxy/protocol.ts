@@ -15,7 +15,17 @@
 //
 // Appends use this connection only if one of the two nodes has no fast path, or runs a release before peer version 4.
 
-import type { Appended, Batches, FoundOffset, KnownProducer, PartitionDescription, ReadResult, Tail } from '../../model/ports.js';
+import type { ByteString } from '@millrace/protocol/record-filter';
+import type {
+  Appended,
+  Batches,
+  FoundOffset,
+  KeyQuery,
+  KnownProducer,
+  PartitionDescription,
+  ReadResult,
+  Tail,
+} from '../../model/ports.js';
 import {
   anything,
   array,
@@ -34,6 +44,7 @@ import {
   optional,
   partitionName,
   refine,
+  type Schema,
   type TypeOf,
   text,
   typed,
@@ -71,6 +82,8 @@ const window = object({
   hasLinkFetches: optional(boolean),
   /** The leader understands `idle`. */
   allowsIdle: optional(boolean),
+  /** The leader understands `select`. */
+  hasSelect: optional(boolean),
 });
 export type Window = TypeOf<typeof window>;
 
@@ -80,9 +93,15 @@ export interface ReadHeader extends Omit<ReadResult, 'batches'>, Pick<Tail, 'isC
 }
 
 const offsets = { logStart: offset, highWatermark: offset, lastStable: offset };
+const batchRange = optional(
+  refine(
+    typed<NonNullable<ReadHeader['batches']>>({ base: offset, next: offset, leaderEpoch: number }),
+    ({ base, next }) => base < next,
+  ),
+);
 const readHeader = typed<ReadHeader>({
   ...offsets,
-  batches: optional(refine(typed({ base: offset, next: offset, leaderEpoch: number }), ({ base, next }) => base < next)),
+  batches: batchRange,
   aborted: optional(array(typed({ producerId: count, firstOffset: offset }))),
   isCommitted: optional(boolean),
 });
@@ -106,6 +125,25 @@ const description = typed<PartitionDescription>({
   ),
 });
 const isolation = optional(oneOf('read_uncommitted', 'read_committed'));
+const byteStrings = array(text as Schema<ByteString>);
+const keyQuery = typed<KeyQuery>({
+  keys: optional(typed({ keys: byteStrings, prefixes: byteStrings })),
+  isolation: oneOf('read_uncommitted', 'read_committed'),
+  isLatest: optional(boolean),
+  sampling: optional(typed({ intervalMs: between(1, 2 ** 32 - 1), from: offset })),
+  from: offset,
+  until: offset,
+  sizeMax: between(1, readSizeMax),
+});
+const keyReadHeader = object({
+  batches: batchRange,
+  isCompacted: boolean,
+  isIsolated: boolean,
+  indexStart: count,
+  indexEnd: count,
+  durationMs: number,
+});
+export type KeyReadHeader = TypeOf<typeof keyReadHeader>;
 const noArguments = object({});
 
 /** The transaction or the import that an append belongs to, if any. */
@@ -130,6 +168,7 @@ const shardCalls = {
     }),
   },
   read: { request: object({ offset: offset, sizeMax: between(1, readSizeMax), isolation }), response: readHeader },
+  select: { request: object({ query: keyQuery }), response: union(nothing, keyReadHeader) },
   watch: { request: noArguments, response: readHeader },
   find: {
     request: object({ timestampMs: integer, isolation }),
@@ -223,11 +262,12 @@ export function isToGateway(header: Header, batchesSize: number): header is Head
 export function isResultOf(call: Method, value: unknown, batchesSize: number): boolean {
   const [schemas] = findCall(call);
   if (schemas === undefined || !matches(schemas.response, value)) return false;
-  if (call.method === 'read' || call.method === 'watch') return announcesBatches(value as ReadHeader, batchesSize);
+  if (call.method === 'read' || call.method === 'watch' || call.method === 'select')
+    return announcesBatches(value ?? {}, batchesSize);
   return call.method !== 'share' || call.call.operation !== 'acquire' || fetchedSize(value) === batchesSize;
 }
 
 /** Whether the header agrees with the message: it must describe batches if any follow it, and must not if none do. */
-function announcesBatches({ batches }: ReadHeader, batchesSize: number): boolean {
+function announcesBatches({ batches }: Pick<ReadHeader, 'batches'>, batchesSize: number): boolean {
   return (batches === undefined) === (batchesSize === 0);
 }

@@ -5,9 +5,12 @@ import type {
   Acks,
   AppendContext,
   Appended,
+  Batches,
   FoundOffset,
   HeldRange,
   HeldRead,
+  KeyQuery,
+  KeyRead,
   KnownProducer,
   LargerBatch,
   PartitionDescription,
@@ -27,6 +30,7 @@ import {
   headerSizeMax,
   isMethod,
   isResultOf,
+  type KeyReadHeader,
   type Method,
   type ReadHeader,
   readSizeMax,
@@ -204,6 +208,14 @@ export class RemoteShard implements RemoteShardPort {
     return this.read(handle, offset, sizeMax, onRead, false, isolation);
   }
 
+  select(handle: number, query: KeyQuery, done: Done<KeyRead | undefined>): SubmitStatus {
+    const sizeMax = Math.max(1, Math.min(Math.floor(query.sizeMax), readSizeMax));
+    if (this.#connection?.window.hasSelect === true)
+      return this.#call(handle, { method: 'select', query: { ...query, sizeMax } }, done, sizeMax);
+    queueMicrotask(() => done(ok(undefined)));
+    return 'accepted';
+  }
+
   find(handle: number, timestampMs: number, done: Done<FoundOffset | undefined>, isolation?: Isolation): SubmitStatus {
     return this.#call(handle, { method: 'find', timestampMs, isolation }, done);
   }
@@ -313,6 +325,9 @@ export class RemoteShard implements RemoteShardPort {
 
 function resultOf(call: Method, value: unknown, batches: Uint8Array): unknown {
   if (call.method === 'read') return withBatches(value as ReadHeader, batches);
+  // The channel reuses the memory of a message.
+  if (call.method === 'select')
+    return value ? { ...value, batches: batchesOf(value as KeyReadHeader, Buffer.from(batches)) } : undefined;
   return call.method === 'share' && call.call.operation === 'acquire' ? joinFetched(value, batches) : value;
 }
 
@@ -336,11 +351,15 @@ function reject(done: Done<never>, failure: Failure): SubmitStatus {
   return 'accepted';
 }
 
+function batchesOf({ batches }: Pick<ReadHeader, 'batches'>, bytes: Uint8Array): Batches | undefined {
+  return (
+    batches && { parts: [bytes], size: bytes.length, base: batches.base, next: batches.next, leaderEpoch: batches.leaderEpoch }
+  );
+}
+
 function withBatches(header: ReadHeader, bytes: Uint8Array): ReadResult {
-  const { batches, aborted } = header;
-  if (batches === undefined) return offsetsOf(header);
-  const { base, next, leaderEpoch } = batches;
-  return { ...offsetsOf(header), batches: { parts: [bytes], size: bytes.length, base, next, leaderEpoch }, aborted };
+  const batches = batchesOf(header, bytes);
+  return batches === undefined ? offsetsOf(header) : { ...offsetsOf(header), batches, aborted: header.aborted };
 }
 
 function tailOf(header: ReadHeader, bytes: Uint8Array): Tail {

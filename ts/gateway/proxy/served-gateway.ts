@@ -1,7 +1,7 @@
 import { failed, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { FetchedShare, ShareCall, ShareHost } from '../../model/groups/share-records.js';
-import type { ReadResult, ShardPort, SubmitStatus } from '../../model/ports.js';
+import type { KeyRead, ReadResult, ShardPort, SubmitStatus } from '../../model/ports.js';
 import type { PeerSocket } from '../../rpc/peer/transport.js';
 import type { GroupOffsets } from '../operations/group-offsets.js';
 import type { GroupRouting } from '../operations/group-routing.js';
@@ -144,12 +144,25 @@ export class ServedGateway {
     else if (call.method === 'describe') forward((port, done) => port.describe(handle, done));
     else if (call.method === 'raiseLogStart') forward((port, done) => port.raiseLogStart(handle, call.to, done));
     else if (call.method === 'producers') forward((port, done) => port.producers(handle, done));
-    else if (call.method === 'read') {
-      routed.calls.call<ReadResult>(
+    else this.#read(call, routed);
+  }
+
+  #read(call: Call, { calls, route: { handle } }: RoutedPartition): void {
+    if (call.method === 'read')
+      calls.call<ReadResult>(
         (port, done) => port.read(handle, call.offset, call.sizeMax, done, false, call.isolation),
-        (result) => this.#onRead(call, result),
+        (result) => this.#onRead(call, result, readHeaderOf),
       );
-    }
+    else if (call.method === 'select')
+      calls.call<KeyRead | undefined>(
+        (port, done) => port.select(handle, call.query, done),
+        (result) =>
+          this.#onRead(
+            call,
+            result,
+            (read) => read && { ...read, batches: read.batches && { ...read.batches, parts: undefined } },
+          ),
+      );
   }
 
   /** The window does not bound the size of a coordinator's results. A call whose result must wait is repeated. */
@@ -173,11 +186,15 @@ export class ServedGateway {
     });
   }
 
-  #onRead(call: Call, result: Result<ReadResult, Failure>): void {
+  #onRead<T extends ReadResult | KeyRead | undefined>(
+    call: Call,
+    result: Result<T, Failure>,
+    headerOf: (read: T) => unknown,
+  ): void {
     if (!result.ok) this.#respond(call, 0, result);
     // The window does not bound this, because a read returns at least one batch, however small its `sizeMax`.
     else if (this.#channel.unsentSize > 3 * this.#window.readSizeMax) this.#respond(call, 0, failed(unread));
-    else this.#respond(call, 0, { ok: true, value: readHeaderOf(result.value) }, result.value.batches?.parts);
+    else this.#respond(call, 0, { ok: true, value: headerOf(result.value) }, result.value?.batches?.parts);
   }
 
   #respond({ id }: Call, appendSize: number, result: Result<unknown, Failure>, batches?: readonly Uint8Array[]): void {

@@ -56,6 +56,7 @@ export class ProxyServer {
     const window = {
       ...windowOf(this.#settings, this.#ports.routing.view),
       hasLinkAppends: this.#forwarding !== undefined,
+      hasSelect: true,
       hasLinkFetches: this.#forwarding !== undefined,
       allowsIdle: true,
     };

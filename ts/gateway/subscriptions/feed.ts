@@ -6,14 +6,15 @@ import type { Batches, PartitionOffsets, ReadResult, Tail } from '../../model/po
 import type { CursorEvent, CursorPush } from '../../native/cursors.js';
 import { withoutAborted } from '../partitions/aborted-batches.js';
 import { offsetsOf } from '../partitions/isolation.js';
+import type { KeyReads } from '../partitions/key-reads.js';
 import { remoteShard } from '../partitions/leaders.js';
 import type { RemoteShardPort } from '../partitions/remote-calls.js';
 import type { RoutedPartition } from '../partitions/routing.js';
 import type { TailFollower, Tails } from '../partitions/tails.js';
-import type { Deadlines } from '../requests/deadlines.js';
 import type { Flow } from './backpressure.js';
 import type { CursorEventTarget, Cursors } from './cursors.js';
 import type { Scanner } from './scanner.js';
+import type { Selection } from './selection.js';
 import type { Turns } from './steps.js';
 
 /** The interface through which a feed calls its readers. */
@@ -24,12 +25,13 @@ export interface FeedMember {
   /** Where its cursor has stopped, and where the last push ended. */
   readonly next: Offset;
   readonly pushedNext: Offset;
-  readonly wantsLatest: boolean;
+  readonly selection: Selection | undefined;
+  /** The offsets from its first start to the partition's end at that time. */
+  readonly history: { readonly from: Offset; readonly until: Offset };
   /** The request queue of the reader's client. */
   readonly turns: Turns | undefined;
   /** Called when the feed has opened and knows the partition's offsets. */
   onOpened(): void;
-  advance(): void;
   fail(failure: Failure): void;
 }
 
@@ -57,9 +59,9 @@ export interface FeedPorts {
   readonly cursors: Cursors;
   readonly tails: Tails;
   readonly scanner: Scanner;
+  readonly keyReads: Pick<KeyReads, 'select'>;
   readonly turns: Turns;
   readonly clock: Clock;
-  readonly deadlines: Deadlines;
   readonly pushSizeMax: number;
   /** Closes the feed unless it is in use. */
   release(feed: Feed): void;
@@ -234,11 +236,6 @@ export class Feed implements TailFollower, CursorEventTarget {
       if (read.ok && read.value.logStart <= from && read.value.batches !== undefined) this.#supply(from, read.value.batches);
       this.ports.cursors.change().endFeedRead(this.id, !read.ok);
     });
-  }
-
-  /** Returns true if the reader's read has to wait. The feed then calls its `advance` later. */
-  delaysRead(_reader: FeedMember): boolean {
-    return false;
   }
 
   /** Reads about `sizeMax` bytes to push, at the reader's offset. */

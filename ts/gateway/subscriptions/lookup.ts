@@ -1,5 +1,5 @@
-// Looks up the latest record of one key. A lookup is a short subscription to the latest values of that key, so it shares their
-// memory, and survives a change of leader as a subscription does.
+// Looks up the latest record of one key. A lookup is a short subscription to the latest values of that key, so it uses the key
+// index, and survives a change of leader as a subscription does.
 
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
@@ -41,7 +41,7 @@ export interface LookupRequest {
 
 type Done = (result: Result<FoundRecord | undefined, Failure>) => void;
 
-/** Below the 30 s after which the SDK gives up. What was loaded until then is kept, so a retry continues from there. */
+/** Below the 30 s after which the SDK gives up. The key index is built meanwhile, so a retry has less to scan. */
 const timeoutMs = 25_000;
 const pollMs = 100;
 const timedOut: Failure = {

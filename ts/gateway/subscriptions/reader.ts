@@ -50,6 +50,7 @@ type State =
   | 'closed';
 
 const retryMs = 100;
+const noHistory = { from: 0 as Offset, until: 0 as Offset };
 
 /**
  * Maximum retries of errors that need fresh metadata. A shard learns of a topic change before this gateway's cluster view
@@ -110,6 +111,7 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
   #next = 0 as Offset;
   pushedNext = 0 as Offset;
   cursor = 0;
+  history = noHistory;
   /** The size that the cursor has asked to read. */
   #readSize = 0;
   sizeMin = 0;
@@ -135,8 +137,8 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
     return this.#topic.topicId;
   }
 
-  get wantsLatest(): boolean {
-    return this.subscription.selection?.isLatest === true;
+  get selection(): Selection | undefined {
+    return this.subscription.selection;
   }
 
   get #isFiltered(): boolean {
@@ -211,8 +213,9 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
     // A copy of the high watermark lags, and a new subscriber must learn of every record that was acknowledged before it came.
     const mayLag = isAtFollower(routed) || (routed.route.shard === remoteShard && this.#feed.isNative);
     const needsLeader = mayLag && !(this.subscription.isStarted && isStartWithin(start, ends));
-    // Latest values stay in memory after retention has deleted their records, so their reader needs the current log start offset.
-    if (needsLeader || (this.wantsLatest && !isAtFollower(routed))) findStartAtLeader(this.#ports.leaders, lookup, done);
+    // A table loads again if its start is out of range, so it needs the current log start offset.
+    if (needsLeader || (this.selection?.isLatest === true && !isAtFollower(routed)))
+      findStartAtLeader(this.#ports.leaders, lookup, done);
     else findStart(lookup, ends, done);
   }
 
@@ -228,6 +231,7 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
     this.#start = undefined;
     this.#startEnds = ends;
     this.#next = offset;
+    if (!this.subscription.isStarted && this.selection?.sampleMs) this.history = { from: offset, until: this.startEnd };
     if (!this.subscription.isStarted || offset !== suspendedAt) this.pushedNext = offset;
     this.#state = 'idle';
     const { cursors } = this.#ports;
@@ -260,8 +264,7 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
     this.#onStopped(position);
     this.#state = 'queued';
     this.#readSize = value;
-    if (this.#feed.delaysRead(this)) this.#endRead(0);
-    else this.#ports.readScheduler.request(this.flow, this);
+    this.#ports.readScheduler.request(this.flow, this);
   }
 
   #onStopped({ next, pushedNext, leaderEpoch }: CursorPosition): void {
@@ -455,7 +458,7 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
     };
     const key = waitKeyOf(name, this.partition);
     // A table takes silence to mean that it is current, so it must be told when the wait outlasts a failover.
-    const isLimited = this.wantsLatest && this.subscription.isStarted;
+    const isLimited = this.selection?.isLatest === true && this.subscription.isStarted;
     const limit = { waitMs: leaderWaitMs, size: 0, onExpired: () => this.#end(failure) };
     this.#leaderWait = leaders.reads.add(key, isLimited ? { resume, limit } : { resume }) ?? leaders.reads.add(key, { resume });
     this.subscription.onWaitingForLeader(failure);

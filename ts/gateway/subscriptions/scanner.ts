@@ -1,10 +1,10 @@
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Isolation, Offset } from '@millrace/protocol/offset';
-import { type ByteString, filterLimits } from '@millrace/protocol/record-filter';
+import type { ByteString } from '@millrace/protocol/record-filter';
 import { BatchHeader, hasValidCrc, recordsOf } from '@millrace/protocol/records/header';
 import { absent, RecordScan } from '@millrace/protocol/records/scan';
-import type { Batches, Decompressed, PartitionOffsets, ReadResult, RecordProcessor } from '../../model/ports.js';
+import type { Batches, Decompressed, KeyRead, PartitionOffsets, ReadResult, RecordProcessor } from '../../model/ports.js';
 import { hasGaps, type NativeScan } from '../../native/cursors.js';
 import { withoutAborted } from '../partitions/aborted-batches.js';
 import type { RoutedPartition } from '../partitions/routing.js';
@@ -25,11 +25,18 @@ export interface ChunkRead extends Omit<ReadResult, 'batches' | 'aborted'> {
 
 /** Why a native scan has stopped. */
 export type ScanEnd =
-  | { readonly kind: 'done' | 'full' | 'cancelled' }
+  | { readonly kind: 'done' | 'cancelled' }
   | { readonly kind: 'no-batches'; readonly offsets: PartitionOffsets }
   | { readonly kind: 'failed'; readonly failure: Failure };
 
-type ReadStep = { readonly kind: 'read'; readonly from: Offset; readonly sizeMax: number };
+type ReadStep = { readonly kind: 'read'; readonly from: Offset; readonly until: Offset };
+
+export interface ScanSource {
+  readonly routed: RoutedPartition;
+  readonly isolation: Isolation;
+  /** Absent if the key index cannot help. */
+  readonly select?: ((range: Omit<ReadStep, 'kind'>) => Steps<Result<KeyRead | undefined, Failure>>) | undefined;
+}
 
 export interface ScanOptions {
   readonly from: Offset;
@@ -59,6 +66,7 @@ const inlineSizeMax = 256 << 10;
  * delete horizons.
  */
 const pooledSizesMax = [4 << 20, 192 << 20];
+const readSize = 256 << 10;
 const chunksSizeMax = 8 << 20;
 const tooManyBytes = 'it decompresses to too many bytes';
 const noBytes = new Uint8Array(0);
@@ -132,28 +140,50 @@ export class Scanner {
   }
 
   /** Makes the reads that a native scan asks for, and runs its steps, while `isWanted`. */
-  *run(
-    scan: NativeScan,
-    source: { readonly routed: RoutedPartition; readonly isolation: Isolation },
-    isWanted: () => boolean,
-  ): Steps<ScanEnd> {
+  *run(scan: NativeScan, source: ScanSource, isWanted: () => boolean): Steps<ScanEnd> {
     let step = yield* this.#runOn(scan, undefined, isWanted);
-    while (step.kind === 'read') {
-      const read = yield* this.read(source.routed, step.from, step.sizeMax, source.isolation);
-      if (!read.ok) return { kind: 'failed', failure: read.error };
-      const { chunk, ...offsets } = read.value;
-      try {
-        if (chunk === undefined || offsets.logStart > step.from) return { kind: 'no-batches', offsets };
-        scan.onRead(chunk, chunk.bytes.length, chunk.hasGaps);
-        step = yield* this.#runOn(scan, chunk, isWanted);
-      } finally {
-        chunk?.release();
-      }
-    }
+    while (step.kind === 'read') step = yield* this.#runFrom(scan, step, source, isWanted);
     return step;
   }
 
-  *#runOn(scan: NativeScan, chunk: Chunk | undefined, isWanted: () => boolean): Steps<ScanEnd | ReadStep> {
+  /** Continues with what the key index has at the step's offset, and then with one read of the log if that is needed. */
+  *#runFrom(scan: NativeScan, step: ReadStep, source: ScanSource, isWanted: () => boolean): Steps<ScanEnd | ReadStep> {
+    const selected = source.select === undefined ? ok(undefined) : yield* source.select(step);
+    if (!selected.ok) return { kind: 'failed', failure: selected.error };
+    const { batches, isCompacted = false, isIsolated, indexEnd = 0 } = selected.value ?? {};
+    if (batches === undefined) return yield* this.#runOnLog(scan, step.from, isIsolated ? 1 : readSize, source, isWanted);
+    scan.onRead(batches, isCompacted);
+    const next = yield* this.#runOn(scan, { base: batches.base, bytes: batches.parts[0] ?? noBytes }, isWanted);
+    if (next.kind !== 'read') return next;
+    if (next.from >= indexEnd) return yield* this.#runOnLog(scan, next.from, readSize, source, isWanted);
+    // The push is about full, so most of another page would be read in vain.
+    return batches.size >= readSize ? { kind: 'done' } : next;
+  }
+
+  *#runOnLog(
+    scan: NativeScan,
+    from: Offset,
+    sizeMax: number,
+    source: ScanSource,
+    isWanted: () => boolean,
+  ): Steps<ScanEnd | ReadStep> {
+    const read = yield* this.read(source.routed, from, sizeMax, source.isolation);
+    if (!read.ok) return { kind: 'failed', failure: read.error };
+    const { chunk, ...offsets } = read.value;
+    try {
+      if (chunk === undefined || offsets.logStart > from) return { kind: 'no-batches', offsets };
+      scan.onRead(chunk, chunk.hasGaps);
+      return yield* this.#runOn(scan, chunk, isWanted);
+    } finally {
+      chunk?.release();
+    }
+  }
+
+  *#runOn(
+    scan: NativeScan,
+    chunk: { readonly base: Offset; readonly bytes: Uint8Array } | undefined,
+    isWanted: () => boolean,
+  ): Steps<ScanEnd | ReadStep> {
     const bytes = chunk?.bytes ?? noBytes;
     let [records, release]: [Decompressed, (() => void)?] = [ok(noBytes)];
     try {
@@ -269,10 +299,8 @@ function* pause(options: ScanOptions, progress: Progress): Steps {
 }
 
 function endOf({ kind, at, size, reason }: NonNullable<ReturnType<NativeScan['step']>>): ScanEnd | ReadStep {
-  if (kind === 'read') return { kind, from: at as Offset, sizeMax: size };
-  if (kind === 'done' || kind === 'full') return { kind };
-  const message = `the record at offset ${at} has more than ${filterLimits.recordSizeMax} bytes; skip it, or read it without a filter`;
-  return { kind: 'failed', failure: kind === 'damaged' ? damaged(at, reason) : { error: 'limit-exceeded', message } };
+  if (kind === 'read') return { kind, from: at as Offset, until: (at + size) as Offset };
+  return kind === 'done' ? { kind } : { kind: 'failed', failure: damaged(at, reason) };
 }
 
 function damaged(offset: number, reason: string): Failure {

@@ -45,6 +45,7 @@ export interface SubscriptionsOptions extends CursorsOptions {
   readonly leaders: Leaders;
   readonly followerReads: FollowerReads;
   readonly tails: Tails;
+  readonly keyReads: FeedPorts['keyReads'];
   readonly records: RecordProcessor;
   /** Builds a push message that TypeScript sends. The frame is valid only during the current call. */
   readonly frame: Framer['push'];

@@ -152,7 +152,7 @@ export const brokerSettings = {
     kind: 'size',
     value: 'SIZE',
     min: 2 ** 10,
-    help: 'Memory for the latest record of each key, in topics that tables or key lookups use. It comes on top of --memory, and is divided among the shards. A key takes about 200 bytes plus its record. Keys that do not fit are read from the log. Defaults to one sixteenth of --memory.',
+    help: 'Memory for the changed values that wait for the intervals of tables. It comes on top of --memory, and is divided among the shards. Values that do not fit are read from the log again. Defaults to one sixteenth of --memory.',
   },
   journal: {
     kind: 'size',

@@ -83,6 +83,14 @@ export function compactionOf(configs: TopicConfigs, defaults: TopicDefaults): Co
   };
 }
 
+export type KeyIndexSetting = 'on' | 'off';
+
+/** Undefined if `key.index` is `auto` and the topic has not been read by key. */
+export function keyIndexOf(topic: { readonly configs: TopicConfigs; readonly isReadByKey?: true }): KeyIndexSetting | undefined {
+  const value = topic.configs['key.index'];
+  return value === 'on' || value === 'off' ? value : topic.isReadByKey && 'on';
+}
+
 /** A negative value means no limit. */
 export interface RetentionLimits {
   readonly ms: number;

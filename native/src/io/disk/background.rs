@@ -7,6 +7,7 @@
 use super::calls::{open_flags, FILE_PERMISSIONS};
 use super::cold;
 use super::shared_file::is_resident;
+use crate::io::probe::space;
 use crate::io::{Completion, DirEntry, FileId, Io, IoError, IoResult, Op, OpenMode, SharedSlice, Token, BLOCK_SIZE};
 use std::collections::HashMap;
 use std::fs::{File, OpenOptions};
@@ -19,6 +20,7 @@ use std::path::Path;
 pub struct BackgroundIo {
     files: HashMap<FileId, OpenFile>,
     opened_count: u32,
+    is_for_lookups: bool,
     completed: Vec<Completion>,
 }
 
@@ -26,16 +28,23 @@ struct OpenFile {
     buffered: File,
     /// The same file with O_DIRECT, if the file system allows it.
     direct: Option<File>,
+    is_for_lookups: bool,
 }
 
 impl OpenFile {
-    fn open(path: &Path, mode: OpenMode) -> IoResult<Self> {
+    fn open(path: &Path, mode: OpenMode, is_for_lookups: bool) -> IoResult<Self> {
         let is_writable = !matches!(mode, OpenMode::Read | OpenMode::Directory);
         let mut options = OpenOptions::new();
         options.read(true).write(is_writable).mode(FILE_PERMISSIONS);
         let buffered = options.custom_flags(open_flags(mode)).open(path)?;
-        let direct = (mode != OpenMode::Directory).then(|| options.custom_flags(libc::O_DIRECT).open(path).ok()).flatten();
-        Ok(Self { buffered, direct })
+        if is_for_lookups {
+            // SAFETY: the descriptor is open, and the advice affects only the page cache.
+            unsafe { libc::posix_fadvise(buffered.as_raw_fd(), 0, 0, libc::POSIX_FADV_RANDOM) };
+        }
+        let direct = (mode != OpenMode::Directory && !is_for_lookups)
+            .then(|| options.custom_flags(libc::O_DIRECT).open(path).ok())
+            .flatten();
+        Ok(Self { buffered, direct, is_for_lookups })
     }
 
     fn direct_for(&self, position: u64, memory: &SharedSlice) -> Option<&File> {
@@ -45,7 +54,7 @@ impl OpenFile {
     fn read(&self, position: u64, target: &SharedSlice) -> IoResult<u64> {
         // SAFETY: the slice keeps the memory valid, and the submitter leaves it alone until the operation completes.
         let bytes = unsafe { std::slice::from_raw_parts_mut(target.pointer(), target.size()) };
-        if target.is_empty() || is_resident(self.buffered.as_raw_fd(), position, target.size()) {
+        if self.is_for_lookups || target.is_empty() || is_resident(self.buffered.as_raw_fd(), position, target.size()) {
             return Ok(self.buffered.read_at(bytes, position)? as u64);
         }
         if let Some(direct) = self.direct_for(position, target) {
@@ -79,6 +88,12 @@ impl OpenFile {
 }
 
 impl BackgroundIo {
+    /// Reads through the page cache instead, without the kernel's read-ahead.
+    #[must_use]
+    pub fn for_lookups() -> Self {
+        Self { is_for_lookups: true, ..Self::default() }
+    }
+
     fn execute(&mut self, op: Op) -> IoResult<u64> {
         let get = |file| self.files.get(&file).ok_or(IoError::BAD_FILE);
         match op {
@@ -89,7 +104,7 @@ impl BackgroundIo {
             Op::Sync { file } => get(file)?.sync(),
             Op::Open { path, mode } => {
                 self.opened_count += 1;
-                self.files.insert(FileId(self.opened_count), OpenFile::open(&path, mode)?);
+                self.files.insert(FileId(self.opened_count), OpenFile::open(&path, mode, self.is_for_lookups)?);
                 Ok(self.opened_count.into())
             }
             Op::Close { file } => self.files.remove(&file).map(|_| 0).ok_or(IoError::BAD_FILE),
@@ -141,6 +156,10 @@ impl Io for BackgroundIo {
 
     fn file_size(&mut self, path: &Path) -> IoResult<Option<u64>> {
         cold::file_size(path)
+    }
+
+    fn free_size(&mut self, directory: &Path) -> u64 {
+        space(directory).map_or(0, |(free_size, _)| free_size)
     }
 
     fn lock(&mut self, _path: &Path) -> IoResult<()> {

@@ -35,6 +35,12 @@ pub fn open_background_io() -> impl Io {
     BackgroundIo::default()
 }
 
+/// Opens an `Io` for small, scattered reads on a thread of its own.
+#[must_use]
+pub fn open_lookup_io() -> impl Io {
+    BackgroundIo::for_lookups()
+}
+
 #[must_use]
 pub fn is_directory(path: &Path) -> bool {
     path.is_dir()

@@ -216,6 +216,8 @@ pub fn open_background_io() -> impl Io {
     SimIo::new(&running_disk())
 }
 
+pub use open_background_io as open_lookup_io;
+
 #[must_use]
 pub fn is_directory(path: &Path) -> bool {
     running_disk().is_directory(path)

@@ -39,6 +39,7 @@ use crate::storage::journal::superblock::Superblock;
 use crate::storage::journal::writer::{Journal, JournalStart};
 use crate::storage::log::config::LogConfig;
 use crate::storage::log::partition::{AppendOrigin, BatchMemory, Partition, PendingAppend};
+use crate::storage::log::segment::DataPaths;
 use crate::storage::types::{Acks, Generation, Offset, PartitionId, RequestId, Sequence};
 use std::ops::Range;
 
@@ -442,6 +443,11 @@ impl Store {
     /// preallocates little, and keeps the uncompacted part of a compacted log short (durability.md rule 8).
     pub fn set_disk_full(&mut self, is_full: bool) {
         self.env.is_disk_full = is_full;
+    }
+
+    #[must_use]
+    pub fn paths(&self) -> &DataPaths {
+        &self.env.paths
     }
 
     #[must_use]

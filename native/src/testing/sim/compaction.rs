@@ -3,6 +3,7 @@
 
 use super::audit::read_at;
 use super::harness::{drive, small_config, small_log, Harness, RunningShard};
+use super::key_reads::KeyReads;
 use super::transactions::prepare;
 use super::workload::open_until_up;
 use crate::io::disk::sim::{Random, SimDisk};
@@ -36,6 +37,8 @@ pub struct Scenario {
     relied_on: Offset,
     /// A pass whose files are written, and which has not been swapped in yet.
     pass: Option<(CleaningPlan, Option<CleaningResult>, Offset)>,
+    /// If set, the log has a key index, which is compared with it.
+    pub key_reads: Option<KeyReads>,
     pub swaps_count: u64,
     /// Swaps that removed a tombstone or marker.
     pub purges_count: u64,
@@ -48,7 +51,12 @@ pub struct Scenario {
 /// # Errors
 /// A description of the violated guarantee.
 pub fn run_seed(seed: u64) -> Result<Scenario, String> {
-    let mut scenario = Scenario::new(seed);
+    run_with_crashes(Scenario::new(seed))
+}
+
+/// # Errors
+/// A description of the violated guarantee.
+pub fn run_with_crashes(mut scenario: Scenario) -> Result<Scenario, String> {
     for _ in 0..scenario.random.between(2, 5) {
         scenario.disk.crash_after(scenario.random.between(100, 4000));
         scenario.run(120)?;
@@ -68,7 +76,20 @@ impl Scenario {
         harness.add_to_catalog(ID, LogConfig { segment_size_max: 1500, index_interval: 200, durability, ..small_log() });
         let config = CompactionConfig { file_delete_delay_ms: random.below(2) * 50, ..EAGER };
         let (history, safe_end, relied_on, pass, swaps_count, purges_count, boundaries_count) = Default::default();
-        Self { disk, harness, random, config, history, safe_end, relied_on, pass, swaps_count, purges_count, boundaries_count }
+        Self {
+            disk,
+            harness,
+            random,
+            config,
+            history,
+            safe_end,
+            relied_on,
+            pass,
+            key_reads: None,
+            swaps_count,
+            purges_count,
+            boundaries_count,
+        }
     }
 
     /// Recovers, audits, takes up to `steps` random steps, and crashes unless the power has already failed.
@@ -86,6 +107,7 @@ impl Scenario {
         });
         let mut shard = opened.map_err(|error| format!("recovery failed: {error:?}"))?.shards.remove(0);
         self.pass = None;
+        self.key_reads.iter_mut().for_each(KeyReads::restart);
         let mut result = self.audit(&mut shard);
         for _ in 0..steps {
             if result.is_ok() && self.disk.has_power() {
@@ -145,12 +167,17 @@ impl Scenario {
         if read != stored_batches(&self.disk, &self.harness, log_of(shard)?)? {
             return Err("reads return other batches than the files hold".into());
         }
+        self.key_reads.iter_mut().try_for_each(|reads| reads.check(&self.harness, &shard.store, &read))?;
         self.history.check(&self.harness, log_of(shard)?, &read)
     }
 
     fn step(&mut self, shard: &mut RunningShard) -> Outcome {
+        if self.key_reads.as_mut().is_some_and(|reads| reads.step(&self.disk, &self.harness, &shard.store)) {
+            self.check(shard)?;
+        }
         match self.random.below(100) {
             0..=54 => self.append(shard)?,
+            55..=79 if self.key_reads.as_ref().is_some_and(|reads| !reads.is_compacted) => {}
             55..=79 => self.clean(shard),
             80..=87 => self.disk.advance(self.random.below(30_000_000)),
             88..=93 => self.settle(shard)?,
@@ -178,7 +205,10 @@ impl Scenario {
         };
         let batch = match kind {
             0 | 1 => Marker { is_commit: kind == 0, coordinator_epoch: 0 }.encode(producer_id, 0, 0),
-            _ => with_keyed_records(builder, self.random.number(), self.random.between(1, 3) as i32, 80).finish(),
+            _ => match &mut self.key_reads {
+                Some(reads) => reads.batch(builder),
+                None => with_keyed_records(builder, self.random.number(), self.random.between(1, 3) as i32, 80).finish(),
+            },
         };
         let (_, flags) = prepare(&mut shard.store, 0, &batch);
         let Ok(claim) = shard.ring.claim(batch.len()) else { return self.settle(shard) };

@@ -13,6 +13,7 @@ pub mod campaign;
 pub mod compaction;
 pub mod drives;
 pub mod harness;
+pub mod key_reads;
 pub mod model;
 mod moves;
 pub mod scale;

@@ -130,6 +130,7 @@ const examples: Readonly<Record<string, MetadataRecord>> = {
       { partition: 3, nodeId: 2, drive: 7, target: 8 },
     ],
   },
+  'topic-read-by-key': { type: 'topic-read-by-key', topicId },
 };
 
 function hex(bytes: Uint8Array): string {

@@ -61,6 +61,7 @@ import {
   type TopicDefaultsSet,
   type TopicDeleted,
   type TopicGrown,
+  type TopicReadByKey,
   type TopicWasBuffered,
   topicConfigsSet,
   topicConfigured,
@@ -68,6 +69,7 @@ import {
   topicDefaultsSet,
   topicDeleted,
   topicGrown,
+  topicReadByKey,
   topicWasBuffered,
 } from './topics.js';
 
@@ -99,6 +101,7 @@ export type MetadataRecord =
   | TopicDefaultsSet
   | MetadataVersionSet
   | TopicWasBuffered
+  | TopicReadByKey
   | GroupConfigsSet
   | SecurityEntrySet;
 
@@ -132,6 +135,7 @@ const kinds: { readonly [T in MetadataRecord['type']]: KindOf<T> } = {
   'topic-defaults-set': topicDefaultsSet,
   'metadata-version-set': metadataVersionSet,
   'topic-was-buffered': topicWasBuffered,
+  'topic-read-by-key': topicReadByKey,
   'group-configs-set': groupConfigsSet,
   'security-entry-set': securityEntrySet,
 };
@@ -141,7 +145,7 @@ const byKind: ReadonlyMap<number, Kind<MetadataRecord>> = new Map(
 );
 
 /** The highest kind that each metadata version has, from version 1. Higher kinds belong to the version after the last. */
-const lastKinds = [16, 18, 27, 27, 30, 30, 30];
+const lastKinds = [16, 18, 27, 27, 30, 30, 30, 41];
 
 /** The lowest metadata version in which the record may be written. */
 export function metadataVersionOf({ type }: MetadataRecord): number {

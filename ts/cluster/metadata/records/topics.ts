@@ -117,6 +117,22 @@ export const topicWasBuffered: Kind<TopicWasBuffered> = {
   },
 };
 
+/** Records that a client has read the topic by key, which turns its key index on. Layout: topic ID (16 bytes). */
+export interface TopicReadByKey {
+  readonly type: 'topic-read-by-key';
+  readonly topicId: TopicId;
+}
+
+export const topicReadByKey: Kind<TopicReadByKey> = {
+  kind: 42,
+  encode({ topicId }, fields) {
+    encodeTopicId(topicId, fields);
+  },
+  decode(fields) {
+    return { type: 'topic-read-by-key', topicId: decodeTopicId(fields) };
+  },
+};
+
 /** Deletes a topic. Its ID is never reused. Recovery also reads this record. Layout: topic ID (16 bytes). */
 export interface TopicDeleted {
   readonly type: 'topic-deleted';

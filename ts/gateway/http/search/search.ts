@@ -283,7 +283,8 @@ export class Search {
       lane.offsetSize = batches.length / (end - start);
       if (!this.#isBackward || end >= lane.end)
         return ok({ batches, start: Math.max(start, lane.start), end: Math.min(end, lane.end) });
-      lengthMax = (lane.end - offset) / 2;
+      // A read by key stops at the end of the index, and the few records after that come first.
+      lengthMax = Math.min((lane.end - offset) / 2, this.#keys === undefined ? lengthMax : lane.end - end);
     }
   }
 
@@ -291,7 +292,8 @@ export class Search {
     const { name: topic, topicId } = this.#topic;
     const position = { topic, partition: lane.partition, topicId, offset: offset as Offset, leaderEpoch: undefined };
     const { operations } = this.#context;
-    const request = { ...position, sizeMax, sizeMin: 0, waitMs: 0, isolation: this.#isolation };
+    const wanted = this.#keys && { keys: this.#keys, until: lane.end };
+    const request = { ...position, wanted, sizeMax, sizeMin: 0, waitMs: 0, isolation: this.#isolation };
     const attempt = (_: unknown, done: (result: Result<Read | undefined, Failure>) => void) =>
       fetchPartition(operations, request, (result) => {
         if (!result.ok) return done(result);

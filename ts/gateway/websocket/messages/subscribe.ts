@@ -29,7 +29,7 @@ function authorizedSelection(body: WireRequest, access: Access): Result<Selectio
   if (!filter.ok) return filter;
   if (body.latestValues && isolationOf(body.isolation) !== 'read_committed')
     return failed({ error: 'invalid-request', message: 'latest values need the isolation level read_committed' });
-  return selectionOf(filter.value, body.latestValues?.intervalMs);
+  return selectionOf(filter.value, body.latestValues?.intervalMs, body.sampleMs);
 }
 
 function requestOf(body: WireRequest, selection: Selection | undefined): Result<SubscribeRequest, Failure> {

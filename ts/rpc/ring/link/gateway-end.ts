@@ -12,6 +12,8 @@ import type {
   FoundOffset,
   HeldRange,
   HeldRead,
+  KeyQuery,
+  KeyRead,
   KnownProducer,
   LargerBatch,
   PartitionDescription,
@@ -88,6 +90,7 @@ export interface GatewayRings {
   /** Copies a batch into its ring. */
   readonly copy: CopyInto;
   readonly encodeMarker: (marker: TransactionMarker) => Uint8Array;
+  readonly selectByKey: (indexId: number, query: KeyQuery, done: (read: KeyRead) => void) => void;
 }
 
 /** Support for batches that are too large for a ring or are sent from files. */
@@ -267,6 +270,17 @@ export class GatewayEnd implements ShardPort, Sleeper {
   #sendRelease(kind: number, handle: number, id: number): void {
     if (this.#isClosed || this.#put(kind, handle, 0, [id]) === 'accepted') return;
     this.onSpace(() => this.#sendRelease(kind, handle, id));
+  }
+
+  /** The shard only checks the replica's role, and shows the index its log. The query and its result bypass the rings. */
+  select(handle: number, query: KeyQuery, done: Done<KeyRead | undefined>): SubmitStatus {
+    const reply = (slot: ReplySlot, words: Float64Array) => {
+      const indexId = words[slot.word] ?? 0;
+      if (indexId === 0) done(ok(undefined));
+      else
+        this.#rings.selectByKey(indexId, query, (read) => done(this.#isClosed ? failed({ error: 'shutting-down' }) : ok(read)));
+    };
+    return this.#request(requestKind.keyIndex, handle, [], { done, reply, size: 0 });
   }
 
   find(handle: number, timestampMs: number, done: Done<FoundOffset | undefined>, isolation?: Isolation): SubmitStatus {

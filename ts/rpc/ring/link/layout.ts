@@ -38,6 +38,8 @@ export const requestKind = {
   confirmVerification: 13,
   /** Addressed to the shard, not to a partition. */
   openTransactions: 14,
+  /** The reply is the id of the partition's key index, or 0. */
+  keyIndex: 15,
 } as const;
 
 export const replyKind = {

@@ -125,6 +125,15 @@ pub struct AbortedLookup {
 }
 
 impl AbortedLookup {
+    /// Narrows the range.
+    #[must_use]
+    pub fn starting_at(mut self, from: Offset) -> Self {
+        (self.from, self.marker_min) = (self.from.max(from), self.marker_min.max(from));
+        self.files.retain(|file| file.end > from);
+        self.recent.retain(|entry| entry.marker >= from);
+        self
+    }
+
     /// Finds every transaction that is open at the start of the range, and at most `count_max` that begin later.
     ///
     /// # Errors

@@ -1,0 +1,249 @@
+//! The key index of a replica, which finds the records of a key or prefix without a scan of the log (decision 0175).
+//!
+//! ```text
+//!   log start                                            index end        written    last stable
+//!       │           run            │     run     │  run  │                   │            │
+//!       ├─ `select`: keys ─► postings ─► their records ─►├─ the caller scans the rest ───►│
+//! ```
+//! A run is an immutable file that maps the keys in a range of offsets to postings. A posting has a record's offset, timestamp and
+//! file position. The indexer adds runs at the end, and merges them so that their number stays logarithmic.
+//!
+//! The shard's thread only hands over a `LogView`. Other threads do all I/O, and never touch the store.
+//!
+//! Invariants:
+//!
+//! 1. The runs are consecutive, and have a posting for every record that the log holds in their range.
+//! 2. A run is used only while `LogView::holds` it. That catches every truncation, also one while the node was down.
+//! 3. Every byte that is read has a checksum, which is stored with the pointer that led to it. No file needs a sync, therefore.
+//! 4. A read stops before the first record that it cannot return. The caller then reads the log there, so damage, compaction and
+//!    tiered storage cost time, and never change an answer.
+
+mod build;
+mod files;
+mod indexer;
+mod log_view;
+mod plan;
+mod run;
+mod select;
+#[cfg(test)]
+mod tests;
+mod tree;
+mod workers;
+
+pub use log_view::LogView;
+pub use plan::Query;
+pub use select::{Found, Selected};
+pub use workers::Workers;
+
+use crate::io::{Io, IoError};
+use crate::storage::types::Offset;
+use files::Disk;
+use indexer::Indexer;
+use plan::Plans;
+use run::Run;
+use std::ops::Range;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
+
+/// A log that has not grown for this long is quiet. Its runs are then merged further, which would not pay while it grows.
+const QUIET_MS: u64 = 1000;
+const RETRY_MS: u64 = 10_000;
+
+/// The sizes that bound memory and work.
+#[derive(Clone, Copy)]
+pub struct Limits {
+    pub block_size: usize,
+    pub chunk_postings_max: usize,
+    /// The memory for the postings and keys of a new run.
+    pub build_size_max: usize,
+    /// Fewer bytes at the end of a growing log are cheaper to scan than to index.
+    pub tail_size_min: u64,
+    pub plan_postings_max: usize,
+}
+
+impl Limits {
+    pub const DEFAULT: Self = Self {
+        block_size: 4096,
+        chunk_postings_max: 64,
+        build_size_max: 8 << 20,
+        tail_size_min: 64 << 10,
+        plan_postings_max: 128 << 10,
+    };
+    /// Makes the short logs of tests and simulations reach every case.
+    pub const SMALL: Self =
+        Self { block_size: 128, chunk_postings_max: 3, build_size_max: 2048, tail_size_min: 256, plan_postings_max: 16 };
+}
+
+/// What the indexes of one shard share.
+pub struct Shared {
+    limits: Limits,
+    plans: Mutex<Plans>,
+    opened_count: AtomicU64,
+    /// Bytes that selects have read from runs and logs, or decompressed.
+    pub read_size: AtomicU64,
+    /// Failed attempts to index, and damaged runs.
+    pub failures_count: AtomicU64,
+}
+
+impl Shared {
+    #[must_use]
+    pub fn new(limits: Limits) -> Arc<Self> {
+        let (plans, opened_count, read_size, failures_count) = Default::default();
+        Arc::new(Self { limits, plans, opened_count, read_size, failures_count })
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Upkeep {
+    Idle,
+    Running,
+    PausedUntil(u64),
+}
+
+/// What the threads tell each other. Its lock is never held during I/O.
+struct State {
+    log: Arc<LogView>,
+    /// The monotonic times of the view, and of the last one that showed growth.
+    now_ms: u64,
+    grown_at_ms: Option<u64>,
+    upkeep: Upkeep,
+    /// Whether anything has changed since the indexer began its last step.
+    has_news: bool,
+    /// The runs that selects use.
+    runs: Vec<Arc<Run>>,
+}
+
+impl State {
+    fn is_quiet(&self) -> bool {
+        self.grown_at_ms.is_none_or(|grown_at_ms| self.now_ms >= grown_at_ms + QUIET_MS)
+    }
+
+    fn valid_runs(&self) -> &[Arc<Run>] {
+        &self.runs[..self.runs.iter().take_while(|run| self.log.holds(run)).count()]
+    }
+}
+
+pub struct KeyIndex {
+    /// Unique within the shard.
+    number: u64,
+    shared: Arc<Shared>,
+    state: Mutex<State>,
+    loading: Once,
+    indexer: Mutex<Indexer>,
+    is_closed: AtomicBool,
+}
+
+impl KeyIndex {
+    /// Does no I/O. The files are loaded by the first step or select.
+    #[must_use]
+    pub fn new(shared: &Arc<Shared>, log: Arc<LogView>) -> Self {
+        let state = State { log, now_ms: 0, grown_at_ms: None, upkeep: Upkeep::Idle, has_news: true, runs: Vec::new() };
+        Self {
+            number: shared.opened_count.fetch_add(1, Relaxed),
+            shared: Arc::clone(shared),
+            state: Mutex::new(state),
+            loading: Once::new(),
+            indexer: Mutex::default(),
+            is_closed: AtomicBool::new(false),
+        }
+    }
+
+    /// Takes the log's current state. Returns true if the caller must arrange for calls of `step`.
+    pub fn update(&self, log: Arc<LogView>, now_ms: u64) -> bool {
+        let mut state = lock(&self.state);
+        let (was_quiet, has_changed) = (state.is_quiet(), log.differs_from(&state.log));
+        if log.end != state.log.end {
+            state.grown_at_ms = Some(now_ms);
+        }
+        (state.log, state.now_ms) = (log, now_ms);
+        state.has_news |= has_changed || was_quiet != state.is_quiet() || state.valid_runs().len() < state.runs.len();
+        let is_due = match state.upkeep {
+            Upkeep::Idle => state.has_news,
+            Upkeep::Running => false,
+            Upkeep::PausedUntil(until_ms) => now_ms >= until_ms,
+        };
+        if is_due {
+            state.upkeep = Upkeep::Running;
+        }
+        is_due
+    }
+
+    /// Writes at most one run. Returns true if it must be called again.
+    pub fn step(&self, io: &mut dyn Io) -> bool {
+        if self.is_closed.load(Relaxed) {
+            return false;
+        }
+        let disk = &mut Disk::new(io, &self.is_closed);
+        self.load(disk);
+        let (log, is_quiet) = {
+            let mut state = lock(&self.state);
+            state.has_news = false;
+            (Arc::clone(&state.log), state.is_quiet())
+        };
+        let mut indexer = lock(&self.indexer);
+        let stepped = indexer.step(disk, &log, is_quiet, &self.shared);
+        lock(&self.state).runs = indexer.runs_to_read();
+        indexer.delete_obsolete(disk);
+        let mut state = lock(&self.state);
+        state.upkeep = match stepped {
+            Ok(has_more) if has_more || state.has_news => Upkeep::Running,
+            // Retention or compaction has deleted a segment, which the next view will show.
+            Ok(_) | Err(IoError::NOT_FOUND) => Upkeep::Idle,
+            Err(_) => {
+                self.shared.failures_count.fetch_add(1, Relaxed);
+                Upkeep::PausedUntil(state.now_ms + RETRY_MS)
+            }
+        };
+        state.upkeep == Upkeep::Running
+    }
+
+    fn load(&self, disk: &mut Disk) {
+        self.loading.call_once(|| {
+            let (log, mut indexer) = (Arc::clone(&lock(&self.state).log), lock(&self.indexer));
+            *indexer = Indexer::load(disk, &log);
+            lock(&self.state).runs = indexer.runs_to_read();
+        });
+    }
+
+    /// Reads about `size_max` bytes of the records that the query wants, from the start of the range.
+    pub fn select(&self, io: &mut dyn Io, query: &Query, range: Range<Offset>, size_max: usize) -> Selected {
+        let disk = &mut Disk::new(io, &self.is_closed);
+        self.load(disk);
+        let (log, runs) = {
+            let state = lock(&self.state);
+            (Arc::clone(&state.log), state.valid_runs().to_vec())
+        };
+        let source = select::Source { index: self.number, log: &log, runs: &runs, shared: &self.shared };
+        let selected = source.select(disk, query, range, size_max);
+        self.shared.read_size.fetch_add(disk.read_size, Relaxed);
+        selected
+    }
+
+    /// The offsets that the index has. `None` until it is loaded.
+    pub fn range(&self) -> Option<Range<Offset>> {
+        self.loading.is_completed().then(|| run::range_of(lock(&self.state).valid_runs()))
+    }
+
+    /// The bytes of the index's files, and of the log after its end.
+    pub fn sizes(&self) -> (u64, u64) {
+        let state = lock(&self.state);
+        let runs = state.valid_runs();
+        (runs.iter().map(|run| run.size()).sum(), state.log.size_after(runs.last().map(Arc::as_ref)))
+    }
+
+    /// Makes all further I/O fail, because the directory may soon belong to another index.
+    pub fn close(&self) {
+        self.is_closed.store(true, Relaxed);
+    }
+}
+
+/// Deletes the files of a replica that has no open index.
+pub fn delete_files(io: &mut dyn Io, log: &LogView) {
+    let is_closed = AtomicBool::new(false);
+    let disk = &mut Disk::new(io, &is_closed);
+    run::list(disk, log).into_iter().for_each(|(path, _)| disk.delete(&path));
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,140 @@
+//! Reads the records of a plan from the log's files.
+
+use super::files::{Disk, FileReader, DAMAGED};
+use super::log_view::LogView;
+use super::plan::{Plan, Query};
+use super::run::{range_of, Posting, Run};
+use super::{lock, Shared};
+use crate::io::IoResult;
+use crate::protocol::records::batch::HEADER_SIZE;
+use crate::protocol::records::crc32c::crc32c;
+use crate::push::payload::{self, SelectedRecords};
+use crate::push::walk::walk_batch;
+use crate::storage::types::Offset;
+use std::ops::Range;
+use std::sync::Arc;
+
+/// A select ends once it has read or decompressed this many bytes of the log.
+const WORK_SIZE_MAX: u64 = 16 << 20;
+/// A larger record or batch is left to an ordinary read, which reserves memory for it.
+const RECORD_SIZE_MAX: usize = 1 << 20;
+const DECOMPRESSED_SIZE_MAX: usize = 4 << 20;
+/// A plan that took fewer bytes to make is not worth keeping.
+const KEPT_READ_BLOCKS_MIN: u64 = 32;
+/// A record is isolated if no other within this many offsets is wanted.
+const ISOLATED_DISTANCE: u64 = 1000;
+
+pub struct Selected {
+    pub found: Found,
+    /// The offsets that the index has.
+    pub indexed: Range<Offset>,
+}
+
+pub enum Found {
+    /// Uncompressed batches with every wanted record below `next`. `is_compacted` means that tombstones may be missing.
+    Records { batches: Vec<u8>, next: Offset, leader_epoch: i32, is_compacted: bool },
+    /// The caller must read the log at the start of the range. For an isolated record, one batch is enough.
+    Nothing { is_isolated: bool },
+}
+
+pub struct Source<'index> {
+    pub index: u64,
+    pub log: &'index LogView,
+    pub runs: &'index [Arc<Run>],
+    pub shared: &'index Shared,
+}
+
+impl Source<'_> {
+    pub fn select(&self, disk: &mut Disk, query: &Query, range: Range<Offset>, size_max: usize) -> Selected {
+        let (indexed, from) = (range_of(self.runs), range.start);
+        // After a restart, the high watermark can be below the end of the index for a while.
+        let until = range.end.min(indexed.end).min(self.log.end);
+        let is_covered = (indexed.start.max(self.log.earliest)..until).contains(&from);
+        // Compaction may have removed the record that an outdated run takes for the first of its interval.
+        let query = &Query { sampling: query.sampling.filter(|_| !self.is_outdated()), ..query.clone() };
+        let found = match is_covered.then(|| self.plan(disk, query, from..until).ok()).flatten().as_deref() {
+            Some(Plan { range, postings: Some(postings), .. }) => {
+                self.read(disk, &postings[postings.partition_point(|posting| posting.offset < from)..], from..range.end, size_max)
+            }
+            _ => Found::Nothing { is_isolated: false },
+        };
+        Selected { found, indexed }
+    }
+
+    fn is_outdated(&self) -> bool {
+        self.runs.first().is_some_and(|run| run.extent.generation != self.log.compaction.generation)
+    }
+
+    fn plan(&self, disk: &mut Disk, query: &Query, range: Range<Offset>) -> IoResult<Arc<Plan>> {
+        let (version, Shared { plans, limits, .. }) =
+            ((self.index, self.runs[0].extent.generation, self.log.truncation_count), self.shared);
+        if let Some(plan) = lock(plans).find(version, query, &range) {
+            return Ok(plan);
+        }
+        let plan = Arc::new(Plan::new(disk, self.runs, query, range, limits.plan_postings_max)?);
+        // A new plan for the next page would start every key's interval again.
+        if query.sampling.is_some() || disk.read_size >= KEPT_READ_BLOCKS_MIN * limits.block_size as u64 {
+            lock(plans).insert(version, query, &plan);
+        }
+        Ok(plan)
+    }
+
+    fn read(&self, disk: &mut Disk, postings: &[Posting], range: Range<Offset>, size_max: usize) -> Found {
+        let (log, read_size_max) = (self.log, disk.read_size + WORK_SIZE_MAX);
+        let readable_from = if self.is_outdated() { log.start.max(log.compaction.gaps_below) } else { log.start };
+        let mut page = Page { unread: postings, records: SelectedRecords::new(size_max), file: None };
+        while page.unread.first().is_some_and(|posting| posting.offset >= readable_from)
+            && disk.read_size < read_size_max
+            && page.read_next(disk, log) == Ok(true)
+        {}
+        let next = page.unread.first().map_or(range.end, |posting| posting.offset);
+        if next == range.start {
+            return Found::Nothing { is_isolated: postings.get(1).is_none_or(|second| second.offset - next > ISOLATED_DISTANCE) };
+        }
+        // A client resumes with this epoch. A later one does no harm, because the log of each has everything below `next`.
+        let leader_epoch = log.epoch_before(next.max(log.start + 1)).max(0);
+        let batches: Vec<_> = page.records.encode(range.start, next, leader_epoch).iter().map(|batch| batch.to_vec()).collect();
+        Found::Records { batches: batches.concat(), next, leader_epoch, is_compacted: range.start < log.compaction.purged_below }
+    }
+}
+
+struct Page<'plan> {
+    unread: &'plan [Posting],
+    records: SelectedRecords,
+    /// The open segment, and its index.
+    file: Option<(FileReader, usize)>,
+}
+
+impl Page<'_> {
+    /// Adds the next record, or the wanted ones of its compressed batch. Returns false if the page ends.
+    fn read_next(&mut self, disk: &mut Disk, log: &LogView) -> IoResult<bool> {
+        let Self { unread, records, file } = self;
+        let (first, index) = (unread[0], log.segment_of(unread[0].offset));
+        if first.size as usize > RECORD_SIZE_MAX {
+            return Ok(false);
+        }
+        file.take_if(|(_, open)| *open != index).into_iter().for_each(|(file, _)| file.close(disk));
+        let segment = log.segments.get(index).ok_or(DAMAGED)?;
+        let (file, _) = match file {
+            Some(open) => open,
+            None => file.insert((FileReader::open(disk, &log.path_of(segment), segment.size)?, index)),
+        };
+        let bytes = file.read(disk, first.position.into(), first.size as usize)?;
+        let (count, mut has_room) = (unread.len(), true);
+        let mut add = |offset: Offset, body: &[u8]| {
+            if let Some((posting, rest)) = unread.split_first().filter(|(posting, _)| posting.offset == offset) {
+                has_room = body.len() <= RECORD_SIZE_MAX && records.add(&payload::Selected::new(offset, posting.timestamp, body));
+                *unread = if has_room { rest } else { unread };
+            }
+            has_room && unread.first().is_some_and(|posting| posting.position == first.position)
+        };
+        if !first.is_compressed && crc32c(bytes) == first.crc {
+            add(first.offset, bytes);
+        } else if first.is_compressed && crc32c(&bytes[..HEADER_SIZE.min(bytes.len())]) == first.crc {
+            let walked =
+                walk_batch(bytes, first.offset..Offset::MAX, DECOMPRESSED_SIZE_MAX, |record| add(record.offset, record.body));
+            disk.read_size += walked.ok_or(DAMAGED)?.take_decoded_size() as u64;
+        }
+        Ok(has_room && unread.len() < count)
+    }
+}

@@ -1,0 +1,71 @@
+import type { Clock } from '@millrace/common/clock';
+import type { KeyIndexSetting } from '../model/config/topic-settings.js';
+import type { KeyIndexStatus, StoreKeyIndexes } from '../native/key-index.js';
+import type { Partition } from './partition.js';
+
+const surveyIntervalMs = 1000;
+/** While this many bytes wait to be indexed, the surveys get a timer. Otherwise they share the thread's other wake-ups. */
+const busySizeMin = 4 << 20;
+/** The further surveys that it takes for the last records to be written, and for the log to count as quiet. */
+const settlingCount = 3;
+
+const unopened: KeyIndexStatus = { id: 0, size: 0, unindexedSize: 0 };
+
+/** Decides which of a shard's replicas have a key index (native/src/key_index), and lets those follow their logs. */
+export class KeyIndexes {
+  readonly #store: StoreKeyIndexes;
+  readonly #clock: Clock;
+  readonly #open = new Map<Partition, KeyIndexStatus>();
+  #surveyDueMs = 0;
+  #timedSurveysCount = 0;
+
+  constructor(store: StoreKeyIndexes, clock: Clock) {
+    this.#store = store;
+    this.#clock = clock;
+  }
+
+  /** The open indexes, as of their last read or survey. */
+  get statuses(): ReadonlyMap<Partition, KeyIndexStatus> {
+    return this.#open;
+  }
+
+  configure(partition: Partition, setting: KeyIndexSetting | undefined): void {
+    if (setting === partition.keyIndex) return;
+    partition.keyIndex = setting;
+    if (setting === 'on') this.update(partition);
+    else this.close(partition, true);
+  }
+
+  close(partition: Partition, deletesFiles = false): void {
+    if (this.#open.delete(partition) || deletesFiles) this.#store.closeKeyIndex(partition.handle, deletesFiles);
+  }
+
+  /**
+   * Returns the id of the index, or 0. A read opens the index without waiting for the metadata, which needs a controller and, during
+   * an upgrade, a new version.
+   */
+  update(partition: Partition): number {
+    if (partition.keyIndex === 'off') return 0;
+    const status = this.#store.updateKeyIndex(partition.handle, this.#clock.monotonicMs()) ?? unopened;
+    this.#open.set(partition, status);
+    if (status.unindexedSize >= busySizeMin) this.#timedSurveysCount = settlingCount;
+    return status.id;
+  }
+
+  /** The size of the index's files at present. */
+  sizeOf(partition: Partition): number {
+    if (this.#open.has(partition)) this.update(partition);
+    return this.#open.get(partition)?.size ?? 0;
+  }
+
+  surveyIfDue(): void {
+    if (this.#open.size + this.#timedSurveysCount === 0 || this.#clock.monotonicMs() < this.#surveyDueMs) return;
+    this.#timedSurveysCount = Math.max(0, this.#timedSurveysCount - 1);
+    for (const partition of this.#open.keys()) this.update(partition);
+    this.#surveyDueMs = this.#clock.monotonicMs() + surveyIntervalMs;
+  }
+
+  deadlineMs(): number {
+    return this.#timedSurveysCount > 0 ? this.#surveyDueMs : Number.POSITIVE_INFINITY;
+  }
+}
