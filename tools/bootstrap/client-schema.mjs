@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from './paths.mjs';
 
@@ -68,8 +69,13 @@ export async function codecReplacements() {
     const schema = unpackSchema(${JSON.stringify(packSchema(schema))});
     export const encodeClientMessage = (message) => encode(schema, 0, message);
     export const decodeServerMessage = (bytes) => decode(schema, 1, bytes);`;
+  // With their values inlined, the enums' long names stay out of the bundle.
+  const inlinedEnums = readFileSync(join(root, 'packages/protocol/src/proto/enums.ts'), 'utf8')
+    .replace('const { v1 } = millrace;', '')
+    .replaceAll(/\bv1\.(\w+)\.(\w+)/g, (_, type, name) => String(enums[type]?.[name]));
+  const { transform } = await import('esbuild');
   return [
-    { filter: /proto\/generated\/messages\.js$/, contents: `export const millrace = { v1: ${JSON.stringify(enums)} };` },
+    { filter: /src\/proto\/enums\.ts$/, contents: (await transform(inlinedEnums, { loader: 'ts' })).code },
     { filter: /src\/proto\/messages\.ts$/, contents: codec },
   ];
 }
