@@ -7,8 +7,8 @@ const { GATEWAY: gateways = '', MILLRACE_USER: username = '', MILLRACE_PASSWORD:
 const client = await connect(gateways, { auth: { username, password } });
 const producer = client.producer({ valueSerializer: json.serialize });
 
-// Small segments let compaction keep the disk space bounded.
-const configs = { 'cleanup.policy': 'compact', 'segment.bytes': String(16 << 20) };
+// Small segments let compaction keep the disk space bounded. It spares the last five minutes, which the chart shows.
+const configs = { 'cleanup.policy': 'compact', 'segment.bytes': String(16 << 20), 'min.compaction.lag.ms': '300000' };
 for (const topic of ['prices', 'orders', 'nodes']) await client.admin.ensureTopic(topic, { partitions: 1, configs });
 await client.admin.ensureTopic('order-requests', { partitions: 1 });
 

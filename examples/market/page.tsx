@@ -1,11 +1,11 @@
 /** @jsxImportSource react */
 // The market page. This file has everything that concerns Millrace, and views.tsx only draws.
 import { connect, json } from '@millrace/client';
-import { MillraceProvider, useClient, useConnectionStatus, useTable } from '@millrace/client/react';
+import { MillraceProvider, useClient, useConnectionStatus, useStream, useTable } from '@millrace/client/react';
 import { StrictMode, useMemo, useState } from 'react';
 import { createRoot } from 'react-dom/client';
 import type { Order, OrderRequest, Price } from './model.mjs';
-import { Cluster, Orders, Watchlist } from './views.js';
+import { Chart, Cluster, Orders, Watchlist } from './views.js';
 
 const query = new URLSearchParams(location.search);
 const visitor = query.get('visitor') ?? 'ann';
@@ -36,8 +36,22 @@ function Market() {
     <main>
       <Watchlist symbols={symbols} prices={prices} onChange={setSymbols} onOrder={order} />
       <Orders visitor={visitor} orders={orders} />
+      <History symbols={symbols} />
     </main>
   );
+}
+
+function History({ symbols }: { symbols: string[] }) {
+  const [chosen, setChosen] = useState('');
+  const symbol = symbols.includes(chosen) ? chosen : (symbols[0] ?? '');
+  // One price a second for the last five minutes, from the same topic as the table.
+  const history = useStream('prices', {
+    filter: { keys: [symbol] },
+    windowMs: 300_000,
+    sampleMs: 1000,
+    valueDeserializer: json.deserialize<Price>,
+  });
+  return <Chart symbols={symbols} symbol={symbol} history={history} onChoose={setChosen} />;
 }
 
 function Header() {

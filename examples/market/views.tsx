@@ -1,5 +1,5 @@
 /** @jsxImportSource react */
-import type { ConnectionStatus, TableResult } from '@millrace/client/react';
+import type { ConnectionStatus, StreamResult, TableResult } from '@millrace/client/react';
 import { memo, useState } from 'react';
 import { allSymbols, type Order, type OrderRequest, type Price } from './model.mjs';
 
@@ -121,6 +121,55 @@ const Quote = memo(({ price: latest }: { price: Price | undefined }) => {
     </>
   );
 });
+
+interface ChartProps {
+  symbols: string[];
+  symbol: string;
+  history: StreamResult<unknown, Price>;
+  onChoose(symbol: string): void;
+}
+
+export function Chart({ symbols, symbol, history: { records, status, error }, onChoose }: ChartProps) {
+  const prices = records.map(({ value }) => value.price);
+  const [low, high] = [Math.min(...prices), Math.max(...prices)];
+  const [start, end] = [records[0]?.timestamp ?? 0, records.at(-1)?.timestamp ?? 0];
+  const points = records.map(({ timestamp, value }) => [
+    (timestamp - start) / (end - start || 1),
+    (high - value.price) / (high - low || 1),
+  ]);
+  return (
+    <section className="history">
+      <div className="title">
+        <h2>
+          <select aria-label="Chart of" value={symbol} onChange={({ target }) => onChoose(target.value)}>
+            {symbols.map((each) => (
+              <option key={each}>{each}</option>
+            ))}
+          </select>
+          <small>up to five minutes, one price a second</small>
+        </h2>
+        <p role="status" aria-label="History" className={`badge ${status}`}>
+          {status} · {error?.message ?? `${records.length} points`}
+        </p>
+      </div>
+      {records.length > 0 && (
+        <figure className={status}>
+          <svg viewBox="0 0 1 1" preserveAspectRatio="none" role="img" aria-label={`${symbol} between ${low} and ${high}`}>
+            <polyline points={points.join(' ')} />
+          </svg>
+          <p className="note">
+            <span>{high.toFixed(2)}</span>
+            <span>{low.toFixed(2)}</span>
+          </p>
+          <p className="note">
+            <span>{timeOfDay.format(start)}</span>
+            <span>{timeOfDay.format(end)}</span>
+          </p>
+        </figure>
+      )}
+    </section>
+  );
+}
 
 export function Orders({ visitor, orders }: { visitor: string; orders: TableResult<string, Order> }) {
   const other = visitor === 'ann' ? 'ben' : 'ann';

@@ -26,7 +26,7 @@ async function startMarket() {
 const gatewaysOf = async (origin: string) => (await (await fetch(`${origin}/gateways`)).text()).split(',');
 
 async function open(browser: Browser, url: string, gateways?: string): Promise<Page> {
-  const page = await browser.newPage({ viewport: { width: 1060, height: 490 }, deviceScaleFactor: 1.5 });
+  const page = await browser.newPage({ viewport: { width: 1060, height: 760 }, deviceScaleFactor: 1.5 });
   const errors: Error[] = [];
   page.on('pageerror', (error) => errors.push(error));
   onTestFinished(() => expect(errors).toEqual([]));
@@ -82,6 +82,8 @@ test('two visitors see only their own orders, prices continue when a node is kil
   await expectStatus(ann, 'Connection', new RegExp(`uses node [^${nodeId}]`));
   await place(ann, 'ZENX', 'buy');
   await expectStatus(ann, 'Prices', /^live/);
+  await ann.getByLabel('Chart of').selectOption('LUMX');
+  await expectStatus(ann, 'History', /^live · \d{2,} points/);
   const screenshot = process.env['SCREENSHOT_FILE'];
   if (screenshot !== undefined) await ann.mouse.click(0, 0).then(() => ann.screenshot({ path: screenshot }));
   await place(ben, 'TORQ', 'buy');
@@ -101,6 +103,7 @@ test('two visitors see only their own orders, prices continue when a node is kil
   expect(readdirSync(temporary)).toEqual([]);
   for (const url of [origin, ...gateways.map((gateway) => `http://${gateway}`)]) await expect(fetch(url)).rejects.toThrow();
   await expectStatus(ann, 'Prices', /^stale/);
+  await expectStatus(ann, 'History', /^stale/);
   await expectStatus(ann, 'Connection', /^reconnecting/);
 });
 

@@ -121,7 +121,7 @@ test.for(modes)('with %s, the hooks follow a topic and leave nothing open, and z
   await expectAtNode({ connections: 2, subscriptions: 3 });
   // StrictMode subscribes twice, but only in development.
   const times = mode === 'a production build' ? 1 : 2;
-  const counts = { connect: 1, table: 2 * times, consumer: times };
+  const counts = { connect: 1, table: 2 * times, scan: times };
   expect(await page.evaluate('app.counts')).toEqual(counts);
 
   // 1,000 records in one batch cause a few renders, and new inline options cause no new subscription.
@@ -210,6 +210,15 @@ test('the hooks follow changes of their options, and report errors and outages',
   await render({ keys: ['a'], gateway: 'ftp://nowhere' });
   const error = 'InvalidArgumentError';
   await expectShown({ connection: ['closed', undefined, error], table: ['closed', {}, error], stream: ['closed', [], error] });
+});
+
+test('initial data hydrates, stays until the hooks have loaded, and is not shown for another key', async () => {
+  const { page, node, send } = await setUp('the dev server');
+  await Promise.all([send('a', '1'), send('b', '2')]);
+  expect(await page.evaluate(`app.hydrate('${node.gateway}')`)).toContain('a:0,0,0');
+  await page.getByText('a:1,1,1').click();
+  await page.getByText('b:2,2,2').waitFor();
+  for (const line of await page.evaluate<string[]>('app.renders')) expect(line).toMatch(/^(a:[01],[01],[01]|b:2?,2?,2?)$/);
 });
 
 test('zstd works from /sdk.js, and a missing WebAssembly file fails the send with the reason', async () => {

@@ -187,6 +187,43 @@ test('get returns the latest record of a key, and undefined if it is missing or 
   await expect(reader.get('no-such-topic', 'a')).rejects.toMatchObject({ code: 'unknown-topic' });
 });
 
+test('sampled history ends where the isolation level does, and millrace consume --sample prints it', async () => {
+  await create('sampled');
+  const at = (timestamp: number) => ({ topic: 'sampled', key: 'a', value: String(timestamp), timestamp });
+  const producer = writer.producer();
+  await Promise.all([1000, 2000, 1500].map((timestamp) => producer.send(at(timestamp))));
+  const [committed, uncommitted] = await writer.producer({ transactionalId: 'sampled' }).transaction(async (transaction) => {
+    await transaction.send(at(2001));
+    const both = [
+      consume('sampled', { sampleMs: 1000 }),
+      consume('sampled', { sampleMs: 1000, isolation: 'read_uncommitted' }),
+    ] as const;
+    await Promise.all(both.map((consumer) => consumer.ready()));
+    return both;
+  });
+  await producer.send(at(2002));
+  expect(await take(committed, 4)).toBe('a=1000 a=2000 a=2001 a=2002');
+  expect(await take(uncommitted, 3)).toBe('a=1000 a=2000 a=2002');
+  expect(await cli.out(['consume', 'sampled', '--until', 'end', '--sample', '1s'])).toBe('1000\n2000\n');
+  expect(await cli.run(['consume', 'sampled', '--sample', '5'])).toMatchObject({
+    status: 2,
+    stderr: expect.stringContaining('such as 10s'),
+  });
+});
+
+test('a sampling consumer that resubscribes within the history gets every live record', async () => {
+  await create('resampled');
+  const producer = writer.producer();
+  const write = (...times: number[]) =>
+    Promise.all(times.map((timestamp) => producer.send({ topic: 'resampled', key: 'a', value: String(timestamp), timestamp })));
+  await write(10, 11, 20, 21);
+  const consumer = consume('resampled', { sampleMs: 10 });
+  expect(await take(consumer, 1)).toBe('a=10');
+  await write(22, 23, 30);
+  consumer.setFilter({ keys: ['a'] });
+  expect(await take(consumer, 4)).toBe('a=20 a=22 a=23 a=30');
+});
+
 test('millrace consume, table and get select by key, and --idle-exit ends while other records keep coming', async () => {
   const write = await create('cli');
   await write('a=1 user:1=2 b=3');

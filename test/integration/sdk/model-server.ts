@@ -1,7 +1,7 @@
 import type { Dial, TransportEvents } from '@millrace/client/internal/core/connection/transport';
 import type { ErrorName } from '@millrace/protocol/errors';
 import { durabilities } from '@millrace/protocol/proto/enums';
-import type { ClientMessage, ServerMessage } from '@millrace/protocol/proto/generated/messages';
+import type { ClientMessage, ServerMessage, SubscribeRequest } from '@millrace/protocol/proto/generated/messages';
 import type { Draft } from '@millrace/protocol/proto/messages';
 import { BatchHeader, recordsOf } from '@millrace/protocol/records/header';
 import { iterateRecords } from '@millrace/protocol/records/iterate';
@@ -39,6 +39,7 @@ export class ModelServer {
   readonly topics = new Map<string, ModelTopic>();
   /** The types of the admin requests received, which sessions delegate to the server. */
   readonly requests: ClientMessage['body'][] = [];
+  readonly subscribeRequests: SubscribeRequest[] = [];
   clusterId = 'model';
   partitionsDefault = 3;
   isAutoCreating = true;

@@ -17,6 +17,7 @@ import type { ModelPartition, ModelTopic } from './model-log.js';
 
 /** The parts of the server that a session uses. */
 export interface SessionHost {
+  readonly subscribeRequests: SubscribeRequest[];
   readonly topics: ReadonlyMap<string, ModelTopic>;
   welcome(): Draft<Welcome>;
   nowMs(): number;
@@ -155,7 +156,7 @@ export class ModelSession {
         this.hasHandshaken = true;
         return { welcome: this.#server.welcome() };
       case 'ping':
-        return { pong: {} };
+        return { pong: { nowMs: this.#server.nowMs() } };
       case 'allocateProducer':
         return { allocateProducer: { producerId: this.#server.allocate(), producerEpoch: 0 } };
       case 'produce':
@@ -226,6 +227,7 @@ export class ModelSession {
   }
 
   #subscribe(request: SubscribeRequest): Draft<ServerMessage> {
+    this.#server.subscribeRequests.push(request);
     const topic = this.#server.topics.get(request.topic);
     if (topic === undefined) return { error: wireError('unknown-topic') };
     const named = new Map(request.partitions.map((one) => [one.partition, one.start]));
@@ -254,7 +256,10 @@ export class ModelSession {
       for (const event of events) this.send(event);
       this.pushAll();
     });
-    const partitions = subscription.partitions.map(({ partition, offset }) => ({ partition, offset }));
+    const partitions = subscription.partitions.map(({ partition, offset }) => {
+      const end = topic.partitions[partition]?.end ?? 0;
+      return { partition, offset, highWatermark: end, lastStableOffset: end };
+    });
     // Withhold credit until the events that announce the resume position have been sent.
     subscription.credit = 0;
     queueMicrotask(() => {

@@ -1,5 +1,6 @@
 import type { Client, ConsumerEvent, StartPosition } from '@millrace/client';
 import { Inspector } from '@millrace/client/internal/registry/inspector';
+import { parseDuration } from '@millrace/common/quantities';
 import type { ExitReason } from '../../model/exit-codes.js';
 import { connectAdmin } from '../client/admin.js';
 import { clientOptions } from '../client/bootstrap.js';
@@ -45,6 +46,11 @@ const options = {
   partition: { kind: 'count', short: 'p', value: 'N', help: 'read only this partition (default: all)' },
   ...keyFilterOptions,
   header: { kind: 'list', value: 'NAME=VALUE', help: 'print only the records that have this header, and every other one given' },
+  sample: {
+    kind: 'text',
+    value: 'DURATION',
+    help: 'of the stored records, print only the first of each key in each interval, such as 10s or 5m; new records are all printed',
+  },
   search: {
     kind: 'text',
     short: 's',
@@ -87,6 +93,7 @@ type Options = Invocation<typeof options>['options'];
 
 interface ConsumeSettings extends SearchSettings {
   readonly group: string | undefined;
+  readonly sampleMs: number | undefined;
   readonly idleMs: number | undefined;
 }
 
@@ -136,6 +143,7 @@ function parseSettings(flags: Options): ConsumeSettings {
     partitions,
     group,
     filter,
+    sampleMs: parseSampleMs(flags),
     max,
     idleMs: parseIdleMs(flags['idle-exit']),
     isolation,
@@ -157,6 +165,14 @@ function isAfter(from: From, until: StartPosition): boolean {
   return 'offset' in from && 'offset' in until && from.offset > until.offset;
 }
 
+function parseSampleMs({ sample, group, search: query }: Options): number | undefined {
+  if (sample === undefined) return undefined;
+  if ((group ?? query) !== undefined) throw new UsageError('--sample cannot be combined with --group or --search');
+  const ms = parseDuration(sample) ?? 0;
+  if (ms > 0 && ms < 2 ** 32) return ms;
+  throw new UsageError(`--sample must be a duration from 1ms to 49d, such as 10s or 5m, not "${sample}"`);
+}
+
 function parseIdleMs(text: string | undefined): number | undefined {
   if (text === undefined) return undefined;
   const seconds = /^\d+(\.\d+)?$/.test(text) ? Number(text) : 0;
@@ -170,7 +186,7 @@ async function consume(
   settings: ConsumeSettings,
   terminal: Terminal,
 ): Promise<ExitReason> {
-  const { from, until, partitions, group, filter, max, isolation } = settings;
+  const { from, until, partitions, group, filter, sampleMs, max, isolation } = settings;
   const byTopic = async <T>(lookUp: (topic: string) => Promise<T>) =>
     new Map(await Promise.all(topics.map(async (topic) => [topic, await lookUp(topic)] as const)));
   for (const topic of (await byTopic((name) => existingTopic(client, name))).values())
@@ -197,7 +213,7 @@ async function consume(
   };
   const source: Source =
     group === undefined
-      ? plainSource(client, reading, { partitions, filter, starts, ends })
+      ? plainSource(client, reading, { partitions, filter, sampleMs, starts, ends })
       : groupSource(client, reading, group, terminal);
   // The loop below throws the same error.
   source.ready.then(
@@ -229,15 +245,15 @@ async function consume(
 
 /**
  * The expected record count for the progress bar: `--max`, or the records between the start position and the end.
- * Undefined if there are none, or if a group or a filter decides what is read.
+ * Undefined if there are none, or if a group, a filter or sampling decides what is read.
  */
 async function expectedRecordCount(
-  { group, filter, max }: ConsumeSettings,
+  { group, filter, sampleMs, max }: ConsumeSettings,
   lookUpRanges: () => Promise<ReadonlyMap<string, readonly OffsetRange[]>>,
   ends: EndOffsets | undefined,
 ): Promise<number | undefined> {
   if (max < Number.POSITIVE_INFINITY) return max;
-  if (group !== undefined || filter !== undefined) return undefined;
+  if ((group ?? filter ?? sampleMs) !== undefined) return undefined;
   let total = 0;
   for (const [topic, ranges] of await lookUpRanges())
     for (const { partition, start, end } of ranges) total += Math.max(0, (ends?.of(topic, partition) ?? end) - start);

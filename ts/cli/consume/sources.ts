@@ -29,6 +29,7 @@ interface Selection {
   /** The partitions to read. An empty list means all. */
   readonly partitions: readonly number[];
   readonly filter: RecordFilter | undefined;
+  readonly sampleMs: number | undefined;
   /** The offsets that override the start position, by topic. */
   readonly starts: ReadonlyMap<string, readonly OffsetRange[]>;
   readonly ends: EndOffsets | undefined;
@@ -72,11 +73,12 @@ export class EndOffsets {
 }
 
 export function plainSource(client: Client, { topics, ...options }: Reading, selection: Selection): Source {
-  const { partitions, filter, starts, ends } = selection;
+  const { partitions, filter, sampleMs, starts, ends } = selection;
   const consumer = client.consumer({
     ...options,
     topics: topics.map((topic) => ({ topic, ...(partitions.length > 0 && { partitions }) })),
     filter,
+    sampleMs,
     maxBufferedBytes,
   });
   // Seeking instead of listing the partitions keeps those that are added later in the subscription.
@@ -103,7 +105,7 @@ export function plainSource(client: Client, { topics, ...options }: Reading, sel
     ready: consumer.ready(),
     offsetOf: (topic, partition) => consumer.position(topic, partition)?.offset,
     async isAtEnd() {
-      if (filter !== undefined) consumer.requestProgress();
+      if ((filter ?? sampleMs) !== undefined) consumer.requestProgress();
       return (await Promise.all(topics.map(isTopicAtEnd))).every(Boolean);
     },
     async printAll(printer, tracker, output) {

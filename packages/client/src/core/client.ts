@@ -56,6 +56,7 @@ import { type RequestHandler, RequestServer, type ServeOptions } from './request
 import type { Bytes } from './serde.js';
 import { EndLookups } from './table/ends.js';
 import type { TableKey, TableOptions } from './table/options.js';
+import { type ScanListener, type ScanOptions, TopicScan } from './table/scan.js';
 import { Table } from './table/table.js';
 import type { Tracing } from './tracing.js';
 import type { TransactionalProducerOptions } from './transaction/options.js';
@@ -219,6 +220,11 @@ export class Client {
     return this.#context.connection.welcome?.identity?.principal;
   }
 
+  /** @internal */
+  get clusterTimeMs(): number {
+    return this.#context.connection.clusterTimeMs;
+  }
+
   get isConnected(): boolean {
     return this.#context.connection.welcome !== undefined;
   }
@@ -333,6 +339,12 @@ export class Client {
     const table: Table<Key, Value> = new Table(topic, options, ports, () => this.#consumers.delete(table));
     this.#consumers.add(table);
     return table;
+  }
+
+  /** @internal Reads a topic for `useStream`. The scan fails when the client closes. */
+  scan(topic: string, options: ScanOptions, listener: ScanListener): TopicScan {
+    this.#checkOpen();
+    return new TopicScan(topic, { context: this.#context, endLookups: this.#endLookups }, options, listener);
   }
 
   /** Resolves with the latest committed record of a key, or with undefined if there is none or it is a tombstone. */

@@ -1,4 +1,4 @@
-import { useMemo, useSyncExternalStore } from 'react';
+import { useMemo, useState, useSyncExternalStore } from 'react';
 import type { Client, TableStatus } from '../core/index.js';
 import { useClient, useConnectionStatus } from './provider.js';
 
@@ -83,6 +83,20 @@ export function useSubscription<State extends SubscriptionState, Opened extends 
   const store = useMemo(() => new Store(client, open, initial), [client, JSON.stringify(identity)]);
   const state = useSyncExternalStore(store.subscribe, store.getSnapshot, store.getSnapshot);
   return [status === 'closed' ? { ...state, status, error } : state, store];
+}
+
+/** Returns the first render's initial data, until the hook has loaded or `identity` changes. It would be wrong for other options. */
+export function useInitialData<Data>(
+  identity: readonly unknown[],
+  status: TableStatus,
+  create: () => Data | undefined,
+): Data | undefined {
+  const json = JSON.stringify(identity);
+  const [firstJson] = useState(json);
+  const [data, setData] = useState(create);
+  if (json === firstJson && (status === 'loading' || status === 'closed')) return data;
+  if (data !== undefined) setData(undefined);
+  return undefined;
 }
 
 export const toError = (thrown: unknown): Error => (thrown instanceof Error ? thrown : new Error(String(thrown)));

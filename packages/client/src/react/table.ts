@@ -1,10 +1,20 @@
 import { useEffect } from 'react';
 import type { Client, KeyFilter, Table, TableKey, TableOptions } from '../core/index.js';
-import { type Source, type SubscriptionOptions, type SubscriptionState, toError, useSubscription } from './subscription.js';
+import {
+  type Source,
+  type SubscriptionOptions,
+  type SubscriptionState,
+  toError,
+  useInitialData,
+  useSubscription,
+} from './subscription.js';
 
 export interface UseTableOptions<Key extends TableKey, Value>
   extends Omit<TableOptions<Key, Value>, 'signal'>,
-    SubscriptionOptions {}
+    SubscriptionOptions {
+  /** The rows to show on a server, and until the table has loaded: a map, or an array of key-value pairs. */
+  readonly initialData?: Iterable<readonly [Key, Value]> | undefined;
+}
 
 export interface TableResult<Key, Value> extends SubscriptionState {
   /** A new map whenever a row has changed. Unchanged rows keep their value objects. */
@@ -12,10 +22,13 @@ export interface TableResult<Key, Value> extends SubscriptionState {
   readonly lagMs: number;
 }
 
-export type KeyOptions<Value> = Omit<UseTableOptions<string, Value>, 'filter' | 'keyDeserializer'>;
+export interface KeyOptions<Value> extends Omit<UseTableOptions<string, Value>, 'filter' | 'keyDeserializer' | 'initialData'> {
+  /** The value to show on a server, and until the key has loaded. */
+  readonly initialData?: Value | undefined;
+}
 
 export interface KeyResult<Value> extends SubscriptionState {
-  /** Undefined while loading, and if the key does not exist. */
+  /** Undefined while loading without `initialData`, and if the key does not exist. */
   readonly value: Value | undefined;
   readonly lagMs: number;
 }
@@ -39,14 +52,15 @@ export function useTable<Key extends TableKey = string, Value = Uint8Array>(
 
 /** The latest value of one key. Each call has a subscription of its own, so use `useTable` for a list. */
 export function useKey<Value = Uint8Array>(topic: string, key: string, options: KeyOptions<Value> = {}): KeyResult<Value> {
-  const { data, ...state } = useTableState([key], topic, { ...options, filter: { keys: [key] } });
+  const initialData = options.initialData === undefined ? undefined : [[key, options.initialData] as const];
+  const { data, ...state } = useTableState<string, Value>([key], topic, { ...options, initialData, filter: { keys: [key] } });
   return { ...state, value: data.get(key) };
 }
 
 function useTableState<Key extends TableKey, Value>(
   identity: readonly unknown[],
   topic: string,
-  { enabled, ...options }: UseTableOptions<Key, Value>,
+  { enabled, initialData, ...options }: UseTableOptions<Key, Value>,
 ): TableResult<Key, Value> {
   const [{ filterJson: loadedJson, ...state }, store] = useSubscription<TableState<Key, Value>, TableSource<Key, Value>>(
     [topic, options.intervalMs, ...identity],
@@ -57,6 +71,8 @@ function useTableState<Key extends TableKey, Value>(
   const filterJson = JSON.stringify(options.filter);
   // biome-ignore lint/correctness/useExhaustiveDependencies: the filter is compared as JSON.
   useEffect(() => store.source?.setFilter(options.filter), [store, filterJson]);
+  const data = useInitialData([topic, filterJson], state.status, () => initialData && new Map(initialData));
+  if (data !== undefined) return { ...state, data };
   // The table learns of a new filter only after the render.
   return state.status === 'live' && loadedJson !== filterJson ? { ...state, status: 'stale' } : state;
 }

@@ -168,6 +168,11 @@ export class Connection {
     return this.#stalls.isIsolated;
   }
 
+  /** Makes the connection ping early if nothing more arrives, so that `onStall` reports a dead link within seconds. */
+  expectPushes(): void {
+    if (this.welcome !== undefined) this.#stalls.expectPushes();
+  }
+
   /** Converts the node's time in a message that has just arrived to the local monotonic clock. 0, for no time, becomes now. */
   localTimeOf(nodeMs: number): number {
     return nodeMs === 0 ? this.#now() : this.#nodeClock.localTimeOf(nodeMs, this.#now());
@@ -554,7 +559,7 @@ export class Connection {
     this.#phase = this.#decide({ type: 'received' }).phase;
     this.#nodeCheck?.onMessage();
     const decoded = decodeServerMessage(bytes);
-    this.#stalls.onMessage(decoded.ok && decoded.value.body === 'push' && decoded.value.push.sentAtMs > 0);
+    this.#stalls.onMessage();
     if (!decoded.ok) this.reset(`invalid message from the server: ${decoded.error}`);
     else if (decoded.value.requestId === 0) this.#handleNotification(decoded.value);
     else this.#handleResponse(decoded.value);
@@ -652,6 +657,7 @@ function featureUsedBy(body: Draft<ClientMessage>): string | undefined {
   if (!('subscribe' in body)) return undefined;
   if (body.subscribe?.filter) return 'filters';
   if (body.subscribe?.latestValues) return 'latest values';
+  if (body.subscribe?.sampleMs) return 'sampleMs';
   return body.subscribe?.tagPushes ? 'several consumers of one topic on a client' : undefined;
 }
 

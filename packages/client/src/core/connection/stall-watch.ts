@@ -1,7 +1,7 @@
 import type { Clock } from '@millrace/common/clock';
 
 const checkEveryMs = 500;
-/** When pushes of latest values have stopped for this long, a ping tells a quiet topic from a stalled link. */
+/** When the pushes of a table or a stream have stopped for this long, a ping tells a quiet topic from a stalled link. */
 const pingAfterMs = 1_500;
 const responseMsMax = 2_000;
 /** Every node is isolated for a moment when the controller dies, so a shorter isolation is ignored. */
@@ -34,10 +34,13 @@ export class StallWatch {
     return this.#lastMessageMs;
   }
 
-  onMessage(isLatestValues: boolean): void {
+  onMessage(): void {
     this.#lastMessageMs = this.#ports.clock.monotonicMs();
     this.#pingMs = undefined;
-    this.#needsPing ||= isLatestValues;
+  }
+
+  expectPushes(): void {
+    this.#needsPing = true;
     this.#schedule();
   }
 

@@ -111,6 +111,7 @@ export class StoredRecords {
   readonly #from: number;
   readonly #limit: number;
   readonly #topicPartition: TopicPartition;
+  #omitted: Set<number> | undefined;
 
   constructor(header: BatchHeader, recordBytes: Uint8Array, from: number, limit: number, topicPartition: TopicPartition) {
     this.#header = header;
@@ -125,7 +126,14 @@ export class StoredRecords {
   }
 
   startingAt(offset: number): StoredRecords {
-    return new StoredRecords(this.#header, this.#recordBytes, offset, this.#limit, this.#topicPartition);
+    const records = new StoredRecords(this.#header, this.#recordBytes, offset, this.#limit, this.#topicPartition);
+    records.#omitted = this.#omitted;
+    return records;
+  }
+
+  omit(offset: number): void {
+    this.#omitted ??= new Set();
+    this.#omitted.add(offset);
   }
 
   /** Returns a function that yields one record per call, and undefined after the last one. */
@@ -148,7 +156,7 @@ export class StoredRecords {
     return () => {
       while (scan.next()) {
         if (scan.offset >= this.#limit) return undefined;
-        if (scan.offset >= this.#from) return scan;
+        if (scan.offset >= this.#from && !this.#omitted?.has(scan.offset)) return scan;
       }
       if (scan.problem !== undefined) throw corruptBatchError(this.#topicPartition, this.#header.baseOffset, scan.problem);
       return undefined;

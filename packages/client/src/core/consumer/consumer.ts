@@ -40,7 +40,7 @@ interface ConsumerOwner {
   onClosed?(): void;
 }
 
-/** Makes a consumer read for a table. On a node that does not support latest values, it then reads every record. */
+/** Makes a consumer read for a table or a stream. On a node that does not support latest values, it then reads every record. */
 interface TableHooks {
   /** Called before the push moves any position. `delayMs` is how long ago the node sent it. */
   onPushStart(push: Push, delayMs: number): void;
@@ -424,10 +424,10 @@ export class Consumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   }
 
   #createReader(selection: Selection, topicsCount: number): TopicReader {
-    const { isolation, maxBufferedBytes, latestValues: latest } = this.#settings;
+    const { isolation, maxBufferedBytes, sampleMs, latestValues: latest } = this.#settings;
     const window = Math.max(windowMin, Math.floor(maxBufferedBytes / topicsCount));
     const latestValues = latest && { ...latest, isOptional: this.#owner.table !== undefined };
-    return new TopicReader({ ...selection, isolation, latestValues }, window, this.#context, this.#inbox);
+    return new TopicReader({ ...selection, isolation, sampleMs, latestValues }, window, this.#context, this.#inbox);
   }
 
   #listen(): () => void {

@@ -2,6 +2,7 @@ import type { Push } from '@millrace/protocol/proto/generated/messages';
 import type { MillraceError } from '../errors.js';
 import type { ConsumerEvent } from './events.js';
 import type { PartitionReader } from './partition-reader.js';
+import type { Sampler } from './sampler.js';
 
 /** The reader that queued an item. It is notified when pushed bytes have been consumed. */
 export interface ItemOwner {
@@ -16,9 +17,10 @@ export type InboxItem =
       /** The partition's generation when the push arrived. A later seek makes the item stale. */
       readonly generation: number;
       readonly push: Push;
+      readonly sampler?: Sampler | undefined;
       /** When the node sent the push, on the local monotonic clock. For a push that does not say, when it arrived. */
       readonly sentMs: number;
-      /** Records at or after this offset were truncated from the log after the push arrived. */
+      /** Records at or after this offset were truncated from the log after the push arrived, or will be pushed again. */
       limit: number;
     }
   | { readonly kind: 'event'; readonly owner: ItemOwner; readonly event: ConsumerEvent; readonly onReached: () => boolean }

@@ -45,6 +45,11 @@ export interface ConsumerOptions<Key, Value> extends IsolationOption {
    * partition at most that often.
    */
   readonly latestValues?: boolean | { readonly intervalMs?: number | undefined };
+  /**
+   * Thins out the history, which is what a partition holds when reading starts or after a seek. Only the first record of each key
+   * in each interval of this many milliseconds is returned. Later records are all returned.
+   */
+  readonly sampleMs?: number | undefined;
   readonly keyDeserializer?: Deserializer<Key>;
   readonly valueDeserializer?: Deserializer<Value>;
   /** Maximum bytes of unread records to buffer before the server stops pushing. Default: 4 MiB. */
@@ -68,6 +73,7 @@ export const consumerShape: Shape<ConsumerOptions<unknown, unknown>> = {
   ...assignShape,
   filter: checkedLater,
   latestValues: rule('true, false or { intervalMs }', (value) => typeof value === 'boolean' || isPlainObject(value)),
+  sampleMs: aCount,
   keyDeserializer: aFunction,
   valueDeserializer: aFunction,
   maxBufferedBytes: aNumber,
@@ -101,16 +107,21 @@ export interface ConsumerSettings extends IsolationOption {
   readonly value: Deserializer<unknown>;
   readonly maxBufferedBytes: number;
   readonly latestValues: { readonly intervalMs: number } | undefined;
+  readonly sampleMs: number | undefined;
   readonly onEvent: (event: ConsumerEvent) => void;
   readonly onSkip: ((skip: Skip) => void) | undefined;
 }
 
 export function consumerSettings<Key, Value>(options: ConsumerOptions<Key, Value>): ConsumerSettings {
   checkOptions('consumer', options, consumerShape);
+  const { sampleMs } = options;
+  if (sampleMs !== undefined) checkRange('sampleMs', sampleMs, 1, 2 ** 32 - 1);
+  if (sampleMs && options.latestValues) throw invalidArgument('consumer: sampleMs cannot be combined with latestValues');
   return {
     ...deserializersOf(options),
     maxBufferedBytes: checkRange('maxBufferedBytes', options.maxBufferedBytes ?? 4 * 1024 * 1024, 1, 2 ** 31),
     latestValues: latestValuesOf(options.latestValues),
+    sampleMs,
     onEvent: options.onEvent ?? (() => undefined),
     onSkip: options.onSkip,
     isolation: options.isolation,

@@ -1,4 +1,5 @@
 import { isPosition, type Position, type StartPosition } from './positions.js';
+import type { Sampler } from './sampler.js';
 
 /** A consumer's state for one partition: how far records have been received, and how far they have been delivered. */
 export class PartitionReader {
@@ -16,6 +17,8 @@ export class PartitionReader {
   subscribedGeneration = 0;
   /** The consumer's group has taken the partition away. The reader is kept, so that its generation identifies late pushes. */
   isRemoved = false;
+  /** With `sampleMs`, this is set by the first subscribe response, and again after a seek. */
+  sampler: Sampler | undefined;
 
   constructor(topic: string, partition: number, at: StartPosition | Position) {
     this.topic = topic;

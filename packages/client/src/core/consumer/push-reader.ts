@@ -48,7 +48,9 @@ export class PushReader {
 
   /** Returns the push's bytes to the server as flow-control credit. */
   release(): void {
-    this.#item.owner.consumed(this.#item.push, this.#item.sentMs);
+    const { owner, push, sentMs, sampler, partition } = this.#item;
+    owner.consumed(push, sentMs);
+    sampler?.release(partition.delivered?.offset);
   }
 
   /**
@@ -105,6 +107,7 @@ export class PushReader {
     try {
       const recordBytes = await decompressRecords(bytes, header, partition, this.#context);
       const records = new StoredRecords(header, recordBytes, from, limit, partition);
+      if (!this.#isStale) this.#item.sampler?.thin(records, from);
       await prepare(records);
       return records;
     } catch (error) {

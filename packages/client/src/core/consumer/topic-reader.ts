@@ -12,11 +12,13 @@ import type { Selection } from './options.js';
 import { PartitionReader } from './partition-reader.js';
 import { PausedPartitions } from './pauses.js';
 import { type Position, type StartPosition, startAt, wirePosition } from './positions.js';
+import { Sampler } from './sampler.js';
 
 /** How long retriable subscribe errors (such as an unknown topic) are retried before the application sees them. */
 const retryTimeoutMs = 15_000;
 
 interface ReaderSelection extends Selection, IsolationOption {
+  readonly sampleMs: number | undefined;
   /** With `isOptional`, a node that does not support latest values sends every record instead. */
   readonly latestValues: { readonly intervalMs: number; readonly isOptional: boolean } | undefined;
 }
@@ -41,10 +43,14 @@ export class TopicReader {
   /** The id of the active subscription in the current session. */
   #subscriptionId: number | undefined;
   #filter: EncodedFilter | undefined;
-  /** Whether the subscription's pushes are wanted: its response has arrived, and the filter has not changed since the request. */
+  /** Whether the subscription's pushes are wanted: its response has arrived, and the filter and the history are still the same. */
   #isReceiving = false;
   /** Set while the active subscription is to latest values. */
   #latestCredit: LatestCredit | undefined;
+  /** Whether the active subscription has pushed records beyond a sampler's `pushLimit`, which must be read again. */
+  #hasDiscarded = false;
+  /** A partition has failed. The next subscription is not sampled, because the others would wait for that partition's history. */
+  #skipsSampling = false;
   #isSyncing = false;
   #running: Promise<void> = Promise.resolve();
   readonly #closing: Promise<void>;
@@ -190,14 +196,29 @@ export class TopicReader {
     const { length: size } = push.batches;
     const sentMs = this.#context.connection.localTimeOf(push.sentAtMs);
     this.#bufferedSize += size;
-    if (partition.received !== undefined && push.nextOffset <= partition.received.offset) {
-      this.consumed(push, sentMs);
-      return;
+    const { sampler, generation, received } = partition;
+    const limit = sampler?.pushLimit ?? Number.POSITIVE_INFINITY;
+    const isCut = push.nextOffset > limit;
+    const offset = isCut ? limit : push.nextOffset;
+    if (received !== undefined && offset <= received.offset) this.consumed(push, sentMs);
+    else {
+      partition.received = { topicId, offset, leaderEpoch: isCut ? undefined : push.leaderEpoch };
+      this.#context.observe('consumer.push', { topic: partition.topic, partition: partition.partition, size });
+      this.#inbox.put({ kind: 'push', owner: this, partition, generation, push, sampler, sentMs, limit });
     }
-    partition.received = { topicId, offset: push.nextOffset, leaderEpoch: push.leaderEpoch };
-    this.#context.observe('consumer.push', { topic: partition.topic, partition: partition.partition, size });
-    const limit = Number.POSITIVE_INFINITY;
-    this.#inbox.put({ kind: 'push', owner: this, partition, generation: partition.generation, push, sentMs, limit });
+    this.#hasDiscarded ||= isCut;
+    if (this.#hasDiscarded && !this.#needsHistory) this.sync();
+  }
+
+  /** With `sampleMs`: whether a partition that is being read has not received all of its history. */
+  get #needsHistory(): boolean {
+    return (
+      !this.#hasPositions ||
+      [...this.partitions.values()].some(
+        ({ partition, sampler, received }) =>
+          !this.#pauses.has(partition) && !(sampler && received && received.offset >= sampler.end),
+      )
+    );
   }
 
   handleEvent(event: SubscriptionEvent): void {
@@ -224,6 +245,7 @@ export class TopicReader {
   /** Moves a partition, and adds it if it is not being read. */
   seek(number: number, from: StartPosition | Position): PartitionReader {
     const partition = this.#move(number, from);
+    partition.sampler = undefined;
     this.sync();
     return partition;
   }
@@ -318,10 +340,13 @@ export class TopicReader {
     const { topic, latestValues: latest } = this.selection;
     const filter = this.#filter;
     const latestValues = latest && (connection.hasFilters || !latest.isOptional) ? { intervalMs: latest.intervalMs } : undefined;
-    const { id: subscriptionId, isTagged } = subscriptions.add(topic, this, (filter ?? latestValues) !== undefined);
+    const sampleMs = this.#needsHistory && !this.#skipsSampling ? this.selection.sampleMs : undefined;
+    const { id: subscriptionId, isTagged } = subscriptions.add(topic, this, (filter ?? latestValues ?? sampleMs) !== undefined);
     const freeSize = Math.max(1, this.#effectiveWindow - this.#bufferedSize);
     this.#latestCredit = latestValues && new LatestCredit(this.#effectiveWindow, freeSize, subscriptions.count);
     this.#isReceiving = false;
+    this.#hasDiscarded = false;
+    this.#skipsSampling = false;
     this.#consumedSize = 0;
     const subscribe = {
       subscriptionId,
@@ -336,13 +361,14 @@ export class TopicReader {
       isolation: wireIsolation(this.selection),
       filter,
       latestValues,
+      sampleMs,
       tagPushes: isTagged,
     };
     const generations = new Map(wanted.map(({ partition, generation }) => [partition, generation]));
     await connection
       .request({ subscribe }, 'subscribe', undefined, (reply) => {
         this.#isReceiving = filter === this.#filter;
-        this.#handleSubscribed(subscriptionId, reply, generations);
+        this.#handleSubscribed(subscriptionId, reply, generations, sampleMs !== undefined);
       })
       .catch((error: unknown) => {
         // The server may have created the subscription despite the timeout, and would reject a second one. The next run
@@ -367,6 +393,7 @@ export class TopicReader {
     subscriptionId: number,
     { topicId: bytes, partitions }: SubscribeResponse,
     generations: ReadonlyMap<number, number>,
+    isSampled: boolean,
   ): void {
     const topicId = topicIdOf(bytes);
     if (topicId === undefined) {
@@ -379,7 +406,8 @@ export class TopicReader {
     this.#hasPositions = true;
     this.#startError = undefined;
     this.#addTopicId(topicId);
-    for (const { partition: number, offset } of partitions) {
+    const { sampleMs, isolation } = this.selection;
+    for (const { partition: number, offset, highWatermark, lastStableOffset } of partitions) {
       // The partition may have been added while there was no subscription.
       if (hadPositions) this.#handlePartitionAdded(number, offset, topicId);
       const partition = this.partitions.get(number) ?? new PartitionReader(this.selection.topic, number, 'beginning');
@@ -389,6 +417,10 @@ export class TopicReader {
       if (partition.isStale) continue;
       partition.received ??= { topicId, offset, leaderEpoch: undefined };
       partition.delivered ??= partition.received;
+      if (sampleMs === undefined) continue;
+      const end = isolation === 'read_uncommitted' ? highWatermark : lastStableOffset;
+      partition.sampler ??= new Sampler(sampleMs, end);
+      partition.sampler.handleSubscribed(offset, isSampled ? end : 0);
     }
     this.#context.observe('consumer.subscribe', { topic: this.selection.topic, partitions: partitions.length });
   }
@@ -446,6 +478,9 @@ export class TopicReader {
     this.#addTopicId(topicId);
     const partition = new PartitionReader(this.selection.topic, number, { topicId, offset, leaderEpoch: undefined });
     this.partitions.set(number, partition);
+    const { sampleMs } = this.selection;
+    // All records of a new partition are live.
+    if (sampleMs !== undefined) partition.sampler = new Sampler(sampleMs, 0);
     this.#queueEvent({ type: 'partition-added', topic: this.selection.topic, partition: number, offset }, () => true);
   }
 
@@ -466,6 +501,8 @@ export class TopicReader {
       }
       case 'truncated': {
         const { requestedOffset, offset } = event.truncated;
+        // If the truncated pushes were all discarded, the next subscription starts before them.
+        if (reader.sampler && offset > (reader.received?.offset ?? offset)) return;
         this.#truncateBuffered(reader, offset);
         this.#resumeAt(reader, topicIdOf(event.topicId), offset, {
           type: 'truncated',
@@ -493,6 +530,12 @@ export class TopicReader {
     if (topicId === undefined) return;
     const position: Position = { topicId, offset, leaderEpoch: undefined };
     reader.received = position;
+    if (reader.sampler !== undefined) {
+      // In a log that has diverged, the old end of the history means nothing.
+      if (event.type !== 'offset-out-of-range') reader.sampler = undefined;
+      this.#isReceiving = false;
+      this.sync();
+    }
     const { generation } = reader;
     this.#queueEvent(event, () => {
       if (reader.generation !== generation) return false;
@@ -511,6 +554,7 @@ export class TopicReader {
 
   #handlePartitionError(reader: PartitionReader, wire: WireError | null): void {
     if (wire === null) return;
+    this.#skipsSampling = true;
     const { topic, partition, generation } = reader;
     const error = fromWireError(wire);
     if (!error.retriable) {

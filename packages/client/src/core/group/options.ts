@@ -60,7 +60,7 @@ interface GroupOptions {
 
 export interface GroupConsumerOptions<Key, Value>
   extends GroupOptions,
-    Omit<ConsumerOptions<Key, Value>, 'topics' | 'from' | 'resumeToken' | 'filter' | 'latestValues'> {}
+    Omit<ConsumerOptions<Key, Value>, 'topics' | 'from' | 'resumeToken' | 'filter' | 'latestValues' | 'sampleMs'> {}
 
 export interface RunOptions<Key, Value> {
   /**
@@ -117,7 +117,7 @@ export function hasGroupOptions<Key, Value>(options: object): options is GroupCo
 export function splitGroupOptions<Key, Value>(
   options: GroupConsumerOptions<Key, Value>,
 ): readonly [GroupSettings, ConsumerOptions<Key, Value>] {
-  for (const name of ['filter', 'latestValues']) {
+  for (const name of ['filter', 'latestValues', 'sampleMs']) {
     if (Reflect.get(options, name) === undefined) continue;
     const reason = 'the group would commit past the records that this member skips, and no other member would get them';
     throw invalidArgument(`consumer: ${name} cannot be combined with group, because ${reason}`);

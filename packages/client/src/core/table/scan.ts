@@ -3,10 +3,10 @@ import type { Push } from '@millrace/protocol/proto/generated/messages';
 import type { ConsumerRecord } from '../consumer/batch.js';
 import { Consumer } from '../consumer/consumer.js';
 import type { ConsumerEvent } from '../consumer/events.js';
-import type { KeyFilter } from '../consumer/filter.js';
+import type { ConsumerOptions } from '../consumer/options.js';
 import type { Context } from '../context.js';
 import { MillraceError, UnknownTopicError } from '../errors.js';
-import { type Deserializers, prepareOnly } from '../serde.js';
+import { prepareOnly } from '../serde.js';
 import type { EndLookups } from './ends.js';
 import type { UnconfirmedRows } from './entries.js';
 import { Lag } from './lag.js';
@@ -16,10 +16,8 @@ export interface ScanPorts {
   readonly endLookups: EndLookups;
 }
 
-export interface ScanOptions extends Deserializers {
-  readonly filter: KeyFilter | undefined;
-  readonly intervalMs: number | undefined;
-}
+/** The scan only prepares the deserializers. Its listener gets bytes. */
+export type ScanOptions = Omit<ConsumerOptions<unknown, unknown>, 'topics'>;
 
 /** A check that is waiting for its offsets. */
 interface PendingCheck {
@@ -32,7 +30,7 @@ interface PendingCheck {
 
 export interface ScanListener {
   onRecord(record: ConsumerRecord): void;
-  onCheckStarted(): void;
+  onCheckStarted?(): void;
   /** Everything that was readable at the last `onCheckStarted` has been read. */
   onCaughtUp(): void;
   /**
@@ -43,8 +41,9 @@ export interface ScanListener {
   /** `lag.isBehind` has become true. The scan runs checks until it is false again. */
   onBehind(): void;
   onConnectionLost(): void;
-  /** The records read so far may no longer match the topic's contents. The listener must close the scan. */
+  /** The records read so far may no longer match the topic's contents. The listener must close the scan or restart its check. */
   onInvalid(): void;
+  onRetry?(error: MillraceError): void;
   /** The scan has failed, and a new one would fail too. The listener must close it. */
   onFailed(error: unknown): void;
 }
@@ -66,7 +65,8 @@ const invalidatingEvents: readonly ConsumerEvent['type'][] = [
 ];
 
 /**
- * Reads a topic's latest committed values from the beginning, and reports when it has caught up or may have missed a tombstone.
+ * Reads a topic for a table or a stream, and reports when it has caught up or fallen behind. With `latestValues`, which a table
+ * reads from the beginning, it also reports when it may have missed a tombstone.
  *
  * A check looks up the last stable offsets and waits until they are reached by pushes that are not behind. (A push that is behind
  * may have passed over a record whose successor is still to come.) A tombstone beyond those offsets is committed after the check
@@ -105,7 +105,6 @@ export class TopicScan {
   #cancelProgressTimer: () => void = () => undefined;
 
   constructor(topic: string, ports: ScanPorts, options: ScanOptions, listener: ScanListener) {
-    const { key, value, filter, intervalMs } = options;
     this.#options = options;
     this.#topic = topic;
     this.#ports = ports;
@@ -115,18 +114,18 @@ export class TopicScan {
     this.#consumer = new Consumer(
       ports.context,
       {
+        ...options,
         topics: [topic],
-        from: 'beginning',
-        filter,
-        latestValues: { intervalMs },
-        keyDeserializer: prepareOnly(key.prepare),
-        valueDeserializer: prepareOnly(value.prepare),
+        keyDeserializer: prepareOnly(options.keyDeserializer?.prepare),
+        valueDeserializer: prepareOnly(options.valueDeserializer?.prepare),
         onEvent: (event) => this.#handleEvent(event),
       },
       {
         table: {
-          onPushStart: ({ partition, lagMs }, delayMs) =>
-            this.#updateLag(() => this.lag.handlePushStart(partition, delayMs + lagMs)),
+          onPushStart: ({ partition, lagMs }, delayMs) => {
+            ports.context.connection.expectPushes();
+            this.#updateLag(() => this.lag.handlePushStart(partition, delayMs + lagMs));
+          },
           onPushEnd: (push) => this.#handlePushEnd(push),
         },
       },
@@ -149,7 +148,7 @@ export class TopicScan {
     if (!this.#isLookingUp && this.#pending === undefined) void this.#lookUpEnds();
   }
 
-  #restartCheck(): void {
+  restartCheck(): void {
     this.#restartsCount++;
     this.#endCheck();
     this.check();
@@ -172,11 +171,13 @@ export class TopicScan {
       const [restartsCount, startedMs] = [this.#restartsCount, context.clock.wallMs()];
       const startedMonotonicMs = context.clock.monotonicMs();
       this.#needsAnotherCheck = false;
-      this.#listener.onCheckStarted();
+      this.#listener.onCheckStarted?.();
       try {
+        // A stream waits for a missing topic, whereas the lookup fails.
+        if (!this.#options.latestValues) await this.#consumer.ready();
         const { topicId, retentionMs, offsets } = await endLookups.lookUp(this.#topic);
         await this.#consumer.ready();
-        this.#retentionMs = retentionMs;
+        if (this.#options.latestValues) this.#retentionMs = retentionMs;
         if (restartsCount === this.#restartsCount && !this.#isClosed)
           this.#pending = { startedMs, startedMonotonicMs, topicId, ends: new Map(offsets) };
       } catch (error) {
@@ -253,6 +254,7 @@ export class TopicScan {
   async #pauseOrFail(error: unknown): Promise<void> {
     if (this.#isClosed) return;
     if (!(error instanceof MillraceError && error.retriable)) return this.#listener.onFailed(error);
+    this.#listener.onRetry?.(error);
     this.#handleStall();
     await sleep(this.#ports.context.clock, retryMs);
   }
@@ -306,9 +308,8 @@ export class TopicScan {
         this.#secondPass = undefined;
         rows.deleteUnconfirmed();
         // The second pass also skips rows that were replaced meanwhile. Their new values arrive before this check completes.
-        this.#restartCheck();
+        this.restartCheck();
       },
-      onCheckStarted: ignore,
       onBehind: ignore,
       onConnectionLost: ignore,
       onInvalid: this.#listener.onInvalid,
@@ -318,7 +319,7 @@ export class TopicScan {
 
   #handleConnectionLost(): void {
     this.#wasDisconnected = true;
-    this.#restartCheck();
+    this.restartCheck();
     this.#listener.onConnectionLost();
   }
 

@@ -182,7 +182,13 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
     this.#scan = new TopicScan(
       this.topic,
       this.#ports,
-      { key: this.#key, value: this.#value, filter: this.#filter, intervalMs: this.#intervalMs },
+      {
+        from: 'beginning',
+        filter: this.#filter,
+        latestValues: { intervalMs: this.#intervalMs },
+        keyDeserializer: this.#key,
+        valueDeserializer: this.#value,
+      },
       {
         onRecord: (record) => this.#apply(record),
         onCheckStarted: () => {
