@@ -18,6 +18,7 @@ const variants: Readonly<Record<string, Variant>> = {
   bare: { label: 'bare uWebSockets.js', colour: 'bare', isPeer: true },
   kafka: { label: 'Apache Kafka', colour: 'kafka', isPeer: true },
   kcat: { label: 'kcat and Apache Kafka', colour: 'kafka', isPeer: true },
+  grep: { label: 'kcat and grep', colour: 'kafka' },
   debezium: { label: 'Debezium', colour: 'kafka', isPeer: true },
   nats: { label: 'NATS', colour: 'nats', isPeer: true },
   centrifugo: { label: 'Centrifugo', colour: 'centrifugo', isPeer: true },

@@ -321,6 +321,16 @@ export const nodeScenarios: readonly Scenario[] = [
     secondsMax: 400,
   },
   {
+    name: 'search',
+    program: 'search.js',
+    cases: cases('54000', '500000'),
+    coresAwake: ['none'],
+    headline: { ours: 'ours_ms', peer: 'grep_ms', unit: 'ms' },
+    goals: [atLeast('rate_ratio', 1)],
+    remarks: [remark('console_ms', 'ms as the console asks'), remark('tuned_ms', 'ms for kcat without its waits')],
+    secondsMax: 300,
+  },
+  {
     name: 'pipes',
     program: 'pipes.js',
     cases: cases('produce', 'consume'),

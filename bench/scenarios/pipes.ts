@@ -4,16 +4,13 @@
 // node dist/bench/scenarios/pipes.js --directory DIR --case produce --cache DIR [--quick]
 // ```
 
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
 import { join } from 'node:path';
-import { cliMain } from '#paths';
-import { defaultEnvironment } from '../harness/child-server.js';
 import type { Numbers } from '../harness/measurement.js';
 import { meter } from '../harness/meters/processes.js';
 import { type ResourceUsage, usageNumbers } from '../harness/meters/usage.js';
 import { guarantees, startMillrace } from '../harness/node.js';
 import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../harness/scenario.js';
+import { expectLineCount, millrace, timed } from '../harness/shell.js';
 import { interleave, perRun, ratiosPerRun } from '../harness/statistics.js';
 import { untilCompiled } from '../load/servers/warm-up.js';
 import { startKafka } from '../peers/kafka.js';
@@ -38,8 +35,6 @@ interface Run extends ResourceUsage {
   /** Time for a single line, which approximates the startup time. */
   readonly oneSeconds: number;
 }
-
-const millrace = `"${process.execPath}" "${cliMain}"`;
 
 async function startOurs({ directory }: ScenarioContext): Promise<Variant> {
   const node = await startMillrace(join(directory, 'data'));
@@ -69,33 +64,6 @@ async function startPeer({ cache, directory }: ScenarioContext): Promise<Variant
     consume: (topic, count) => `kcat -C -q -b ${address} -t ${topic} -o beginning -c ${count}`,
     end,
   };
-}
-
-/** Runs a shell command. Returns its wall time and the CPU time of its children, as reported by the shell's `times`. */
-async function timed(command: string): Promise<ResourceUsage['client']> {
-  const startTime = performance.now();
-  const child = spawn('/bin/sh', ['-e', '-c', `${command}\ntimes`], {
-    stdio: ['ignore', 'pipe', 'pipe'],
-    env: defaultEnvironment(),
-  });
-  let [stdout, stderr] = ['', ''];
-  child.stdout.setEncoding('utf8').on('data', (text: string) => {
-    stdout = (stdout + text).slice(-4096);
-  });
-  child.stderr.setEncoding('utf8').on('data', (text: string) => {
-    stderr = (stderr + text).slice(-4096);
-  });
-  const [code] = (await once(child, 'close')) as [number | null];
-  const wallSeconds = (performance.now() - startTime) / 1000;
-  if (code !== 0) throw new Error(`${command}: exited with ${code}: ${stderr}`);
-  // The last line holds the user and system time of the shell's children: "0m1.250000s 0m0.310000s".
-  const last = stdout.trim().split('\n').at(-1) ?? '';
-  const times = [...last.matchAll(/(\d+)m([\d.]+)s/g)].map(([, minutes, rest]) => Number(minutes) * 60 + Number(rest));
-  return { wallSeconds, cpuSeconds: times.reduce((sum, time) => sum + time, 0) };
-}
-
-async function expectLineCount(command: string, count: number): Promise<void> {
-  await timed(`test "$(${command} | wc -l)" -eq ${count}`);
 }
 
 async function timeRun(pid: number, one: string, whole: string): Promise<Run> {

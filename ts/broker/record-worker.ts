@@ -52,5 +52,5 @@ export async function scan(task: ScanTask): Promise<Result<ScanResult, Failure>>
     return (decoder && decodeToJson(decoder, frame.payload)) ?? null;
   };
   const scanned = scanBatches(task, { decompress, decode: decodePart, monotonicMs: () => performance.now() });
-  return ok({ ...scanned, missingSchemas: [...missing] });
+  return ok(missing.size === 0 ? scanned : { ...scanned, missing: { schemas: [...missing], batches: task.batches } });
 }

@@ -35,6 +35,16 @@ test('ports in the arguments and the listed buffers of a result are transferred'
   expect(bytes.length).toBe(0);
 });
 
+test('the listed buffers of the arguments are transferred', async () => {
+  const { port1, port2 } = new MessageChannel();
+  onTestFinished(() => port1.close());
+  const bytes = Uint8Array.of(1, 2);
+  const served = { sizeOf: (each: Uint8Array) => each.length };
+  new ThreadChannel(port2).serve(served);
+  const { call } = new ThreadChannel<typeof served>(port1, { keepsThreadAlive: true, movedBuffers: () => [bytes.buffer] });
+  expect([await call.sizeOf(bytes), bytes.length]).toEqual([2, 0]);
+});
+
 test('a call whose arguments cannot be copied rejects, and later calls work', async () => {
   const { call } = connect({ echo: (value: unknown) => value });
   await expect(call.echo(Symbol())).rejects.toThrow('could not be cloned');

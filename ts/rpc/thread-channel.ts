@@ -49,6 +49,8 @@ export interface ThreadChannelOptions {
   readonly keepsThreadAlive?: boolean;
   /** The result of every call that the other end cannot answer because the port has closed. Without it, such calls never end. */
   readonly closedResult?: unknown;
+  /** The buffers in a call's arguments that move to the serving thread without a copy. The caller can no longer use them. */
+  readonly movedBuffers?: (method: string, args: readonly unknown[]) => readonly ArrayBuffer[];
 }
 
 /**
@@ -69,14 +71,19 @@ export class ThreadChannel<Other = unknown> {
 
   readonly #port: MessagePort | Worker;
   readonly #closedResult: unknown;
+  readonly #movedBuffers: NonNullable<ThreadChannelOptions['movedBuffers']>;
   readonly #pending = new PendingRequests<Callback>();
   #served: object = {};
   #transferList: TransferList | undefined;
   #isClosed = false;
 
-  constructor(port: MessagePort | Worker, { keepsThreadAlive = false, closedResult }: ThreadChannelOptions = {}) {
+  constructor(
+    port: MessagePort | Worker,
+    { keepsThreadAlive = false, closedResult, movedBuffers = () => [] }: ThreadChannelOptions = {},
+  ) {
     this.#port = port;
     this.#closedResult = closedResult;
+    this.#movedBuffers = movedBuffers;
     port.on('message', (message: CallMessage | ResultMessage) =>
       'method' in message ? this.#onCall(message) : this.#onResult(message),
     );
@@ -98,9 +105,9 @@ export class ThreadChannel<Other = unknown> {
       return;
     }
     const id = done && this.#pending.add(done);
-    const ports = args.filter((arg) => arg instanceof MessagePort);
+    const moved = [...args.filter((arg) => arg instanceof MessagePort), ...this.#movedBuffers(method, args)];
     try {
-      this.#port.postMessage({ id, method, args, hasCallback } satisfies CallMessage, ports);
+      this.#port.postMessage({ id, method, args, hasCallback } satisfies CallMessage, moved);
     } catch (error) {
       if (id !== undefined) this.#pending.take(id);
       throw error;

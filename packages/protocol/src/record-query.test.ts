@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { decodedSizeMax, keyTerm, parseQuery, parseTerms, quoted } from './record-query.js';
 
 const bytes = (text: string) => new TextEncoder().encode(text);
@@ -107,6 +107,62 @@ test.each([
   let reportsCount = 0;
   const decoder = { textOf: () => undefined, onUndecoded: () => reportsCount++ };
   expect([parseQuery('-value.b=2 value.a=1').matches(withValue(value), decoder), reportsCount]).toEqual([false, 1]);
+});
+
+test.each([
+  ['müller', '"M\\u00fcller"'],
+  ['müller', '"M\\u00DCLLER"'],
+  ['😀', '"\\ud83d\\uDE00"'],
+  ['a/b', '"a\\/b"'],
+  ['"say \\"hi\\""', '"say \\"hi\\""'],
+  ['"a\\nb\\tc"', '"a\\nb\\tc"'],
+  ['C:\\new', '"C:\\\\new"'],
+  ['C:\\new', 'C:\\new'],
+  ['M\\u00fcller', '"M\\u00fcller"'],
+  ['at&t', '"\\u0041T\\u0026T"'],
+  ['müller', JSON.stringify(JSON.stringify('"M\\u00fcller"'))],
+  ['müller', 'Mu\u0308ller'],
+  ['müller', '"Mu\\u0308ller"'],
+  ['mu\u0308ller', 'Müller'],
+  ['한글', '한글'.normalize('NFD')],
+  ['ΟΔΟΣ', 'ΟΔΟΣΤΡΩΜΑ'],
+  ['straße', 'STRASSE'],
+  ['istanbul', 'İstanbul'],
+  ['ışık', 'IŞIK'],
+])('the text %s is found in %s, in each part of a record', (term, text) => {
+  const parts = {
+    key: { key: bytes(text) },
+    value: { value: bytes(text) },
+    header: { headers: [{ name: 'a', value: bytes(text) }] },
+  };
+  for (const [place, part] of Object.entries(parts)) {
+    const matches = (query: string) => parseQuery(query).matches({ key: null, value: null, headers: [], ...part });
+    expect([term, `${place}:${term}`, `-${term}`].map(matches)).toEqual([true, true, false]);
+  }
+});
+
+test.each([
+  ['value.für=Müller', '{"f\\u00fcr":"M\\u00fcller"}'],
+  ['value.a=Müller', '{"a":"Mu\\u0308ller"}'],
+  ['value.a=Mu\u0308ller', '{"a":"Müller"}'],
+  ['value.für=1', '{"fu\u0308r":1}'],
+  ['value.body.name=Müller', JSON.stringify({ body: '[{"name":"M\\u00fcller"}]' })],
+  ['value.a=1', JSON.stringify('{"a":1}')],
+  ['value.a=1', '\ufeff{"a":1}'],
+  ['value.a=1', '{"a":[[1]]}'],
+  ['value.id>9007199254740992', '{"id":9007199254740993}'],
+])('the field %s is found in %s', (term, text) => {
+  expect([term, `-${term}`].map((query) => parseQuery(query).matches(withValue(text)))).toEqual([true, false]);
+});
+
+test.each([
+  ['escapes in a huge value', 'müller', `${' '.repeat(decodedSizeMax)}M\\u00fcller`],
+  ['escapes nested too deeply', 'müller', `M${'\\'.repeat(256)}u00fcller`],
+  ['too many strings with JSON', 'value.a=-1', JSON.stringify(Array.from({ length: 300 }, (_, a) => JSON.stringify({ a })))],
+])('a record with %s is reported as undecoded', (_, query, value) => {
+  const decoder = { textOf: () => undefined, onUndecoded: vi.fn() };
+  expect(parseQuery(query).matches(withValue(value), decoder)).toBe(false);
+  expect(decoder.onUndecoded).toHaveBeenCalled();
 });
 
 test('any key, header name and header value can be written in a query', () => {

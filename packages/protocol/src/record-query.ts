@@ -3,12 +3,13 @@
 //   key=ann  key=user:*  key.hex=00ff   the key's bytes, or their start; a record needs to match only one of these
 //   header.trace=abc                    a header with exactly this name and value
 //   value.customer.id=42                a field of the decoded value; also with <, <=, > and >=
-//   word  key:word  value:word          text that the record, or that part of it, contains in any case; also header:word
+//   word  key:word  value:word          text that the record, or that part of it, contains in any spelling; also header:word
 //
 // A record must match all terms. A term with a leading "-", or with != for =, excludes records.
 // Text in double quotes is read like a JSON string.
 
 import { tryParseJson } from '@millrace/common/json';
+import { composed, escapeLevelsMax, folded, plainRun, unescaped } from './search-text.js';
 
 export interface QueriedRecord {
   readonly key: Uint8Array | null;
@@ -23,8 +24,15 @@ type Operator = '=' | '<' | '<=' | '>' | '>=';
 type Condition =
   | { readonly kind: 'key'; readonly bytes: Uint8Array; readonly isPrefix: boolean }
   | { readonly kind: 'header'; readonly name: string; readonly value: Uint8Array }
-  | { readonly kind: 'field'; readonly path: readonly string[]; readonly operator: Operator; readonly text: string }
-  /** `text` is in lower case. */
+  /** `run` is a `plainRun` that every matching value contains. */
+  | {
+      readonly kind: 'field';
+      readonly run: string;
+      readonly path: readonly string[];
+      readonly operator: Operator;
+      readonly text: string;
+    }
+  /** `text` is folded. */
   | { readonly kind: 'text'; readonly place: Place; readonly text: string };
 
 type Term = Condition & { readonly isExcluded: boolean };
@@ -33,7 +41,7 @@ type Term = Condition & { readonly isExcluded: boolean };
 export interface QueryDecoder {
   /** Returns the part as JSON text, or `undefined` if it has no schema that decodes it. */
   textOf(record: QueriedRecord, part: Part): string | undefined;
-  /** Called when a term needs a field of a value that cannot be decoded. */
+  /** Called when a term needs a field of a value that cannot be decoded, or text that is beyond the limits of decoding. */
   onUndecoded?(): void;
 }
 
@@ -43,11 +51,20 @@ export interface RecordQuery {
   readonly conditionsCount: number;
   /** The keys to select, in the form of a subscription's filter. `undefined` selects every key. */
   readonly keys: { readonly keys: readonly Uint8Array[]; readonly keyPrefixes: readonly Uint8Array[] } | undefined;
+  /**
+   * A `plainRun` that every match contains. It is tested first, so a record without it is not reported as undecoded because of another
+   * term. If `isField`, that holds only for values that start with "{".
+   */
+  readonly required: { readonly run: string; readonly isField: boolean } | undefined;
   matches(record: QueriedRecord, decoder?: QueryDecoder): boolean;
 }
 
-/** A larger value has no fields to search, because parsing it can take a hundred times its size in memory. */
+/** A larger value is searched only as it is written, because parsing it can take a hundred times its size in memory. */
 export const decodedSizeMax = 2 << 20;
+/** How many strings in one value are parsed as JSON. */
+const nestedCountMax = 256;
+
+export const openingBrace = 0x7b;
 
 const encoder = new TextEncoder();
 const textDecoder = new TextDecoder('utf-8', { ignoreBOM: true });
@@ -57,17 +74,25 @@ export function parseQuery(query: string): RecordQuery {
   const terms = parseTerms(query);
   const keyTerms = terms.flatMap((term) => (term.kind === 'key' && !term.isExcluded ? [term] : []));
   const others = terms.filter(({ kind, isExcluded }) => kind !== 'key' || isExcluded);
+  const [first] = others.sort((a, b) => requiredRun(b).length - requiredRun(a).length);
   const bytesOf = (isPrefix: boolean) => keyTerms.filter((term) => term.isPrefix === isPrefix).map(({ bytes }) => bytes);
   return {
     isEmpty: terms.length === 0,
     conditionsCount: others.length,
     keys: keyTerms.length === 0 ? undefined : { keys: bytesOf(false), keyPrefixes: bytesOf(true) },
+    required: first && requiredRun(first) !== '' ? { run: requiredRun(first), isField: first.kind === 'field' } : undefined,
     matches: (record, decoder) => {
       const tested = new TestedRecord(record, decoder);
       if (keyTerms.length > 0 && !keyTerms.some((term) => tested.meets(term))) return false;
       return others.every((term) => tested.meets(term) !== term.isExcluded);
     },
   };
+}
+
+function requiredRun(term: Term): string {
+  if (term.isExcluded || term.kind === 'key') return '';
+  if (term.kind === 'field') return term.run;
+  return plainRun(term.kind === 'text' ? term.text : folded(textOf(term.value)));
 }
 
 /** Writes a key, name or value so that a query reads it back unchanged. */
@@ -118,9 +143,12 @@ function conditionOf(groups: Readonly<Record<string, string | undefined>>, rest:
   }
   if (header !== undefined) return { kind: 'header', name: unquoted(header), value: encoder.encode(text) };
   if (path === undefined)
-    return text === '' ? undefined : { kind: 'text', place: place.toLowerCase() as Place, text: text.toLowerCase() };
+    return text === '' ? undefined : { kind: 'text', place: place.toLowerCase() as Place, text: folded(text) };
   const names = path.match(/"(?:[^"\\]|\\.?)*"?|[^."]+/g) ?? [];
-  return { kind: 'field', path: names.map(unquoted), operator: /^[<>]/.test(operator) ? (operator as Operator) : '=', text };
+  const comparison = /^[<>]/.test(operator) ? (operator as Operator) : '=';
+  // A number has spellings that share no text, such as 100 and 1e2.
+  const run = comparison === '=' && Number.isNaN(numberOf(text)) ? plainRun(folded(text)) : '';
+  return { kind: 'field', run, path: names.map(unquoted).map(composed), operator: comparison, text: composed(text) };
 }
 
 function unquoted(text: string): string {
@@ -132,8 +160,8 @@ class TestedRecord {
   readonly #record: QueriedRecord;
   readonly #decoder: QueryDecoder | undefined;
   readonly #texts: { [P in Part]?: string } = {};
-  readonly #lowerCase: { [P in Part]?: string } = {};
-  #headerTexts: readonly string[] | undefined;
+  readonly #spellings: { [P in Place]?: readonly string[] } = {};
+  #nested: Map<string, unknown> | undefined;
   #parsed: { readonly value: unknown } | undefined;
 
   constructor(record: QueriedRecord, decoder: QueryDecoder | undefined) {
@@ -149,7 +177,9 @@ class TestedRecord {
       case 'header':
         return headers.some(({ name, value }) => name === condition.name && hasBytes(value, condition.value));
       case 'field':
-        return fieldsAt(this.#value(), condition.path).some((field) => compare(field, condition.operator, condition.text));
+        if (condition.run !== '' && this.#record.value?.[0] === openingBrace && !this.#includes('value', condition.run))
+          return false;
+        return this.#fieldsAt(condition.path).some((field) => compare(field, condition.operator, condition.text));
       case 'text':
         return this.#includes(condition.place, condition.text);
     }
@@ -157,13 +187,30 @@ class TestedRecord {
 
   #includes(place: Place, text: string): boolean {
     if (place === 'any') return this.#includes('value', text) || this.#includes('key', text) || this.#includes('header', text);
-    if (place === 'header') {
-      // Each header is searched as "name=value", so a term can match the name, the value or both.
-      this.#headerTexts ??= this.#record.headers.map(({ name, value }) => `${name}=${textOf(value)}`.toLowerCase());
-      return this.#headerTexts.some((header) => header.includes(text));
+    // Each header is searched as "name=value", so a term can match the name, the value or both.
+    this.#spellings[place] ??= this.#spellingsOf(
+      place === 'header' ? this.#record.headers.map(({ name, value }) => `${name}=${textOf(value)}`) : [this.#text(place)],
+    );
+    return this.#spellings[place].some((spelling) => spelling.includes(text));
+  }
+
+  /** Folds each text as it is written, because a backslash need not start an escape, and again after each level of escapes. */
+  #spellingsOf(texts: readonly string[]): readonly string[] {
+    if (texts.reduce((sum, { length }) => sum + length, 0) > decodedSizeMax) {
+      if (texts.some((text) => /[\\\u0080-\uffff]/.test(text))) this.#decoder?.onUndecoded?.();
+      return texts.map((text) => text.toLowerCase());
     }
-    this.#lowerCase[place] ??= this.#text(place).toLowerCase();
-    return this.#lowerCase[place].includes(text);
+    const spellings: string[] = [];
+    for (let text of texts) {
+      for (let level = 0; level <= escapeLevelsMax; level++) {
+        spellings.push(folded(text));
+        const { length } = text;
+        text = unescaped(text);
+        if (text.length === length) break;
+        if (level === escapeLevelsMax) this.#decoder?.onUndecoded?.();
+      }
+    }
+    return spellings;
   }
 
   #text(part: Part): string {
@@ -175,13 +222,45 @@ class TestedRecord {
     const { value: bytes } = this.#record;
     if (bytes === null || this.#parsed !== undefined) return this.#parsed?.value;
     const text = bytes.length > decodedSizeMax ? '' : this.#text('value');
-    // A failed parse is slow, so text that has no fields is not parsed at all.
-    const value = text.length <= decodedSizeMax && /^\s*[[{]/.test(text) ? tryParseJson(withExactIntegers(text)) : undefined;
+    const value = text.length <= decodedSizeMax && startOfFields.test(text) ? parseExactly(text) : undefined;
     if (value === undefined) this.#decoder?.onUndecoded?.();
     this.#parsed = { value };
     return value;
   }
+
+  /** The values at a path. An array stands for each of its items, unless the next name is an index. */
+  #fieldsAt(path: readonly string[]): readonly unknown[] {
+    let values = [this.#value()];
+    for (let depth = 0; depth <= path.length && values.length > 0; depth++) {
+      const name = path[depth];
+      const found: unknown[] = [];
+      // The loop also visits the values that it appends.
+      for (const value of values) {
+        if (Array.isArray(value) && !/^\d+$/.test(name ?? '')) for (const item of value) values.push(item);
+        else if (name === undefined) found.push(value);
+        else if (typeof value === 'string') values.push(this.#parseNested(value));
+        else found.push(fieldOf(value, name));
+      }
+      values = found.filter((value) => value !== undefined);
+    }
+    return values;
+  }
+
+  /** Parses JSON inside a string. */
+  #parseNested(text: string): unknown {
+    if (!startOfFields.test(text)) return undefined;
+    this.#nested ??= new Map();
+    if (!this.#nested.has(text) && this.#nested.size < nestedCountMax) this.#nested.set(text, parseExactly(text));
+    if (!this.#nested.has(text)) this.#decoder?.onUndecoded?.();
+    return this.#nested.get(text);
+  }
 }
+
+/** A failed parse is slow, so text that has no fields is not parsed at all. */
+const startOfFields = /^\s*"?[[{]/;
+
+/** Trimming removes a byte order mark. */
+const parseExactly = (json: string) => tryParseJson(withExactIntegers(json.trimStart()));
 
 function hasBytes(actual: Uint8Array | null, wanted: Uint8Array, isPrefix = false): boolean {
   return (
@@ -199,26 +278,26 @@ function withExactIntegers(json: string): string {
   return json.replace(/"[^"\\]*(?:\\.[^"\\]*)*"?|-?\d[\d.eE+-]*/g, (token) => (/^-?\d{16,}$/.test(token) ? `"${token}"` : token));
 }
 
-/** The values at a path. An array stands for each of its items, unless the next name is an index. */
-function fieldsAt(root: unknown, path: readonly string[]): readonly unknown[] {
-  let values = [root];
-  for (const name of path) {
-    const parents = /^\d+$/.test(name) ? values : values.flat();
-    values = parents.flatMap((parent) =>
-      typeof parent === 'object' && parent !== null && Object.hasOwn(parent, name) ? [Reflect.get(parent, name)] : [],
-    );
-  }
-  return values.flat();
+function fieldOf(parent: unknown, name: string): unknown {
+  if (typeof parent !== 'object' || parent === null) return undefined;
+  if (Object.hasOwn(parent, name)) return Reflect.get(parent, name);
+  const spelled = Array.isArray(parent) ? undefined : Object.keys(parent).find((each) => composed(each) === name);
+  return spelled === undefined ? undefined : Reflect.get(parent, spelled);
 }
 
 /** Numbers are ordered by their value, also if they are written as strings. Other text is ordered by its code units. */
 function compare(field: unknown, operator: Operator, text: string): boolean {
   if (typeof field === 'object' && field !== null) return false;
-  if (operator === '=') return String(field) === text || (typeof field === 'number' && field === numberOf(text));
+  if (operator === '=') return composed(String(field)) === text || (typeof field === 'number' && field === numberOf(text));
   const isNumeric = !Number.isNaN(numberOf(text));
   if (typeof field !== 'string' && !(isNumeric && typeof field === 'number')) return false;
-  const [left, right] = isNumeric ? [numberOf(String(field)), numberOf(text)] : [field, text];
-  return (operator.includes('<') ? left < right : left > right) || (operator.includes('=') && left === right);
+  const [left, right] = isNumeric ? [exactNumberOf(String(field)), exactNumberOf(text)] : [composed(String(field)), text];
+  if (operator.includes('<')) return operator === '<' ? left < right : left <= right;
+  return operator === '>' ? left > right : left >= right;
+}
+
+function exactNumberOf(text: string): number | bigint {
+  return /^-?\d{16,40}$/.test(text) ? BigInt(text) : numberOf(text);
 }
 
 function numberOf(text: string): number {

@@ -12,6 +12,7 @@ import { ClusterCatalog } from '../../coordinator/groups/cluster/cluster-catalog
 import type { CoordinatorSettings } from '../../coordinator/groups/settings.js';
 import type { TransactionSettings } from '../../coordinator/transactions/settings.js';
 import { ShardTransactions } from '../../coordinator/transactions/shard-transactions.js';
+import type { ScanTask } from '../../gateway/http/ports.js';
 import { transactionPartitions } from '../../gateway/operations/partition-transactions.js';
 import type { GatewaySettings } from '../../gateway/settings.js';
 import type { HostResult, ShardAssignment } from '../../model/assignment.js';
@@ -90,7 +91,7 @@ export class DataThread {
     const { wiring, facts, gateway, node } = start;
     this.#nodeId = facts.nodeId;
     this.#clock = clock;
-    const { call, send } = new ThreadChannel<ClusterThread>(port, { keepsThreadAlive: true }).serve(this);
+    const { call, send } = new ThreadChannel<ClusterThread>(port, { keepsThreadAlive: true, movedBuffers }).serve(this);
     this.#cluster = send;
     const writer = new MetricsWriter(wiring.metricsBuffer);
     const copies = writer.counter('copies');
@@ -381,4 +382,11 @@ export class DataThread {
 function acquiredBuffers(response: Result<unknown, Failure>, [call]: [ShareCall]): readonly ArrayBuffer[] {
   const fetched = call.operation === 'acquire' && response.ok ? (response.value as readonly FetchedShare[]) : [];
   return fetched.flatMap(({ result }) => (result.ok ? [result.value.batches.buffer as ArrayBuffer] : []));
+}
+
+/** The batches of a search move to the record pool, because copying them would cost more than scanning them. */
+function movedBuffers(method: string, [command, args]: readonly unknown[]): readonly ArrayBuffer[] {
+  return method === 'command' && command === ('scanRecords' satisfies keyof GatewayCommands)
+    ? [(args as [ScanTask])[0].batches.buffer]
+    : [];
 }

@@ -73,8 +73,8 @@ export interface ScanResult {
   readonly json: Uint8Array;
   /** Why the batch just before the last stop could not be read. */
   readonly failure: Failure | undefined;
-  /** The schemas that records have named and the task did not have. */
-  readonly missingSchemas?: readonly SchemaKey[];
+  /** The schemas that records named and the task lacked. The task's batches come back, to be scanned again with them. */
+  readonly missing?: { readonly schemas: readonly SchemaKey[]; readonly batches: ScanTask['batches'] };
   /** Bytes of records after decompression. */
   readonly scannedSize: number;
   readonly durationMs: number;

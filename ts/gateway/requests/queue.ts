@@ -324,15 +324,18 @@ export class RequestQueue {
     return release === undefined ? failed(tooManySubscribed) : ok(release);
   }
 
-  /** Runs an operation after the sender's earlier ones in the same lane. The next one waits for as long as this one took. */
-  runSerially<T>(lane: string, operation: (done: Done<T>) => void, done: Done<T>): void {
+  /**
+   * Runs an operation after the sender's earlier ones in the same lane. The next one waits for as long as this one took, unless
+   * `partitionsCount` says that this one covers few partitions.
+   */
+  runSerially<T>(lane: string, operation: (done: Done<T>) => void, done: Done<T>, partitionsCount = Infinity): void {
     const { serialOperations, ports } = this.#scheduler;
     const start = (next: () => void) => {
       const startedMs = ports.clock.monotonicMs();
       const end = () => {
         if (this.#serialEnds?.delete(end) !== true) return;
         const pauseMs = Math.min(ports.clock.monotonicMs() - startedMs, serialPauseMsMax);
-        if (pauseMs < 1) next();
+        if (pauseMs < 1 || partitionsCount <= concurrentPartitionsMax) next();
         else ports.clock.after(pauseMs, next);
       };
       this.#serialEnds = (this.#serialEnds ?? new Set()).add(end);

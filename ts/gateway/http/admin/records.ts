@@ -9,13 +9,19 @@ import { type AdminContext, type AdminHandlers, invalid } from './handler.js';
 
 const conditionsMax = 16;
 
-/** A client runs one operation of each kind at a time on a thread, with a pause after each. That bounds its share of the node. */
-function serially<T>({ requests, isAbandoned }: AdminContext, kind: string, operation: () => Promise<Result<T, Failure>>) {
+/** A client runs one operation of each kind at a time on a thread. That bounds its share of the node. */
+function serially<T>(
+  { requests, isAbandoned }: AdminContext,
+  kind: string,
+  operation: () => Promise<Result<T, Failure>>,
+  partitionsCount?: number,
+) {
   return new Promise<Result<T, Failure>>((resolve) =>
     requests.runSerially<T>(
       kind,
       (done) => (isAbandoned?.() ? done(failed({ error: 'timed-out' })) : requests.run(() => operation().then(done))),
       resolve,
+      partitionsCount,
     ),
   );
 }
@@ -39,7 +45,7 @@ export const recordHandlers = {
     const topic = operations.routing.topic(request.topic);
     if (topic === undefined) return failed({ error: 'unknown-topic' });
     const search = new Search(context, topic, request, filter.value.keys);
-    const page = await serially(context, 'search', () => search.run());
+    const page = await serially(context, 'search', () => search.run(), topic.partitions.length);
     context.chargeScanned(search.scannedSize);
     context.subscriptions.countScanned(search.scannedSize);
     // The ACLs may have changed in the meantime.

@@ -1,14 +1,25 @@
 // Tests the records of one read against a search. It runs on the record pool's worker, so that no batch, value or schema can
 // stall a data thread. A scan stops at its deadline, and the tasks of other requests then get the worker.
+//
+// Most records are never decoded. One regular expression looks through a batch's bytes for text that every match must contain, and
+// only the records in which it finds something are tested against the query.
 
 import { concatBytes } from '@millrace/common/bytes';
 import type { Failure } from '@millrace/protocol/errors';
 import { byteString, filterLimits, hasKey } from '@millrace/protocol/record-filter';
-import { parseQuery, type QueriedRecord, type QueryDecoder, type RecordQuery } from '@millrace/protocol/record-query';
+import {
+  decodedSizeMax,
+  openingBrace,
+  parseQuery,
+  type QueriedRecord,
+  type QueryDecoder,
+  type RecordQuery,
+} from '@millrace/protocol/record-query';
 import { batchesOf } from '@millrace/protocol/records/batches';
 import type { BatchHeader } from '@millrace/protocol/records/header';
 import { recordAt } from '@millrace/protocol/records/iterate';
 import { absent, type RecordPlace, RecordScan } from '@millrace/protocol/records/scan';
+import { bytesPattern } from '@millrace/protocol/search-text';
 import type { ScanResult, ScanStop, ScanTask } from '../ports.js';
 import { type Decompress, recordsIn, recordViewOf } from '../record-views.js';
 
@@ -25,6 +36,8 @@ const scannedSizeMax = 16 << 20;
 const jsonSizeMax = 256 << 10;
 /** The offsets of one batch that a scan considers. A small compressed batch can hold millions of records. */
 const windowLength = 1 << 16;
+/** The prefilter copies this many bytes of a batch at a time. */
+const pieceSize = 64 << 10;
 
 interface Batch {
   readonly header: BatchHeader;
@@ -33,7 +46,7 @@ interface Batch {
   readonly time: number;
 }
 
-/** A record that has one of the keys and is within the time range. */
+/** A record that has one of the keys, is within the time range and has passed the prefilter. */
 interface Candidate {
   readonly place: RecordPlace;
   readonly time: number;
@@ -46,10 +59,85 @@ export function scanBatches(task: ScanTask, ports: ScanPorts): ScanResult {
   return new Scan(task, ports).run();
 }
 
+/** Rules out records that can neither match a query nor count as undecoded, without allocating anything for them. */
+class Prefilter {
+  readonly #pattern: RegExp;
+  readonly #isField: boolean;
+  /** A piece of the batch with one character per byte, and its position in the batch. */
+  #text = '';
+  #from = 0;
+  /** The position in the batch at which the pattern next matches in the piece. */
+  #foundAt = -1;
+
+  constructor({ run, isField }: NonNullable<RecordQuery['required']>) {
+    // A part with a schema has text that its bytes lack. The schema's ID is in a prefix, or in a header such as `__key_schema_id`.
+    this.#pattern = new RegExp(`${bytesPattern(run)}|_schema_id`, 'gi');
+    this.#isField = isField;
+  }
+
+  startBatch(): void {
+    this.#text = '';
+    this.#from = 0;
+  }
+
+  /** The records of a batch must be passed in order. */
+  rulesOut({ bytes, keyFrom, keyEnd, valueFrom, valueEnd, recordEnd, headersCount }: RecordPlace): boolean {
+    if (recordEnd - keyFrom > decodedSizeMax || headersCount > filterLimits.recordHeadersMax) return false;
+    if (mayHavePrefix(bytes, keyFrom, keyEnd) || mayHavePrefix(bytes, valueFrom, valueEnd)) return false;
+    if (this.#isField && (valueEnd <= valueFrom || bytes[valueFrom] !== openingBrace)) return false;
+    if (recordEnd > this.#from + this.#text.length) {
+      this.#text = byteString(bytes.subarray(keyFrom, recordEnd + pieceSize));
+      this.#from = keyFrom;
+      this.#foundAt = -1;
+    }
+    if (this.#foundAt < keyFrom) {
+      this.#pattern.lastIndex = keyFrom - this.#from;
+      this.#foundAt = this.#from + (this.#pattern.exec(this.#text)?.index ?? this.#text.length);
+    }
+    return this.#foundAt >= recordEnd;
+  }
+}
+
+/** Whether a key or value starts like a schema ID or GUID. */
+const mayHavePrefix = (bytes: Uint8Array, from: number, end: number) => from < end && (bytes[from] as number) <= 1;
+
+/** Spreading the scan would take several times as long. */
+function placeOf(scan: RecordScan): RecordPlace {
+  const {
+    bytes,
+    offset,
+    timestamp,
+    bodyFrom,
+    recordEnd,
+    keyFrom,
+    keyEnd,
+    valueFrom,
+    valueEnd,
+    headersFrom,
+    headersCount,
+    problem,
+  } = scan;
+  return {
+    bytes,
+    offset,
+    timestamp,
+    bodyFrom,
+    recordEnd,
+    keyFrom,
+    keyEnd,
+    valueFrom,
+    valueEnd,
+    headersFrom,
+    headersCount,
+    problem,
+  };
+}
+
 class Scan implements QueryDecoder {
   readonly #task: ScanTask;
   readonly #ports: ScanPorts;
   readonly #query: RecordQuery;
+  readonly #prefilter: Prefilter | undefined;
   readonly #startedMs: number;
   readonly #stops: ScanStop[] = [];
   readonly #json: Uint8Array[] = [];
@@ -68,6 +156,7 @@ class Scan implements QueryDecoder {
     this.#task = task;
     this.#ports = ports;
     this.#query = parseQuery(task.query);
+    this.#prefilter = this.#query.required && new Prefilter(this.#query.required);
     this.#startedMs = ports.monotonicMs();
     this.#next = task.isBackward ? task.end : task.start;
   }
@@ -168,16 +257,17 @@ class Scan implements QueryDecoder {
     this.#scannedSize += records.value.length;
     const candidates: Candidate[] = [];
     const scan = new RecordScan(header, records.value, 'validated');
+    this.#prefilter?.startBatch();
     let time = timeBefore;
     let firstTime: number | undefined;
     while (scan.next() && scan.offset < high) {
       time = this.#later(time, scan.timestamp);
       if (scan.offset < low) continue;
       firstTime ??= time;
-      if (scan.timestamp < fromMs || scan.timestamp >= toMs) continue;
+      if (scan.timestamp < fromMs || scan.timestamp >= toMs || this.#prefilter?.rulesOut(scan)) continue;
       const { keyFrom, keyEnd } = scan;
       if (keys === undefined || (keyEnd !== absent && hasKey(keys, byteString(scan.bytes.subarray(keyFrom, keyEnd)))))
-        candidates.push({ place: { ...scan }, time });
+        candidates.push({ place: placeOf(scan), time });
     }
     if (scan.problem !== undefined)
       return damaged({ error: 'corrupt-log', message: `its records are invalid (${scan.problem})` });
@@ -188,7 +278,7 @@ class Scan implements QueryDecoder {
     if (this.#query.conditionsCount === 0) return true;
     const { key, value, headers } = recordAt(place, filterLimits.recordHeadersMax);
     const named = headers.map((header) => ({ name: nameDecoder.decode(header.name), value: header.value }));
-    this.#isUndecoded = false;
+    this.#isUndecoded = headers.length < place.headersCount;
     const isMatch = this.#query.matches({ key, value, headers: named }, this);
     if (this.#isUndecoded && !isMatch) this.#undecodedCount += 1;
     return isMatch;

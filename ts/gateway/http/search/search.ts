@@ -24,7 +24,7 @@ import { SearchSchemas } from './schemas.js';
 
 /** A request starts no further read once it has reached one of these. */
 const budget = { durationMs: 500, scannedSize: 32 << 20, matchesSize: 4 << 20 };
-/** A request's first read of a partition has this size. Each further one is four times as large, up to `scaleMax` times this. */
+/** A request's first read of a partition has this size. Each further one is larger, up to `scaleMax` times this. */
 const readSizeMin = 64 << 10;
 const scaleMax = 16;
 /** A timestamp that is further ahead of the clock does not count for the merge time. It would hold back its whole partition. */
@@ -54,6 +54,8 @@ interface Lane extends Remainder {
   match: Uint8Array | undefined;
   /** The batch at the end of the last scan that could not be read. */
   failure: Failure | undefined;
+  /** The read at the lane's position, if it was made while another lane was being scanned. */
+  readAhead?: Result<Read | undefined, Failure> | undefined;
   scale: number;
   /** The estimated size of one offset, which says how far back a backward read must start. */
   offsetSize: number;
@@ -190,7 +192,8 @@ export class Search {
         const isSpent = this.scannedSize >= budget.scannedSize || this.#matchesSize >= budget.matchesSize;
         const isLate = this.scannedSize + this.#gaps.length > 0 && operations.clock.monotonicMs() >= endMs;
         if (isSpent || isLate || this.#schemas.isSpent || records.length >= this.#limit) break;
-        const failure = await this.#scan(lane, Math.ceil((1.5 * this.#limit) / (queue.length + 1)));
+        const countMax = Math.ceil((1.5 * this.#limit) / (queue.length + 1));
+        const [failure] = await Promise.all([this.#scan(lane, countMax), this.#readAhead(queue)]);
         if (failure !== undefined) return failed(failure);
       }
       this.#advance(lane);
@@ -203,6 +206,12 @@ export class Search {
         );
     }
     return ok(records);
+  }
+
+  /** Reads for the lane that will probably be scanned next, so that this thread and the worker do not wait for each other. */
+  async #readAhead(queue: readonly Lane[]): Promise<void> {
+    const lane = queue.findLast(({ match }) => match === undefined);
+    if (lane !== undefined) lane.readAhead ??= await this.#read(lane);
   }
 
   /** Negative if `a` comes first. A lane whose time is not known yet comes before all others. */
@@ -226,7 +235,8 @@ export class Search {
 
   /** Reads on in the lane, and gives it new stops. Returns an error only if the request must fail. */
   async #scan(lane: Lane, countMax: number): Promise<Failure | undefined> {
-    const read = await this.#read(lane);
+    const read = lane.readAhead ?? (await this.#read(lane));
+    lane.readAhead = undefined;
     const time = read.ok && read.value && this.#isBackward ? await this.#timeBefore(lane, read.value) : ok(lane.time ?? -1);
     if (!read.ok || !time.ok) {
       const { error } = (read.ok ? time : read) as { error: Failure };
@@ -243,7 +253,8 @@ export class Search {
     const scanned = await this.#scanWithSchemas({ ...task, countMax: Math.min((countMax + 8) * lane.scale, this.#limit) });
     if (!scanned.ok) return scanned.error;
     const { stops, json, failure } = scanned.value;
-    Object.assign(lane, { stops, json, failure, scale: Math.min(lane.scale * 4, scaleMax) });
+    // Where matches are rare, small reads only add round trips.
+    Object.assign(lane, { stops, json, failure, scale: json.length === 0 ? scaleMax : Math.min(lane.scale * 4, scaleMax) });
     this.#matchesSize += json.length;
     return undefined;
   }
@@ -255,15 +266,19 @@ export class Search {
   /** Scans, and scans again if the records have named schemas that were not loaded yet. */
   async #scanWithSchemas(task: Omit<ScanTask, 'schemas'>): Outcome<ScanResult> {
     const { records, requests } = this.#context;
-    for (;;) {
-      // The worker takes ownership of the batches.
-      const scanned = await records.scan({ ...task, batches: task.batches.slice(), schemas: this.#schemas.loaded });
+    const size = task.batches.length;
+    for (let { batches } = task; ; ) {
+      // The worker takes ownership of the batches' buffer.
+      const scanned = await records.scan({ ...task, batches, schemas: this.#schemas.loaded });
       if (!scanned.ok) return scanned;
-      this.scannedSize += Math.max(0, scanned.value.scannedSize - task.batches.length);
+      this.scannedSize += Math.max(0, scanned.value.scannedSize - size);
       requests.chargeTime(scanned.value.durationMs);
-      const hasNew = await this.#schemas.load(scanned.value.missingSchemas ?? []);
+      const { missing } = scanned.value;
+      if (missing === undefined) return scanned;
+      const hasNew = await this.#schemas.load(missing.schemas);
       if (!hasNew.ok) return hasNew;
       if (!hasNew.value) return scanned;
+      batches = missing.batches;
     }
   }
 

@@ -1,0 +1,54 @@
+// The spellings that a search treats as the same text: any case, composed or decomposed accents, and JSON escapes.
+// `bytesPattern` must know every way in which `folded` and `unescaped` can produce ASCII.
+
+/** Each level of JSON inside a JSON string adds a level of escapes. */
+export const escapeLevelsMax = 4;
+
+const escapedCharacters: Readonly<Record<string, string>> = { b: '\b', f: '\f', n: '\n', r: '\r', t: '\t' };
+
+/** Resolves one level of JSON escapes. The text need not be JSON, so that JSON inside a log line is found too. */
+export function unescaped(text: string): string {
+  if (!text.includes('\\')) return text;
+  return text.replace(/\\(?:u[\da-fA-F]{4}|["\\/bfnrt])/g, (found) =>
+    found.length > 2
+      ? String.fromCharCode(Number.parseInt(found.slice(2), 16))
+      : (escapedCharacters[found.charAt(1)] ?? found.charAt(1)),
+  );
+}
+
+/** Composes letters and their accents. That takes quadratic time for a long run of accents, which no language has. */
+export function composed(text: string): string {
+  return /[\u0300-\uffff]/.test(text) && !/\p{M}{32}/u.test(text) ? text.normalize() : text;
+}
+
+/** Converts to composed lower case. German, Greek and Turkish have letters for which `toLowerCase` is not enough. */
+export function folded(text: string): string {
+  const lower = text.toLowerCase();
+  if (!/[ß\u0131-\uffff]/.test(lower)) return lower;
+  return composed(
+    lower
+      .replaceAll('ß', 'ss')
+      .replaceAll('ς', 'σ')
+      .replace(/ı|i\u0307/g, 'i'),
+  );
+}
+
+/** The longest run, up to 16, of the ASCII characters in a folded text that JSON encoders do not escape. It may be empty. */
+export function plainRun(text: string): string {
+  return text.match(/[\w .@-]{1,16}/g)?.sort((a, b) => b.length - a.length)[0] ?? '';
+}
+
+/** The characters outside ASCII that fold into an ASCII letter. */
+const foldedInto = { i: '\u0130\u0131\u0307', k: '\u212a', s: '\u00df\u1e9e' };
+
+/**
+ * The source of a case-insensitive regular expression for UTF-8 that is read as Latin-1. It matches wherever the text may have
+ * some spelling of a `plainRun`, or more than `escapeLevelsMax` levels of escapes.
+ */
+export function bytesPattern(run: string): string {
+  const others = Object.entries(foldedInto)
+    .flatMap(([letter, characters]) => (run.includes(letter) ? [...characters] : []))
+    .flatMap((each) => [encodeURI(each).replaceAll('%', '\\x'), `u${each.charCodeAt(0).toString(16).padStart(4, '0')}`]);
+  const escapedPlainCharacter = 'u00(?:2[0de]|3\\d|[4-7])';
+  return [run.replaceAll('.', '\\.'), ...others, escapedPlainCharacter, '\\\\'.repeat(2 ** (escapeLevelsMax - 1))].join('|');
+}
