@@ -1,5 +1,5 @@
 // The spellings that a search treats as the same text: any case, composed or decomposed accents, and JSON escapes.
-// `bytesPattern` must know every way in which `folded` and `unescaped` can produce ASCII.
+// `hiddenRunPattern` must know every way in which `folded` and `unescaped` can produce ASCII.
 
 /** Each level of JSON inside a JSON string adds a level of escapes. */
 export const escapeLevelsMax = 4;
@@ -38,17 +38,9 @@ export function plainRun(text: string): string {
   return text.match(/[\w .@-]{1,16}/g)?.sort((a, b) => b.length - a.length)[0] ?? '';
 }
 
-/** The characters outside ASCII that fold into an ASCII letter. */
-const foldedInto = { i: '\u0130\u0131\u0307', k: '\u212a', s: '\u00df\u1e9e' };
-
 /**
- * The source of a case-insensitive regular expression for UTF-8 that is read as Latin-1. It matches wherever the text may have
- * some spelling of a `plainRun`, or more than `escapeLevelsMax` levels of escapes.
+ * Matches UTF-8, read as Latin-1, wherever a record may have a `plainRun` that its bytes lack. In order: İ, ı, a dot above, the Kelvin
+ * sign, ß and ẞ; their escapes; the escape of a plain character; too many levels of escapes; and a header that names a schema.
  */
-export function bytesPattern(run: string): string {
-  const others = Object.entries(foldedInto)
-    .flatMap(([letter, characters]) => (run.includes(letter) ? [...characters] : []))
-    .flatMap((each) => [encodeURI(each).replaceAll('%', '\\x'), `u${each.charCodeAt(0).toString(16).padStart(4, '0')}`]);
-  const escapedPlainCharacter = 'u00(?:2[0de]|3\\d|[4-7])';
-  return [run.replaceAll('.', '\\.'), ...others, escapedPlainCharacter, '\\\\'.repeat(2 ** (escapeLevelsMax - 1))].join('|');
-}
+export const hiddenRunPattern =
+  /\xc4[\xb0\xb1]|\xcc\x87|\xe2\x84\xaa|\xc3\x9f|\xe1\xba\x9e|u(?:013[01]|0307|212a|00df|1e9e|00(?:2[0de]|3\d|[4-7]))|\\{8}|_schema_id/gi;

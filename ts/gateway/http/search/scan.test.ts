@@ -2,7 +2,7 @@ import { concatBytes } from '@millrace/common/bytes';
 import { decodedSizeMax, parseQuery } from '@millrace/protocol/record-query';
 import { BatchPlan } from '@millrace/protocol/records/build';
 import { crc32c } from '@millrace/protocol/records/crc32c';
-import { bytesPattern, folded, plainRun } from '@millrace/protocol/search-text';
+import { folded, plainRun } from '@millrace/protocol/search-text';
 import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { type ScanPorts, scanBatches } from './scan.js';
@@ -131,8 +131,8 @@ test('the prefilter knows every character that folds into plain ASCII', () => {
     const character = String.fromCharCode(code);
     const run = plainRun(folded(character));
     if (run === '') continue;
-    for (const spelling of [character, escapeOf(character)])
-      expect(Buffer.from(spelling).toString('latin1')).toMatch(new RegExp(bytesPattern(run), 'i'));
+    const records = [character, escapeOf(character)].map((value) => ({ key: null, value, headers: [] }));
+    expect(scanAll(records, JSON.stringify(run)).offsets).toEqual([0, 1]);
   }
 });
 

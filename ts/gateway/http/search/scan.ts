@@ -1,7 +1,7 @@
 // Tests the records of one read against a search. It runs on the record pool's worker, so that no batch, value or schema can
 // stall a data thread. A scan stops at its deadline, and the tasks of other requests then get the worker.
 //
-// Most records are never decoded. One regular expression looks through a batch's bytes for text that every match must contain, and
+// Most records are never decoded. A prefilter looks through a batch's bytes for text that every match must contain, and
 // only the records in which it finds something are tested against the query.
 
 import { concatBytes } from '@millrace/common/bytes';
@@ -19,7 +19,7 @@ import { batchesOf } from '@millrace/protocol/records/batches';
 import type { BatchHeader } from '@millrace/protocol/records/header';
 import { recordAt } from '@millrace/protocol/records/iterate';
 import { absent, type RecordPlace, RecordScan } from '@millrace/protocol/records/scan';
-import { bytesPattern } from '@millrace/protocol/search-text';
+import { hiddenRunPattern } from '@millrace/protocol/search-text';
 import type { ScanResult, ScanStop, ScanTask } from '../ports.js';
 import { type Decompress, recordsIn, recordViewOf } from '../record-views.js';
 
@@ -61,17 +61,17 @@ export function scanBatches(task: ScanTask, ports: ScanPorts): ScanResult {
 
 /** Rules out records that can neither match a query nor count as undecoded, without allocating anything for them. */
 class Prefilter {
-  readonly #pattern: RegExp;
+  readonly #run: string;
   readonly #isField: boolean;
-  /** A piece of the batch with one character per byte, and its position in the batch. */
+  /** A piece of the batch in lower case with one character per byte, and its position in the batch. */
   #text = '';
   #from = 0;
-  /** The position in the batch at which the pattern next matches in the piece. */
-  #foundAt = -1;
+  /** The next positions in the piece of the run, and of something that may hide it. */
+  #runAt = -1;
+  #hiddenAt = -1;
 
   constructor({ run, isField }: NonNullable<RecordQuery['required']>) {
-    // A part with a schema has text that its bytes lack. The schema's ID is in a prefix, or in a header such as `__key_schema_id`.
-    this.#pattern = new RegExp(`${bytesPattern(run)}|_schema_id`, 'gi');
+    this.#run = run;
     this.#isField = isField;
   }
 
@@ -86,15 +86,21 @@ class Prefilter {
     if (mayHavePrefix(bytes, keyFrom, keyEnd) || mayHavePrefix(bytes, valueFrom, valueEnd)) return false;
     if (this.#isField && (valueEnd <= valueFrom || bytes[valueFrom] !== openingBrace)) return false;
     if (recordEnd > this.#from + this.#text.length) {
-      this.#text = byteString(bytes.subarray(keyFrom, recordEnd + pieceSize));
+      this.#text = byteString(bytes.subarray(keyFrom, recordEnd + pieceSize)).toLowerCase();
       this.#from = keyFrom;
-      this.#foundAt = -1;
+      this.#runAt = -1;
+      this.#hiddenAt = -1;
     }
-    if (this.#foundAt < keyFrom) {
-      this.#pattern.lastIndex = keyFrom - this.#from;
-      this.#foundAt = this.#from + (this.#pattern.exec(this.#text)?.index ?? this.#text.length);
+    const start = keyFrom - this.#from;
+    if (this.#runAt < start) {
+      const at = this.#text.indexOf(this.#run, start);
+      this.#runAt = at < 0 ? this.#text.length : at;
     }
-    return this.#foundAt >= recordEnd;
+    if (this.#hiddenAt < start) {
+      hiddenRunPattern.lastIndex = start;
+      this.#hiddenAt = hiddenRunPattern.exec(this.#text)?.index ?? this.#text.length;
+    }
+    return this.#from + Math.min(this.#runAt, this.#hiddenAt) >= recordEnd;
   }
 }
 
