@@ -83,11 +83,13 @@ export async function loadHistory(
   client: Client,
   topic: string,
   end: number,
-  options: Pick<ConsumerOptions, 'filter' | 'sampleMs'>,
+  options: Pick<ConsumerOptions<unknown, unknown>, 'filter' | 'sampleMs'>,
 ) {
   const values: number[] = [];
   const consumer = client.consumer({ topics: [topic], from: 'beginning', ...options, ...asText });
-  const running = consumer.run({ eachMessage: ({ value }) => values.push(Number(value)) });
+  const running = (async () => {
+    for await (const { value } of consumer) values.push(Number(value));
+  })();
   await expect.poll(() => consumer.position(topic, 0)?.offset, patience).toBe(end);
   await Promise.all([consumer.close(), running]);
   return values;

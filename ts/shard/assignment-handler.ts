@@ -120,13 +120,14 @@ export class AssignmentHandler {
   #configure(hosted: HostedPartition): void {
     const [partition, settings] = [this.#byName.get(partitionIdKey(hosted)), hosted.tiering];
     if (partition === undefined) return;
-    this.#keyIndexes.configure(partition, hosted.keyIndex);
     if (settings === undefined) partition.tier = undefined;
     else if (partition.tier !== undefined) partition.tier.settings = settings;
     else {
       partition.tier = new TieredLog(this.#store, partition.handle, settings);
       partition.logStart = 0;
     }
+    // This comes last, or the index would drop its entries for tiered records.
+    this.#keyIndexes.configure(partition, hosted.keyIndex);
   }
 
   handleOf(name: PartitionName): number | undefined {

@@ -7,6 +7,7 @@ use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::compression::{decompress, Compression, Decompressor};
 use crate::protocol::records::decode::{split_payload, RecordError};
 use crate::protocol::records::key_set::{KeySet, KEY_SIZE_MAX};
+use crate::protocol::records::prefilter::Prefilter;
 use crate::protocol::records::recompress::recompress;
 use crate::protocol::records::rules::{KeyLimit, TopicRules, Violation};
 use crate::protocol::records::scan::{RecordScanner, RecordSummary, DECOMPRESSED_SIZE_MAX};
@@ -18,6 +19,23 @@ use napi_derive::napi;
 #[napi(js_name = "crc32c")]
 pub fn crc32c(bytes: &[u8]) -> u32 {
     guarded(|| crate::protocol::records::crc32c::crc32c(bytes))
+}
+
+/// See `Prefilter`. Returns null if there are `count` records and all are ruled out.
+#[napi]
+pub fn prefilter_records(
+    records: &[u8],
+    count: u32,
+    text: String,
+    is_field: bool,
+    size_max: u32,
+    headers_max: u32,
+) -> Option<Uint8Array> {
+    guarded(|| {
+        let prefilter =
+            Prefilter { text: text.as_bytes(), is_field, size_max: size_max as usize, headers_max: headers_max as usize };
+        Some(prefilter.mask(records)).filter(|mask| mask.contains(&1) || mask.len() != count as usize).map(Into::into)
+    })
 }
 
 /// Copies `source` into `target` at offset `at`. V8 copies into shared memory byte by byte, five times slower, unless both

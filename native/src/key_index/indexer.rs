@@ -19,6 +19,8 @@ const QUIET_MERGE_FACTOR: u64 = 8;
 const MERGE_INPUTS_MAX: usize = 64;
 /// A merge holds up the shard's other indexes, and needs the disk space of its inputs once more.
 const MERGE_SIZE_MAX: u64 = 1 << 30;
+/// The runs for records that are only in tiered storage may take as much space as the local log, or this much.
+const TIERED_SIZE_MIN: u64 = 1 << 30;
 
 #[derive(Default)]
 pub struct Indexer {
@@ -109,6 +111,10 @@ impl Indexer {
             let has_gap = range_of(runs).end < log.start || range_of(runs).start > log.start;
             let expired_count = runs.partition_point(|run| has_gap || run.extent.next <= log.earliest);
             self.obsolete.extend(paths_of(runs.drain(..expired_count)));
+        }
+        let tiered = &self.runs[..self.runs.partition_point(|run| run.extent.next <= log.start)];
+        if tiered.iter().map(|run| run.size()).sum::<u64>() > TIERED_SIZE_MIN.max(log.size_after(None)) {
+            self.obsolete.extend(paths_of(self.runs.drain(..1)));
         }
         if self.runs.first().is_some_and(|run| run.extent.generation != log.compaction.generation) {
             if self.outdated.is_empty() {

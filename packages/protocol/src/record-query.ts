@@ -64,7 +64,7 @@ export const decodedSizeMax = 2 << 20;
 /** How many strings in one value are parsed as JSON. */
 const nestedCountMax = 256;
 
-export const openingBrace = 0x7b;
+const openingBrace = 0x7b;
 
 const encoder = new TextEncoder();
 const textDecoder = new TextDecoder('utf-8', { ignoreBOM: true });

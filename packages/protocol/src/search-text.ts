@@ -1,5 +1,5 @@
 // The spellings that a search treats as the same text: any case, composed or decomposed accents, and JSON escapes.
-// `hiddenRunPattern` must know every way in which `folded` and `unescaped` can produce ASCII.
+// native/src/protocol/records/prefilter.rs must know every way in which `folded` and `unescaped` can produce ASCII.
 
 /** Each level of JSON inside a JSON string adds a level of escapes. */
 export const escapeLevelsMax = 4;
@@ -37,10 +37,3 @@ export function folded(text: string): string {
 export function plainRun(text: string): string {
   return text.match(/[\w .@-]{1,16}/g)?.sort((a, b) => b.length - a.length)[0] ?? '';
 }
-
-/**
- * Matches UTF-8, read as Latin-1, wherever a record may have a `plainRun` that its bytes lack. In order: İ, ı, a dot above, the Kelvin
- * sign, ß and ẞ; their escapes; the escape of a plain character; too many levels of escapes; and a header that names a schema.
- */
-export const hiddenRunPattern =
-  /\xc4[\xb0\xb1]|\xcc\x87|\xe2\x84\xaa|\xc3\x9f|\xe1\xba\x9e|u(?:013[01]|0307|212a|00df|1e9e|00(?:2[0de]|3\d|[4-7]))|\\{8}|_schema_id/gi;

@@ -42,7 +42,7 @@ beforeAll(async () => {
   await first.admin.createTopic('t', { partitions: 1, replicationFactor: 2, configs: { 'min.insync.replicas': '1' } });
   const topic = await first.admin.describeTopic('t');
   await first.close();
-  topicId = topic.id;
+  topicId = topic.topicId;
   [leader = 0, follower = 0] = topic.partitions[0]?.replicas ?? [];
   outsider = 6 - leader - follower;
   client = await connect(cluster.node(outsider).gateway, { directConnections: false });
@@ -113,7 +113,7 @@ test('reads are right while the index is damaged, and it is built again', async 
 test('the first reads after a failover use the index', async () => {
   await cluster.node(leader).kill('SIGKILL');
   alive = [follower, outsider];
-  await expect.poll(async () => (await client.admin.describeTopic('t')).partitions[0]?.leader, patience).toBe(follower);
+  await expect.poll(async () => (await client.admin.describeTopic('t')).partitions[0]?.leaderId, patience).toBe(follower);
   await expectCheapReads();
 });
 

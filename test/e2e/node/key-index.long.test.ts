@@ -1,4 +1,3 @@
-import { readFileSync } from 'node:fs';
 import { connect } from '@millrace/client';
 import { afterAll, expect, test } from 'vitest';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
@@ -25,7 +24,7 @@ test('a table and a chart cost at most three times as much in a topic of a milli
   let node = await startNode(data, options);
   let client = await connect(node.gateway);
   await client.admin.createTopic('t', { partitions: 1, configs: { durability: 'buffered' } });
-  const { id } = await client.admin.describeTopic('t');
+  const { topicId: id } = await client.admin.describeTopic('t');
   const chart = { filter: { keys: ['v7-chart'] }, sampleMs: 1000 };
   const costsAt = async (end: number) => ({
     table: await costOf([node], async () => expect((await loadTable(client, 't', 'v5-ann/')).size).toBe(10)),
@@ -39,12 +38,10 @@ test('a table and a chart cost at most three times as much in a topic of a milli
   await fill(node.kafka, 't', [small, large], keyOf);
   await indexed(data, id, large);
   const grown = await costsAt(large);
-  const peakSize = 1024 * Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${node.pid}/status`, 'utf8'))?.[1]);
   await Promise.all([client.destroy(), node.kill('SIGKILL')]);
   node = await startNode(data, options);
   client = await connect(node.gateway);
   const restarted = await costsAt(large);
-  console.log({ before, grown, restarted, peakSize });
   for (const { table, chart } of [grown, restarted])
     expect(Math.max(table / before.table, chart / before.chart)).toBeLessThanOrEqual(3);
 

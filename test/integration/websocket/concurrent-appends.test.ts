@@ -11,6 +11,7 @@ import { Tails } from '../../../ts/gateway/partitions/tails.js';
 import { Deadlines } from '../../../ts/gateway/requests/deadlines.js';
 import type { ReadResult, SubmitStatus } from '../../../ts/model/ports.js';
 import { MemoryBudget } from '../../../ts/rpc/ring/memory-budget.js';
+import { keyReads } from '../../support/gateway/cursor-options.js';
 import { localLeaders } from '../../support/gateway/local-leaders.js';
 import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
 import { MemoryShard } from '../../support/gateway/memory-shard.js';
@@ -76,7 +77,7 @@ test('a waiting fetch counts data appended during its read', () => {
     shard.delayedResults.shift()?.();
     shard.runAll();
   };
-  fetchPartition({ leaders, fetch }, { ...where, sizeMax: 1000, sizeMin: 300, waitMs: 30_000 }, (fetched) =>
+  fetchPartition({ leaders, keyReads, fetch }, { ...where, sizeMax: 1000, sizeMin: 300, waitMs: 30_000 }, (fetched) =>
     results.push(fetched),
   );
   completeRead();
@@ -96,7 +97,7 @@ test('a WebSocket fetch is served while Kafka clients hold all fetch memory, als
   const { shard, leaders, store, partition } = harness();
   const memory = new MemoryBudget(1000);
   memory.reserve(1000, () => undefined);
-  const operations = { leaders, fetch: new Fetch(portsOf(memory)) };
+  const operations = { leaders, keyReads, fetch: new Fetch(portsOf(memory)) };
   const results: Result<Fetched, Failure>[] = [];
   const where = {
     topic: 't',

@@ -26,7 +26,7 @@ import { ResponseBatcher } from '../../../ts/gateway/websocket/response-batcher.
 import { noServices } from '../../../ts/model/services.js';
 import { MemoryBudget } from '../../../ts/rpc/ring/memory-budget.js';
 import { quietAuthorization } from '../../support/gateway/authorization.js';
-import { cursorOptions } from '../../support/gateway/cursor-options.js';
+import { cursorOptions, keyReads } from '../../support/gateway/cursor-options.js';
 import { localLeaders, quietFollowerReads } from '../../support/gateway/local-leaders.js';
 import { quietLoginOperations } from '../../support/gateway/login.js';
 import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
@@ -132,6 +132,7 @@ class Harness implements Socket {
       heldMessages: new Budget(0),
       scheduler: quietScheduler({ cluster, clock }),
       operations: {
+        keyReads,
         ...quietLoginOperations(cluster, cluster.commands, clock),
         ...quietAuthorization(cluster.security, cluster.commands),
         administrationRefusal: () => undefined,

@@ -12,7 +12,7 @@ import { type Frame, frameOf } from '../../../ts/gateway/sockets/frame.js';
 import { Flow, SendBudget, type SocketWriter } from '../../../ts/gateway/subscriptions/backpressure.js';
 import { ConnectionSubscriptions, Subscriptions } from '../../../ts/gateway/subscriptions/subscriptions.js';
 import { MemoryBudget } from '../../../ts/rpc/ring/memory-budget.js';
-import { cursorOptions } from '../../support/gateway/cursor-options.js';
+import { cursorOptions, keyReads } from '../../support/gateway/cursor-options.js';
 import { localLeaders, quietFollowerReads } from '../../support/gateway/local-leaders.js';
 import { ManualClock, MemoryCluster } from '../../support/gateway/memory-cluster.js';
 import { MemoryShard } from '../../support/gateway/memory-shard.js';
@@ -109,6 +109,7 @@ export class IsolationHarness {
   readonly sendBudget: SendBudget;
   readonly subscriptions: Subscriptions;
   readonly fetch: Fetch;
+  readonly keyReads = keyReads;
   readonly subscribers: Subscriber[] = [];
   readonly problems: string[] = [];
   /** The model: what has become of the record at each offset. */

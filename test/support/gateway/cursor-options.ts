@@ -2,7 +2,8 @@ import type { KeyReads } from '../../../ts/gateway/partitions/key-reads.js';
 import { recordWork } from '../../../ts/native/codec.js';
 import type { CursorSettings } from '../../../ts/native/cursors.js';
 
-const keyReads: Pick<KeyReads, 'select'> = {
+/** Reads by key without telling the cluster. */
+export const keyReads: Pick<KeyReads, 'select'> = {
   select: ({ calls, route }, query, done) => calls.call((port, respond) => port.select(route.handle, query, respond), done),
 };
 

@@ -48,6 +48,7 @@ import { watchDoorbell } from '../../../ts/native/wakeup.js';
 import { MemoryBudget } from '../../../ts/rpc/ring/memory-budget.js';
 import { FakeGroupCluster } from '../fake-group-cluster.js';
 import { quietAuthorization } from '../gateway/authorization.js';
+import { keyReads } from '../gateway/cursor-options.js';
 import { localLeaders, quietFollowerReads } from '../gateway/local-leaders.js';
 import { quietLoginOperations } from '../gateway/login.js';
 import { newProduce } from '../gateway/produce-operation.js';
@@ -184,6 +185,7 @@ export class KafkaHarness implements Peer {
     const transactions = new Transactions({ leaders, commands, coordinators: [] });
     const hosts = links.map((): ShareHost => ({ send: (_call, done) => done(failed({ error: 'not-leader' })) }));
     this.operations = {
+      keyReads,
       routing,
       leaders,
       followerReads: quietFollowerReads(routing),

@@ -36,7 +36,7 @@ export interface Operations {
   readonly routing: Routing;
   readonly leaders: Leaders;
   readonly followerReads: FollowerReads;
-  readonly keyReads: KeyReads;
+  readonly keyReads: Pick<KeyReads, 'select'>;
   readonly commands: ClusterCommands;
   readonly nodeCommands: NodeCommands;
   readonly services: ServiceCaller;

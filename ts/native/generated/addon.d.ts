@@ -114,6 +114,8 @@ export interface Addon {
   parseRequestHead(bytes: Uint8Array): RequestHead | null
   /** Pins the calling thread to one core. Returns an error message on failure. */
   pinToCore(core: number): string | null
+  /** See `Prefilter`. Returns null if there are `count` records and all are ruled out. */
+  prefilterRecords(records: Uint8Array, count: number, text: string, isField: boolean, sizeMax: number, headersMax: number): Uint8Array | null
   probeDirectory(path: string): BindingDirectory
   /** Opens the socket backend that the Kafka listener would use. */
   probeSockets(): BindingSockets
@@ -132,6 +134,8 @@ export interface Addon {
    * number more than `elements_max` with their headers.
    */
   scanCost(batch: Uint8Array, sizeMax: number, elementsMax: number): number
+  /** Returns the result if it needs no other thread, and otherwise passes it to `done` later. */
+  selectByKey(id: number, request: KeyQuery, done: (arg: KeyRead) => void): KeyRead | null
   /** Limits the bytes that all passes together read and write per second, including the running ones. Null means no limit. */
   setCleanerIoRate(bytesPerSecond?: number | undefined | null): void
   /**
@@ -257,16 +261,13 @@ export interface BindingCursors {
   addBatches(feed: number, from: number, range: BatchRange, bytes: Uint8Array): void
   endFeedRead(feed: number, hasFailed: boolean): void
   breakFeed(id: number): void
-  setLatestUse(feed: number, name: 'none' | 'idle' | 'active'): void
   openCursor(id: number, subscription: number, feed: number, startEnd: number): void
   startCursor(id: number, next: number, pushedNext: number): void
   endRead(cursor: number, sentSize: number): void
   flushCursor(id: number): void
   closeCursor(id: number): CursorPosition
-  isCovered(cursor: number): boolean
   scanForFeed(feed: number): BindingScan
-  scanOlder(feed: number, fromMin: number, span: number): BindingScan
-  scanForCursor(cursor: number, sizeMax: number): BindingScan
+  scanForCursor(cursor: number, sizeMax: number, sampleMs: number, sampledUntil: number): BindingScan
   /** Only for cursors without a fast path. Returns when it must be called again, if at all: `now_ms` means that work is left. */
   run(nowMs: number, room: number): number | null
   takeEvents(): ReadonlyArray<CursorEvent>
@@ -683,11 +684,9 @@ export interface BindingRoundTrip {
 export interface BindingScan {
   /** Returns `None` for a pause. `decompressed` matters only after the step that asked for it. */
   step(batches: Uint8Array, decompressed: Uint8Array): ScanStep | null
-  onRead(range: BatchRange, size: number, hasGaps: boolean): void
-  onEmptyRead(end: number): void
-  nextSpan(): number | null
+  onRead(range: BatchRange, hasGaps: boolean): void
   /** `pushed_next` is where the cursor's last push ended. */
-  caughtUp(pushedNext: number, nowMs: number): CaughtUp
+  finish(pushedNext: number, nowMs: number, emptyUntil?: number | undefined | null): CaughtUp
   /** Frees the scan's memory without waiting for the garbage collector. */
   close(): void
 }
@@ -756,6 +755,11 @@ export interface BindingStore {
   forgetReleased(requestId: number, topic: string, index: number): Failure | null
   /** On the new owner, once the previous one has forgotten the partition: lets it be deleted or moved again. */
   endHandover(topic: string, index: number): Failure | null
+  /** Opens the partition's index if need be, and lets it catch up with the log. Null if the log cannot be read at present. */
+  updateKeyIndex(partition: number, nowMs: number): KeyIndexStatus | null
+  /** Must be called before the partition's handle can be reused. */
+  closeKeyIndex(partition: number, deletesFiles: boolean): void
+  keyIndexCounters(): KeyIndexCounters
   /** Starts to verify about `size_max` bytes of a segment. Returns false if the store is closed. */
   checkSegment(partition: number, requestId: number, from: ScrubCursor, sizeMax: number): boolean
   /** Starts to read batches for another replica. Returns false if the store is closed. */
@@ -1007,6 +1011,7 @@ export type BindingWhenFull =
 
 export interface CaughtUp {
   readonly pushes: ReadonlyArray<CursorPush>
+  readonly tooLarge?: number
   readonly scannedSize: number
 }
 
@@ -1072,7 +1077,7 @@ export interface ConsensusState {
   readonly hasOutdatedSnapshot: boolean
 }
 
-/** The counts since the last call, and the current size of the whole node's latest values. */
+/** The counts since the last call, and the current size of the latest values that wait. */
 export interface CursorCounters {
   readonly publishes: number
   readonly publishedSize: number
@@ -1266,11 +1271,49 @@ export interface InvalidRecord {
   readonly key?: string
 }
 
+export interface KeyIndexCounters {
+  readonly readSize: number
+  readonly failuresCount: number
+}
+
+/** Sizes are in bytes. */
+export interface KeyIndexStatus {
+  /** Valid on every thread of the process. */
+  readonly id: number
+  readonly size: number
+  readonly unindexedSize: number
+}
+
 /** The keys and prefixes have one character per byte. */
 export interface KeyLimit {
   readonly keys: ReadonlyArray<string>
   readonly prefixes: ReadonlyArray<string>
   readonly recordSizeMax: number
+}
+
+/** See `KeyQuery` in ts/model/ports.ts. The strings have one character for each byte. */
+export interface KeyQuery {
+  readonly keys?: ReadonlyArray<string>
+  readonly prefixes?: ReadonlyArray<string>
+  readonly isCommitted: boolean
+  readonly isLatest: boolean
+  /** 0 means no sampling. */
+  readonly sampleMs: number
+  readonly sampledFrom: number
+  readonly from: number
+  readonly until: number
+  readonly sizeMax: number
+}
+
+/** See `KeyRead` in ts/model/ports.ts. */
+export interface KeyRead {
+  readonly range?: BatchRange
+  readonly bytes?: Uint8Array
+  readonly isCompacted: boolean
+  readonly isIsolated: boolean
+  readonly indexStart: number
+  readonly indexEnd: number
+  readonly durationMs: number
 }
 
 /** A listening socket. */
@@ -1603,9 +1646,10 @@ export interface Role {
 
 /** See `ScanStep`. */
 export interface ScanStep {
-  readonly kind: 'read' | 'decompress' | 'done' | 'full' | 'damaged' | 'too-large'
+  readonly kind: 'read' | 'decompress' | 'done' | 'damaged'
   /** An offset, or the position of the batch to decompress. */
   readonly at: number
+  /** The number of offsets that are wanted, or the size of the batch. */
   readonly size: number
   readonly reason: string
 }

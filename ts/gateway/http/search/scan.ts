@@ -7,19 +7,12 @@
 import { concatBytes } from '@millrace/common/bytes';
 import type { Failure } from '@millrace/protocol/errors';
 import { byteString, filterLimits, hasKey } from '@millrace/protocol/record-filter';
-import {
-  decodedSizeMax,
-  openingBrace,
-  parseQuery,
-  type QueriedRecord,
-  type QueryDecoder,
-  type RecordQuery,
-} from '@millrace/protocol/record-query';
+import { parseQuery, type QueriedRecord, type QueryDecoder, type RecordQuery } from '@millrace/protocol/record-query';
 import { batchesOf } from '@millrace/protocol/records/batches';
 import type { BatchHeader } from '@millrace/protocol/records/header';
 import { recordAt } from '@millrace/protocol/records/iterate';
 import { absent, type RecordPlace, RecordScan } from '@millrace/protocol/records/scan';
-import { hiddenRunPattern } from '@millrace/protocol/search-text';
+import { prefilter } from '../../../native/prefilter.js';
 import type { ScanResult, ScanStop, ScanTask } from '../ports.js';
 import { type Decompress, recordsIn, recordViewOf } from '../record-views.js';
 
@@ -36,8 +29,6 @@ const scannedSizeMax = 16 << 20;
 const jsonSizeMax = 256 << 10;
 /** The offsets of one batch that a scan considers. A small compressed batch can hold millions of records. */
 const windowLength = 1 << 16;
-/** The prefilter copies this many bytes of a batch at a time. */
-const pieceSize = 64 << 10;
 
 interface Batch {
   readonly header: BatchHeader;
@@ -59,91 +50,10 @@ export function scanBatches(task: ScanTask, ports: ScanPorts): ScanResult {
   return new Scan(task, ports).run();
 }
 
-/** Rules out records that can neither match a query nor count as undecoded, without allocating anything for them. */
-class Prefilter {
-  readonly #run: string;
-  readonly #isField: boolean;
-  /** A piece of the batch in lower case with one character per byte, and its position in the batch. */
-  #text = '';
-  #from = 0;
-  /** The next positions in the piece of the run, and of something that may hide it. */
-  #runAt = -1;
-  #hiddenAt = -1;
-
-  constructor({ run, isField }: NonNullable<RecordQuery['required']>) {
-    this.#run = run;
-    this.#isField = isField;
-  }
-
-  startBatch(): void {
-    this.#text = '';
-    this.#from = 0;
-  }
-
-  /** The records of a batch must be passed in order. */
-  rulesOut({ bytes, keyFrom, keyEnd, valueFrom, valueEnd, recordEnd, headersCount }: RecordPlace): boolean {
-    if (recordEnd - keyFrom > decodedSizeMax || headersCount > filterLimits.recordHeadersMax) return false;
-    if (mayHavePrefix(bytes, keyFrom, keyEnd) || mayHavePrefix(bytes, valueFrom, valueEnd)) return false;
-    if (this.#isField && (valueEnd <= valueFrom || bytes[valueFrom] !== openingBrace)) return false;
-    if (recordEnd > this.#from + this.#text.length) {
-      this.#text = byteString(bytes.subarray(keyFrom, recordEnd + pieceSize)).toLowerCase();
-      this.#from = keyFrom;
-      this.#runAt = -1;
-      this.#hiddenAt = -1;
-    }
-    const start = keyFrom - this.#from;
-    if (this.#runAt < start) {
-      const at = this.#text.indexOf(this.#run, start);
-      this.#runAt = at < 0 ? this.#text.length : at;
-    }
-    if (this.#hiddenAt < start) {
-      hiddenRunPattern.lastIndex = start;
-      this.#hiddenAt = hiddenRunPattern.exec(this.#text)?.index ?? this.#text.length;
-    }
-    return this.#from + Math.min(this.#runAt, this.#hiddenAt) >= recordEnd;
-  }
-}
-
-/** Whether a key or value starts like a schema ID or GUID. */
-const mayHavePrefix = (bytes: Uint8Array, from: number, end: number) => from < end && (bytes[from] as number) <= 1;
-
-/** Spreading the scan would take several times as long. */
-function placeOf(scan: RecordScan): RecordPlace {
-  const {
-    bytes,
-    offset,
-    timestamp,
-    bodyFrom,
-    recordEnd,
-    keyFrom,
-    keyEnd,
-    valueFrom,
-    valueEnd,
-    headersFrom,
-    headersCount,
-    problem,
-  } = scan;
-  return {
-    bytes,
-    offset,
-    timestamp,
-    bodyFrom,
-    recordEnd,
-    keyFrom,
-    keyEnd,
-    valueFrom,
-    valueEnd,
-    headersFrom,
-    headersCount,
-    problem,
-  };
-}
-
 class Scan implements QueryDecoder {
   readonly #task: ScanTask;
   readonly #ports: ScanPorts;
   readonly #query: RecordQuery;
-  readonly #prefilter: Prefilter | undefined;
   readonly #startedMs: number;
   readonly #stops: ScanStop[] = [];
   readonly #json: Uint8Array[] = [];
@@ -162,7 +72,6 @@ class Scan implements QueryDecoder {
     this.#task = task;
     this.#ports = ports;
     this.#query = parseQuery(task.query);
-    this.#prefilter = this.#query.required && new Prefilter(this.#query.required);
     this.#startedMs = ports.monotonicMs();
     this.#next = task.isBackward ? task.end : task.start;
   }
@@ -230,7 +139,9 @@ class Scan implements QueryDecoder {
     const { isBackward } = this.#task;
     const start = Math.max(this.#task.start, batch.header.baseOffset);
     const end = Math.min(this.#task.end, batch.header.lastOffset + 1);
-    const [low, high] = isBackward ? [Math.max(start, end - windowLength), end] : [start, Math.min(end, start + windowLength)];
+    // A batch from the key index has few records for its offsets.
+    const length = batch.header.recordsCount > windowLength ? windowLength : end - start;
+    const [low, high] = isBackward ? [Math.max(start, end - length), end] : [start, Math.min(end, start + length)];
     const found = this.#candidates(batch, low, high);
     if ('error' in found) {
       this.#failure = found;
@@ -263,17 +174,28 @@ class Scan implements QueryDecoder {
     this.#scannedSize += records.value.length;
     const candidates: Candidate[] = [];
     const scan = new RecordScan(header, records.value, 'validated');
-    this.#prefilter?.startBatch();
+    const mask = this.#query.required && prefilter(records.value, header.recordsCount, this.#query.required);
+    const isWhole = low === header.baseOffset && high > header.lastOffset && header.maxTimestamp <= this.#task.futureMs;
+    if (mask === null && isWhole && scan.next())
+      return {
+        candidates: [],
+        firstTime: this.#later(timeBefore, scan.timestamp),
+        lastTime: this.#later(timeBefore, header.maxTimestamp),
+      };
+    const mayMatch = (index: number) =>
+      mask !== null &&
+      mask?.[index] !== 0 &&
+      scan.timestamp >= fromMs &&
+      scan.timestamp < toMs &&
+      (keys === undefined ||
+        (scan.keyEnd !== absent && hasKey(keys, byteString(scan.bytes.subarray(scan.keyFrom, scan.keyEnd)))));
     let time = timeBefore;
     let firstTime: number | undefined;
-    while (scan.next() && scan.offset < high) {
+    for (let index = 0; scan.next() && scan.offset < high; index++) {
       time = this.#later(time, scan.timestamp);
       if (scan.offset < low) continue;
       firstTime ??= time;
-      if (scan.timestamp < fromMs || scan.timestamp >= toMs || this.#prefilter?.rulesOut(scan)) continue;
-      const { keyFrom, keyEnd } = scan;
-      if (keys === undefined || (keyEnd !== absent && hasKey(keys, byteString(scan.bytes.subarray(keyFrom, keyEnd)))))
-        candidates.push({ place: placeOf(scan), time });
+      if (mayMatch(index)) candidates.push({ place: Object.assign({}, scan), time });
     }
     if (scan.problem !== undefined)
       return damaged({ error: 'corrupt-log', message: `its records are invalid (${scan.problem})` });
