@@ -17,8 +17,8 @@ use crate::storage::types::Offset;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// A new run ends after this many bytes of log, or aborted transactions, so that other replicas get their turn.
-const READ_SIZE_MAX: u64 = 64 << 20;
+/// A new run ends after this many bytes read and decoded, or aborted transactions, so that other replicas get their turn.
+const READ_SIZE_MAX: u64 = 128 << 20;
 const ABORTED_MAX: usize = 1 << 16;
 /// Compaction can triple the size of a batch's records by adding delete horizons.
 const RECORDS_SIZE_MAX: usize = 3 * DECOMPRESSED_SIZE_MAX;
@@ -93,7 +93,7 @@ impl Builder {
                 return Err(DAMAGED);
             }
             let is_new = header.next_offset() > self.unread.start.signed();
-            self.add_batch(&header, file.read(disk, position, header.size as usize)?, position)?;
+            disk.read_size += self.add_batch(&header, file.read(disk, position, header.size as usize)?, position)?;
             if self.unread.start.signed() >= header.next_offset() {
                 position += u64::from(header.size);
             }
@@ -106,8 +106,8 @@ impl Builder {
         Ok(())
     }
 
-    /// Stops within the batch if the memory is full.
-    fn add_batch(&mut self, header: &BatchHeader, batch: &[u8], position: u64) -> IoResult<()> {
+    /// Stops within the batch if the memory is full. Returns the bytes decoded.
+    fn add_batch(&mut self, header: &BatchHeader, batch: &[u8], position: u64) -> IoResult<u64> {
         let position = u32::try_from(position + u64::from(header.size)).map_err(|_| DAMAGED)? - header.size;
         let (is_aborted, crc) = (self.aborted.covers(header), crc32c(&batch[..HEADER_SIZE]));
         let of_batch = Posting { position, size: header.size, crc, is_compressed: true, is_aborted, ..Posting::default() };
@@ -121,9 +121,10 @@ impl Builder {
                 }
                 entries.add(key, posting)
             });
-        self.unread.start = walked.ok_or(DAMAGED).inspect_err(|_| entries.postings.truncate(count))?.next();
+        let mut walk = walked.ok_or(DAMAGED).inspect_err(|_| entries.postings.truncate(count))?;
+        self.unread.start = walk.next();
         self.has_transactions |= header.attributes.is_transactional();
-        Ok(())
+        Ok(walk.take_decoded_size() as u64)
     }
 }
 

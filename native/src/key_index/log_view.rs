@@ -76,9 +76,9 @@ impl LogView {
         !run.is_damaged() && end <= self.log_end && (end <= self.start || self.epoch_before(end) == epoch)
     }
 
-    /// The size of the cleaner's segments. A crash can undo a swap, and another pass can then reuse its generation.
+    /// The size of the cleaner's last segment. A crash can undo a swap, and another pass can then reuse its generation.
     pub(super) fn cleaned_size(&self) -> u64 {
-        self.segments.iter().filter(|segment| segment.generation != Generation::APPENDED).map(|segment| segment.size).sum()
+        self.segments.iter().rfind(|segment| segment.generation != Generation::APPENDED).map_or(0, |segment| segment.size)
     }
 
     /// The index of the segment that has the offset, or else of the first one.

@@ -14,8 +14,9 @@ use std::sync::Arc;
 
 /// A pass gives up when it has visited this many chunks and postings for each offset in its range, because a scan of the log is then cheaper.
 const VISITS_PER_OFFSET: u64 = 32;
-const PLANS_MAX: usize = 256;
-const PLANS_SIZE_MAX: usize = 8 << 20;
+/// A history that needs many passes gives up sooner. Its scan reads at most this many records for each that it returns.
+const OFFSETS_PER_HISTORY_VISIT: u64 = 16;
+const PLANS_MAX: usize = 32;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Query {
@@ -50,7 +51,7 @@ pub struct Plan {
     until: Offset,
     pub range: Range<Offset>,
     /// `None` if the range is to be scanned.
-    pub postings: Option<Vec<Posting>>,
+    postings: Option<Vec<Posting>>,
 }
 
 impl Plan {
@@ -63,6 +64,23 @@ impl Plan {
         postings.sort_unstable_by_key(|posting| posting.offset);
         postings.shrink_to_fit();
         Ok(Self { until, range, postings: is_complete.then_some(postings) })
+    }
+
+    /// The postings from this offset on.
+    pub fn postings_from(&self, from: Offset) -> Option<&[Posting]> {
+        self.postings.as_ref().map(|postings| &postings[postings.partition_point(|posting| posting.offset < from)..])
+    }
+
+    fn count(&self) -> usize {
+        self.postings.as_ref().map_or(0, Vec::len)
+    }
+
+    /// A plan of at most half the size that starts at `from`.
+    fn halved(&self, from: Offset) -> Self {
+        let postings = self.postings_from(from).expect("the plan has postings");
+        let (kept, dropped) = postings.split_at(postings.len().min(self.count() / 2));
+        let end = dropped.first().map_or(self.range.end, |posting| posting.offset);
+        Self { until: self.until, range: from..end, postings: Some(kept.to_vec()) }
     }
 }
 
@@ -102,7 +120,11 @@ impl Pass<'_> {
     }
 
     fn is_too_costly(&self) -> bool {
-        self.visits_count / VISITS_PER_OFFSET > self.range.end - self.range.start
+        let length = self.range.end - self.range.start;
+        let is_long_history =
+            !self.query.is_latest && self.query.sampling.is_none() && self.visits_count > 8 * self.postings_max as u64;
+        self.visits_count
+            > if is_long_history { length / OFFSETS_PER_HISTORY_VISIT } else { length.saturating_mul(VISITS_PER_OFFSET) }
     }
 
     /// Visits the key's postings from the newest, for as long as any may be wanted.
@@ -146,9 +168,17 @@ impl Pass<'_> {
 /// An index's number, the generation of its runs, and the truncation count of its log. A plan is valid while these stay the same.
 pub type Version = (u64, Generation, u32);
 
+struct KeptPlan {
+    version: Version,
+    query: Query,
+    plan: Arc<Plan>,
+    /// Where its last page started.
+    read_from: Offset,
+}
+
 /// The plans of one shard, with the most recently used last.
 #[derive(Default)]
-pub struct Plans(VecDeque<(Version, Query, Arc<Plan>)>);
+pub struct Plans(VecDeque<KeptPlan>);
 
 impl Plans {
     /// A plan from before the index grew serves only the readers that are part of the way through it.
@@ -157,19 +187,21 @@ impl Plans {
             plan.range.contains(&range.start)
                 && (plan.until == range.end || (plan.until < range.end && plan.range.start < range.start))
         };
-        let found = self.0.remove(self.0.iter().rposition(|each| each.0 == version && fits(&each.2) && each.1 == *query)?);
-        self.0.extend(found);
-        self.0.back().map(|(.., plan)| Arc::clone(plan))
+        let found = self
+            .0
+            .remove(self.0.iter().rposition(|kept| kept.version == version && fits(&kept.plan) && kept.query == *query)?)?;
+        let plan = Arc::clone(&found.plan);
+        self.0.push_back(KeptPlan { read_from: range.start, ..found });
+        Some(plan)
     }
 
-    pub fn insert(&mut self, version: Version, query: &Query, plan: &Arc<Plan>) {
-        self.0.push_back((version, query.clone(), Arc::clone(plan)));
-        let size_of_entry = |(_, query, plan): &(Version, Query, Arc<Plan>)| {
-            query.keys.as_ref().map_or(0, KeySet::memory_size) + plan.postings.as_deref().map_or(0, size_of_val)
-        };
-        let mut size: usize = self.0.iter().map(size_of_entry).sum();
-        while size > PLANS_SIZE_MAX || self.0.len() > PLANS_MAX {
-            size -= self.0.pop_front().as_ref().map_or(0, size_of_entry);
+    /// Makes room by shortening the largest plans. Readers that take turns would evict each other's plans before every page.
+    pub fn insert(&mut self, version: Version, query: &Query, plan: &Arc<Plan>, postings_max: usize) {
+        self.0.drain(..self.0.len() / PLANS_MAX);
+        self.0.push_back(KeptPlan { version, query: query.clone(), plan: Arc::clone(plan), read_from: plan.range.start });
+        while self.0.iter().map(|kept| kept.plan.count()).sum::<usize>() > postings_max {
+            let largest = self.0.iter_mut().rev().max_by_key(|kept| kept.plan.count()).expect("some plan has postings");
+            largest.plan = Arc::new(largest.plan.halved(largest.read_from));
         }
     }
 }

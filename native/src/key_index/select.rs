@@ -52,12 +52,9 @@ impl Source<'_> {
         let is_covered = (indexed.start.max(self.log.earliest)..until).contains(&from);
         // Compaction may have removed the record that an outdated run takes for the first of its interval.
         let query = &Query { sampling: query.sampling.filter(|_| !self.is_outdated()), ..query.clone() };
-        let found = match is_covered.then(|| self.plan(disk, query, from..until).ok()).flatten().as_deref() {
-            Some(Plan { range, postings: Some(postings), .. }) => {
-                self.read(disk, &postings[postings.partition_point(|posting| posting.offset < from)..], from..range.end, size_max)
-            }
-            _ => Found::Nothing { is_isolated: false },
-        };
+        let plan = is_covered.then(|| self.plan(disk, query, from..until).ok()).flatten();
+        let found = plan.and_then(|plan| Some(self.read(disk, plan.postings_from(from)?, from..plan.range.end, size_max)));
+        let found = found.unwrap_or(Found::Nothing { is_isolated: false });
         Selected { found, indexed }
     }
 
@@ -74,7 +71,7 @@ impl Source<'_> {
         let plan = Arc::new(Plan::new(disk, self.runs, query, range, limits.plan_postings_max)?);
         // A new plan for the next page would start every key's interval again.
         if query.sampling.is_some() || disk.read_size >= KEPT_READ_BLOCKS_MIN * limits.block_size as u64 {
-            lock(plans).insert(version, query, &plan);
+            lock(plans).insert(version, query, &plan, 2 * limits.plan_postings_max);
         }
         Ok(plan)
     }

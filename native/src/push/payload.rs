@@ -75,6 +75,10 @@ impl Selected {
         Self { offset, timestamp, body: if body.len() > RECORD_SIZE_MAX { Arc::default() } else { body.into() } }
     }
 
+    pub fn is_too_large(&self) -> bool {
+        self.body.is_empty()
+    }
+
     pub fn of(record: &Record) -> Self {
         Self::new(record.offset, record.timestamp, record.body)
     }
@@ -111,7 +115,7 @@ impl SelectedRecords {
     /// Returns false if the record has to wait for a later push.
     pub fn add(&mut self, record: &Selected) -> bool {
         let size = self.size + RECORD_OVERHEAD_MAX + record.size();
-        if record.body.is_empty() || (size > self.size_max && !self.records.is_empty()) {
+        if record.is_too_large() || (size > self.size_max && !self.records.is_empty()) {
             self.too_large = self.records.is_empty().then_some(record.offset);
             return false;
         }

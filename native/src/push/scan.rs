@@ -53,12 +53,7 @@ enum Kept {
     All(SelectedRecords),
     /// The set has the keys and intervals of the records. It ends with the catch-up, so the client has to drop a few more.
     Sampled(SelectedRecords, Sampling, FxHashSet<(KeyHash, i64)>),
-    Latest {
-        by_key: FxHashMap<KeyHash, Selected>,
-        size: usize,
-        size_max: usize,
-        has_replaced: bool,
-    },
+    Latest(Latest),
 }
 
 impl Kept {
@@ -70,30 +65,52 @@ impl Kept {
                 let interval = record.timestamp.div_euclid((*interval_ms).into());
                 (record.offset < *until && !seen.insert((record.key_hash(), interval))) || records.add(&Selected::of(record))
             }
-            Self::Latest { by_key, size, size_max, has_replaced } => {
-                let (key, selected) = (record.key_hash(), Selected::of(record));
-                let others_size = *size - by_key.get(&key).map_or(0, |replaced| RECORD_OVERHEAD_MAX + replaced.size());
-                let new_size = others_size + RECORD_OVERHEAD_MAX + selected.size();
-                let has_room = others_size == 0 || new_size <= *size_max;
-                if has_room {
-                    *size = new_size;
-                    *has_replaced |= by_key.insert(key, selected).is_some();
-                }
-                has_room
-            }
+            Self::Latest(latest) => latest.add(record),
         }
     }
 
-    /// Also returns the offset of a latest value that is too large to send. The records then end before it.
+    /// Also returns the offset at which the records end, if they do not go as far as the catch-up has read.
     fn finish(self) -> (SelectedRecords, Option<Offset>) {
         match self {
             Self::All(records) | Self::Sampled(records, ..) => (records, None),
-            Self::Latest { by_key, size_max, .. } => {
+            Self::Latest(Latest { by_key, size_max, full_at, .. }) => {
                 let mut records = SelectedRecords::new(size_max);
-                let end = records.add_all(by_key.into_values());
+                let end = records.add_all(by_key.into_values()).or(full_at);
                 (records, end)
             }
         }
+    }
+}
+
+#[derive(Default)]
+struct Latest {
+    by_key: FxHashMap<KeyHash, Selected>,
+    size: usize,
+    size_max: usize,
+    has_replaced: bool,
+    /// The keys whose values can never be sent. The catch-up reads on while there are any, because a later record may replace them.
+    too_large: FxHashSet<KeyHash>,
+    /// The first record that did not fit.
+    full_at: Option<Offset>,
+}
+
+impl Latest {
+    fn add(&mut self, record: &Record) -> bool {
+        let (key, selected) = (record.key_hash(), Selected::of(record));
+        let others_size = self.size - self.by_key.get(&key).map_or(0, |replaced| RECORD_OVERHEAD_MAX + replaced.size());
+        let size = others_size + RECORD_OVERHEAD_MAX + selected.size();
+        let replaces_too_large = self.too_large.remove(&key);
+        if replaces_too_large {
+            self.by_key.remove(&key);
+        }
+        if self.full_at.is_some() || (others_size > 0 && size > self.size_max) {
+            self.full_at.get_or_insert(record.offset);
+            return replaces_too_large || !self.too_large.is_empty();
+        }
+        self.too_large.extend(selected.is_too_large().then_some(key));
+        self.has_replaced |= self.by_key.insert(key, selected).is_some();
+        self.size = size;
+        true
     }
 }
 
@@ -124,7 +141,7 @@ pub(super) struct CatchUp {
 impl CatchUp {
     pub fn new(selection: Arc<Selection>, range: Range<Offset>, size_max: usize, sampling: Option<Sampling>) -> Self {
         let kept = match sampling {
-            _ if selection.is_latest => Kept::Latest { by_key: FxHashMap::default(), size: 0, size_max, has_replaced: false },
+            _ if selection.is_latest => Kept::Latest(Latest { size_max, ..Latest::default() }),
             Some(sampling) => Kept::Sampled(SelectedRecords::new(size_max), sampling, FxHashSet::default()),
             None => Kept::All(SelectedRecords::new(size_max)),
         };
@@ -133,7 +150,11 @@ impl CatchUp {
     }
 
     fn limit(&self, limit: usize) -> usize {
-        limit * if matches!(self.kept, Kept::Latest { has_replaced: true, .. }) { REPLACING_FACTOR } else { 1 }
+        match &self.kept {
+            Kept::Latest(latest) if !latest.too_large.is_empty() => usize::MAX,
+            Kept::Latest(latest) if latest.has_replaced => limit * REPLACING_FACTOR,
+            _ => limit,
+        }
     }
 
     fn plan(&mut self) -> ScanStep {

@@ -376,3 +376,16 @@ test.each([undefined, 0, 100])(
     for (const subscriber of subscribers) subscriber.expectComplete();
   },
 );
+
+test.each([60, 1 << 20])(
+  'a value that is too large to send does not fail a table if it has been deleted (pushes of %i bytes)',
+  async (pushSizeMax) => {
+    const harness = new FilterHarness({ pushSizeMax });
+    harness.write([{ key: 'large', size: 9 << 20 }]);
+    harness.write(updates(5, 5));
+    harness.write([{ key: 'large', isTombstone: true }]);
+    const table = harness.subscribe({ intervalMs: 0 });
+    await harness.settle();
+    table.expectComplete();
+  },
+);

@@ -142,12 +142,18 @@ export class Scanner {
   /** Makes the reads that a native scan asks for, and runs its steps, while `isWanted`. */
   *run(scan: NativeScan, source: ScanSource, isWanted: () => boolean): Steps<ScanEnd> {
     let step = yield* this.#runOn(scan, undefined, isWanted);
-    while (step.kind === 'read') step = yield* this.#runFrom(scan, step, source, isWanted);
+    for (let count = 0; step.kind === 'read'; count++) step = yield* this.#runFrom(scan, step, source, isWanted, count === 0);
     return step;
   }
 
   /** Continues with what the key index has at the step's offset, and then with one read of the log if that is needed. */
-  *#runFrom(scan: NativeScan, step: ReadStep, source: ScanSource, isWanted: () => boolean): Steps<ScanEnd | ReadStep> {
+  *#runFrom(
+    scan: NativeScan,
+    step: ReadStep,
+    source: ScanSource,
+    isWanted: () => boolean,
+    isFirst: boolean,
+  ): Steps<ScanEnd | ReadStep> {
     const selected = source.select === undefined ? ok(undefined) : yield* source.select(step);
     if (!selected.ok) return { kind: 'failed', failure: selected.error };
     const { batches, isCompacted = false, isIsolated, indexEnd = 0 } = selected.value ?? {};
@@ -157,7 +163,7 @@ export class Scanner {
     if (next.kind !== 'read') return next;
     if (next.from >= indexEnd) return yield* this.#runOnLog(scan, next.from, readSize, source, isWanted);
     // The push is about full, so most of another page would be read in vain.
-    return batches.size >= readSize ? { kind: 'done' } : next;
+    return isFirst && batches.size >= readSize ? { kind: 'done' } : next;
   }
 
   *#runOnLog(
