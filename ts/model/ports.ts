@@ -364,6 +364,8 @@ export interface PartitionDescription extends PartitionOffsets {
   readonly leaderEpoch: number;
   readonly size: number;
   readonly segmentsCount: number;
+  /** The part of `size` that is the key index, if the replica has one. */
+  readonly keyIndexSize?: number;
   /** Present if the partition has other replicas. */
   readonly replication?: ReplicationProgress;
   /** Present if the topic is compacted, once the log cleaner has surveyed the partition. */

@@ -52,10 +52,10 @@ export class KeyIndexes {
     return status.id;
   }
 
-  /** The size of the index's files at present. */
-  sizeOf(partition: Partition): number {
-    if (this.#open.has(partition)) this.update(partition);
-    return this.#open.get(partition)?.size ?? 0;
+  /** The size of the index's files within the last second, if the replica has an index. */
+  sizeOf(partition: Partition): number | undefined {
+    this.surveyIfDue();
+    return this.#open.get(partition)?.size;
   }
 
   surveyIfDue(): void {

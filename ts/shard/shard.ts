@@ -61,7 +61,7 @@ function replicaUsages(
     const extent = store.extent(handle);
     if (extent === undefined) return [];
     const { logEnd, followers = [] } = extent;
-    const size = extent.size + keyIndexes.sizeOf(replica);
+    const size = extent.size + (keyIndexes.sizeOf(replica) ?? 0);
     if (!isLeader) return { topicId, partition, size };
     const lags = Array.from({ length: followers.length / 2 }, (_, at) => {
       return [followers[2 * at] ?? 0, Math.max(0, logEnd - (followers[2 * at + 1] ?? 0))] as const;
@@ -338,17 +338,19 @@ export class Shard implements LogEvents {
       return;
     }
     const { logStart, highWatermark, lastStable, segmentsCount, logEnd, followers } = extent;
-    const size = extent.size + this.#keyIndexes.sizeOf(partition);
+    const indexSize = this.#keyIndexes.sizeOf(partition);
+    const [size, indexed] = indexSize === undefined ? [extent.size, 0] : [extent.size + indexSize, descriptionFlag.keyIndexed];
     partition.logStart = logStart;
     const known = extent.isHighWatermarkKnown ? descriptionFlag.highWatermarkKnown : 0;
     const { compaction } = partition;
     const cleaning = (compaction ? descriptionFlag.compacted : 0) | (compaction?.isUncleanable ? descriptionFlag.uncleanable : 0);
     const tier = partition.tier?.describe(partition.leaderEpoch);
     const tiering = (tier ? descriptionFlag.tiered : 0) | (tier?.isLogStartKnown ? descriptionFlag.logStartKnown : 0);
-    const flags = known | cleaning | tiering | (followers === undefined ? 0 : descriptionFlag.replicated);
+    const flags = known | cleaning | tiering | indexed | (followers === undefined ? 0 : descriptionFlag.replicated);
     const words = [logStart, highWatermark, lastStable, partition.leaderEpoch, size, segmentsCount, logEnd, flags];
     if (compaction !== undefined) words.push(compaction.cleanedOffset, compaction.dirtySize);
     if (tier !== undefined) words.push(...tier.words);
+    if (indexSize !== undefined) words.push(indexSize);
     if (followers !== undefined) words.push(...followers.slice(0, descriptionWordsMax - words.length));
     gateway.respond(partition.handle, requestId, words);
   }

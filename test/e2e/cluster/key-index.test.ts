@@ -4,6 +4,7 @@ import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import { type Client, connect } from '@millrace/client';
 import { adminClient } from '@millrace/client/admin';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { commandsAt } from '../../support/cli/command.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import {
@@ -77,23 +78,25 @@ const cost = (work: () => Promise<unknown>) =>
     work,
   );
 const readAll = () => Promise.all(Object.values(reads).map((read) => read()));
-const sizeOfTopic = async () => (await client.admin.describeTopic('t')).usage[0]?.size ?? 0;
+const usage = async () => (await client.admin.describeTopic('t')).usage[0];
 
 async function expectCheapReads(): Promise<void> {
   for (const [name, read] of Object.entries(reads)) expect(await cost(read), name).toBeLessThan(costMax);
 }
 
 test('the first read by key has every replica indexed, and the index counts in the size of the topic', async () => {
-  const size = await sizeOfTopic();
+  const size = (await usage())?.size ?? 0;
   expect(indexFiles(cluster.dataOf(leader), topicId)).toEqual([]);
   await readAll();
   for (const nodeId of [leader, follower]) await indexed(cluster.dataOf(nodeId), topicId, count);
-  expect(await sizeOfTopic()).toBe(size + statSync(indexFiles(cluster.dataOf(leader), topicId)[0] ?? '').size);
+  const keyIndexSize = statSync(indexFiles(cluster.dataOf(leader), topicId)[0] ?? '').size;
+  await expect.poll(usage, patience).toMatchObject({ size: size + keyIndexSize, keyIndexSize });
+  expect((await commandsAt(cluster.node(outsider).gateway)('topic', 'describe', 't')).stdout).toContain('the key index is on');
   await expectCheapReads();
 });
 
 test('one REST request finds all records of a key, and a sampled history skips the records between its points', async () => {
-  const response = await fetch(`${cluster.node(outsider).url}/api/v1/topics/t/partitions/0/records?offset=0&key=rare`);
+  const response = await fetch(`${cluster.node(outsider).url}/api/v1/topics/t/partitions/0/records?from=0&key=rare`);
   expect(await response.json()).toMatchObject({ records: rare.map((offset) => ({ offset })), next: count, highWatermark: count });
   const chart = async () =>
     expect(await loadHistory(client, 't', count, { filter: { keys: ['busy'] }, sampleMs: 1000 })).toEqual(

@@ -35,7 +35,7 @@ const options = {
     kind: 'text',
     short: 'f',
     value: 'POSITION',
-    help: `where to start: beginning (or earliest), end (or latest: new records only), an offset, -N (the last N records of each partition), ${timeForms} (default: end, or beginning with --until or --search)`,
+    help: `where to start: beginning (or earliest), end (or latest: new records only), an offset, -N (the last N records of each partition), ${timeForms} (default: end, or beginning with --until, --search or --sample)`,
   },
   until: {
     kind: 'text',
@@ -117,7 +117,7 @@ export const command = defineCommand({
 function parseSettings(flags: Options): ConsumeSettings {
   const { partition, group, isolation, max = Number.POSITIVE_INFINITY } = flags;
   const until = flags.until === undefined ? undefined : parseEnd('--until', flags.until);
-  const from = parseFrom(flags.from ?? ((until ?? flags.search) === undefined ? 'end' : 'beginning'));
+  const from = parseFrom(flags.from ?? ((until ?? flags.search ?? flags.sample) === undefined ? 'end' : 'beginning'));
   checkSearch(flags, from);
   if (until !== undefined && isAfter(from, until)) throw new UsageError(`--from ${flags.from} is after --until ${flags.until}`);
   if (flags.json && flags.format !== undefined) throw new UsageError('--json and --format cannot be used together');

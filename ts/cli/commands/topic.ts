@@ -148,7 +148,14 @@ function partitionTable(topic: TopicDetails): string {
   const failed = topic.usage.flatMap(({ partition, compaction }) => (compaction?.isUncleanable ? [partition] : []));
   const warning =
     failed.length === 0 ? '' : `\ncompaction failed for partition ${failed.join(', ')}; see the log of its leader\n`;
-  return columns(heading, partitionRows(topic, sizeText)) + warning + reassignmentNote(topic);
+  return columns(heading, partitionRows(topic, sizeText)) + warning + keyIndexNote(topic) + reassignmentNote(topic);
+}
+
+function keyIndexNote({ usage }: TopicDetails): string {
+  const sizes = usage.flatMap(({ keyIndexSize }) => keyIndexSize ?? []);
+  return sizes.length === 0
+    ? ''
+    : `\nthe key index is on, and takes ${sizeText(sizes.reduce((sum, size) => sum + size))} of the sizes above\n`;
 }
 
 /** A healthy partition has more replicas than in-sync replicas only while a reassignment adds some. */

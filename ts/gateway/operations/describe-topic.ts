@@ -10,7 +10,10 @@ import type { Operations } from './operations.js';
 
 /** A partition's log, as its leader reports it. */
 interface PartitionUsage
-  extends Pick<PartitionDescription, 'logStart' | 'lastStable' | 'highWatermark' | 'size' | 'segmentsCount' | 'compaction'> {
+  extends Pick<
+    PartitionDescription,
+    'logStart' | 'lastStable' | 'highWatermark' | 'size' | 'segmentsCount' | 'compaction' | 'keyIndexSize'
+  > {
   /** How many offsets each follower is behind the leader's log end. Followers that have not reported to it are omitted. */
   readonly followers: readonly { readonly nodeId: number; readonly lag: number }[];
   readonly tiering?: Omit<TieringState, 'isLogStartKnown'>;
@@ -100,6 +103,7 @@ function usageOf({
   replication,
   compaction,
   tiering,
+  keyIndexSize,
 }: PartitionDescription): PartitionUsage {
   const followers = replication?.followers.map(({ nodeId, end }) => ({ nodeId, lag: Math.max(0, replication.logEnd - end) }));
   return {
@@ -109,6 +113,7 @@ function usageOf({
     size,
     segmentsCount,
     followers: followers ?? [],
+    ...(keyIndexSize !== undefined && { keyIndexSize }),
     ...(compaction && { compaction }),
     ...(tiering && { tiering: tieringUsageOf(tiering) }),
   };

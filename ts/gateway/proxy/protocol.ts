@@ -112,6 +112,7 @@ const description = typed<PartitionDescription>({
   leaderEpoch: count,
   size: count,
   segmentsCount: count,
+  keyIndexSize: optional(count),
   replication: optional(typed({ logEnd: unchecked, followers: array(typed({ nodeId: count, end: offset })) })),
   compaction: optional(typed({ cleanedOffset: offset, dirtySize: count, isUncleanable: unchecked })),
   tiering: optional(

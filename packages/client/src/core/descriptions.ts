@@ -71,6 +71,8 @@ export interface PartitionUsage {
   readonly lastStableOffset: number;
   readonly size: number;
   readonly segments: number;
+  /** The part of `size` that is the key index. Absent if the leader has none. */
+  readonly keyIndexSize?: number;
   /** How many offsets each follower is behind the leader's log end. Followers that have not reported to it are omitted. */
   readonly followers: readonly { readonly nodeId: number; readonly lag: number }[];
   /**
@@ -128,7 +130,18 @@ export function topicDetailsOf({ topic, configs, usage }: wire.DescribeTopicResp
       return { name, value, source: configSourceNameOf(source), documentation, isReadOnly };
     }),
     usage: usage.map(
-      ({ partition, logStartOffset, highWatermark, lastStableOffset, size, segments, followers, compaction, tiering }) => {
+      ({
+        partition,
+        logStartOffset,
+        highWatermark,
+        lastStableOffset,
+        size,
+        segments,
+        followers,
+        compaction,
+        tiering,
+        keyIndexSize,
+      }) => {
         const lags = followers.map(({ nodeId, lag }) => ({ nodeId, lag }));
         return {
           partition,
@@ -138,6 +151,7 @@ export function topicDetailsOf({ topic, configs, usage }: wire.DescribeTopicResp
           size,
           segments,
           followers: lags,
+          ...(typeof keyIndexSize === 'number' && { keyIndexSize }),
           ...(compaction && { compaction: compactionOf(compaction) }),
           ...(tiering && { tiering: tieringOf(tiering) }),
         };

@@ -71,7 +71,7 @@ function useTableState<Key extends TableKey, Value>(
   const filterJson = JSON.stringify(options.filter);
   // biome-ignore lint/correctness/useExhaustiveDependencies: the filter is compared as JSON.
   useEffect(() => store.source?.setFilter(options.filter), [store, filterJson]);
-  const data = useInitialData([topic, filterJson], state.status, () => initialData && new Map(initialData));
+  const data = useInitialData([topic, filterJson], state.status, () => (initialData ? new Map(initialData) : undefined));
   if (data !== undefined) return { ...state, data };
   // The table learns of a new filter only after the render.
   return state.status === 'live' && loadedJson !== filterJson ? { ...state, status: 'stale' } : state;

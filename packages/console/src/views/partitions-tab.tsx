@@ -31,12 +31,14 @@ export function PartitionsTab({ watch }: { readonly watch: TopicMonitor }) {
   const compactions = new Map(details.value.usage.map((row) => [row.partition, row.compaction]));
   const isCompacted = details.value.usage.some((row) => row.compaction !== undefined);
   const tierings = new Map(details.value.usage.flatMap((row) => (row.tiering ? [[row.partition, row.tiering] as const] : [])));
+  const indexSizes = details.value.usage.flatMap((row) => row.keyIndexSize ?? []);
   const sizeName = tierings.size > 0 ? 'Local size' : 'Size';
   return (
     <>
       <dl class="facts">
         <Fact name={isCompacted ? 'Offsets' : 'Records'} value={count(usage.records)} />
         <Fact name={sizeName} value={size(usage.size)} />
+        {indexSizes.length > 0 && <Fact name="Key index" value={size(indexSizes.reduce((sum, each) => sum + each))} />}
         {tierings.size > 0 && <TieringFacts states={[...tierings.values()]} />}
         <Fact name="Durability" value={durability} />
         <Fact name="Replication factor" value={replicationFactor} />

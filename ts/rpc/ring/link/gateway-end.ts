@@ -518,6 +518,7 @@ function decodeDescription(slot: ReplySlot, words: Float64Array): PartitionDescr
     Object.assign(description, { tiering });
     at += 4;
   }
+  if ((word(7) & descriptionFlag.keyIndexed) !== 0) Object.assign(description, { keyIndexSize: word(at++) });
   if ((word(7) & descriptionFlag.replicated) === 0) return description;
   const followers = [];
   for (; at < slot.size / wordSize; at += 2) followers.push({ nodeId: word(at), end: offsetOf(word(at + 1)) });

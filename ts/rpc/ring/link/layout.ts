@@ -86,7 +86,7 @@ export const importFlag = 8;
 /**
  * A description: log start offset, high watermark, last stable offset, leader epoch, size, segment count, log end, and flags. The
  * cleaned offset and dirty size of a compacted partition come after it, or the local log start, remote end, remote size and
- * upload lag of a tiered one, and then the node ID and end of each follower.
+ * upload lag of a tiered one, then the size of a key index, and then the node ID and end of each follower.
  */
 export const descriptionWords = 8;
 export const descriptionFlag = {
@@ -96,6 +96,7 @@ export const descriptionFlag = {
   uncleanable: 8,
   tiered: 16,
   logStartKnown: 32,
+  keyIndexed: 64,
 } as const;
 /** Followers beyond this length are left out, so that a description fits the space reserved for any reply. */
 export const descriptionWordsMax = 28;

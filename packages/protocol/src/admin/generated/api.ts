@@ -588,6 +588,7 @@ export interface PartitionReport {
   readonly highWatermark?: number | undefined;
   readonly size?: number | undefined;
   readonly segments?: number | undefined;
+  readonly keyIndexSize?: number | undefined;
   readonly followers?: ReadonlyArray<{
     readonly nodeId: number;
     readonly lag: number;

@@ -17,7 +17,7 @@ const partitionReport = is.named(
   'PartitionReport',
   {
     ...partitionStatus,
-    ...is.optionalFields(['logStart', 'lastStable', 'highWatermark', 'size', 'segments'], is.integer()),
+    ...is.optionalFields(['logStart', 'lastStable', 'highWatermark', 'size', 'segments', 'keyIndexSize'], is.integer()),
     followers: is.optional(is.array(is.object(is.integers('nodeId', 'lag')))),
     compaction: is.optional(is.object({ ...is.integers('cleanedOffset', 'dirtySize'), isUncleanable: is.boolean() })),
     tiering: is.optional(is.object(is.integers('localStartOffset', 'remoteEndOffset', 'remoteSize', 'uploadLagSize'))),

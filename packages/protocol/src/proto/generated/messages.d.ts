@@ -519,6 +519,8 @@ export interface PartitionUsage {
   readonly compaction: CompactionState | null;
   /** Present if the topic has tiered storage. `size` and `segments` then cover only the local log. */
   readonly tiering: TieringState | null;
+  /** The part of `size` that is the key index. Absent if the leader has none. */
+  readonly keyIndexSize: number | null;
 }
 
 export interface TieringState {

@@ -3909,6 +3909,17 @@ export const millrace = $root.millrace = (() => {
             PartitionUsage.prototype.lastStableOffset = 0;
             PartitionUsage.prototype.compaction = null;
             PartitionUsage.prototype.tiering = null;
+            PartitionUsage.prototype.keyIndexSize = null;
+
+            // Virtual OneOf for proto3 optional field
+            $Object.defineProperty(PartitionUsage.prototype, "_keyIndexSize", {
+                get: function () { return this.$_keyIndexSize; },
+                set: function (member) {
+                    if (this.$_keyIndexSize !== $undefined && this.$_keyIndexSize !== member)
+                        delete this[this.$_keyIndexSize];
+                    this.$_keyIndexSize = member;
+                }
+            });
 
             PartitionUsage.encode = function (message, writer, _depth) {
                 if (!writer)
@@ -3936,6 +3947,8 @@ export const millrace = $root.millrace = (() => {
                     $root.millrace.v1.CompactionState.encode(message.compaction, writer.uint32(66).fork(), _depth + 1).ldelim();
                 if (message.tiering != null && $Object.hasOwnProperty.call(message, "tiering"))
                     $root.millrace.v1.TieringState.encode(message.tiering, writer.uint32(74).fork(), _depth + 1).ldelim();
+                if (message.keyIndexSize != null && $Object.hasOwnProperty.call(message, "keyIndexSize"))
+                    writer.uint32(80).uint64(message.keyIndexSize);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -4041,6 +4054,13 @@ export const millrace = $root.millrace = (() => {
                             if (wireType !== 2)
                                 break;
                             message.tiering = $root.millrace.v1.TieringState.decode(reader, reader.size(), $undefined, _depth + 1, message.tiering);
+                            continue;
+                        }
+                    case 10: {
+                            if (wireType !== 0)
+                                break;
+                            message.keyIndexSize = reader.uint64();
+                            message._keyIndexSize = "keyIndexSize";
                             continue;
                         }
                     }
