@@ -110,8 +110,8 @@ class Lookup implements SubscriptionOwner, Deadline {
   readonly #releases = new Map<number, () => void>();
   readonly #startedMs: number;
   #tick: number;
-  /** The partitions that have not been read to their end. */
-  readonly #unread = new Set<number>();
+  /** The partitions that have not been read to their end, each with that end. */
+  readonly #unread = new Map<number, Offset>();
   readonly #latest = new Map<number, PartitionRecord>();
   /** Whether compaction has removed records from a part of the log that the lookup depends on. */
   #isCompacted = false;
@@ -147,7 +147,7 @@ class Lookup implements SubscriptionOwner, Deadline {
         if (!result.ok) return this.#finish(result);
         // The offsets in `result` may be out of date. `startEnd` comes from the leader, so it includes every acknowledged write.
         for (const { partition, next, startEnd } of this.#subscription?.readers ?? [])
-          if (next < startEnd) this.#unread.add(partition);
+          if (next < startEnd) this.#unread.set(partition, startEnd);
         if (this.#unread.size === 0) this.#finish(ok(undefined));
       },
     );
@@ -160,7 +160,9 @@ class Lookup implements SubscriptionOwner, Deadline {
     if (this.#done === undefined) return;
     this.#isCompacted ||= isCompacted;
     this.#keepLast(routed, batches);
-    if (!isBehind && this.#unread.delete(partition) && this.#unread.size === 0) this.#finishWithNewest();
+    // After a failover, the reader may have reached the end of a follower that lags.
+    const isAtEnd = !isBehind && batches.next >= (this.#unread.get(partition) ?? 0);
+    if (isAtEnd && this.#unread.delete(partition) && this.#unread.size === 0) this.#finishWithNewest();
     else if (!this.#reserveFor(partition)) this.#finish(failed(tooManyValues));
   }
 

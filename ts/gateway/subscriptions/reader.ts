@@ -207,7 +207,9 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
     const done = (result: Result<ResolvedStart, Failure>, log?: PartitionDescription) => {
       if (number !== this.#readNumber) return;
       this.#isResolvingStart = false;
-      if (result.ok) this.#onStart(start, result.value, log);
+      // Until a new leader knows its high watermark, the latest values below it may lack acknowledged writes.
+      if (this.selection?.isLatest === true && log?.isHighWatermarkKnown === false) this.fail({ error: 'offset-not-available' });
+      else if (result.ok) this.#onStart(start, result.value, log);
       else this.fail(result.error);
     };
     // A copy of the high watermark lags, and a new subscriber must learn of every record that was acknowledged before it came.

@@ -26,7 +26,13 @@ const otherDefaults: Readonly<Record<string, string>> = { 'flush.messages': '1',
 const otherMinima: Readonly<Record<string, string>> = { 'segment.bytes': '14' };
 
 test('defines the same topic configs as Kafka, plus those that Kafka lacks', () => {
-  const added = ['record.validation', 'read.only', 'confluent.key.schema.validation', 'confluent.value.schema.validation'];
+  const added = [
+    'key.index',
+    'record.validation',
+    'read.only',
+    'confluent.key.schema.validation',
+    'confluent.value.schema.validation',
+  ];
   expect(Object.keys(definitions).sort()).toEqual([...kafkaConfigs.map(({ name }) => name), ...added].sort());
 });
 
