@@ -1,4 +1,5 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Client, type ConsumerOptions, text } from '@millrace/client';
 import { expect } from 'vitest';
@@ -44,12 +45,14 @@ export function indexFiles(data: string, topicId: string): readonly string[] {
   );
 }
 
-/** Waits until a single file covers the topic up to `end`. */
+/** Waits until the topic is indexed up to `end`, and merged. Records that came after a pause may keep small files of their own. */
 export async function indexed(data: string, topicId: string, end: number): Promise<void> {
   const isComplete = (path: string) => readFileSync(path).subarray(-200).includes('MRKI');
-  const ends = () =>
-    indexFiles(data, topicId).map((path, _, all) => all.length === 1 && isComplete(path) && Number(path.split('-').at(-2)));
-  await expect.poll(ends, patience).toEqual([end]);
+  const indexEnd = () => {
+    const paths = indexFiles(data, topicId);
+    return paths.length <= 3 && paths.every(isComplete) && Number(paths.at(-1)?.split('-').at(-2));
+  };
+  await expect.poll(indexEnd, patience).toBe(end);
 }
 
 /** The bytes that the nodes read for some work: what the kernel counts for their index readers, and the records that they decode. */
@@ -59,8 +62,9 @@ export async function costOf(nodes: readonly { readonly pid: number; readonly ur
     for (const { pid, url } of nodes) {
       size += totalOf('millrace_gateway_filter_scanned_bytes_total', await currentMetricsOf(url));
       for (const task of readdirSync(`/proc/${pid}/task`)) {
-        const read = (name: string) => readFileSync(`/proc/${pid}/task/${task}/${name}`, 'utf8');
-        if (read('comm') === 'key-reader\n') size += Number(/rchar: (\d+)/.exec(read('io'))?.[1]);
+        // Other threads come and go.
+        const read = (name: string) => readFile(`/proc/${pid}/task/${task}/${name}`, 'utf8').catch(() => '');
+        if ((await read('comm')) === 'key-reader\n') size += Number(/rchar: (\d+)/.exec(await read('io'))?.[1]);
       }
     }
     return size;

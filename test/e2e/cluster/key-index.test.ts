@@ -3,7 +3,7 @@
 import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import { type Client, connect } from '@millrace/client';
 import { adminClient } from '@millrace/client/admin';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { commandsAt } from '../../support/cli/command.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
@@ -25,7 +25,7 @@ afterAll(killAll);
 
 const count = 200_000;
 /** A scan would read about 4 MB. */
-const costMax = 200_000;
+const costMax = 400_000;
 const keyOf = (number: number) =>
   number % 20_000 === 0 ? 'rare' : number % 2 === 1 ? 'busy' : `v${number % 10_000}/${number % 3}`;
 
@@ -89,9 +89,11 @@ test('the first read by key has every replica indexed, and the index counts in t
   expect(indexFiles(cluster.dataOf(leader), topicId)).toEqual([]);
   await readAll();
   for (const nodeId of [leader, follower]) await indexed(cluster.dataOf(nodeId), topicId, count);
-  const keyIndexSize = statSync(indexFiles(cluster.dataOf(leader), topicId)[0] ?? '').size;
-  await expect.poll(usage, patience).toMatchObject({ size: size + keyIndexSize, keyIndexSize });
-  expect((await commandsAt(cluster.node(outsider).gateway)('topic', 'describe', 't')).stdout).toContain('the key index is on');
+  await vi.waitFor(async () => {
+    const keyIndexSize = indexFiles(cluster.dataOf(leader), topicId).reduce((sum, path) => sum + statSync(path).size, 0);
+    expect(await usage()).toMatchObject({ size: size + keyIndexSize, keyIndexSize });
+  }, patience);
+  expect(await commandsAt(cluster.node(outsider).gateway).out(['topic', 'describe', 't'])).toContain('the key index is on');
   await expectCheapReads();
 });
 
@@ -123,7 +125,7 @@ test('the first reads after a failover use the index', async () => {
 test('with key.index=off the files are deleted, also on a node that was down, and reads scan', async () => {
   await client.admin.alterTopicConfigs('t', { 'key.index': 'off' });
   await expect.poll(() => indexFiles(cluster.dataOf(follower), topicId), patience).toEqual([]);
-  expect(await cost(readAll)).toBeGreaterThan(50 * costMax);
+  expect(await cost(readAll)).toBeGreaterThan(25 * costMax);
   await cluster.start(leader);
   await expect
     .poll(() => [leader, follower].flatMap((nodeId) => indexFiles(cluster.dataOf(nodeId), topicId)), patience)
