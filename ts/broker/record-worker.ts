@@ -12,6 +12,7 @@ import { type Decompress, decodeRecords, decompressedSizeMax } from '../gateway/
 import { type ScanPorts, scanBatches } from '../gateway/http/search/scan.js';
 import type { SchemaKey } from '../model/schema-registry.js';
 import { decompressRecordsInto } from '../native/codec.js';
+import { prefilter } from '../native/prefilter.js';
 import type { DecodeTask } from './record-pool.js';
 
 /** The only decompression buffer. Its pages become resident as batches fill them, and are freed when the idle thread stops. */
@@ -51,6 +52,6 @@ export async function scan(task: ScanTask): Promise<Result<ScanResult, Failure>>
     const decoder = schema && decoderOf(schema);
     return (decoder && decodeToJson(decoder, frame.payload)) ?? null;
   };
-  const scanned = scanBatches(task, { decompress, decode: decodePart, monotonicMs: () => performance.now() });
+  const scanned = scanBatches(task, { decompress, prefilter, decode: decodePart, monotonicMs: () => performance.now() });
   return ok(missing.size === 0 ? scanned : { ...scanned, missing: { schemas: [...missing], batches: task.batches } });
 }

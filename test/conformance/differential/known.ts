@@ -68,6 +68,7 @@ export const knownDifferences: readonly KnownDifference[] = [
     why: 'An auto-created topic is already available in the Metadata response that created it.',
     lines: [/^Metadata: names with auto-creation allowed .topics\[auto-created\]/],
   },
+  { why: 'Only Millrace has an index by key.', lines: [/\[key\.index\]: only we$/] },
   { why: 'Only Millrace lets a topic opt out of record validation.', lines: [/\[record\.validation\]: only we$/] },
   {
     why: 'Apache Kafka has neither read-only topics nor schema ID validation.',

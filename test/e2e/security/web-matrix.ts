@@ -124,6 +124,8 @@ export function testWebMatrix(options: readonly string[]): void {
   });
 
   test("a super user's token that is limited to a key is denied every request for other records, and changes nothing", async () => {
+    // Any permitted read by key turns the key index on, which the topic's description shows.
+    for (const { topic } of resources) await rest(node.url, adminToken, `GET /api/v1/topics/${topic.name}/latest?key=none`);
     const before = await state();
     const sender = await senderWith(await tokenFor(node.url, adminToken, { subject: 'ann', scope: keyLimitedScope }));
     // A write to a missing topic creates it before its keys are checked, because this token may create topics.

@@ -12,7 +12,6 @@ import { batchesOf } from '@millrace/protocol/records/batches';
 import type { BatchHeader } from '@millrace/protocol/records/header';
 import { recordAt } from '@millrace/protocol/records/iterate';
 import { absent, type RecordPlace, RecordScan } from '@millrace/protocol/records/scan';
-import { prefilter } from '../../../native/prefilter.js';
 import type { ScanResult, ScanStop, ScanTask } from '../ports.js';
 import { type Decompress, recordsIn, recordViewOf } from '../record-views.js';
 
@@ -20,6 +19,8 @@ export interface ScanPorts {
   readonly decompress: Decompress;
   /** Returns `null` for a key or value that names a schema but cannot be decoded with it, and `undefined` if it names none. */
   decode(record: QueriedRecord, part: 'key' | 'value'): string | null | undefined;
+  /** See ts/native/prefilter.ts. */
+  prefilter(records: Uint8Array, count: number, required: NonNullable<RecordQuery['required']>): Uint8Array | null;
   monotonicMs(): number;
 }
 
@@ -174,7 +175,7 @@ class Scan implements QueryDecoder {
     this.#scannedSize += records.value.length;
     const candidates: Candidate[] = [];
     const scan = new RecordScan(header, records.value, 'validated');
-    const mask = this.#query.required && prefilter(records.value, header.recordsCount, this.#query.required);
+    const mask = this.#query.required && this.#ports.prefilter(records.value, header.recordsCount, this.#query.required);
     const isWhole = low === header.baseOffset && high > header.lastOffset && header.maxTimestamp <= this.#task.futureMs;
     if (mask === null && isWhole && scan.next())
       return {

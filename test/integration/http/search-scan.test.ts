@@ -5,7 +5,8 @@ import { crc32c } from '@millrace/protocol/records/crc32c';
 import { folded, plainRun } from '@millrace/protocol/search-text';
 import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
-import { type ScanPorts, scanBatches } from './scan.js';
+import { type ScanPorts, scanBatches } from '../../../ts/gateway/http/search/scan.js';
+import { prefilter } from '../../../ts/native/prefilter.js';
 
 /** Runs one scan over a batch of 1,000 records and returns how many it checked. Parsing takes `parseMs`, and each record 1 ms. */
 function scannedCount(parseMs: number): number | undefined {
@@ -16,7 +17,9 @@ function scannedCount(parseMs: number): number | undefined {
   const task = { ...range, partition: 0, batches, query: '-a', keys: undefined, countMax: 10, schemas: new Map() };
   let readingsCount = 0;
   const monotonicMs = () => (readingsCount++ === 0 ? 0 : parseMs + readingsCount);
-  return scanBatches(task, { decompress: () => expect.unreachable(), decode: () => undefined, monotonicMs }).stops.at(-1)?.next;
+  return scanBatches(task, { prefilter, decompress: () => expect.unreachable(), decode: () => undefined, monotonicMs }).stops.at(
+    -1,
+  )?.next;
 }
 
 test('a scan stops after 50 ms, but tests records for as long as their batch took to parse', () => {
@@ -58,7 +61,7 @@ function scanAll(written: readonly Written[], query: string, isBackward = false,
     return batch;
   });
   const task = { partition: 0, batches: concatBytes(parts), query, keys: undefined, countMax: 1000, schemas: new Map() };
-  const ports = { decompress: () => expect.unreachable(), decode, monotonicMs: () => 0 };
+  const ports = { prefilter, decompress: () => expect.unreachable(), decode, monotonicMs: () => 0 };
   const range = { start: 0, end: records.length, isBackward, time: 0, futureMs: 2, fromMs: 0, toMs: 2 };
   const found = { offsets: [] as number[], undecodedCount: 0 };
   while (range.start < range.end) {
