@@ -1,5 +1,5 @@
 //! Rules out the records that can neither match a search nor count as undecoded, so that JavaScript tests only a few.
-//! packages/protocol/src/search-text.ts defines the spellings of a text, and ts/gateway/http/search/scan.test.ts compares the two.
+//! packages/protocol/src/search-text.ts defines the spellings of a text. test/integration/http/search-scan.test.ts compares the two.
 
 use super::varint::{take_varint, take_varlong};
 
