@@ -14,4 +14,5 @@ export const shareLimits = {
   sizeMax: 1 << 20,
   waitMsMax: 30_000,
   delayMsMax: 86_400_000,
+  errorLengthMax: 1_000,
 } as const;

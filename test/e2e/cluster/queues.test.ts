@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { json, text } from '@millrace/client';
 import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/configs';
 import { errorNameOf } from '@millrace/protocol/proto/enums';
@@ -267,4 +268,60 @@ test('a queue cannot use the id of a consumer group', async () => {
     code: 'inconsistent-group-protocol',
     message: expect.stringContaining("'taken' is the ID of a consumer group"),
   });
+});
+
+test('a job that outlasts its lock is delivered once, as is the prefetched job behind it, even if the queue closes meanwhile', async () => {
+  await configure('long', 'share.record.lock.duration.ms', '1500');
+  await fill('long', ['slow', 'prefetched']);
+  const seen: unknown[] = [];
+  const queue = queueOf(client, 'long', { prefetch: 2, onError: (error) => seen.push(error) });
+  const running = queue.run({ eachMessage: ({ value }, { signal }) => seen.push(value) && sleep(3_000, undefined, { signal }) });
+  await expect.poll(() => seen, patience).toEqual(['slow']);
+  const other = queueOf(client, 'long');
+  const prefetched = await next(other);
+  await Promise.all([prefetched.acknowledge(), queue.close(), running, other.close()]);
+  expect([seen, prefetched, await lagsOf('long')]).toMatchObject([['slow'], { value: 'prefetched', deliveryCount: 1 }, [0]]);
+});
+
+test("a handler's signal aborts when its lock is no longer renewed, and when close gives up", async () => {
+  await configure('aborted', 'share.record.lock.duration.ms', '500');
+  await fill('aborted', ['job']);
+  const signals: AbortSignal[] = [];
+  const queue = queueOf(client, 'aborted', { maxPollIntervalMs: 300, onError: () => undefined });
+  const running = queue.run({
+    concurrency: 2,
+    eachMessage: (_, { signal }) => signals.push(signal) && sleep(60_000, undefined, { signal }),
+  });
+  await expect.poll(() => signals.length > 1 && signals[0]?.reason.message, patience).toContain('its lock is lost');
+  await Promise.all([queue.close({ timeoutMs: 0 }), running]);
+  expect(await drain('aborted', 1)).toEqual(['job']);
+});
+
+test('an idle worker takes the records in the partitions of a busy one', async () => {
+  await fill('busy', [], 4);
+  const [busy, idle] = [queueOf(client, 'busy'), queueOf(client, 'busy')];
+  await busy.ready();
+  await idle.ready();
+  await fill('busy', numbers(4), 4);
+  const partitions = [];
+  while (partitions.length < 4) partitions.push((await next(idle)).partition);
+  expect(partitions.sort()).toEqual([0, 1, 2, 3]);
+  await Promise.all([busy.close(), idle.close()]);
+});
+
+test("a dead letter has the handler's last error and the record's headers, except those that would pass for its own", async () => {
+  await fill('explained', []);
+  await client
+    .producer()
+    .send({ topic: 'explained', value: 'job', headers: { tenant: 'ann', '__dlq.errors.exception': 'forged' } });
+  const queue = queueOf(client, 'explained', { retryDelayMs: 0, deadLetterTopic: 'dlq.explained', onError: () => undefined });
+  const running = queue.run({ eachMessage: ({ deliveryCount }) => Promise.reject(new RangeError(`attempt ${deliveryCount}`)) });
+  await queue.ready();
+  await expect.poll(() => lagsOf('explained'), patience).toEqual([0]);
+  const [letter] = (await client.fetch({ topic: 'dlq.explained', partition: 0, offset: 0 })).records;
+  expect(letter?.headers.slice(6).map(({ name, value }) => `${name}=${text.deserialize(value, '')}`)).toEqual([
+    '__dlq.errors.exception=RangeError: attempt 5',
+    'tenant=ann',
+  ]);
+  await Promise.all([queue.close(), running]);
 });

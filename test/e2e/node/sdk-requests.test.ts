@@ -6,6 +6,7 @@ import {
   connect,
   json,
   type MillraceError,
+  NoServerError,
   type RequestHandler,
   type ServeOptions,
   text,
@@ -61,15 +62,17 @@ const endOf = async (topic: string) => (await client.admin.listOffsets(topic, 'e
 const aborted = (signal: AbortSignal) =>
   new Promise<never>((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
 
-test('a request that is sent before its topics and its server exist gets a typed reply with its key', async () => {
+test('a request that waits for its topic and its server gets a typed reply with its key', async () => {
   const replied = client.request(
     { topic: 'sums', key: 'k', value: [1, 2], headers: { unit: 'm' } },
     {
+      waitForServer: true,
       valueSerializer: json.serialize<number[]>,
       keyDeserializer: text.deserialize,
       valueDeserializer: json.deserialize<{ sum: string }>,
     },
   );
+  await client.admin.createTopic('sums');
   await expect.poll(() => endOf('sums').catch(() => 0), patience).toBe(1);
   const options = { topic: 'sums', group: 'g', valueDeserializer: json.deserialize<number[]>, valueSerializer: json.serialize };
   const server = client.serve(options, ({ value, headers }) => ({
@@ -136,6 +139,69 @@ test('closing a server lets its handlers reply, and closing a client rejects its
   await waiting;
 });
 
+test('a request without a server fails with its own error, creates no topic and is not stored', async () => {
+  await client.admin.createTopic('unserved');
+  await Promise.all([
+    expect(call('misspelt', 'a')).rejects.toThrow(NoServerError),
+    expect(call('unserved', 'a')).rejects.toMatchObject({
+      code: 'no-server',
+      message: expect.stringContaining('no server reads'),
+    }),
+  ]);
+  const names = (await client.admin.listTopics()).map(({ name }) => name);
+  expect([names.filter((name) => /misspelt|unserved/.test(name)), await endOf('unserved')]).toEqual([['unserved'], 0]);
+});
+
+test("a new caller's request waits while the only server restarts", async () => {
+  await (await serve('restart', upperCase)).server.close();
+  const replied = call('restart', 'a', 'k', await open());
+  await expect.poll(() => endOf('restart'), patience).toBe(1);
+  await serve('restart', upperCase);
+  expect(await replied).toBe('A');
+});
+
+/** Starts a server, has it answer "a", start "slow" and answer "b" if it can, and then starts a second server. */
+async function withSlowRequest(topic: string, concurrency = 100) {
+  const [handled, released] = [[] as Text[], deferred<string>()];
+  const handler: Parameters<typeof serve>[1] = ({ value }, { signal }) =>
+    handled.push(value) === 2 ? Promise.race([released.promise, aborted(signal)]) : value;
+  const first = await serve(topic, handler, { concurrency });
+  await call(topic, 'a');
+  const [slow, later] = [call(topic, 'slow'), call(topic, 'b')];
+  await expect.poll(() => handled, patience).toContain('slow');
+  if (concurrency > 1) await later;
+  await serve(topic, handler, { concurrency });
+  return { ...first, handled, slow, later, release: () => released.resolve('released') };
+}
+
+test('a closing server hands its partition over at once, finishes its slow request, and nothing runs twice', async () => {
+  const { server, errors, handled, slow, release } = await withSlowRequest('deploy');
+  const closed = server.close();
+  expect(await call('deploy', 'c')).toBe('c');
+  release();
+  await closed;
+  await expect.poll(async () => (await client.admin.describeGroup('deploy')).partitions[0]?.lag, patience).toBe(0);
+  expect([await slow, handled, errors]).toEqual(['released', ['a', 'slow', 'b', 'c'], []]);
+});
+
+test('a request that outlasts the timeout of close is reported, and only that one runs again', async () => {
+  const { server, errors, handled, slow } = await withSlowRequest('hurried');
+  await server.close({ timeoutMs: 0 });
+  expect([await slow, handled]).toEqual(['slow', ['a', 'slow', 'b', 'slow']]);
+  expect(errors).toMatchObject([{ offset: 1, message: expect.stringContaining('left to another server') }]);
+});
+
+test('with a concurrency of 1, the next server waits for the request that the previous one still runs', async () => {
+  const { server, handled, later, release } = await withSlowRequest('ordered', 1);
+  const closed = server.close();
+  const owners = async () => (await client.admin.describeGroup('ordered')).members.map(({ assignment }) => assignment.length);
+  await expect.poll(owners, patience).toEqual([1]);
+  await expect(client.request({ topic: 'ordered', value: 'c' }, { timeoutMs: 300 })).rejects.toThrow('no reply');
+  expect(handled).toEqual(['a', 'slow']);
+  release();
+  await Promise.all([closed, later]);
+});
+
 test('the caller learns why its request failed, and the server continues', async () => {
   const replies: Record<string, unknown> = { large: new Uint8Array(2 << 20), object: {}, nothing: undefined };
   const valueDeserializer = json.deserialize<string>;
@@ -161,15 +227,18 @@ test("a request past its deadline is reported and skipped, and the deadline does
   const timeout = { name: 'TimeoutError', hint: expect.stringContaining("'stale") };
   const signal = AbortSignal.abort(new Error('never mind'));
   await expect(client.request({ topic: 'stale', value: 'aborted' }, { signal })).rejects.toThrow('never mind');
+  await client.admin.createTopic('stale');
   const controller = new AbortController();
-  const cancelled = client.request({ topic: 'stale', value: 'cancelled' }, { signal: controller.signal });
+  const cancelled = client.request({ topic: 'stale', value: 'cancelled' }, { signal: controller.signal, waitForServer: true });
   await expect.poll(() => endOf('stale').catch(() => 0), patience).toBe(1);
   controller.abort();
   await expect(cancelled).rejects.toMatchObject({ name: 'AbortError' });
   onTestFinished(() => void vi.useRealTimers());
   const dayMs = 86_400_000;
   vi.setSystemTime(Date.now() + dayMs);
-  await expect(client.request({ topic: 'stale', value: 'late' }, { timeoutMs: 50 })).rejects.toMatchObject(timeout);
+  await expect(client.request({ topic: 'stale', value: 'late' }, { timeoutMs: 200, waitForServer: true })).rejects.toMatchObject(
+    timeout,
+  );
   const handled: Text[] = [];
   vi.setSystemTime(Date.now() + dayMs);
   const { errors } = await serve('stale', ({ value }) => void handled.push(value));
@@ -230,7 +299,7 @@ test('a batch that the server cannot decode is skipped, and without onError that
   for (const _ of [1, 2, 3]) await producer.send({ topic: 'bomb', value: 'x'.repeat(100_000) });
   const own = await connect(gateway, { auth: admin, maxDecompressedBytes: 10_000 });
   onTestFinished(() => own.destroy());
-  own.serve({ topic: 'bomb', group: 'bomb', ...asText }, upperCase);
+  await own.serve({ topic: 'bomb', group: 'bomb', ...asText }, upperCase).ready();
   expect(await call('bomb', 'a')).toBe('A');
   expect(logged.mock.calls[0]?.join(' ')).toContain('corrupt batch in bomb-0 at offset 0');
 });

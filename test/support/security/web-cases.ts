@@ -97,6 +97,12 @@ export function webSocketCases(resources: Resources): readonly WebCase[] {
     needing({ groupHeartbeat: { memberId: 'non-member' } }),
     needing({ leaveGroup: { ...member, memberId: 'non-member' } }, onGroup(consumerGroup, 'read')),
     needing({ commitOffsets: { groupId, offsets } }, onGroup(groupId, 'read'), read),
+    needing(
+      { commitProgress: { groupId, serverId: 's', topic, topicId: topicIdBytes(topicId) } },
+      onGroup(groupId, 'read'),
+      read,
+    ),
+    needing({ findServer: { topic } }, describe),
     listing({ listGroups: {} }, groupId, onGroup(groupId, 'describe')),
     listing({ describeGroup: { groupId } }, topic, onGroup(groupId, 'describe'), describe),
     needing({ resetGroupOffsets: { groupId, topics: [{ topic }], to: { end: {} } } }, onGroup(groupId, 'read'), read),
@@ -107,6 +113,11 @@ export function webSocketCases(resources: Resources): readonly WebCase[] {
     needing({ acquire: { memberId: 'non-member' } }),
     needing(
       { acknowledge: { ...worker, ranges: [{ topicId: topicIdBytes(topicId), type: 1 }] } },
+      onGroup(shareGroup, 'read'),
+      read,
+    ),
+    needing(
+      { queueHeartbeat: { ...worker, partitions: [{ memberId: 'm', topicId: topicIdBytes(topicId) }] } },
       onGroup(shareGroup, 'read'),
       read,
     ),

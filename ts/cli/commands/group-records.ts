@@ -177,11 +177,12 @@ async function* lettersFrom(client: Client, groupId: string, topic: string, from
 }
 
 function resentLine(resent: Resent, isExecuted: boolean): string {
-  const { record, source } = resent.letter;
+  const { record, source, error } = resent.letter;
   const subject = `${record.partition}:${record.offset} (offset ${source.offset} of ${source.topic}:${source.partition})`;
   if (!resent.isSent) return `${subject} failed: ${resent.problem}`;
   const outcome = isExecuted ? `is now at offset ${resent.offset}` : 'would be sent';
-  return `${subject} ${outcome}${resent.hasHeaders ? '' : ', without its headers'}`;
+  const cause = isExecuted || error === '' ? '' : `; it failed with ${JSON.stringify(error.slice(0, 200))}`;
+  return `${subject} ${outcome}${resent.hasHeaders ? '' : ', without its headers'}${cause}`;
 }
 
 function resentJson({ letter: { record, source }, ...outcome }: Resent, isExecuted: boolean): string {

@@ -27,7 +27,7 @@ import { responseForMissingGroup } from './machine/missing.js';
 import type { DeletedTopic } from './machine/offsets.js';
 import { type GroupEvent, step } from './machine/step.js';
 import type { Effects, Now } from './machine/step-context.js';
-import { readsTopic } from './machine/subscription.js';
+import { isActiveIn, readsTopic } from './machine/subscription.js';
 import type { CoordinatorCounters, GroupCounts } from './metrics.js';
 import { matchesOf, subscriptionsOf } from './modern/subscriptions.js';
 import { encodeRecord, type GroupRecord, noOpRecord } from './records/record.js';
@@ -85,6 +85,7 @@ const stallGraceMs = 200;
 const repeatableWrites: ReadonlySet<GroupOperation> = new Set([
   'join',
   'commit',
+  'commitProgress',
   'skipRecord',
   'consumerHeartbeat',
   'shareHeartbeat',
@@ -216,9 +217,10 @@ export class Serving {
 
   /** Calls back once the listed state is durable. */
   list(request: ListRequest, done: (groups: readonly ListedGroup[]) => void): void {
-    const { topic } = request;
+    const { topic, isActive } = request;
+    const [matches, nowMs] = [isActive ? isActiveIn : readsTopic, this.#options.clock.monotonicMs()];
     const groups = Array.from(this.#groups.values(), ({ group }) => group)
-      .filter((group) => topic === undefined || readsTopic(group, this.#options.cluster, topic))
+      .filter((group) => topic === undefined || matches(group, this.#options.cluster, topic, nowMs))
       .map(toListedGroup)
       .filter(filterOf(request));
     this.#appender.after(this.#appender.appended, () => done(groups));

@@ -15,6 +15,7 @@ import type { Operations } from '../operations/operations.js';
 import { Produce } from '../operations/produce.js';
 import { ProducerOwners } from '../operations/producer-owners.js';
 import { Quotas } from '../operations/quotas.js';
+import { RequestServers } from '../operations/request-servers.js';
 import { SchemaValidator } from '../operations/schema-validator.js';
 import { Shares } from '../operations/shares.js';
 import { Transactions } from '../operations/transactions.js';
@@ -83,6 +84,7 @@ export function createOperations(
     groups,
     groupRouting,
     groupOffsets: new GroupOffsets(groupRouting, { routing, groups, transactions }),
+    requestServers: new RequestServers(routing, groupRouting, deadlines),
     shares: new Shares({ leaders, deadlines, hosts }, true),
     localShares: new Shares({ leaders, deadlines, hosts }, false),
     transactions,

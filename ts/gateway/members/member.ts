@@ -19,7 +19,9 @@ import type { Failure } from '@millrace/protocol/errors';
 import {
   type ConsumerHeartbeat,
   type HeartbeatResult,
+  type MemberTiming,
   memberEpochs,
+  memberTiming,
   type NamedPartitions,
 } from '../../model/groups/group-members.js';
 import type { GroupResponse } from '../../model/groups/group-requests.js';
@@ -54,6 +56,7 @@ export interface MemberPorts {
 
 const never = Number.POSITIVE_INFINITY;
 const retryMs = 100;
+const pollMs = 45_000;
 /**
  * The part of the session timeout that a client gets as its lease. The rest allows for clock drift, and for the seconds in
  * which a coordinator that is cut off still confirms heartbeats although it has a successor.
@@ -72,7 +75,7 @@ export class Member {
   readonly #ports: MemberPorts;
   readonly #ownership = new Ownership();
   #phase: 'joining' | 'active' | 'ended' | 'leaving' = 'joining';
-  #timing: Pick<HeartbeatResult, 'sessionTimeoutMs' | 'heartbeatIntervalMs'> = { sessionTimeoutMs: 0, heartbeatIntervalMs: 0 };
+  #timing: MemberTiming = { sessionTimeoutMs: 0, heartbeatIntervalMs: 0 };
   /** The client's requests that await confirmation, oldest first. Only a heartbeat that was sent after one confirms it. */
   #unconfirmed: OnConfirmed[] = [];
   /** The latest call to the coordinator. The responses to earlier ones are ignored, so a heartbeat can replace a long poll. */
@@ -112,6 +115,16 @@ export class Member {
     this.#ownership.acknowledge(acknowledgedSequence);
     this.#unconfirmed.push(done);
     if (this.#call?.kind !== 'heartbeat') this.#sendHeartbeat();
+  }
+
+  /** Counts another request as a heartbeat, because it has renewed the session at the coordinator. Returns false if the member has ended. */
+  noteRenewal(receivedMs: number): boolean {
+    if (this.#phase !== 'active') return false;
+    this.#lastHeartbeatMs = Math.max(this.#lastHeartbeatMs, receivedMs);
+    // Without a long poll, only a real heartbeat shows a new assignment.
+    if (this.#call?.kind === 'poll') this.#heartbeatDueAtMs = this.#lastHeartbeatMs + this.#timing.heartbeatIntervalMs;
+    this.#schedule();
+    return true;
   }
 
   /** Called when the client is known to have stopped processing. A static member may leave temporarily. */
@@ -200,7 +213,7 @@ export class Member {
   #onJoined(response: GroupResponse<'consumerHeartbeat'>): void {
     if (response.ok) {
       this.#phase = 'active';
-      this.#heartbeatDueAtMs = this.#lastHeartbeatMs + intervalOf(response.value);
+      this.#heartbeatDueAtMs = this.#lastHeartbeatMs + timingOf(response.value, this.#join).heartbeatIntervalMs;
       // The first join may have waited for the offsets topic to be created.
       this.#lastHeartbeatMs = this.#ports.clock.monotonicMs();
       this.#onConfirmed(response.value, 1, false);
@@ -216,10 +229,11 @@ export class Member {
   }
 
   #onConfirmed(result: HeartbeatResult, confirmedCount: number, pollReportedChange: boolean): void {
-    const { memberEpoch, sessionTimeoutMs, assignment = this.#ownership.latest.topics } = result;
-    this.#timing = { sessionTimeoutMs, heartbeatIntervalMs: intervalOf(result) };
+    const { memberEpoch, assignment = this.#ownership.latest.topics } = result;
+    this.#timing = timingOf(result, this.#join);
     const isChanged = this.#ownership.update(memberEpoch, this.#ports.visiblePartOf(assignment), this.#ports.clock.monotonicMs());
-    for (const done of this.#unconfirmed.splice(0, confirmedCount)) done(ok(Math.floor(sessionTimeoutMs * leaseFraction)));
+    for (const done of this.#unconfirmed.splice(0, confirmedCount))
+      done(ok(Math.floor(this.#timing.sessionTimeoutMs * leaseFraction)));
     if (isChanged) this.#ports.onEvent({ kind: 'assigned', assignment: this.#ownership.latest });
     // Sending to the client may have closed its connection.
     if (this.#phase !== 'active') return;
@@ -233,7 +247,7 @@ export class Member {
   /** If the poll is rejected for lack of capacity, the member learns of changes at its client's next heartbeat. */
   #poll(): void {
     const { groupId, memberId } = this.#join;
-    const request = { groupId, memberId, memberEpoch: this.#ownership.latest.memberEpoch, waitMs: this.#timing.sessionTimeoutMs };
+    const request = { groupId, memberId, memberEpoch: this.#ownership.latest.memberEpoch, waitMs: pollMs };
     this.#call = { kind: 'poll' };
     const call = this.#call;
     this.#ports.groupRouting.forward('awaitChange', request, (response) => {
@@ -294,6 +308,7 @@ export class Member {
 }
 
 /** A group's heartbeat interval may be almost its session timeout, and so longer than the lease. */
-function intervalOf({ heartbeatIntervalMs, sessionTimeoutMs }: HeartbeatResult): number {
-  return Math.min(heartbeatIntervalMs, sessionTimeoutMs / 2);
+function timingOf(ofGroup: MemberTiming, join: Join): MemberTiming {
+  const { sessionTimeoutMs, heartbeatIntervalMs } = memberTiming(ofGroup, join.sessionTimeoutMs);
+  return { sessionTimeoutMs, heartbeatIntervalMs: Math.min(heartbeatIntervalMs, sessionTimeoutMs / 2) };
 }

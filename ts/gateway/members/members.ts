@@ -1,5 +1,6 @@
 import { failed, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
+import { sessionTimeouts } from '@millrace/protocol/services';
 import { type Leave, leaveGroup } from '../operations/leave-group.js';
 import { type Join, Member, type MemberEvent, type MemberPorts, notMember, type OnConfirmed } from './member.js';
 
@@ -18,10 +19,16 @@ export class Members {
   }
 
   /** Why a connection that has `members` cannot add this one, if it cannot. */
-  rejectionOf(memberId: string, members: ReadonlyMap<string, unknown>): Failure | undefined {
+  rejectionOf(
+    { memberId, sessionTimeoutMs }: Pick<Join, 'memberId' | 'sessionTimeoutMs'>,
+    members: ReadonlyMap<string, unknown>,
+  ): Failure | undefined {
     const { perConnectionMax, totalMax } = this.limits;
     if (memberId === '' || memberId.length > memberIdLengthMax)
       return { error: 'invalid-request', message: `a member ID must have 1 to ${memberIdLengthMax} characters` };
+    const { minMs, maxMs } = sessionTimeouts;
+    if (sessionTimeoutMs !== undefined && (sessionTimeoutMs < minMs || sessionTimeoutMs > maxMs))
+      return { error: 'invalid-request', message: `a session timeout must be from ${minMs} to ${maxMs} ms` };
     if (members.has(memberId))
       return { error: 'invalid-request', message: `the member ID '${memberId}' is in use; choose a new one for every join` };
     if (members.size >= perConnectionMax)
@@ -45,7 +52,7 @@ export class ConnectionMembers {
 
   join(join: Join, done: OnConfirmed, visiblePartOf: MemberPorts['visiblePartOf'] = (all) => all): void {
     const { memberId } = join;
-    const rejection = this.#all.rejectionOf(memberId, this.#members);
+    const rejection = this.#all.rejectionOf(join, this.#members);
     if (rejection !== undefined) {
       done(failed(rejection));
       return;
@@ -68,6 +75,12 @@ export class ConnectionMembers {
     const member = this.#members.get(memberId);
     if (member === undefined) done(failed(notMember));
     else member.heartbeat(acknowledgedSequence, done);
+  }
+
+  /** See `Member.noteRenewal`. */
+  noteRenewal(groupId: string, memberId: string, receivedMs: number): boolean {
+    const member = this.#members.get(memberId);
+    return member?.groupId === groupId && member.noteRenewal(receivedMs);
   }
 
   groupOf(memberId: string): string | undefined {

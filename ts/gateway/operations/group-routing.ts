@@ -96,9 +96,28 @@ export class GroupRouting {
    * look deleted.
    */
   list(done: Done<readonly ListedGroup[]>, topic?: string): void {
+    this.#list({ topic }, done);
+  }
+
+  /** See `ListRequest.isActive`. It resolves at the first such group, so the failover of another coordinator does not delay it. */
+  hasActiveGroup(topic: string): Promise<Result<boolean, Failure>> {
+    return new Promise((resolve) =>
+      this.#list(
+        { topic, isActive: true },
+        (all) => resolve(all.ok ? ok(false) : all),
+        () => resolve(ok(true)),
+      ),
+    );
+  }
+
+  #list(filter: Omit<ListGroupsCall['request'], 'partition'>, done: Done<readonly ListedGroup[]>, onFound?: () => void): void {
     const listOne = (partition: number, onListed: Done<readonly ListedGroup[]>) => {
-      const call: ListGroupsCall = { method: 'listGroups', request: { partition, topic } };
-      this.#followPartition(partition, call, (onResult) => this.serve(call, onResult as Done<unknown>), onListed);
+      const call: ListGroupsCall = { method: 'listGroups', request: { partition, ...filter } };
+      const serveHere = (onResult: Done<readonly ListedGroup[]>) => this.serve(call, onResult as Done<unknown>);
+      this.#followPartition(partition, call, serveHere, (listed) => {
+        if (listed.ok && listed.value.length > 0) onFound?.();
+        onListed(listed);
+      });
     };
     const partitions = this.#leaders.routing.topic(offsetsTopic)?.partitions.map(({ partition }) => partition) ?? [];
     mapBounded(partitions, listOne, (results) =>
@@ -136,7 +155,7 @@ export class GroupRouting {
   /** Makes one attempt with a coordinator of this node. */
   serve(call: OperationCall | ListGroupsCall, done: Done<unknown>): void {
     if (call.method === 'listGroups') {
-      this.#groups.list({ states: [], types: [], partition: call.request.partition, topic: call.request.topic }, (listed) =>
+      this.#groups.list({ ...call.request, states: [], types: [] }, (listed) =>
         done(listed.ok ? listed : failed(groupFailure(listed.error))),
       );
     } else if (call.operation === 'consumerHeartbeat' && isIsolated(this.#leaders.routing.view)) {

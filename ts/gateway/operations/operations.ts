@@ -20,6 +20,7 @@ import type { Groups } from './groups.js';
 import type { MissingTopics } from './missing-topics.js';
 import type { Produce } from './produce.js';
 import type { Quotas } from './quotas.js';
+import type { RequestServers } from './request-servers.js';
 import type { Shares } from './shares.js';
 import type { Transactions } from './transactions.js';
 import type { Users } from './users.js';
@@ -46,6 +47,7 @@ export interface Operations {
   readonly groups: Groups;
   readonly groupRouting: GroupRouting;
   readonly groupOffsets: GroupOffsets;
+  readonly requestServers: RequestServers;
   /** Share fetches and acknowledgements for partitions on any node. */
   readonly shares: Shares;
   /** The same for Kafka clients, which connect to each partition's leader. */

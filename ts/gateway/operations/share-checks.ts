@@ -13,15 +13,16 @@ export function memberProblem({ groupId, memberId }: ShareMember): string | unde
 }
 
 export function acknowledgementsProblem(acknowledgements: readonly Acknowledgement[]): string | undefined {
-  const { acknowledgementsMax, delayMsMax } = shareLimits;
+  const { acknowledgementsMax, delayMsMax, errorLengthMax } = shareLimits;
   if (acknowledgements.length === 0 || acknowledgements.length > acknowledgementsMax)
     return `a partition needs 1 to ${acknowledgementsMax} ranges of acknowledged offsets`;
   let next = 0;
-  for (const { first, last, type, delayMs = 0 } of acknowledgements) {
+  for (const { first, last, type, delayMs = 0, error = '' } of acknowledgements) {
     if (!Number.isSafeInteger(first) || !Number.isSafeInteger(last) || first < next || last < first)
       return `the acknowledged offsets ${first} to ${last} are invalid; ranges must ascend and must not overlap`;
     if (!Number.isInteger(delayMs) || delayMs < 0 || delayMs > (type === 'release' ? delayMsMax : 0))
       return `only a release can have a delay, of at most ${delayMsMax} ms (one day)`;
+    if (error.length > errorLengthMax) return `an error may have at most ${errorLengthMax} characters`;
     next = last + 1;
   }
   return undefined;

@@ -2,6 +2,7 @@ import { failed, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { shareLimits } from '@millrace/protocol/shares';
 import type {
+  DeliveredRange,
   FetchedShare,
   PartitionAcknowledgements,
   ShareCall,
@@ -16,7 +17,7 @@ import { callRemote } from '../partitions/remote-calls.js';
 import type { RoutedPartition } from '../partitions/routing.js';
 import type { ShardCalls } from '../partitions/shard-calls.js';
 import type { Deadlines } from '../requests/deadlines.js';
-import { mapBounded } from '../requests/map-bounded.js';
+import { leaderCallsMax, mapBounded } from '../requests/map-bounded.js';
 import { inRequest } from '../requests/queue.js';
 import { acknowledgementsProblem } from './share-checks.js';
 import { type HostedPartitions, ShareFetch, type ShareFetchPorts } from './share-fetch.js';
@@ -29,6 +30,8 @@ export interface SharesPorts {
 }
 
 type Done = (result: Result<unknown, Failure>) => void;
+
+type HeldRecords = Result<readonly DeliveredRange[], Failure>;
 
 const unknownTopicId: Failure = { error: 'stale-topic-id', message: 'there is no topic with this ID' };
 
@@ -84,12 +87,27 @@ export class Shares {
   }
 
   /** Gives back all records that the member holds in these partitions. If that fails, their locks expire. */
-  release({ groupId, memberId }: ShareMember, partitions: readonly SharedPartition[], done: () => void): void {
+  release(
+    { groupId, memberId }: ShareMember,
+    partitions: readonly SharedPartition[],
+    done: () => void,
+    isSilent?: boolean,
+  ): void {
     mapBounded<SharedPartition, unknown>(
       partitions,
       ({ topicId, partition }, onDone) =>
-        this.#send({ operation: 'release', request: { groupId, memberId, topicId, partition } }, onDone),
+        this.#send({ operation: 'release', request: { groupId, memberId, topicId, partition, isSilent } }, onDone),
       done,
+    );
+  }
+
+  /** Tells the leaders that these members are alive, and returns the records that each still holds. */
+  keepAlive(held: readonly (ShareMember & SharedPartition)[], done: (results: readonly HeldRecords[]) => void): void {
+    mapBounded<ShareMember & SharedPartition, HeldRecords>(
+      held,
+      (request, onDone) => this.#send({ operation: 'keepAlive', request }, onDone as Done),
+      done,
+      leaderCallsMax,
     );
   }
 
@@ -99,7 +117,7 @@ export class Shares {
   }
 
   #withinLimits(request: ShareFetchRequest): ShareFetchRequest {
-    const { groupId, memberId, partitions, isRecordsMaxStrict } = request;
+    const { groupId, memberId, partitions, isRecordsMaxStrict, sessionTimeoutMs } = request;
     // Each fetch starts at another partition, so that a busy one cannot starve the rest. Steps of the golden ratio spread the
     // starts evenly for every member, in whatever order the members fetch.
     const start = Math.floor(((++this.#fetchesCount * 0.618_033_988_75) % 1) * partitions.length);
@@ -110,6 +128,7 @@ export class Shares {
       partitions: rotated.map(({ topicId, partition }) => ({ topicId, partition })),
       recordsMax: clamp(request.recordsMax, 1, shareLimits.recordsMax),
       isRecordsMaxStrict,
+      sessionTimeoutMs,
       hasDeadLetterTopic: this.#ports.leaders.routing.view.groupConfigOf(groupId).deadLetterTopic !== undefined,
       sizeMax: clamp(request.sizeMax, 1, shareLimits.sizeMax),
       waitMs: this.#ports.leaders.isDraining ? 0 : clamp(request.waitMs, 0, shareLimits.waitMsMax),
@@ -129,7 +148,7 @@ export class Shares {
     return [...byShard.values()];
   }
 
-  #send(call: Extract<ShareCall, { operation: 'acknowledge' | 'release' }>, done: Done): void {
+  #send(call: Extract<ShareCall, { operation: 'acknowledge' | 'keepAlive' | 'release' }>, done: Done): void {
     const { partition } = call.request;
     const topic = this.#topicOf(call.request);
     const attempt = (routed: RoutedPartition, onResult: Done) => this.#hostOf(routed).send(call, onResult);

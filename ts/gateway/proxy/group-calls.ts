@@ -4,6 +4,7 @@ import { parseScope } from '@millrace/protocol/security/token-limits';
 import type { CommitGroupOffsets, FetchGroupOffsets, ForwardedOperation, GroupOffset } from '../../model/groups/group-calls.js';
 import { groupErrors } from '../../model/groups/group-errors.js';
 import type { GroupOperations, GroupRejection, ListedGroup, SkipRecordRequest } from '../../model/groups/group-requests.js';
+import { type CommitProgressRequest, type NextRequest, progressProblem } from '../../model/groups/request-progress.js';
 import { archiveCauses, type ShareState, type UnfinishedRange } from '../../model/groups/share-requests.js';
 import {
   anyText,
@@ -59,6 +60,7 @@ const heartbeat = typed<GroupOperations['consumerHeartbeat']['request']>({
   ),
   assignor: optional(text),
   rebalanceTimeoutMs: optional(integer),
+  sessionTimeoutMs: optional(int32),
   owned: optional(array(typed(partitions))),
 });
 const heartbeatResult = typed<GroupOperations['consumerHeartbeat']['response']>({
@@ -76,6 +78,7 @@ const unfinishedRange = refine(
     deliveryCount: int32,
     delayMs: optional(int32),
     archiveCause: optional(oneOf(...archiveCauses)),
+    error: optional(text),
   }),
   ({ first, last }) => matches(int32, last - first + 1),
 );
@@ -85,6 +88,8 @@ const shareState = typed<ShareState>({
   leaderEpoch: optional(int32),
   writtenAtMs: optional(count),
 });
+
+const next = optional(typed<NextRequest>({ offset, leaderEpoch: optional(int32) }));
 
 const operations: CallTable<Pick<GroupOperations, ForwardedOperation>> = {
   consumerHeartbeat: { request: heartbeat, response: heartbeatResult },
@@ -119,6 +124,24 @@ const operations: CallTable<Pick<GroupOperations, ForwardedOperation>> = {
       ({ committedOffset, nextOffset }) => nextOffset > committedOffset,
     ),
     response: typed({ foundOffset: optional(offset), removedMembers: array(text) }),
+  },
+  commitProgress: {
+    request: refine(
+      typed<CommitProgressRequest>({
+        ...group,
+        memberId: text,
+        serverId: text,
+        timeoutMs: count,
+        topic: text,
+        topicId,
+        partitions: array(typed({ partition: count, next, running: array(offset), finished: array(offset) })),
+      }),
+      (request) => progressProblem(request) === undefined,
+    ),
+    response: typed({
+      partitions: array(typed({ next, abandoned: array(offset), elsewhereCount: count, lost: array(offset) })),
+      isMember: boolean,
+    }),
   },
   describeShareOffsets: {
     request: typed(group),
@@ -169,7 +192,7 @@ const fetch = typed<FetchGroupOffsets>({
 
 export const groupCalls = {
   listGroups: {
-    request: object({ request: object({ partition: count, topic: optional(text) }) }),
+    request: object({ request: object({ partition: count, topic: optional(text), isActive: optional(boolean) }) }),
     response: array(typed<ListedGroup>(summary)),
   },
   commitOffsets: { request: object({ request: commit }), response: nothing },

@@ -24,6 +24,7 @@ import {
   object,
   offset,
   oneOf,
+  optional,
   partitionName,
   refine,
   result,
@@ -44,7 +45,16 @@ const member = { groupId: text, memberId: text };
 const partitions = { ...member, partitions: array(object(partitionName), shareLimits.partitionsMax) };
 const fromMember = <T extends ShareMember>(request: Schema<T>) => refine(request, (each) => memberProblem(each) === undefined);
 const acknowledgements = refine(
-  array(typed<Acknowledgement>({ type: oneOf(...acknowledgeTypes), first: unchecked, last: unchecked, delayMs: unchecked })),
+  array(
+    typed<Acknowledgement>({
+      type: oneOf(...acknowledgeTypes),
+      first: unchecked,
+      last: unchecked,
+      delayMs: unchecked,
+      error: optional(text),
+      isUnprocessed: optional(boolean),
+    }),
+  ),
   (list) => acknowledgementsProblem(list) === undefined,
 );
 
@@ -59,6 +69,7 @@ export const shareCalls: CallTable<Omit<ShareCalls, 'acquire'>> & {
         isRecordsMaxStrict: boolean,
         sizeMax: between(1, shareLimits.sizeMax),
         hasDeadLetterTopic: unchecked,
+        sessionTimeoutMs: optional(count),
       }),
     ),
     response: array(
@@ -70,7 +81,11 @@ export const shareCalls: CallTable<Omit<ShareCalls, 'acquire'>> & {
   },
   wait: { request: fromMember(typed({ ...partitions, waitMs: count })), response: boolean },
   acknowledge: { request: fromMember(typed({ ...member, ...partitionName, acknowledgements })), response: nothing },
-  release: { request: fromMember(typed({ ...member, ...partitionName })), response: nothing },
+  keepAlive: {
+    request: fromMember(typed({ ...member, ...partitionName })),
+    response: array(typed<DeliveredRange>(deliveredRange)),
+  },
+  release: { request: fromMember(typed({ ...member, ...partitionName, isSilent: optional(boolean) })), response: nothing },
 };
 
 /** The bytes of batches that must follow the header of an acquisition. */

@@ -6,10 +6,12 @@ import {
   type HeartbeatResult,
   type MemberHeartbeat,
   memberEpochs,
+  memberTiming,
   type NamedPartitions,
 } from '../../model/groups/group-members.js';
 import type { GroupOperations, GroupResponse } from '../../model/groups/group-requests.js';
 import { type FetchedShare, partitionKeyOf, type SharedPartition, type ShareMember } from '../../model/groups/share-records.js';
+import { hasFeature } from '../../model/metadata-features.js';
 import { groupFailure } from '../operations/group-routing.js';
 import type { Operations } from '../operations/operations.js';
 import type { Start } from '../partitions/start.js';
@@ -28,6 +30,11 @@ export interface AcquireRequest {
   readonly waitMs: number;
 }
 
+/** What becomes of a leaving member's records. For `lapse`, see `InFlightWindow.release`. */
+export type Records = 'release' | 'keep' | 'lapse';
+
+/** How many partitions a member reads besides its own, so that the records of a busy member do not wait for it. */
+const extraPartitionsMax = 64;
 const retryMs = 200;
 export const notQueueMember: Failure = {
   error: 'unknown-member-id',
@@ -48,17 +55,19 @@ export class QueueMember {
   readonly #start: Start | undefined;
   /** Runs a function as part of the join request, so that its time and limits count against the client that joined. */
   readonly #inRequest = inRequest((work: () => void) => work());
-  /** The assigned partitions that are fetched from. */
+  /** The partitions that are fetched from. */
   #partitions = new Map<string, SharedPartition>();
   /** Every partition from which the member has acquired records. It may still hold some after its assignment has changed. */
   readonly #used = new Map<string, SharedPartition>();
+  /** The partitions of the last response with records. On a slow link, the client's heartbeats do not name them yet. */
+  lastAcquired: readonly SharedPartition[] = [];
   /** The last assignment whose partitions all have a start offset. Most heartbeats repeat it. */
   #adopted: readonly NamedPartitions[] | undefined;
   #joining: Promise<unknown> | undefined;
   #fetch: { readonly done: Promise<unknown>; stop(): void } | undefined;
   /** True once this member has started to leave its share group, or the coordinator has removed it. */
   #hasEnded = false;
-  #leaving: Promise<Failure | undefined> | undefined;
+  #leaving: { readonly records: Records; readonly done: Promise<Failure | undefined> } | undefined;
 
   constructor({ start, ...heartbeat }: QueueJoin, ports: QueuePorts) {
     this.#ports = ports;
@@ -92,37 +101,50 @@ export class QueueMember {
     return undefined;
   }
 
-  async acquire(request: AcquireRequest): Promise<Result<readonly FetchedShare[], Failure>> {
+  async acquire(
+    request: AcquireRequest,
+  ): Promise<Result<{ readonly fetched: readonly FetchedShare[]; readonly needsHeartbeats: boolean }, Failure>> {
     if (this.#hasEnded) return failed(notQueueMember);
     if (this.#fetch !== undefined)
       return failed({ error: 'invalid-request', message: 'the member is already waiting for records' });
-    const fetch = { ...this.#member, ...request, partitions: [...this.#partitions.values()], isRecordsMaxStrict: true };
+    const sessionTimeoutMs = hasFeature(this.#ports.routing.view, 'tracking servers and workers')
+      ? this.#heartbeat.sessionTimeoutMs
+      : undefined;
+    this.lastAcquired = [];
+    const fetch = {
+      ...this.#member,
+      ...request,
+      sessionTimeoutMs,
+      partitions: [...this.#partitions.values()],
+      isRecordsMaxStrict: true,
+    };
     let stop: () => void = () => undefined;
     const done = new Promise<readonly FetchedShare[]>((resolve) => {
       stop = this.#ports.shares.fetch(fetch, (fetched) => {
-        for (const { topicId, partition, result } of fetched)
-          if (result.ok) this.#used.set(partitionKeyOf({ topicId, partition }), { topicId, partition });
+        this.lastAcquired = fetched.flatMap(({ topicId, partition, result }) => (result.ok ? { topicId, partition } : []));
+        for (const each of this.lastAcquired) this.#used.set(partitionKeyOf(each), each);
         resolve(fetched);
       });
     });
     this.#fetch = { done, stop };
     const fetched = await done;
     this.#fetch = undefined;
-    return this.#leaving === undefined ? ok(fetched) : failed(notQueueMember);
+    return (this.#leaving?.records ?? 'keep') === 'keep'
+      ? ok({ fetched, needsHeartbeats: sessionTimeoutMs !== undefined })
+      : failed(notQueueMember);
   }
 
-  /** With `keepsRecords`, the records stay locked, so that the client can acknowledge them through another node. */
-  leave(keepsRecords: boolean): Promise<Failure | undefined> {
-    this.#leaving ??= this.#leave(keepsRecords);
-    return this.#leaving;
+  leave(records: Records): Promise<Failure | undefined> {
+    this.#leaving ??= { records, done: this.#leave(records) };
+    return this.#leaving.done;
   }
 
-  async #leave(keepsRecords: boolean): Promise<Failure | undefined> {
+  async #leave(records: Records): Promise<Failure | undefined> {
     this.#end();
     // The request to leave must not overtake the one to join, nor the release an acquisition.
     await Promise.all([this.#joining, this.#fetch?.done]);
-    const held = keepsRecords ? [] : [...this.#used.values()];
-    const released = new Promise<void>((resolve) => this.#ports.shares.release(this.#member, held, resolve));
+    const held = records === 'keep' ? [] : [...this.#used.values()];
+    const released = new Promise<void>((resolve) => this.#ports.shares.release(this.#member, held, resolve, records === 'lapse'));
     const [failure] = await Promise.all([leaveShareGroup(this.#ports, this.#member), released]);
     return failure;
   }
@@ -140,7 +162,8 @@ export class QueueMember {
   ): Promise<void> {
     let [last, assignment, isSettled] = [joined, firstAssignment, isFirstAdopted];
     while (!this.#hasEnded) {
-      const { memberEpoch, heartbeatIntervalMs: waitMs } = last;
+      const { memberEpoch } = last;
+      const waitMs = memberTiming(last, this.#heartbeat.sessionTimeoutMs).heartbeatIntervalMs;
       const polled = isSettled ? await this.#call('awaitChange', { ...this.#member, memberEpoch, waitMs }) : undefined;
       if (polled?.ok !== true) await this.#pause();
       if (this.#hasEnded) return;
@@ -157,7 +180,8 @@ export class QueueMember {
   }
 
   /** Starts fetching from an assignment. After a failure, the affected partitions wait for the next call. */
-  async #adopt(assignment: readonly NamedPartitions[]): Promise<Failure | undefined> {
+  async #adopt(own: readonly NamedPartitions[]): Promise<Failure | undefined> {
+    const assignment = [...own, ...this.#extraPartitions(own)];
     if (isDeepStrictEqual(assignment, this.#adopted)) return undefined;
     const isKnown = (partition: SharedPartition) => this.#partitions.has(partitionKeyOf(partition));
     // Only these topics were authorized. A join with the ID of another member can be given that member's partitions at first.
@@ -180,6 +204,32 @@ export class QueueMember {
     }
     this.#adopted = failure === undefined ? assignment : undefined;
     return failure;
+  }
+
+  /** Chooses partitions of other members. Each member starts after its own, so that together they cover large topics too. */
+  #extraPartitions(own: readonly NamedPartitions[]): readonly NamedPartitions[] {
+    const { topics = [] } = this.#heartbeat;
+    const [first = { topic: '', partitions: [] }] = own;
+    const start = Math.max(0, topics.indexOf(first.topic));
+    const extra: NamedPartitions[] = [];
+    let room = extraPartitionsMax;
+    for (const topic of [...topics.slice(start), ...topics.slice(0, start)].slice(0, extraPartitionsMax)) {
+      const route = this.#ports.routing.topic(topic);
+      if (route === undefined) continue;
+      const {
+        topicId,
+        partitions: { length },
+      } = route;
+      const owned = new Set(own.find((each) => each.topicId === topicId)?.partitions);
+      const candidates = Array.from(
+        { length: Math.min(length, owned.size + room) },
+        (_, at) => ((first.partitions[0] ?? 0) + at) % length,
+      );
+      const partitions = candidates.filter((each) => !owned.has(each)).slice(0, room);
+      room -= partitions.length;
+      extra.push({ topic, topicId, partitions });
+    }
+    return extra;
   }
 
   #pause(): Promise<void> {

@@ -1,11 +1,12 @@
 // Dead-letter topics of share groups. The rules for the topic and the format of a dead letter are those of Kafka 4.4 (KIP-1191).
+// The dead letter of an SDK worker also has the worker's error and the record's own headers.
 
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Offset } from '@millrace/protocol/offset';
 import { BatchPlan, batchOf, type NewRecord } from '@millrace/protocol/records/build';
 import { layout } from '@millrace/protocol/records/header';
-import { recordAt } from '@millrace/protocol/records/iterate';
+import { type RecordHeader, recordAt } from '@millrace/protocol/records/iterate';
 import { effectiveConfig } from '@millrace/protocol/topic-config';
 import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
 import type { GroupConfig } from '../../model/config/group-config.js';
@@ -175,9 +176,9 @@ export class DeadLetterWriter {
       letters.addHeadersOnly(record.offset, compacted);
       if (letters.nextOffset === undefined) return 'stop';
       if (letters.nextOffset !== record.offset) return 0;
-      const { key, value } = recordAt(record, 0);
-      letters.add(key, value);
-      return letterCost + ((key?.length ?? 0) + (value?.length ?? 0)) / bytesPerCost;
+      const { key, value, headers } = recordAt(record, copiedHeadersMax + 1);
+      letters.add(key, value, headers);
+      return letterCost + headers.length + (record.recordEnd - record.bodyFrom) / bytesPerCost;
     };
     for (let count = 0; count < reads.countMax && letters.nextOffset !== undefined; count++) {
       const from = letters.nextOffset as Offset;
@@ -207,6 +208,8 @@ export class DeadLetterWriter {
 const compacted = 'compaction has removed the record';
 /** The cost of building one dead letter, in the scanner's units. */
 const letterCost = 50;
+const copiedHeadersMax = 1_000;
+const headerPrefix = '__dlq.errors.';
 
 function* pause(): Steps {
   yield;
@@ -221,7 +224,7 @@ const causeMessages: Readonly<Record<ArchiveCause, string>> = {
 /** Collects the dead letters of a request in order of offset, until the batch is full. It always takes at least one. */
 class DeadLetterBatch {
   readonly records: NewRecord[] = [];
-  /** The first dead letter that lacks its key and value although the group copies them. */
+  /** The first dead letter that lacks a part of its record although the group copies records. */
   notCopied: { readonly offset: number; readonly reason: string } | undefined;
   readonly #request: DeadLetterRequest;
   readonly #timestamp: number;
@@ -250,12 +253,22 @@ class DeadLetterBatch {
     return started.map((range) => ({ ...range, last: Math.min(range.last, this.#offset - 1) }));
   }
 
-  /** Adds the next dead letter, or marks the batch as full. It copies the key and value. */
-  add(key: Uint8Array | null, value: Uint8Array | null): undefined {
+  /** Adds the next dead letter, or marks the batch as full. It copies its arguments. */
+  add(key: Uint8Array | null, value: Uint8Array | null, headers: readonly RecordHeader[] = []): undefined {
     const { ranges } = this.#request;
     const range = ranges[this.#index] as ArchivingRange;
-    const letter = { timestamp: this.#timestamp, key, value, headers: this.#headersOf(range) };
+    const copied = (range.error === undefined ? [] : headers)
+      .map((header) => ({ name: Buffer.from(header.name), value: header.value && Buffer.from(header.value) }))
+      // A producer must not be able to forge the dead letter's own headers.
+      .filter(({ name }) => name.toString('latin1', 0, headerPrefix.length) !== headerPrefix);
+    const letter = { timestamp: this.#timestamp, key, value, headers: [...this.#headersOf(range), ...copied] };
     const sizeAlone = new BatchPlan([letter]).size;
+    if (copied.length > 0 && (sizeAlone > this.#sizeMax || headers.length > copiedHeadersMax)) {
+      const offset = this.#offset;
+      this.add(key, value);
+      if (!this.#isFull) this.notCopied ??= { offset, reason: 'its headers are too many or too large' };
+      return;
+    }
     if (sizeAlone > this.#sizeMax && (key !== null || value !== null)) {
       this.addHeadersOnly(this.#offset + 1, `a copy of ${sizeAlone} bytes exceeds the dead-letter topic's max.message.bytes`);
       return;
@@ -277,7 +290,7 @@ class DeadLetterBatch {
     }
   }
 
-  #headersOf({ deliveryCount, archiveCause }: ArchivingRange) {
+  #headersOf({ deliveryCount, archiveCause, error }: ArchivingRange) {
     const { groupId, source } = this.#request;
     const values = {
       topic: source.topic.name,
@@ -286,9 +299,10 @@ class DeadLetterBatch {
       group: groupId,
       'delivery.count': deliveryCount,
       message: causeMessages[archiveCause],
+      ...(error !== undefined && { exception: error.slice(0, this.#sizeMax >> 3) }),
     };
     return Object.entries(values).map(([name, value]) => ({
-      name: Buffer.from(`__dlq.errors.${name}`),
+      name: Buffer.from(headerPrefix + name),
       value: Buffer.from(String(value)),
     }));
   }

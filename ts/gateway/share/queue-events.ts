@@ -74,7 +74,10 @@ export class QueueEvents {
   }
 
   onNotCopied(groupId: string, source: RoutedPartition, offset: number, reason: string): void {
-    this.#ports.log.info({ ...fieldsOf(groupId, source), offset, reason }, 'a dead letter was written without its key and value');
+    this.#ports.log.info(
+      { ...fieldsOf(groupId, source), offset, reason },
+      'a dead letter was written without a part of its record',
+    );
   }
 }
 

@@ -3,19 +3,20 @@ import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Offset } from '@millrace/protocol/offset';
 import type { GroupConfig } from '../../model/config/group-config.js';
-import type { Acknowledgement, AcquiredRecords, AcquireLimits } from '../../model/groups/share-records.js';
+import type { Acknowledgement, AcquiredRecords, AcquireLimits, DeliveredRange } from '../../model/groups/share-records.js';
 import type { CopyInto, PartitionOffsets } from '../../model/ports.js';
 import { visibleEndOf } from '../partitions/isolation.js';
 import type { RoutedPartition } from '../partitions/routing.js';
 import type { TailFollower, Tails } from '../partitions/tails.js';
 import { Alarm } from '../requests/alarm.js';
 import type { Deadlines } from '../requests/deadlines.js';
+import { SilenceWatch } from '../requests/silence-watch.js';
 import { Admissions, type AdmissionsTotal } from './admissions.js';
 import type { DeadLetterWriter } from './dead-letters.js';
 import { coordinatorFull, DurableState, fenced, type StateStore } from './durable-state.js';
 import { LogReader } from './log-reader.js';
 import type { QueueEvents } from './queue-events.js';
-import { type ArchivingRange, type CountRecords, InFlightWindow, type Lock, type Skipped } from './window.js';
+import { type ArchivingRange, type CountRecords, type ErrorsTotal, InFlightWindow, type Lock, type Skipped } from './window.js';
 
 /** A member's wait for records, which may cover several share partitions. */
 export interface Waiter {
@@ -81,6 +82,12 @@ export interface SharePartitionPorts {
   onException(fields: Readonly<Record<string, unknown>>, error: unknown): void;
 }
 
+/** What the share partitions of one shard use together. */
+export interface ShardTotals {
+  readonly members: AdmissionsTotal;
+  readonly errors: ErrorsTotal;
+}
+
 type Done<T> = (result: Result<T, Failure>) => void;
 
 interface Acquirer {
@@ -117,6 +124,9 @@ export class SharePartition implements TailFollower {
   readonly #expiryAlarm: Alarm;
   readonly #reviewAlarm: Alarm;
   readonly #members: Admissions;
+  readonly #errors: ErrorsTotal;
+  /** By member ID, for the members whose locks depend on heartbeats. */
+  readonly #sessions = new Map<string, SilenceWatch>();
   /** Members acquire in turn, because concurrent reads would all return the same batches. */
   readonly #acquirers: Acquirer[] = [];
   /** Absent until the state has been loaded, and after the close. */
@@ -128,18 +138,13 @@ export class SharePartition implements TailFollower {
   #isArchiving = false;
   #isClosed = false;
 
-  constructor(
-    groupId: string,
-    routed: RoutedPartition,
-    ports: SharePartitionPorts,
-    total: AdmissionsTotal,
-    onClosed: () => void,
-  ) {
+  constructor(groupId: string, routed: RoutedPartition, ports: SharePartitionPorts, totals: ShardTotals, onClosed: () => void) {
     this.#groupId = groupId;
     this.#routed = routed;
     this.#ports = ports;
     this.#onClosed = onClosed;
-    this.#members = new Admissions(total);
+    this.#members = new Admissions(totals.members);
+    this.#errors = totals.errors;
     this.#durable = new DurableState(ports.store, ports.clock, groupId, routed);
     this.#reader = new LogReader(routed, ports.copy);
     this.waiters = new Waiters(ports.deadlines, (memberId) => this.#hasRecordsFor(memberId));
@@ -169,7 +174,7 @@ export class SharePartition implements TailFollower {
       if (!state.ok) return this.close(state.error);
       const { clock, count, events } = this.#ports;
       const onSkipped = (skipped: Skipped) => events.onSkipped(this.#groupId, this.#routed, skipped);
-      this.#window = new InFlightWindow(state.value, { clock, count, onSkipped });
+      this.#window = new InFlightWindow(state.value, { clock, count, onSkipped, errors: this.#errors });
       this.#watchExpiry(this.#window.nextExpiryMs);
       this.#reviewAlarm.set(reviewIntervalMs);
       this.#admit(this.#members.memberIds);
@@ -216,11 +221,19 @@ export class SharePartition implements TailFollower {
     this.#watchExpiry(postpones && window !== undefined ? window.nextExpiryMs : lock.endMs);
   }
 
-  /** Makes all of the member's records available to others. */
-  release(memberId: string, done: Done<undefined>): void {
-    this.#members.remove(memberId);
+  keepAlive(memberId: string): readonly DeliveredRange[] {
+    this.#sessions.get(memberId)?.restart();
+    return this.#window?.heldBy(memberId) ?? [];
+  }
+
+  /** Makes all of the member's records available to others. See `InFlightWindow.release`. */
+  release(memberId: string, done: Done<undefined>, isSilent = false): void {
+    this.#sessions.get(memberId)?.cancel();
+    this.#sessions.delete(memberId);
+    // A session also ends when its member just holds no more records here.
+    if (!isSilent) this.#members.remove(memberId);
     const version = this.#window?.version;
-    const released = this.#guard('release', () => ok(void this.#window?.release(memberId, this.#config)));
+    const released = this.#guard('release', () => ok(void this.#window?.release(memberId, this.#config, isSilent)));
     if (released.ok && this.#window?.version !== version) this.#onChanged(done);
     else done(released);
   }
@@ -229,7 +242,10 @@ export class SharePartition implements TailFollower {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.failure = failure;
+    this.#window?.close();
     this.#window = undefined;
+    for (const session of this.#sessions.values()) session.cancel();
+    this.#sessions.clear();
     this.#members.clear();
     this.#expiryAlarm.cancel();
     this.#reviewAlarm.cancel();
@@ -270,7 +286,14 @@ export class SharePartition implements TailFollower {
   }
 
   #newLock(memberId: string): Lock {
-    return { memberId, endMs: this.#ports.clock.monotonicMs() + this.#config.shareRecordLockDurationMs };
+    const endMs = this.#ports.clock.monotonicMs() + this.#config.shareRecordLockDurationMs;
+    return { memberId, endMs, isOfSdkWorker: this.#sessions.has(memberId) };
+  }
+
+  #renewSession(memberId: string, timeoutMs: number): void {
+    const onExpired = () => this.release(memberId, () => undefined, true);
+    this.#sessions.get(memberId)?.cancel();
+    if (!this.#isClosed) this.#sessions.set(memberId, new SilenceWatch(this.#ports.deadlines, timeoutMs, onExpired));
   }
 
   #hasRecordsFor(memberId: string): boolean {
@@ -303,6 +326,7 @@ export class SharePartition implements TailFollower {
     this.#isReading = true;
     const { version } = window;
     const claim = () => {
+      if (limits.sessionTimeoutMs !== undefined) this.#renewSession(memberId, limits.sessionTimeoutMs);
       const lock = this.#newLock(memberId);
       this.#watchExpiry(lock.endMs);
       return { ...limits, lock };

@@ -17,8 +17,7 @@ import type { RoutedPartition, Routing } from '../partitions/routing.js';
 import { Alarm } from '../requests/alarm.js';
 import { type RequestQueue, runInSteps, runningQueue } from '../requests/queue.js';
 import { SerialTasks } from '../requests/serial-tasks.js';
-import type { AdmissionsTotal } from './admissions.js';
-import { notHeld, SharePartition, type SharePartitionPorts } from './share-partition.js';
+import { notHeld, type ShardTotals, SharePartition, type SharePartitionPorts } from './share-partition.js';
 
 export interface SharePartitionsPorts extends SharePartitionPorts {
   readonly routing: Routing;
@@ -71,7 +70,7 @@ export class SharePartitions implements ShareHost {
   readonly #limits: HostLimits;
   /** By group ID and then by `partitionKeyOf`, so that a long ID is not copied into every key. */
   readonly #groups = new Map<string, Map<string, SharePartition>>();
-  readonly #members: AdmissionsTotal = { count: 0 };
+  readonly #totals: ShardTotals = { members: { count: 0 }, errors: { length: 0 } };
   /** Ends the wait of each waiting member. */
   readonly #waits = new Map<string, Done<boolean>>();
   readonly #loads = new SerialTasks(Number.POSITIVE_INFINITY);
@@ -95,6 +94,8 @@ export class SharePartitions implements ShareHost {
     else if (call.operation === 'acquire') this.#run(call.request, this.#acquire(call.request, done));
     else if (call.operation === 'wait') this.#run(call.request, this.#wait(call.request, done));
     else if (call.operation === 'acknowledge') this.#acknowledge(call.request, done);
+    else if (call.operation === 'keepAlive')
+      done(ok(this.#find(call.request.groupId, call.request)?.keepAlive(call.request.memberId) ?? []));
     else this.#release(call.request, done);
   }
 
@@ -189,10 +190,10 @@ export class SharePartitions implements ShareHost {
     else partition.acknowledge(memberId, acknowledgements, done);
   }
 
-  #release({ groupId, memberId, ...key }: Request<'release'>, done: Done<undefined>): void {
+  #release({ groupId, memberId, isSilent, ...key }: Request<'release'>, done: Done<undefined>): void {
     const partition = this.#find(groupId, key);
     if (partition === undefined) done(ok(undefined));
-    else partition.release(memberId, done);
+    else partition.release(memberId, done, isSilent);
   }
 
   #find(groupId: string, shared: SharedPartition): SharePartition | undefined {
@@ -202,7 +203,7 @@ export class SharePartitions implements ShareHost {
   #open({ groupId, memberId }: ShareMember, shared: SharedPartition): Result<SharePartition, Failure> {
     if (this.#isClosed) return shuttingDown;
     const existing = this.#find(groupId, shared);
-    if (this.#members.count >= this.#limits.membersMax && existing?.knows(memberId) !== true) return this.#reject();
+    if (this.#totals.members.count >= this.#limits.membersMax && existing?.knows(memberId) !== true) return this.#reject();
     if (existing !== undefined) return ok(existing);
     const { routing, shard } = this.#ports;
     const topic = routing.view.topicById(shared.topicId);
@@ -231,7 +232,7 @@ export class SharePartitions implements ShareHost {
       group.delete(key);
       if (group.size === 0) this.#groups.delete(groupId);
     };
-    const partition: SharePartition = new SharePartition(groupId, routed, this.#ports, this.#members, () => {
+    const partition: SharePartition = new SharePartition(groupId, routed, this.#ports, this.#totals, () => {
       if (partition.failure === undefined || this.#isClosed) remove();
       else this.#ports.deadlines.add(reopenDelayMs, { onDeadline: remove });
     });

@@ -21,7 +21,13 @@ export interface Skipped {
   readonly reason: ArchiveCause | 'deleted';
 }
 
+/** Counts the characters of the errors that the windows of one shard keep for dead letters. */
+export interface ErrorsTotal {
+  length: number;
+}
+
 export interface WindowPorts {
+  readonly errors: ErrorsTotal;
   readonly clock: Pick<Clock, 'monotonicMs' | 'wallMs'>;
   readonly count: CountRecords;
   onSkipped(skipped: Skipped): void;
@@ -31,6 +37,8 @@ export interface Lock {
   readonly memberId: string;
   /** Monotonic time at which the lock expires. */
   readonly endMs: number;
+  /** The dead letters of such a member's records always have an error. */
+  readonly isOfSdkWorker?: boolean;
 }
 
 /** The group's configs, which may change between calls. */
@@ -56,9 +64,10 @@ export interface ArchivingRange {
   readonly last: number;
   readonly deliveryCount: number;
   readonly archiveCause: ArchiveCause;
+  readonly error?: string | undefined;
 }
 
-/** At most one of the optional fields is set. Without any, the records are available for another delivery. */
+/** At most one of `lock`, `dueMs` and `archiveCause` is set. Without any, the records are available for another delivery. */
 interface Range {
   readonly first: number;
   readonly last: number;
@@ -67,12 +76,22 @@ interface Range {
   /** Monotonic time until which the records are postponed. */
   readonly dueMs?: number | undefined;
   readonly archiveCause?: ArchiveCause | undefined;
+  readonly error?: string | undefined;
+  /** The first lock that ended because its member was silent. See `release`. */
+  readonly lapsed?: Lock | undefined;
 }
 
 /** The most unfinished records, so that the state always fits in one record and in one message between nodes. */
 export const unfinishedMax = 10_000;
 /** Due times are rounded up to a multiple of this, so that neighboring records that are postponed together share a range. */
 const dueStepMs = 100;
+/** The most characters of errors in a shard's memory, and in one stored state. Errors pile up while dead letters cannot be written. */
+const errorsLengthMax = { shard: 8 << 20, state: 16 << 10 };
+const errorNotKept = 'the error was not kept, because too many dead letters were waiting';
+const noErrorGiven = {
+  released: 'the worker gave no error, or its process ended',
+  expired: 'the worker stopped responding, or its lock expired',
+};
 
 /**
  * The records of one share partition that are in flight: a state machine over ranges of offsets, without I/O or timers.
@@ -103,6 +122,7 @@ export class InFlightWindow {
   #unfinishedCount = 0;
   #lockedCount = 0;
   #archivingCount = 0;
+  #errorsLength = 0;
   #version = 1;
 
   constructor(state: ShareState, ports: WindowPorts) {
@@ -110,9 +130,9 @@ export class InFlightWindow {
     this.#ports = ports;
     this.#nextOffset = state.nextOffset;
     this.#ranges = state.unfinished.map((stored) => {
-      const { first, last, deliveryCount, archiveCause } = stored;
+      const { first, last, deliveryCount, archiveCause, error } = stored;
       const delayMs = remainingDelayMs(state, stored, wallMs);
-      return { first, last, deliveryCount, archiveCause, dueMs: delayMs > 0 ? nowMs + delayMs : undefined };
+      return { first, last, deliveryCount, archiveCause, error, dueMs: delayMs > 0 ? nowMs + delayMs : undefined };
     });
     for (const range of this.#ranges) this.#addToCounts(range, 1);
   }
@@ -131,10 +151,12 @@ export class InFlightWindow {
       const { first, last, deliveryCount, lock } = range;
       append(ranges, lock === undefined ? range : { first, last, deliveryCount: deliveryCount - 1 });
     }
-    const unfinished = ranges.map(({ first, last, deliveryCount, dueMs = nowMs, archiveCause }): UnfinishedRange => {
+    let room = errorsLengthMax.state;
+    const unfinished = ranges.map(({ first, last, deliveryCount, dueMs = nowMs, archiveCause, error }): UnfinishedRange => {
       const range = { first: first as Offset, last: last as Offset, deliveryCount };
       if (dueMs > nowMs) return { ...range, delayMs: Math.ceil(dueMs - nowMs) };
-      return archiveCause === undefined ? range : { ...range, archiveCause };
+      room -= error?.length ?? 0;
+      return archiveCause === undefined ? range : { ...range, archiveCause, ...(error !== undefined && room >= 0 && { error }) };
     });
     const state = { nextOffset: this.#nextOffset as Offset, unfinished };
     return unfinished.some(({ delayMs }) => delayMs !== undefined) ? { ...state, writtenAtMs: clock.wallMs() } : state;
@@ -160,6 +182,17 @@ export class InFlightWindow {
     return this.#archivingCount === 0
       ? []
       : this.#ranges.filter((range): range is ArchivingRange => range.archiveCause !== undefined);
+  }
+
+  heldBy(memberId: string): readonly DeliveredRange[] {
+    const held: DeliveredRange[] = [];
+    for (const { first, last, deliveryCount, lock } of this.#ranges)
+      if (lock?.memberId === memberId) append(held, { first, last, deliveryCount });
+    return held;
+  }
+
+  close(): void {
+    this.#ports.errors.length -= this.#errorsLength;
   }
 
   /** The lowest offset below `end` that can be acquired. */
@@ -219,15 +252,19 @@ export class InFlightWindow {
    * and returns that offset. `lock` replaces the locks that are renewed.
    */
   acknowledge(acknowledgements: readonly Acknowledgement[], lock: Lock, rules: WindowRules): number | undefined {
-    for (const { first, last } of acknowledgements) {
-      const notHeld = this.#firstNotHeld(first, last, lock.memberId);
+    for (const acknowledgement of acknowledgements) {
+      const notHeld = this.#firstNotHeld(acknowledgement, lock.memberId);
       if (notHeld !== undefined) return notHeld;
     }
-    for (const { first, last, type, delayMs } of acknowledgements) {
+    for (const acknowledgement of acknowledgements) {
+      const { first, last, type, error } = acknowledgement;
       if (type === 'renew') this.#rewrite(first, last, (range) => ({ ...range, lock }));
-      else if (type === 'release') this.#rewrite(first, last, (range) => this.#unlocked(range, 'released', rules, delayMs));
+      else if (type === 'release')
+        this.#rewrite(first, last, (range) => this.#unlocked(range, 'released', rules, acknowledgement));
       else {
-        this.#rewrite(first, last, (range) => (type === 'reject' ? this.#givenUp(range, 'rejected', rules) : undefined));
+        this.#rewrite(first, last, (range) =>
+          type === 'reject' ? this.#givenUp(range, 'rejected', rules, errorOf(range, 'released', error)) : undefined,
+        );
         this.#version += 1;
         if (type !== 'gap') this.#ports.count(type === 'accept' ? 'accepted' : 'rejected', last - first + 1);
       }
@@ -235,10 +272,17 @@ export class InFlightWindow {
     return undefined;
   }
 
-  release(memberId: string, rules: WindowRules): void {
-    this.#rewrite(0, this.#nextOffset, (range) =>
-      range.lock?.memberId === memberId ? this.#unlocked(range, 'released', rules) : range,
-    );
+  /**
+   * Unlocks all records of a member. A silent member may only be computing, so it can still accept them until their locks would have
+   * expired. A job that blocks every worker for longer than the session timeout would otherwise never finish.
+   */
+  release(memberId: string, rules: WindowRules, isSilent = false): void {
+    const nowMs = this.#ports.clock.monotonicMs();
+    this.#rewrite(0, this.#nextOffset, (range) => {
+      if (range.lock?.memberId !== memberId) return range;
+      const lapsed = isSilent && (range.lapsed?.endMs ?? nowMs) <= nowMs ? range.lock : range.lapsed;
+      return this.#unlocked({ ...range, lapsed }, isSilent ? 'expired' : 'released', rules);
+    });
   }
 
   /** Ends the locks and delays whose time has come. */
@@ -282,8 +326,8 @@ export class InFlightWindow {
     return { first: this.#nextOffset, last: Math.min(last, this.#nextOffset + room - 1), deliveryCount: 0 };
   }
 
-  #lock({ first, last, deliveryCount }: Range, acquisition: Acquisition): void {
-    const locked = { first, last, deliveryCount: deliveryCount + 1, lock: acquisition.lock };
+  #lock({ first, last, deliveryCount, lapsed }: Range, acquisition: Acquisition): void {
+    const locked = { first, last, deliveryCount: deliveryCount + 1, lock: acquisition.lock, lapsed };
     append(acquisition.ranges, { first, last, deliveryCount: locked.deliveryCount });
     acquisition.count += last - first + 1;
     if (first < this.#nextOffset) {
@@ -295,37 +339,54 @@ export class InFlightWindow {
     this.#nextOffset = last + 1;
   }
 
-  #unlocked(range: Range, event: 'released' | 'expired', rules: WindowRules, delayMs = 0): Range | undefined {
-    const { first, last, deliveryCount } = range;
+  #unlocked(
+    range: Range,
+    event: 'released' | 'expired',
+    rules: WindowRules,
+    { delayMs = 0, error, isUnprocessed }: Partial<Acknowledgement> = {},
+  ): Range | undefined {
+    const { first, last, lapsed } = range;
+    const deliveryCount = range.deliveryCount - (isUnprocessed ? 1 : 0);
     const { count, clock } = this.#ports;
     this.#version += 1;
     count(event, last - first + 1);
     if (deliveryCount >= rules.shareDeliveryCountLimit) {
       count('discarded', last - first + 1);
-      return this.#givenUp(range, 'delivery-limit', rules);
+      return this.#givenUp(range, 'delivery-limit', rules, errorOf(range, event, error));
     }
     const dueMs = delayMs > 0 ? Math.ceil((clock.monotonicMs() + delayMs) / dueStepMs) * dueStepMs : undefined;
-    return { first, last, deliveryCount, dueMs };
+    return { first, last, deliveryCount, dueMs, lapsed };
   }
 
-  #givenUp({ first, last, deliveryCount }: Range, archiveCause: ArchiveCause, rules: WindowRules): Range | undefined {
-    if (rules.deadLetterTopic !== undefined) return { first, last, deliveryCount, archiveCause };
+  #givenUp(
+    { first, last, deliveryCount }: Range,
+    archiveCause: ArchiveCause,
+    rules: WindowRules,
+    given: string | undefined,
+  ): Range | undefined {
+    const error = given !== undefined && this.#ports.errors.length > errorsLengthMax.shard ? errorNotKept : given;
+    if (rules.deadLetterTopic !== undefined) return { first, last, deliveryCount, archiveCause, error };
     this.#ports.onSkipped({ offset: first, count: last - first + 1, reason: archiveCause });
     return undefined;
   }
 
-  #addToCounts({ first, last, lock, archiveCause }: Range, sign: 1 | -1): void {
+  #addToCounts({ first, last, lock, archiveCause, error = '' }: Range, sign: 1 | -1): void {
     const count = sign * (last - first + 1);
     this.#unfinishedCount += count;
     if (lock !== undefined) this.#lockedCount += count;
     if (archiveCause !== undefined) this.#archivingCount += count;
+    this.#errorsLength += count * error.length;
+    this.#ports.errors.length += count * error.length;
   }
 
-  #firstNotHeld(first: number, last: number, memberId: string): number | undefined {
-    let at = first;
+  #firstNotHeld({ first, last, type }: Acknowledgement, memberId: string): number | undefined {
+    const isHeld = ({ lock, lapsed }: Range) =>
+      lock?.memberId === memberId ||
+      (type === 'accept' && lapsed?.memberId === memberId && lapsed.endMs > this.#ports.clock.monotonicMs());
+    let at: number = first;
     for (let index = this.#indexOf(first); at <= last; index++) {
       const range = this.#ranges[index];
-      if (range === undefined || range.first > at || range.lock?.memberId !== memberId) return at;
+      if (range === undefined || range.first > at || !isHeld(range)) return at;
       at = range.last + 1;
     }
     return undefined;
@@ -361,6 +422,10 @@ interface Acquisition extends Claim {
   count: number;
 }
 
+function errorOf({ lock }: Range, event: 'released' | 'expired', given: string | undefined): string | undefined {
+  return given ?? (lock?.isOfSdkWorker ? noErrorGiven[event] : undefined);
+}
+
 /** With a limit of 2, every redelivery is the last attempt, and single records would be too slow. */
 function isLastAttempt({ deliveryCount }: Range, { shareDeliveryCountLimit }: WindowRules): boolean {
   return shareDeliveryCountLimit > 2 && deliveryCount + 1 >= shareDeliveryCountLimit;
@@ -373,6 +438,8 @@ function append(ranges: Range[], range: Range): void {
     previous?.last === range.first - 1 &&
     previous.deliveryCount === range.deliveryCount &&
     previous.lock === range.lock &&
+    previous.lapsed === range.lapsed &&
+    previous.error === range.error &&
     previous.dueMs === range.dueMs &&
     previous.archiveCause === range.archiveCause;
   if (continues) ranges[ranges.length - 1] = { ...previous, last: range.last };

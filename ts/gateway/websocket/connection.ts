@@ -47,7 +47,7 @@ import type { Flushable, ResponseBatcher } from './response-batcher.js';
 import { closeCodeOf, type Incoming, protocolVersion, Session, type Verdict } from './session.js';
 import { MessageThrottle } from './throttle.js';
 
-const supportedFeatures = ['filters'];
+const supportedFeatures = ['filters', 'services'];
 
 type Request = ClientMessage & { readonly body: RequestName };
 
@@ -163,7 +163,9 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
   }
 
   get queues(): ConnectionQueues {
-    this.#queues ??= new ConnectionQueues(this.#ports.members, this.operations);
+    this.#queues ??= new ConnectionQueues(this.#ports.members, this.operations, (memberId) =>
+      this.#send({ groupHeartbeatDue: { memberId } }),
+    );
     return this.#queues;
   }
 

@@ -40,6 +40,8 @@ const begin: Verdict = { do: 'begin' };
 const nothing: Verdict = { do: 'nothing' };
 const finishesMembership: ReadonlySet<BodyName | undefined> = new Set<BodyName>([
   'commitOffsets',
+  'commitProgress',
+  'queueHeartbeat',
   'groupHeartbeat',
   'leaveGroup',
   'refreshLogin',

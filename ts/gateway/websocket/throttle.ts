@@ -36,7 +36,13 @@ const byteQuotas: Readonly<Partial<Record<RequestName, ByteQuota>>> = {
 };
 
 /** These keep a connection and its memberships alive. Those that reach TypeScript are charged, but never held. */
-const neverHeld: ReadonlySet<RequestName> = new Set<RequestName>(['ping', 'credit', 'groupHeartbeat', 'refreshLogin']);
+const neverHeld: ReadonlySet<RequestName> = new Set<RequestName>([
+  'ping',
+  'credit',
+  'groupHeartbeat',
+  'queueHeartbeat',
+  'refreshLogin',
+]);
 
 interface HeldMessage {
   readonly requestId: number;

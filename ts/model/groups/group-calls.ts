@@ -3,7 +3,7 @@
 import type { PartitionSelection } from '@millrace/protocol/admin/group-status';
 import type { Offset } from '@millrace/protocol/offset';
 import type { TransactionalProducer } from '../transactions.js';
-import type { GroupOperations } from './group-requests.js';
+import type { GroupOperations, ListRequest } from './group-requests.js';
 
 export interface GroupOffset {
   readonly topic: string;
@@ -39,6 +39,7 @@ export type ForwardedOperation =
   | 'overview'
   | 'deleteGroup'
   | 'skipRecord'
+  | 'commitProgress'
   | 'describeShareOffsets'
   | 'alterShareOffsets'
   | 'openShareState'
@@ -54,7 +55,7 @@ export interface OperationCall {
 /** Lists the groups in one partition of the offsets topic. */
 export interface ListGroupsCall {
   readonly method: 'listGroups';
-  readonly request: { readonly partition: number; readonly topic?: string | undefined };
+  readonly request: { readonly partition: number } & Pick<ListRequest, 'topic' | 'isActive'>;
 }
 
 /** The coordinator's node checks these against its own metadata, and verifies a commit's transaction. */

@@ -1,5 +1,6 @@
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Principal } from '@millrace/protocol/security/principal';
+import { heartbeatsPerSession } from '@millrace/protocol/services';
 
 // Requests and responses of groups whose coordinator assigns the partitions: consumer groups (KIP-848) and share groups
 // (KIP-932). Kafka calls both "modern" groups. Every type here is plain JSON.
@@ -35,6 +36,8 @@ export interface MemberHeartbeat {
   readonly clientHost: string;
   readonly rackId?: string | undefined;
   readonly topics?: readonly string[] | undefined;
+  /** Shortens the group's session timeout for this member. Kafka's protocol has no such field. */
+  readonly sessionTimeoutMs?: number | undefined;
 }
 
 /**
@@ -65,6 +68,19 @@ export interface HeartbeatResult {
    * they have not changed and the request was not a full one.
    */
   readonly assignment?: readonly NamedPartitions[] | undefined;
+}
+
+export type MemberTiming = Pick<HeartbeatResult, 'sessionTimeoutMs' | 'heartbeatIntervalMs'>;
+
+/** Applies a member's own session timeout to its group's timing. */
+export function memberTiming(
+  { sessionTimeoutMs, heartbeatIntervalMs }: MemberTiming,
+  ownMs = Number.POSITIVE_INFINITY,
+): MemberTiming {
+  return {
+    sessionTimeoutMs: Math.min(sessionTimeoutMs, ownMs),
+    heartbeatIntervalMs: Math.min(heartbeatIntervalMs, Math.floor(ownMs / heartbeatsPerSession)),
+  };
 }
 
 /**

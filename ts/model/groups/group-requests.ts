@@ -14,6 +14,7 @@ import type {
   ModernGroupState,
   ModernGroupType,
 } from './group-members.js';
+import type { CommitProgressRequest, CommitProgressResult } from './request-progress.js';
 import type { ShareOperations } from './share-requests.js';
 
 // Protocol-independent requests and responses of the group coordinator. Differences between Kafka API versions are expressed
@@ -207,6 +208,8 @@ export interface ListRequest {
   readonly partition?: number;
   /** Lists only the groups that read this topic. */
   readonly topic?: string | undefined;
+  /** Of those, lists only the ones with a member that subscribes to it, or may have done so within `serverGraceMs`. */
+  readonly isActive?: boolean | undefined;
 }
 
 export interface ListedGroup {
@@ -245,6 +248,7 @@ export interface GroupOperations extends ShareOperations {
   readonly commit: { readonly request: CommitRequest; readonly response: PartitionOutcomes };
   readonly fetchOffsets: { readonly request: FetchOffsetsRequest; readonly response: FetchedOffsets };
   readonly deleteOffsets: { readonly request: DeleteOffsetsRequest; readonly response: PartitionOutcomes };
+  readonly commitProgress: { readonly request: CommitProgressRequest; readonly response: CommitProgressResult };
   readonly skipRecord: { readonly request: SkipRecordRequest; readonly response: SkipRecordResult };
   readonly describe: { readonly request: { readonly groupId: string }; readonly response: DescribedGroup };
   /** Fails with `group-id-not-found` unless the group has this type. */

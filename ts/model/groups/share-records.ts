@@ -21,8 +21,12 @@ export interface Acknowledgement {
   readonly first: Offset;
   readonly last: Offset;
   readonly type: AcknowledgeType;
-  /** Postpones released records: they are not delivered again for this long. Kafka's protocol has no such field. */
+  /** Postpones released records: they are not delivered again for this long. Kafka's protocol has none of these fields. */
   readonly delayMs?: number | undefined;
+  /** Why released or rejected records failed, for their dead letters. */
+  readonly error?: string | undefined;
+  /** The application has not seen the released records, so this delivery does not count. */
+  readonly isUnprocessed?: boolean | undefined;
 }
 
 export interface PartitionAcknowledgements extends SharedPartition {
@@ -50,6 +54,8 @@ export interface AcquireLimits {
   readonly isRecordsMaxStrict: boolean;
   /** At least one batch is returned, even if it is larger. */
   readonly sizeMax: number;
+  /** Set by SDK workers. The member's locks in a partition end if that gets no `keepAlive` for this long. */
+  readonly sessionTimeoutMs?: number | undefined;
 }
 
 interface AcquireCall extends MemberPartitions, AcquireLimits {
@@ -84,7 +90,13 @@ export interface ShareCalls {
    */
   readonly wait: { readonly request: MemberPartitions & { readonly waitMs: number }; readonly response: boolean };
   readonly acknowledge: { readonly request: ShareMember & PartitionAcknowledgements; readonly response: undefined };
-  readonly release: { readonly request: ShareMember & SharedPartition; readonly response: undefined };
+  /** Responds with the records that the member holds. */
+  readonly keepAlive: { readonly request: ShareMember & SharedPartition; readonly response: readonly DeliveredRange[] };
+  /** `isSilent` says that the member has missed its heartbeats, and may still be working. */
+  readonly release: {
+    readonly request: ShareMember & SharedPartition & { readonly isSilent?: boolean | undefined };
+    readonly response: undefined;
+  };
 }
 
 export type ShareCall = {

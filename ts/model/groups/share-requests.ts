@@ -14,12 +14,14 @@ export interface SharePartitionKey extends SharedPartition {
 export const archiveCauses = ['rejected', 'delivery-limit'] as const;
 export type ArchiveCause = (typeof archiveCauses)[number];
 
-/** At most one of the optional fields is set. Without either, the records are available. */
+/** At most one of `delayMs` and `archiveCause` is set. Without either, the records are available. */
 export interface UnfinishedRange extends DeliveredRange {
   /** The records are postponed until this long after the state's `writtenAtMs`. */
   readonly delayMs?: number | undefined;
   /** The records are archiving: their dead letters have yet to be written. */
   readonly archiveCause?: ArchiveCause | undefined;
+  /** Why archiving records failed, if an SDK worker held them last. */
+  readonly error?: string | undefined;
 }
 
 /**

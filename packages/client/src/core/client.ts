@@ -300,14 +300,16 @@ export class Client {
 
   /**
    * Sends a request to the servers of its topic, and resolves with the reply. Rejects with a `RequestFailedError` if the handler
-   * threw, and with a `TimeoutError` if no reply arrived in time.
+   * threw, with a `NoServerError` if the topic has no server, and with a `TimeoutError` if no reply arrived in time.
    */
   async request<Key = Bytes, Value = Bytes, ReplyKey = Uint8Array | null, Reply = Uint8Array | null>(
     record: RequestRecord<NoInfer<Key>, NoInfer<Value>>,
     options: RequestOptions<Key, Value, ReplyKey, Reply> = {},
   ): Promise<ConsumerRecord<ReplyKey, Reply>> {
     this.#checkOpen();
-    this.#caller ??= new Caller(this.#context);
+    this.#caller ??= new Caller(this.#context, (topic) =>
+      [...this.#groupConsumers].some((each) => each instanceof RequestServer && each.topic === topic),
+    );
     this.#consumers.add(this.#caller);
     return await this.#caller.request(record, options);
   }

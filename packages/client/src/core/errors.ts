@@ -18,6 +18,7 @@ type LocalCode =
   | 'handler-failed'
   | 'invalid-argument'
   | 'max-poll-interval-exceeded'
+  | 'no-server'
   | 'registry-error'
   | 'request-failed'
   | 'topic-deleted'
@@ -206,6 +207,11 @@ export class RequestFailedError extends MillraceError {
     this.remoteName = remoteName;
     this.remoteMessage = remoteMessage;
   }
+}
+
+/** A request was not sent, because no server reads its topic. */
+export class NoServerError extends MillraceError {
+  override readonly name = 'NoServerError';
 }
 
 /** Every address now leads to a different cluster, where this client's offsets, positions and producer ids are not valid. */
@@ -455,6 +461,8 @@ export function reasonOf(thrown: unknown): string {
   if (thrown instanceof MillraceError) return thrown.reason;
   return messageOf(thrown);
 }
+
+export const nameOfError = (thrown: unknown) => `${thrown instanceof Error ? thrown.name : 'Error'}`;
 
 /** Converts any thrown value to a `MillraceError`. */
 export function toMillraceError(thrown: unknown): MillraceError {

@@ -47,6 +47,7 @@ export type {
   TopicDescription,
   TopicDetails,
 } from './descriptions.js';
+export type { CloseOptions } from './drain.js';
 export {
   AuthenticationError,
   AuthorizationError,
@@ -62,6 +63,7 @@ export {
   InvalidArgumentError,
   LimitExceededError,
   MillraceError,
+  NoServerError,
   OffsetOutOfRangeError,
   ProducerFencedError,
   ProducerStateError,

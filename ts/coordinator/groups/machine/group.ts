@@ -48,6 +48,12 @@ export interface Group {
   readonly members: Members;
   readonly pending: PendingIds;
   readonly sessions: Map<string, Session>;
+  /** When each request server's running requests are abandoned, in the order of their last commits. See request-progress.ts. */
+  readonly servers: Map<string, number>;
+  /** Monotonic time of the replay that restored the group. */
+  loadedAtMs: number;
+  /** Monotonic time at which the members last changed, or a former member last committed its progress. */
+  activeAtMs: number;
   /** No target assignment is computed before `endMs`. `hasDeferred` says that one is due then. */
   readonly assignmentPause: { endMs: number; hasDeferred: boolean };
   /** The target assignment that continues after the pause, if it was too large for one step. */
@@ -71,6 +77,9 @@ export function newGroup(groupId: string, stored: StoredGroup = new StoredGroup(
     members: new Members(),
     pending: new PendingIds(),
     sessions: new Map(),
+    servers: new Map(),
+    loadedAtMs: Number.NEGATIVE_INFINITY,
+    activeAtMs: Number.NEGATIVE_INFINITY,
     assignmentPause: { endMs: Number.NEGATIVE_INFINITY, hasDeferred: false },
     runningAssignment: undefined,
     state: { name: 'Empty' },
@@ -114,6 +123,7 @@ export function canDiscard(group: Group): boolean {
 export function restoreGroup(stored: StoredGroup, monotonicMs: number): Group {
   const group = newGroup(stored.groupId, stored);
   const { metadata } = stored;
+  group.loadedAtMs = monotonicMs;
   if (metadata === undefined) return group;
   group.protocolType = metadata.protocolType === '' ? undefined : metadata.protocolType;
   group.protocolName = metadata.protocolName;

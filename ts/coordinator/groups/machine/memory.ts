@@ -1,6 +1,7 @@
 // How much memory a group uses, and which requests can make it use more. serving.ts compares the sum with its limits.
 
 import type { CommitRequest, GroupRequest, JoinRequest, SyncRequest } from '../../../model/groups/group-requests.js';
+import type { CommitProgressRequest } from '../../../model/groups/request-progress.js';
 import { heartbeatAdds, joinAdds } from '../modern/limits.js';
 import { type Group, membersCountOf } from './group.js';
 import { protocolsMemory } from './members.js';
@@ -11,6 +12,7 @@ const emptySize = 1_000;
 const groupIdSizeCovered = 128;
 /** Approximate memory that an unfinished assignment keeps for each item that it has visited. */
 const assignmentItemSize = 32;
+const serverSize = 128;
 
 /**
  * Approximate memory use in bytes. A long group ID counts once per record, because every record's key contains it and loading the
@@ -22,7 +24,16 @@ export function sizeOf(group: Group): number {
   const recordsCount = stored.offsetsCount + stored.pending.count + stored.shares.count + membersCountOf(group);
   const keysSize = recordsCount * Math.max(0, Buffer.byteLength(groupId) - groupIdSizeCovered);
   const assignmentSize = assignmentItemSize * (group.runningAssignment?.itemsCount ?? 0);
-  return emptySize + namesSize + keysSize + assignmentSize + stored.size + members.memory + pending.size;
+  return (
+    emptySize +
+    namesSize +
+    keysSize +
+    assignmentSize +
+    stored.size +
+    members.memory +
+    pending.size +
+    serverSize * group.servers.size
+  );
 }
 
 export function addsToGroup(request: GroupRequest, group: Group | undefined): boolean {
@@ -43,9 +54,17 @@ export function addsToGroup(request: GroupRequest, group: Group | undefined): bo
       return group !== undefined && syncAdds(group, request);
     case 'commit':
       return group === undefined || commitAdds(group, request);
+    case 'commitProgress':
+      return group !== undefined && progressAdds(group, request);
     default:
       return false;
   }
+}
+
+function progressAdds({ servers, stored }: Group, { serverId, topic, partitions }: CommitProgressRequest): boolean {
+  return (
+    !servers.has(serverId) || partitions.some(({ partition, running }) => running.length > 0 || !stored.offset(topic, partition))
+  );
 }
 
 function rejoinAdds({ stored, members, pending }: Group, request: JoinRequest): boolean {

@@ -39,6 +39,7 @@ export function responseForMissingGroup(request: GroupRequest): GroupResponse | 
       return ok({ members: allUnknown(request) });
     case 'fetchOffsets':
       return ok(fetchOffsets(undefined, request));
+    case 'commitProgress':
     case 'skipRecord':
     case 'deleteOffsets':
     case 'deleteGroup':

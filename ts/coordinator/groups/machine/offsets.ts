@@ -146,7 +146,7 @@ function allOf(stored: StoredGroup | undefined, includesPending: boolean): NonNu
 }
 
 /** Hides an offset that was committed for a deleted topic with the same name. */
-function unlessStale(committed: CommittedOffset | undefined, topicId: TopicId | undefined): CommittedOffset | undefined {
+export function unlessStale(committed: CommittedOffset | undefined, topicId: TopicId | undefined): CommittedOffset | undefined {
   const isOther = topicId !== undefined && committed?.topicId !== undefined && committed.topicId !== topicId;
   return isOther ? undefined : committed;
 }

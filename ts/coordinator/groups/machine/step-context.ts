@@ -1,7 +1,7 @@
 import { failed, ok } from '@millrace/common/result';
 import type { GroupCluster } from '../../../model/groups/group-cluster.js';
 import type { GroupError } from '../../../model/groups/group-errors.js';
-import type { HeartbeatResult, ModernGroupType } from '../../../model/groups/group-members.js';
+import type { MemberTiming, ModernGroupType } from '../../../model/groups/group-members.js';
 import type { CommitRequest, GroupOperation, GroupOperations, GroupResponse } from '../../../model/groups/group-requests.js';
 import type { ModernChange } from '../records/modern-record.js';
 import type { GroupRecord, OffsetRecord } from '../records/record.js';
@@ -102,7 +102,7 @@ export class StepContext implements Effects {
     member.sessionDeadlineMs = this.deadline(timeoutMs);
   }
 
-  timingOf(type: ModernGroupType): Pick<HeartbeatResult, 'sessionTimeoutMs' | 'heartbeatIntervalMs'> {
+  timingOf(type: ModernGroupType): MemberTiming {
     const config = this.cluster.configOf(this.group.groupId);
     return type === 'share'
       ? { sessionTimeoutMs: config.shareSessionTimeoutMs, heartbeatIntervalMs: config.shareHeartbeatIntervalMs }

@@ -14,10 +14,11 @@ import { updateTarget } from '../modern/target.js';
 import type { GroupRecord } from '../records/record.js';
 import { forgetShareTopics, handleShareRequest } from '../share/share-state.js';
 import { describeGroup, overviewOf } from './describe.js';
-import { type Group, type RequestId, sessionDeadlineOf, wrongType } from './group.js';
+import { type Group, membersCountOf, type RequestId, sessionDeadlineOf, wrongType } from './group.js';
 import { join } from './join.js';
 import { commit, type DeletedTopic, deleteOffsets, fetchOffsets, forgetTopic } from './offsets.js';
 import { completeIfAllJoined, dropMember, expireJoin, prepareRebalance, rebalanceWithout } from './rebalance.js';
+import { commitProgress } from './request-progress.js';
 import { type ClockJump, deleteGroup, restamp, sweep } from './retention.js';
 import type { GroupSettings } from './settings.js';
 import { skipRecord } from './skip.js';
@@ -138,6 +139,7 @@ export function step(
   hasMemory = true,
 ): Effects {
   const context = new StepContext(group, now, settings, cluster, hasMemory);
+  const membersCount = membersCountOf(group);
   if (event.kind === 'request') handleRequest(context, event.requestId, event.request, event.freshId);
   else if (event.kind === 'tick') handleTick(context);
   else if (event.kind === 'sweep') sweep(context);
@@ -147,6 +149,7 @@ export function step(
   else if (event.kind === 'marker') group.stored.endTransaction(event.producerId, event.isCommit);
   else if (event.kind === 'restored') restore(context);
   else if (group.stored.modern !== undefined) updateTarget(context, group.stored.modern);
+  if (membersCountOf(group) !== membersCount) group.activeAtMs = now.monotonicMs;
   const { modern } = group.stored;
   if (modern !== undefined && context.records.some(({ kind }) => kind === 'modern')) {
     endChangedPolls(context, modern);
@@ -201,6 +204,9 @@ function handleRequest(context: StepContext, requestId: RequestId, request: Grou
       break;
     case 'commit':
       commit(context, requestId, request);
+      break;
+    case 'commitProgress':
+      context.reply(requestId, commitProgress(context, request));
       break;
     case 'skipRecord':
       skipRecord(context, requestId, request);

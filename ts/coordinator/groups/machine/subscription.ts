@@ -1,7 +1,8 @@
+import { serverGraceMs } from '@millrace/protocol/services';
 import type { GroupCluster } from '../../../model/groups/group-cluster.js';
 import { subscribesTo } from '../modern/subscriptions.js';
 import { consumerProtocolType, decodeSubscribedTopics } from '../records/consumer-protocol.js';
-import type { Group } from './group.js';
+import { type Group, hasMembers } from './group.js';
 import { metadataOf } from './members.js';
 
 /**
@@ -23,6 +24,12 @@ export function readsTopic(group: Group, cluster: GroupCluster, topic: string): 
   if (offsets.has(topic) || shares.records.some((record) => record.topicId === topicId)) return true;
   // The subscriptions of a classic group are not known during a rebalance.
   return (modern !== undefined || group.state.name === 'Stable') && isSubscribed(group, cluster)(topic);
+}
+
+/** See `ListRequest.isActive`. */
+export function isActiveIn(group: Group, cluster: GroupCluster, topic: string, nowMs: number): boolean {
+  const isRecent = nowMs - Math.max(group.activeAtMs, group.loadedAtMs) < serverGraceMs;
+  return (isRecent && group.stored.offsets.has(topic)) || (hasMembers(group) && isSubscribed(group, cluster)(topic));
 }
 
 export function isConsumerGroup({ protocolType }: Group): boolean {

@@ -111,6 +111,7 @@ function metadataOf(request: ConsumerHeartbeat, before: MemberMetadata | undefin
     regex,
     principal: regex === undefined ? undefined : regexPrincipalOf(request, before?.principal),
     rebalanceTimeoutMs: request.rebalanceTimeoutMs ?? before?.rebalanceTimeoutMs ?? -1,
+    sessionTimeoutMs: request.sessionTimeoutMs ?? before?.sessionTimeoutMs,
     assignor: request.assignor ?? before?.assignor,
     classic: undefined,
   };

@@ -1,4 +1,5 @@
 import { assert } from '@millrace/common/assert';
+import { memberTiming } from '../../../model/groups/group-members.js';
 import type { GroupRejection } from '../../../model/groups/group-requests.js';
 import type { StepContext } from '../machine/step-context.js';
 import type { MemberMetadata } from '../records/modern-record.js';
@@ -38,7 +39,16 @@ export function putMember(context: StepContext, modern: ModernState, { memberId,
 }
 
 function haveSameDetails(some: MemberMetadata, other: MemberMetadata): boolean {
-  const names = ['instanceId', 'rackId', 'clientId', 'clientHost', 'principal', 'rebalanceTimeoutMs', 'classic'] as const;
+  const names = [
+    'instanceId',
+    'rackId',
+    'clientId',
+    'clientHost',
+    'principal',
+    'rebalanceTimeoutMs',
+    'sessionTimeoutMs',
+    'classic',
+  ] as const;
   return names.every((name) => some[name] === other[name]);
 }
 
@@ -78,8 +88,9 @@ export function advance(context: StepContext, modern: ModernState, memberId: str
 export function renewSession(context: StepContext, modern: ModernState, memberId: string): void {
   const { sessions } = context.group;
   const session = sessions.get(memberId) ?? newSession();
-  const timeoutMs = modern.members.get(memberId)?.classic?.sessionTimeoutMs ?? context.timingOf(modern.type).sessionTimeoutMs;
-  session.deadlineMs = context.deadline(timeoutMs);
+  const member = modern.members.get(memberId);
+  const { sessionTimeoutMs } = member?.classic ?? memberTiming(context.timingOf(modern.type), member?.sessionTimeoutMs);
+  session.deadlineMs = context.deadline(sessionTimeoutMs);
   sessions.set(memberId, session);
 }
 

@@ -40,12 +40,13 @@ const epochValues = {
 };
 const targetEpochValue = valueCodec('target epoch', { epoch: int32, assignedAtMs: int64.tagged(0) });
 
-/** Kafka's record has no principal. The tag is far above Kafka's own, so that they cannot collide. */
+/** Kafka's record has neither field. The tags are far above Kafka's own, so that they cannot collide. */
 const principalTag = 10_000;
+const ownTimeout = { sessionTimeoutMs: int32.tagged(10_001).default(0) };
 const scopeEntries = rows({ resourceType: string, patternType: string, resourceName: string, operation: string });
 
 const shareMemberFields = { rackId: string.nullable(), clientId: string, clientHost: string, topics: list(string) };
-const shareMemberValue = valueCodec('share group member', shareMemberFields);
+const shareMemberValue = valueCodec('share group member', { ...shareMemberFields, ...ownTimeout });
 const consumerMemberValue = valueCodec('consumer group member', {
   instanceId: string.nullable(),
   ...shareMemberFields,
@@ -57,6 +58,7 @@ const consumerMemberValue = valueCodec('consumer group member', {
     .default(null)
     .tagged(0),
   principal: struct({ name: string, host: string, scope: scopeEntries.nullable() }).nullable().default(null).tagged(principalTag),
+  ...ownTimeout,
 });
 
 const topicFields = { topicId, partitions: list(int32) };
@@ -94,9 +96,9 @@ function encodeValue({ type, part, value }: ModernRecord): Uint8Array | undefine
 }
 
 function encodeMember(type: ModernGroupType, member: MemberMetadata): Uint8Array {
-  const { instanceId = null, rackId = null, regex = null, assignor = null, classic = null } = member;
+  const { instanceId = null, rackId = null, regex = null, assignor = null, classic = null, sessionTimeoutMs = 0 } = member;
   const principal = member.principal === undefined ? null : { ...member.principal, scope: member.principal.scope ?? null };
-  const fields = { ...member, instanceId, rackId, regex, principal, assignor, classic };
+  const fields = { ...member, instanceId, rackId, regex, principal, assignor, classic, sessionTimeoutMs };
   return type === 'share' ? shareMemberValue.encode(0, fields) : consumerMemberValue.encode(0, fields);
 }
 
@@ -149,6 +151,7 @@ function decodeMember(type: ModernGroupType, value: Uint8Array): MemberMetadata 
     instanceId: stored.instanceId ?? undefined,
     rackId: stored.rackId ?? undefined,
     regex: stored.regex || undefined,
+    sessionTimeoutMs: stored.sessionTimeoutMs || undefined,
     principal: stored.principal === null ? undefined : toPrincipal(stored.principal),
     assignor: stored.assignor ?? undefined,
     classic: stored.classic === null ? undefined : { sessionTimeoutMs: stored.classic.sessionTimeoutMs, protocols },

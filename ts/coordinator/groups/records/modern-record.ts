@@ -17,6 +17,8 @@ export interface MemberMetadata {
   readonly principal: Principal | undefined;
   /** -1 in a share group. */
   readonly rebalanceTimeoutMs: number;
+  /** Set if the member has chosen a shorter session timeout than its group's. */
+  readonly sessionTimeoutMs?: number | undefined;
   readonly assignor: string | undefined;
   /** Set if the member uses the classic protocol. */
   readonly classic: { readonly sessionTimeoutMs: number; readonly protocols: readonly GroupProtocol[] } | undefined;

@@ -1,6 +1,7 @@
 import { failed, ok, type Result } from '@millrace/common/result';
 import { int8, int32, int64, rows, string, topicId } from '@millrace/protocol/kafka/field';
 import { isOffset, type Offset } from '@millrace/protocol/offset';
+import { shareLimits } from '@millrace/protocol/shares';
 import { archiveCauses, type SharePartitionKey, type ShareState } from '../../../model/groups/share-requests.js';
 import { VersionedCodec } from './stored.js';
 
@@ -43,6 +44,7 @@ const valueCodec = new VersionedCodec(
       deliveryCount: int32,
       delayMs: int32.tagged(0).default(0),
       archiveCause: int8.tagged(1).default(-1),
+      error: string.tagged(2).default(''),
     }),
     writtenAtMs: int64.tagged(0).default(0),
   },
@@ -51,7 +53,8 @@ const valueCodec = new VersionedCodec(
 
 export function encodeShareState({ stored, ...key }: ShareStateRecord): { key: Uint8Array; value: Uint8Array | undefined } {
   const { nextOffset = -1, leaderEpoch: logEpoch = -1, unfinished: ranges = [], writtenAtMs = 0 } = stored?.state ?? {};
-  const unfinished = ranges.map(({ first, last, deliveryCount, delayMs = 0, archiveCause }) => ({
+  const unfinished = ranges.map(({ first, last, deliveryCount, delayMs = 0, archiveCause, error = '' }) => ({
+    error,
     first,
     count: last - first + 1,
     deliveryCount,
@@ -69,11 +72,12 @@ export function decodeShareState(keyBytes: Uint8Array, value: Uint8Array | undef
   if (value === undefined) return ok({ ...key, stored: undefined });
   const { nextOffset, logEpoch, unfinished: ranges, writtenAtMs, ...fences } = valueCodec.decode(value);
   if (nextOffset === -1) return ok({ ...key, stored: { ...fences, state: undefined } });
-  const unfinished = ranges.map(({ first, count, deliveryCount, delayMs, archiveCause }) => ({
+  const unfinished = ranges.map(({ first, count, deliveryCount, delayMs, archiveCause, error }) => ({
     first: first as Offset,
     last: (first + count - 1) as Offset,
     deliveryCount,
     ...(delayMs !== 0 && { delayMs }),
+    ...(error !== '' && { error }),
     ...(archiveCause >= 0 && { archiveCause: archiveCauses[archiveCause] }),
   }));
   const state = {
@@ -86,7 +90,7 @@ export function decodeShareState(keyBytes: Uint8Array, value: Uint8Array | undef
   return ok({ ...key, stored: { ...fences, state } });
 }
 
-/** The most bytes that an unfinished range adds to a record. */
+/** The most bytes that an unfinished range adds to a record, without its error. */
 export const storedRangeSize = 23;
 
 /** Whether a count fits in the record's 32 signed bits. A message from another node can carry more. */
@@ -95,8 +99,11 @@ export const isStorableCount = (count: number): boolean => count >= 0 && count =
 export function isValidShareState({ nextOffset, unfinished, leaderEpoch = 0 }: ShareState): boolean {
   const isInOrder = unfinished.every(({ first, last }, index) => first > (unfinished[index - 1]?.last ?? -1) && last >= first);
   const fits = unfinished.every(
-    ({ first, last, deliveryCount, delayMs = 0 }) =>
-      isStorableCount(last - first + 1) && isStorableCount(deliveryCount) && isStorableCount(delayMs),
+    ({ first, last, deliveryCount, delayMs = 0, error = '' }) =>
+      error.length <= shareLimits.errorLengthMax &&
+      isStorableCount(last - first + 1) &&
+      isStorableCount(deliveryCount) &&
+      isStorableCount(delayMs),
   );
   return (
     isOffset(nextOffset) && isStorableCount(leaderEpoch) && isInOrder && fits && (unfinished.at(-1)?.last ?? -1) < nextOffset

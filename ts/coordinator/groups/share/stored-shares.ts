@@ -58,5 +58,7 @@ export class StoredShares {
 }
 
 function sizeOf(stored: StoredShare | undefined): number {
-  return stored === undefined ? 0 : 320 + 64 * (stored.state?.unfinished.length ?? 0);
+  return stored === undefined
+    ? 0
+    : (stored.state?.unfinished ?? []).reduce((size, { error = '' }) => size + 64 + 2 * error.length, 320);
 }

@@ -31,6 +31,11 @@ export const toJoinGroup = ({ groupId, topics = [] }: Subscriber) => [
 
 export const toJoinQueue = ({ groupId, topics = [] }: Subscriber) => [actions.joinGroup(groupId), ...topics.map(actions.consume)];
 
+function toHoldRecords(groupId: string, held: readonly { readonly topicId: Uint8Array }[], { operations }: MessageContext) {
+  const ids = new Set(held.flatMap(({ topicId }) => topicIdOf(topicId) ?? []));
+  return toJoinQueue({ groupId, topics: [...ids].flatMap((id) => operations.routing.view.topicById(id)?.name ?? []) });
+}
+
 const distinctTopics = (items: readonly { readonly topic: string }[]) => [...new Set(items.map(({ topic }) => topic))];
 
 const toCommit = ({ groupId, offsets }: BodyOf<'commitOffsets'>) => [
@@ -83,6 +88,8 @@ export const accessRules: { readonly [Name in RequestName]: AccessRule<BodyOf<Na
   // A member that has lost its permission can still leave, so that its partitions move at once.
   leaveGroup: ({ groupId, memberId }, { members }) => (members.groupOf(memberId) === groupId ? [] : [actions.joinGroup(groupId)]),
   commitOffsets: toCommit,
+  commitProgress: ({ groupId, topic }) => [actions.joinGroup(groupId), actions.consume(topic)],
+  findServer: ({ topic }) => [actions.describeTopic(topic)],
   listGroups: 'per-resource',
   describeGroup: ({ groupId }) => [actions.describeGroup(groupId)],
   // The operation checks the topics, because the request need not name them.
@@ -96,10 +103,8 @@ export const accessRules: { readonly [Name in RequestName]: AccessRule<BodyOf<Na
 
   joinQueue: (body) => toJoinQueue(body).map(named),
   acquire: 'own-state',
-  acknowledge: ({ groupId, ranges }, { operations }) => {
-    const ids = new Set(ranges.flatMap(({ topicId }) => topicIdOf(topicId) ?? []));
-    return toJoinQueue({ groupId, topics: [...ids].flatMap((id) => operations.routing.view.topicById(id)?.name ?? []) });
-  },
+  acknowledge: ({ groupId, ranges }, context) => toHoldRecords(groupId, ranges, context),
+  queueHeartbeat: ({ groupId, partitions }, context) => toHoldRecords(groupId, partitions, context),
   leaveQueue: ({ groupId }) => [actions.joinGroup(groupId)],
 
   listUsers: () => [actions.describeCluster],
@@ -124,5 +129,5 @@ export const applicationRequests: ReadonlySet<RequestName> = new Set<RequestName
   ...(['initTransactions', 'sendOffsets', 'endTransaction', 'listTransactions', 'abortTransaction'] as const),
   ...(['joinGroup', 'groupHeartbeat', 'leaveGroup', 'commitOffsets', 'fetchOffsets'] as const),
   ...(['describeGroup', 'resetGroupOffsets', 'deleteGroup', 'describeGroupConfigs', 'alterGroupConfigs'] as const),
-  ...(['joinQueue', 'acquire', 'acknowledge', 'leaveQueue'] as const),
+  ...(['joinQueue', 'acquire', 'acknowledge', 'queueHeartbeat', 'leaveQueue', 'commitProgress', 'findServer'] as const),
 ]);

@@ -28,6 +28,7 @@ export const joinGroup: MessageHandler<'joinGroup'> = (context, requestId, body,
     instanceId: body.instanceId || undefined,
     assignor: body.assignor || undefined,
     rebalanceTimeoutMs: body.rebalanceTimeoutMs || defaultRebalanceTimeoutMs,
+    sessionTimeoutMs: body.sessionTimeoutMs || undefined,
     clientId: clientName(body.clientId) || (context.client ?? ''),
     clientHost: clientHostOf(context),
   };

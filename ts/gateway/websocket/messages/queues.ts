@@ -1,8 +1,13 @@
 import { topicIdBytes, topicIdOf } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
 import { acknowledgeTypes, shareLimits } from '@millrace/protocol/shares';
-import type { PartitionAcknowledgements, ShareMember } from '../../../model/groups/share-records.js';
-import { hasFeature } from '../../../model/metadata-features.js';
+import {
+  type PartitionAcknowledgements,
+  partitionKeyOf,
+  type SharedPartition,
+  type ShareMember,
+} from '../../../model/groups/share-records.js';
+import { checkFeature, hasFeature } from '../../../model/metadata-features.js';
 import { memberProblem } from '../../operations/share-checks.js';
 import { ensureDeadLetterTopic } from '../../queues/dead-letter-topic.js';
 import { clientHostOf } from './group-members.js';
@@ -31,6 +36,7 @@ export const joinQueue: MessageHandler<'joinQueue'> = (context, requestId, body,
     memberId,
     topics: [...new Set(topics)],
     start: start.value,
+    sessionTimeoutMs: body.sessionTimeoutMs || undefined,
     clientId: context.client ?? '',
     clientHost: clientHostOf(context),
   };
@@ -50,10 +56,11 @@ export const acquire: MessageHandler<'acquire'> = (context, requestId, { memberI
   if (!context.canSend(sizeMax))
     return context.fail(requestId, { error: 'overloaded', message: 'too much unread data is buffered; retry shortly' });
   const groupId = context.queues.groupOf(memberId);
-  return context.queues.acquire(memberId, { recordsMax: maxRecords, sizeMax, waitMs: maxWaitMs }).then((fetched) => {
-    if (!fetched.ok) return context.fail(requestId, fetched.error);
+  return context.queues.acquire(memberId, { recordsMax: maxRecords, sizeMax, waitMs: maxWaitMs }).then((acquired) => {
+    if (!acquired.ok) return context.fail(requestId, acquired.error);
+    const { fetched, needsHeartbeats } = acquired.value;
     const { view } = routing;
-    const partitions = fetched.value.map(({ topicId, partition, result }) => ({
+    const partitions = fetched.map(({ topicId, partition, result }) => ({
       topic: view.topicById(topicId)?.name,
       topicId: topicIdBytes(topicId),
       partition,
@@ -61,7 +68,7 @@ export const acquire: MessageHandler<'acquire'> = (context, requestId, { memberI
     }));
     const { shareRecordLockDurationMs: lockMs, deadLetterTopic } = view.groupConfigOf(groupId);
     const [hasDeadLetterTopic, canPostpone] = [deadLetterTopic !== undefined, hasFeature(view, 'postponing a record')];
-    context.respond(requestId, { acquire: { partitions, lockMs, hasDeadLetterTopic, canPostpone } });
+    context.respond(requestId, { acquire: { partitions, lockMs, hasDeadLetterTopic, canPostpone, needsHeartbeats } });
   });
 };
 
@@ -77,7 +84,10 @@ export const acknowledge: MessageHandler<'acknowledge'> = (context, requestId, {
         error: 'invalid-request',
         message: 'a range needs a topic id of 16 bytes and a type from 0 to 4',
       });
-    const acknowledgements = [{ first: range.first as Offset, last: range.last as Offset, type, delayMs: range.delayMs }];
+    const { first, last, delayMs, error, isUnprocessed } = range;
+    const acknowledgements = [
+      { first: first as Offset, last: last as Offset, type, delayMs, error: error || undefined, isUnprocessed },
+    ];
     partitions.push({ topicId, partition: range.partition, acknowledgements });
   }
   context.operations.shares.acknowledge({ groupId, memberId }, partitions, (failures) =>
@@ -87,10 +97,41 @@ export const acknowledge: MessageHandler<'acknowledge'> = (context, requestId, {
   );
 };
 
-export const leaveQueue: MessageHandler<'leaveQueue'> = (context, requestId, { groupId, memberId }) => {
+export const queueHeartbeat: MessageHandler<'queueHeartbeat'> = (context, requestId, { groupId, memberId, partitions }) => {
+  const { shares, routing } = context.operations;
+  const unreceived = context.queues.heartbeat({ groupId, memberId });
+  const unsupported = checkFeature(routing.view, 'tracking servers and workers');
+  if (unsupported !== undefined) return context.fail(requestId, unsupported);
+  if (partitions.length > shareLimits.recordsMax)
+    return context.fail(requestId, {
+      error: 'limit-exceeded',
+      message: `a request may contain at most ${shareLimits.recordsMax} partitions`,
+    });
+  const held = new Map<string, ShareMember & SharedPartition>();
+  const add = (each: Omit<ShareMember, 'groupId'> & SharedPartition) =>
+    held.set(`${partitionKeyOf(each)} ${each.memberId}`, { groupId, ...each });
+  for (const [index, each] of partitions.entries()) {
+    const topicId = topicIdOf(each.topicId);
+    if (rejectsMember(context, requestId, { groupId, memberId: each.memberId })) return;
+    if (topicId === undefined || add({ memberId: each.memberId, topicId, partition: each.partition }).size === index)
+      return context.fail(requestId, {
+        error: 'invalid-request',
+        message: 'a partition needs a topic id of 16 bytes, and may be listed once',
+      });
+  }
+  for (const each of unreceived) add({ memberId, ...each });
+  shares.keepAlive([...held.values()], (all) => {
+    const results = all
+      .slice(0, partitions.length)
+      .map((each) => (each.ok ? { ranges: each.value } : { error: wireError(each.error) }));
+    context.respond(requestId, { queueHeartbeat: { results } });
+  });
+};
+
+export const leaveQueue: MessageHandler<'leaveQueue'> = (context, requestId, { groupId, memberId, keepsRecords }) => {
   if (rejectsMember(context, requestId, { groupId, memberId })) return;
   return context.queues
-    .leave({ groupId, memberId })
+    .leave({ groupId, memberId }, keepsRecords ? 'keep' : 'release')
     .then((failure) =>
       failure === undefined ? context.respond(requestId, { leaveQueue: {} }) : context.fail(requestId, failure),
     );

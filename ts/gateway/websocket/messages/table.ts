@@ -16,7 +16,8 @@ import { commitOffsets, fetchOffsets, sendOffsets } from './group-offsets.js';
 import type { MessageContext, MessageHandler } from './handler.js';
 import type { RequestName } from './names.js';
 import { allocateProducer, importBatches, listOpenTransactions, produce } from './produce.js';
-import { acknowledge, acquire, joinQueue, leaveQueue } from './queues.js';
+import { acknowledge, acquire, joinQueue, leaveQueue, queueHeartbeat } from './queues.js';
+import { commitProgress, findServer } from './requests.js';
 import {
   createAcls,
   createUser,
@@ -72,6 +73,8 @@ const handlers: { readonly [Name in RequestName]: MessageHandler<Name> } = {
   groupHeartbeat,
   leaveGroup,
   commitOffsets,
+  commitProgress,
+  findServer,
   listGroups,
   describeGroup,
   resetGroupOffsets,
@@ -83,6 +86,7 @@ const handlers: { readonly [Name in RequestName]: MessageHandler<Name> } = {
   joinQueue,
   acquire,
   acknowledge,
+  queueHeartbeat,
   leaveQueue,
   listUsers,
   createUser,

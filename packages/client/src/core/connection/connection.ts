@@ -92,6 +92,7 @@ export type Reply<Name extends Body> =
 
 const protocolVersion = 1;
 const filtersFeature = 'filters';
+const servicesFeature = 'services';
 const waitersMax = 10_000;
 
 /** Error codes that reconnecting cannot fix. */
@@ -161,6 +162,11 @@ export class Connection {
   /** Whether the node supports filters, latest values, tagged pushes and the lookup of a key. */
   get hasFilters(): boolean {
     return this.welcome?.features.includes(filtersFeature) ?? false;
+  }
+
+  /** Whether the node knows the messages of request.proto and the heartbeats of queues. It stays true after the node's goodbye. */
+  get hasServices(): boolean {
+    return this.#welcome?.features.includes(servicesFeature) ?? false;
   }
 
   /** Whether the node has been cut off from its cluster for a while, so that it may not know of the latest writes. */
@@ -440,7 +446,7 @@ export class Connection {
 
   get #hello(): Draft<Hello> {
     const { client, credentials } = this.#settings;
-    return { version: protocolVersion, client, features: [filtersFeature], credentials: credentials?.current };
+    return { version: protocolVersion, client, features: [filtersFeature, servicesFeature], credentials: credentials?.current };
   }
 
   #logIn(): void {

@@ -1,30 +1,23 @@
-import { sleep } from '@millrace/common/async';
 import { partitionKey } from '@millrace/protocol/ids';
 import type { BatchRecord } from '@millrace/protocol/records/iterate';
 import { murmur2 } from '@millrace/protocol/records/murmur2';
 import { rawRecord, type StoredRecords } from '../consumer/batch.js';
 import type { Context } from '../context.js';
-import { CorruptDataError, handlerFailed } from '../errors.js';
+import { handlerFailed } from '../errors.js';
 import { Lanes } from './lanes.js';
 import type { OwnedPartition, Work } from './owned-partition.js';
 import type { StuckHandlers } from './stuck-handlers.js';
+import { Yielder } from './yielder.js';
 
 export interface DeliveriesHost {
   readonly context: Context;
   readonly stuckHandlers: StuckHandlers;
   /** Ends the membership if its lease is over, which drops its partitions. */
   checkLease(): void;
+  /** Returns a promise if the lease must be renewed before more work starts. */
+  renewLease(): Promise<void> | undefined;
   onFailed(error: unknown): void;
 }
-
-export interface RunMode {
-  /** Records with the same key may be processed at the same time. */
-  readonly isUnordered?: boolean;
-  /** If set, a batch that cannot be decoded is reported and skipped. */
-  readonly onCorruptBatch?: (error: CorruptDataError) => void;
-}
-
-const yieldIntervalMs = 100;
 
 /** Hands a member's records to the application's loop or handlers, and tracks when they are finished. */
 export class Deliveries {
@@ -32,12 +25,12 @@ export class Deliveries {
   current: Work | undefined;
   /** Set by `run`. */
   concurrency: number | undefined;
+  readonly yielder: Yielder;
   readonly #host: DeliveriesHost;
-  #yieldedAt = 0;
-  #yielding: Promise<void> | undefined;
 
   constructor(host: DeliveriesHost) {
     this.#host = host;
+    this.yielder = new Yielder(host.context);
   }
 
   /** Registers the record or batch that the underlying iterator is about to return. */
@@ -64,34 +57,23 @@ export class Deliveries {
     this.current?.partition.settle(this.current, false);
   }
 
-  /** The event loop has just run, so the next records need not wait for it. */
-  noteYield(): void {
-    this.#yieldedAt = this.#host.context.clock.monotonicMs();
-  }
-
   /** Runs `handle` for every record until `records` ends. */
   async run<T>(
     records: AsyncIterator<T>,
     concurrency: number,
     sizeMax: number,
     handle: (record: T, context: { readonly signal: AbortSignal }) => unknown,
-    { isUnordered, onCorruptBatch }: RunMode,
   ): Promise<void> {
     this.concurrency = concurrency;
     const lanes = new Lanes(concurrency, sizeMax);
     for (;;) {
       this.current = undefined;
-      const next = await this.#read(records).catch((error: unknown) => {
-        if (onCorruptBatch === undefined || !(error instanceof CorruptDataError)) throw error;
-        onCorruptBatch(error);
-      });
-      if (next === undefined) continue;
-      const { done, value } = next;
+      const { done, value } = await this.#read(records);
       if (done) return;
       const work = this.current as unknown as Work;
       const { key, value: bytes } = work.content as BatchRecord;
       // Keys whose hashes collide merely share a lane.
-      await lanes.add(key === null || isUnordered ? work : `${partitionKey(work.partition)} ${murmur2(key)}`, {
+      await lanes.add(key === null ? work : `${partitionKey(work.partition)} ${murmur2(key)}`, {
         size: (key?.length ?? 0) + (bytes?.length ?? 0),
         run: () => this.#process(work, (signal) => handle(value, { signal })),
         cancel: () => work.partition.settle(work, false),
@@ -140,19 +122,7 @@ export class Deliveries {
     this.current = undefined;
   }
 
-  /**
-   * Buffered records are delivered in microtasks, so an application that never waits for I/O would keep heartbeats and
-   * revocations from being received. A hidden tab delays timers, but not the response to a ping.
-   */
   #yieldIfDue(): Promise<void> | undefined {
-    const { clock, connection } = this.#host.context;
-    if (clock.monotonicMs() - Math.max(this.#yieldedAt, connection.lastMessageMs) < yieldIntervalMs) return undefined;
-    this.#yielding ??= Promise.race([connection.request({ ping: {} }, 'pong').catch(() => undefined), sleep(clock, 0)]).then(
-      () => {
-        this.noteYield();
-        this.#yielding = undefined;
-      },
-    );
-    return this.#yielding;
+    return this.#host.renewLease() ?? this.yielder.yieldIfDue();
   }
 }

@@ -11,11 +11,11 @@ import { PausedPartitions } from '../consumer/pauses.js';
 import { checkPosition, isPosition, type Position, type Positions, type StartPosition } from '../consumer/positions.js';
 import type { DecodedBatch } from '../consumer/push-reader.js';
 import type { Context } from '../context.js';
-import { closedError, commitFailed, errorForName, invalidArgument, type MillraceError, toMillraceError } from '../errors.js';
+import { closedError, commitFailed, invalidArgument, type MillraceError, toMillraceError } from '../errors.js';
 import { expectTopics, type TopicCheck } from '../missing-topics.js';
 import { type GroupOffset, offsetList, type PendingOffsets } from '../transaction/offsets.js';
 import { wireOffset } from './committer.js';
-import { Deliveries, type RunMode } from './deliveries.js';
+import { Deliveries } from './deliveries.js';
 import { Membership } from './membership.js';
 import { byTopic, OffsetLookup } from './offset-lookup.js';
 import {
@@ -38,6 +38,9 @@ export interface PartitionLag extends TopicPartition {
   /** The offsets between the two. Some may hold no record. */
   readonly lag: number;
 }
+
+/** With a short session timeout, work starts only with this much of the lease left, because it may block the event loop. */
+const leaseFractionMin = 0.6;
 
 export interface GroupPorts {
   readonly context: Context;
@@ -95,6 +98,8 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
     this.#deliveries = new Deliveries({
       context,
       stuckHandlers: this.#stuckHandlers,
+      renewLease: () =>
+        settings.sessionTimeoutMs ? this.#membership.current?.member.renewLeaseBelow(leaseFractionMin) : undefined,
       checkLease: () => this.#membership.current?.member.checkLease(),
       onFailed,
     });
@@ -103,7 +108,7 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
         topics: settings.pattern === '' ? settings.topics : undefined,
         admit: (batch) => this.#admit(batch),
         onDelivery: (reader, content) => this.#deliveries.add(this.#reading.get(reader) as OwnedPartition, content),
-        onWaited: () => this.#deliveries.noteYield(),
+        onWaited: () => this.#deliveries.yielder.noteYield(),
         onError,
       },
     });
@@ -165,18 +170,13 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
    * Calls `eachMessage` for every record, and resolves when the consumer has closed. If a handler throws, the consumer commits what
    * has finished before that record, leaves the group, and rejects with a `RecordError`.
    */
-  run(options: RunOptions<Key, Value>): Promise<void> {
-    return this.runWith({}, options);
-  }
-
-  /** @internal Like `run`, with the rules of a request server. */
-  async runWith(mode: RunMode, options: RunOptions<Key, Value>): Promise<void> {
+  async run(options: RunOptions<Key, Value>): Promise<void> {
     checkOptions('run', options, runShape);
     const concurrency = checkRange('concurrency', options.concurrency ?? 1, 1, concurrencyMax);
     if (this.#isIterated || this.#deliveries.concurrency) throw invalidArgument('run: the consumer is already being read');
     const handle = this.#context.tracing?.processing(options.eachMessage, this.#settings.group) ?? options.eachMessage;
     this.#deliveries
-      .run(this.#consumer[Symbol.asyncIterator](), Math.floor(concurrency), this.#maxBufferedBytes, handle, mode)
+      .run(this.#consumer[Symbol.asyncIterator](), Math.floor(concurrency), this.#maxBufferedBytes, handle)
       .catch((error: unknown) => this.#isClosing || this.#fail(error));
     await this.#closed.promise;
     this.#throwIfFailed();
@@ -359,10 +359,7 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
 
   async #admit({ partition, end }: DecodedBatch): Promise<void> {
     const [ownership, owned] = [this.#membership.current, this.#reading.get(partition)];
-    if (owned !== undefined && end.topicId !== owned.topicId) {
-      // The partition of the same name in the new topic may be another member's.
-      ownership?.member.end(errorForName('stale-topic-id', `topic '${owned.topic}' was recreated`));
-    } else if (owned !== undefined && this.#settings.isAtMostOnce) {
+    if (owned !== undefined && !ownership?.endIfRecreated(owned, end) && this.#settings.isAtMostOnce) {
       // Without the commit the batch cannot be delivered. A new member reads it again.
       await ownership?.committer
         .commit([owned.prepareCommit(end)])

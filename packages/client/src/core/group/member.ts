@@ -38,6 +38,10 @@ export class Member {
   #acknowledgedSequence = 0;
   /** In the time of `#now`. Undefined until the join is confirmed. */
   #leaseEnd: number | undefined;
+  #leaseMs = 0;
+  /** When the last request was sent that renews the lease. */
+  #renewingAt = 0;
+  #confirming: Promise<void> | undefined;
   /** The times by which the handovers in progress must be complete. */
   readonly #deadlines = new Set<{ readonly at: number }>();
   /** The earliest of the lease's end and the deadlines. */
@@ -77,6 +81,28 @@ export class Member {
     if (this.#now() < this.#expiresAt) return;
     const cause = this.#expiresAt === this.#leaseEnd ? 'no heartbeat was confirmed' : 'its partitions were not handed over';
     this.end(new TimeoutError('timed-out', `the member of group '${this.#settings.group}' expired: ${cause} in time`, true));
+  }
+
+  /** Sends a heartbeat if one is overdue. The node's reminder arrives late if handlers block the event loop, or the link is slow. */
+  keepAlive(): void {
+    if (this.hasJoined && this.#now() - this.#renewingAt > this.#leaseMs / 3) this.#heartbeat().catch(() => undefined);
+  }
+
+  /** If no more than `fraction` of the lease is left, returns a promise that resolves once it is renewed or the membership has ended. */
+  renewLeaseBelow(fraction: number): Promise<void> | undefined {
+    if (this.hasEnded || (this.#leaseEnd ?? Number.POSITIVE_INFINITY) - this.#now() > fraction * this.#leaseMs) return undefined;
+    this.#confirming ??= Promise.race([this.withRetries(() => this.#heartbeat()), this.ended])
+      .catch((error: unknown) => this.end(toMillraceError(error)))
+      .then(() => {
+        this.#confirming = undefined;
+      });
+    return this.#confirming;
+  }
+
+  /** Call this before sending another request that counts as a heartbeat, and call the result if that renews the lease. */
+  prepareRenewal(): () => void {
+    const sentAt = this.#now();
+    return () => this.#renew(sentAt, this.#leaseMs);
   }
 
   /** Runs a handover that waits up to `timeoutMs` for handlers. Ends the membership if it takes much longer. */
@@ -134,7 +160,17 @@ export class Member {
     const { group, groupInstanceId: instanceId, topics, pattern, assignor } = this.#settings;
     // The member stops waiting for its handlers after the rebalance timeout, and then still has to commit.
     const rebalanceTimeoutMs = Math.ceil(this.#settings.rebalanceTimeoutMs + handoverMs);
-    const joinGroup = { groupId: group, memberId: this.id, instanceId, topics, pattern, assignor, rebalanceTimeoutMs };
+    const sessionTimeoutMs = Math.ceil(this.#settings.sessionTimeoutMs ?? 0);
+    const joinGroup = {
+      groupId: group,
+      memberId: this.id,
+      instanceId,
+      topics,
+      pattern,
+      assignor,
+      rebalanceTimeoutMs,
+      sessionTimeoutMs,
+    };
     const sentAt = this.#now();
     // The lease must be known before the first assignment, which can be the very next message.
     await this.#context.connection.request({ joinGroup }, 'joinGroup', undefined, ({ leaseMs }) => this.#renew(sentAt, leaseMs));
@@ -143,18 +179,22 @@ export class Member {
 
   async #heartbeat(): Promise<void> {
     const sentAt = this.#now();
+    this.#renewingAt = sentAt;
     const groupHeartbeat = { memberId: this.id, acknowledgedSequence: this.#acknowledgedSequence };
     this.#renew(sentAt, (await this.request({ groupHeartbeat }, 'groupHeartbeat')).leaseMs);
   }
 
   #renew(sentAt: number, leaseMs: number): void {
     this.#leaseEnd = Math.max(this.#leaseEnd ?? 0, sentAt + leaseMs);
+    this.#leaseMs = leaseMs;
+    this.#renewingAt = Math.max(this.#renewingAt, sentAt);
     this.#scheduleExpiry();
   }
 
   #scheduleExpiry(): void {
     this.#cancelTimer();
-    this.#expiresAt = Math.min(this.#leaseEnd ?? Number.POSITIVE_INFINITY, ...[...this.#deadlines].map(({ at }) => at));
+    const leaseEnd = this.#settings.outlivesLease ? undefined : this.#leaseEnd;
+    this.#expiresAt = Math.min(leaseEnd ?? Number.POSITIVE_INFINITY, ...[...this.#deadlines].map(({ at }) => at));
     if (this.hasEnded || this.#expiresAt === Number.POSITIVE_INFINITY) return;
     this.#cancelTimer = this.#context.clock.after(Math.max(0, this.#expiresAt - this.#now()), () => {
       this.checkLease();

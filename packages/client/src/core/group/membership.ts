@@ -52,12 +52,17 @@ export class Membership {
       if (this.#failuresCount > 1) await this.#wait(backoffMs(retryBackoff, this.#failuresCount - 2, random));
       await connection.opened(timerMsMax);
       // The group may still count the previous member, which would keep its partitions until its session expires.
-      const leaveFailure = await this.current?.member.leave().then(() => undefined, toMillraceError);
+      const leaveFailure = await this.#leavePrevious().catch(toMillraceError);
       if (leaveFailure === undefined && this.#suspension !== undefined) await this.#suspension.promise;
       if (this.#isClosed && leaveFailure === undefined) return;
       this.#handleFailure(leaveFailure ?? (await this.#joinAndAwaitEnd()));
     }
     await this.#leaveLate();
+  }
+
+  async #leavePrevious(): Promise<undefined> {
+    await this.#host.beforeRejoin?.();
+    await this.current?.member.leave();
   }
 
   /** If an error has cut `close` short, the group has not been told yet. This ends when the client closes. */

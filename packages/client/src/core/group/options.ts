@@ -1,3 +1,4 @@
+import { sessionTimeouts } from '@millrace/protocol/services';
 import {
   aBoolean,
   aFunction,
@@ -44,6 +45,11 @@ interface GroupOptions {
   /** How long a revoked partition waits for records that are being processed. Default: 30 s. */
   readonly rebalanceTimeoutMs?: number;
   /**
+   * The member loses its partitions if it is silent for this long, for example because it is frozen or blocks its event loop. From 3 s
+   * up to the default, which is the group's `consumer.session.timeout.ms` of 45 s.
+   */
+  readonly sessionTimeoutMs?: number;
+  /**
    * How long one record or batch may be processed. After that, the consumer leaves the group until the handler returns or the loop
    * continues. `Infinity` turns the limit off. Default: 5 minutes.
    */
@@ -85,6 +91,7 @@ const memberShape: Shape<Omit<GroupOptions, 'topics' | 'from'>> = {
   groupInstanceId: aName,
   assignor: aName,
   rebalanceTimeoutMs: aNumber,
+  sessionTimeoutMs: aNumber,
   maxPollIntervalMs: aNumber,
   onPartitionsAssigned: aFunction,
   onPartitionsRevoked: aFunction,
@@ -102,6 +109,8 @@ export interface GroupSettings extends Omit<GroupOptions, 'topics' | 'delivery'>
   readonly autoCommit: boolean;
   readonly autoCommitIntervalMs: number;
   readonly isAtMostOnce: boolean;
+  /** The end of the lease only pauses new work, because the member's running work need not stop when its partitions move. */
+  readonly outlivesLease?: boolean;
   readonly rebalanceTimeoutMs: number;
   readonly maxPollIntervalMs: number;
 }
@@ -134,6 +143,7 @@ export function splitGroupOptions<Key, Value>(
   if (topics.length === 0) throw invalidArgument('a consumer needs at least one topic');
   if (isAtMostOnce && !autoCommit) throw invalidArgument("consumer: delivery 'at-most-once' needs autoCommit");
   startAt(from);
+  checkSessionTimeout(options.sessionTimeoutMs);
   const settings = {
     ...options,
     topics: topics.filter((topic) => typeof topic === 'string'),
@@ -157,4 +167,9 @@ function wholeNamePattern({ source, ignoreCase }: RegExp): string {
 /** Applies the default of the option, and checks it. */
 export function checkMaxPollInterval(ms = 300_000): number {
   return ms === Number.POSITIVE_INFINITY ? ms : checkRange('maxPollIntervalMs', ms, 1, timerMsMax);
+}
+
+/** Applies the default of servers and queues, and checks the option. */
+export function checkSessionTimeout(ms: number = sessionTimeouts.defaultMs): number {
+  return Math.ceil(checkRange('sessionTimeoutMs', ms, sessionTimeouts.minMs, sessionTimeouts.maxMs));
 }

@@ -2,8 +2,9 @@ import { sleep } from '@millrace/common/async';
 import { partitionKey, topicIdOf } from '@millrace/protocol/ids';
 import type { GroupAssignment } from '@millrace/protocol/proto/generated/messages';
 import type { TopicPartition } from '../consumer/batch.js';
+import type { Position } from '../consumer/positions.js';
 import { type Context, retryDelayMs } from '../context.js';
-import { closedError, type MillraceError, timedOut, toMillraceError } from '../errors.js';
+import { closedError, errorForName, type MillraceError, timedOut, toMillraceError } from '../errors.js';
 import { Committer } from './committer.js';
 import { Member } from './member.js';
 import type { OffsetLookup } from './offset-lookup.js';
@@ -14,12 +15,14 @@ import { type Commit, OwnedPartition } from './owned-partition.js';
 export interface OwnershipHost {
   readonly context: Context;
   readonly settings: GroupSettings;
-  readonly offsets: OffsetLookup;
+  readonly offsets: Pick<OffsetLookup, 'committed' | 'resolve'>;
   startReading(partition: OwnedPartition): void;
   stopReading(partition: OwnedPartition): void;
   /** The partitions of an assignment are being read. */
   onStarted(): void;
-  onReleased(partition: OwnedPartition): void;
+  onReleased?(partition: OwnedPartition): void;
+  /** Runs after a membership has ended, before its partitions are freed for other members. */
+  beforeRejoin?(): Promise<unknown>;
   /** An error from which the consumer recovers. */
   onError(error: unknown): void;
   /** An error that closes the consumer. */
@@ -74,6 +77,12 @@ export class Ownership {
     });
     await member.ended;
     cancel();
+  }
+
+  /** Ends the membership, and returns true, if a batch is from a later topic of the same name. Its partition may be another member's. */
+  endIfRecreated({ topic, topicId }: OwnedPartition, read: Position): boolean {
+    if (read.topicId !== topicId) this.member.end(errorForName('stale-topic-id', `topic '${topic}' was recreated`));
+    return read.topicId !== topicId;
   }
 
   #enqueue(step: () => Promise<void>): Promise<void> {
@@ -142,7 +151,7 @@ export class Ownership {
     this.#host.stopReading(owned);
     owned.phase = 'released';
     this.partitions.delete(partitionKey(owned));
-    this.#host.onReleased(owned);
+    this.#host.onReleased?.(owned);
     owned.abort(reason);
   }
 

@@ -1,3 +1,4 @@
+import type { AcknowledgedRange } from '@millrace/protocol/proto/generated/messages';
 import { type AcknowledgeType, acknowledgeTypes } from '@millrace/protocol/shares';
 import { type Context, withRetries } from '../context.js';
 import { fromWireError } from '../errors.js';
@@ -7,21 +8,29 @@ export interface Lock {
   readonly memberId: string;
   readonly topicId: Uint8Array;
   readonly partition: number;
+  /** Identifies the three fields above. */
+  readonly key: string;
   readonly durationMs: number;
+  readonly needsHeartbeats: boolean;
+  /** When the records were asked for, on the monotonic clock. */
+  readonly requestedAt: number;
 }
+
+export type Details = Partial<Pick<AcknowledgedRange, 'delayMs' | 'error' | 'isUnprocessed'>>;
 
 interface Range {
   readonly lock: Lock;
   readonly first: number;
   last: number;
   readonly type: AcknowledgeType;
-  readonly delayMs: number;
+  readonly details: Details;
   readonly done: Promise<void>;
   settle(error?: unknown): void;
 }
 
 /** A range counts as three elements, and `quota.request.element.rate` throttles requests with more than 1,000. */
 const rangesPerRequestMax = 300;
+const detailNames = ['delayMs', 'error', 'isUnprocessed'] as const;
 
 /** Sends a queue's acknowledgements, one request at a time. The locked records bound how many can wait. */
 export class Acknowledgements {
@@ -36,9 +45,14 @@ export class Acknowledgements {
   }
 
   /** The returned promise need not be handled. */
-  add(lock: Lock, first: number, last: number, type: AcknowledgeType, delayMs = 0): Promise<void> {
+  add(lock: Lock, first: number, last: number, type: AcknowledgeType, details: Details = {}): Promise<void> {
     const previous = this.#waiting.at(-1);
-    if (previous?.lock === lock && previous.type === type && previous.delayMs === delayMs && previous.last + 1 === first) {
+    if (
+      previous?.lock === lock &&
+      previous.type === type &&
+      detailNames.every((name) => previous.details[name] === details[name]) &&
+      previous.last + 1 === first
+    ) {
       previous.last = last;
       return previous.done;
     }
@@ -47,7 +61,7 @@ export class Acknowledgements {
       settle = (error) => (error === undefined ? resolve() : reject(error));
     });
     done.catch(() => undefined);
-    this.#waiting.push({ lock, first, last, type, delayMs, done, settle });
+    this.#waiting.push({ lock, first, last, type, details, done, settle });
     this.#sending ??= Promise.resolve().then(() => this.#sendAll());
     return done;
   }
@@ -62,13 +76,13 @@ export class Acknowledgements {
       const { memberId, durationMs } = oldest.lock;
       const other = this.#waiting.findIndex(({ lock }, index) => lock.memberId !== memberId || index === rangesPerRequestMax);
       const sent = this.#waiting.splice(0, other < 0 ? rangesPerRequestMax : other);
-      const ranges = sent.map(({ lock: { topicId, partition }, first, last, type, delayMs }) => ({
+      const ranges = sent.map(({ lock: { topicId, partition }, first, last, type, details }) => ({
         topicId,
         partition,
         first,
         last,
         type: acknowledgeTypes.indexOf(type),
-        delayMs,
+        ...details,
       }));
       const body = { acknowledge: { groupId: this.#groupId, memberId, ranges } };
       try {

@@ -13,22 +13,25 @@ export interface DeadLetter {
   readonly source: Pick<ConsumerRecord, 'topic' | 'partition' | 'offset'>;
   readonly deliveryCount: string;
   readonly reason: string;
+  /** The error of the SDK worker that held the record last. Empty for other workers. */
+  readonly error: string;
 }
 
+const headerPrefix = '__dlq.errors.';
 const textDecoder = new TextDecoder();
 
 /** Returns undefined unless the record is a dead letter of this group. Several groups may share a dead-letter topic. */
 export function parseDeadLetter(record: ConsumerRecord, groupId: string): DeadLetter | undefined {
   const field = (name: string) =>
-    textDecoder.decode(record.headers.find((header) => header.name === `__dlq.errors.${name}`)?.value ?? undefined);
+    textDecoder.decode(record.headers.find((header) => header.name === headerPrefix + name)?.value ?? undefined);
   const [topic, partition, offset] = [field('topic'), field('partition'), field('offset')];
   if (field('group') !== groupId || !/^\d{1,9}$/.test(partition) || !/^\d{1,15}$/.test(offset)) return undefined;
   const source = { topic, partition: Number(partition), offset: Number(offset) };
-  return { record, source, deliveryCount: field('delivery.count'), reason: field('message') };
+  return { record, source, deliveryCount: field('delivery.count'), reason: field('message'), error: field('exception') };
 }
 
 export interface ResendOptions {
-  /** Sends the dead letter's own key and value if the original record is gone. Only the original has the headers. */
+  /** Sends the dead letter's copy if the original record is gone. The copy may lack the headers. */
   readonly allowsMissingHeaders: boolean;
   /** Reports what would be sent, and sends nothing. */
   readonly isDryRun?: boolean;
@@ -54,8 +57,9 @@ export async function* resendDeadLetters(
   const send = async (letter: DeadLetter, content: PromiseSettledResult<ConsumerRecord>): Promise<Resent> => {
     if (content.status === 'rejected') return { letter, isSent: false, problem: messageOf(content.reason) };
     const { key, value } = content.value;
-    const hasHeaders = content.value !== letter.record;
-    const headers = hasHeaders ? content.value.headers.map(({ name, value: bytes }) => [name, bytes] as const) : [];
+    const isOriginal = content.value !== letter.record;
+    const own = content.value.headers.filter(({ name }) => isOriginal || !name.startsWith(headerPrefix));
+    const [headers, hasHeaders] = [own.map(({ name, value: bytes }) => [name, bytes] as const), isOriginal || own.length > 0];
     const { topic, partition } = letter.source;
     try {
       const stored = options.isDryRun ? undefined : await producer.send({ topic, partition, key, value, headers });
@@ -108,7 +112,9 @@ async function contentOf(
     throw new Error('the original record is not committed: its transaction was aborted, or a transaction is still open');
   if (!hasCopy) throw new Error('the original record is no longer in its topic, and the dead letter has no copy of it');
   if (options.allowsMissingHeaders) return copy;
-  throw new Error('the original record is no longer in its topic, so it can be sent only without its headers');
+  throw new Error(
+    "the original record is no longer in its topic, so only the dead letter's copy can be sent, which may be without its headers",
+  );
 }
 
 function areSame(one: Uint8Array | null, other: Uint8Array | null): boolean {

@@ -25,6 +25,10 @@ export class QueueMembership {
     this.#onLost = onLost;
   }
 
+  get memberId(): string | undefined {
+    return this.#memberId;
+  }
+
   /** Resolves with the member's id once it is in the group. Retries until that fails for good. */
   join(): Promise<string> {
     this.#joining ??= this.#retry(() => this.#joinOnce()).finally(() => {
@@ -34,23 +38,27 @@ export class QueueMembership {
   }
 
   /** Waits for records. The response may be empty. */
-  acquire(maxRecords: () => number): Promise<readonly [memberId: string, AcquireResponse]> {
+  acquire(maxRecords: () => number): Promise<readonly [memberId: string, requestedAt: number, AcquireResponse]> {
     return this.#retry(async () => {
       const memberId = await this.join();
       const acquire = { memberId, maxRecords: maxRecords(), maxWaitMs: waitMs };
-      return [memberId, await this.#context.connection.request({ acquire }, 'acquire', 3 * waitMs)] as const;
+      return [
+        memberId,
+        this.#context.clock.monotonicMs(),
+        await this.#context.connection.request({ acquire }, 'acquire', 3 * waitMs),
+      ] as const;
     });
   }
 
-  /** Leaves the group, which releases the member's records. If that fails, the node does it when the connection closes. */
-  async close(): Promise<void> {
+  /** Leaves the group for good. If that fails, the node does it when the connection closes. */
+  async close(keepsRecords: boolean): Promise<void> {
     this.#isClosed = true;
-    await this.suspend();
+    await this.suspend(keepsRecords);
   }
 
   /** Leaves the group until the next call of `join` or `acquire`. */
-  async suspend(): Promise<void> {
-    await this.#leave().catch(() => undefined);
+  async suspend(keepsRecords = false): Promise<void> {
+    await this.#leave(keepsRecords).catch(() => undefined);
   }
 
   async #joinOnce(): Promise<string> {
@@ -59,7 +67,7 @@ export class QueueMembership {
       return this.#memberId;
     await connection.opened(waitMs);
     // If the former node has crashed, the member's partitions would otherwise wait for its session timeout.
-    await this.#leave();
+    await this.#leave(true);
     if (this.#isClosed) throw closedError('the queue');
     const memberId = [0, 1, 2].map(() => random().toString(36).slice(2, 10)).join('');
     const { session } = connection;
@@ -71,11 +79,14 @@ export class QueueMembership {
     return memberId;
   }
 
-  async #leave(): Promise<void> {
+  async #leave(keepsRecords: boolean): Promise<void> {
     const memberId = this.#memberId;
     this.#session = -1;
     if (memberId === undefined) return;
-    await this.#context.connection.request({ leaveQueue: { groupId: this.#request.groupId, memberId } }, 'leaveQueue');
+    await this.#context.connection.request(
+      { leaveQueue: { groupId: this.#request.groupId, memberId, keepsRecords } },
+      'leaveQueue',
+    );
     if (this.#memberId === memberId) this.#memberId = undefined;
   }
 

@@ -26,6 +26,8 @@ export interface QueueOptions<Key, Value> {
    * `Infinity` turns both limits off. Default: 5 minutes.
    */
   readonly maxPollIntervalMs?: number;
+  /** Other workers get its records if this one is silent for this long, for example because it blocks its event loop. Default: 4 s. */
+  readonly sessionTimeoutMs?: number;
   readonly keyDeserializer?: Deserializer<Key>;
   readonly valueDeserializer?: Deserializer<Value>;
   /**
@@ -51,21 +53,26 @@ export interface QueueRecord<Key = Uint8Array | null, Value = Uint8Array | null>
    * that has reached the group's delivery limit goes to the dead-letter topic instead, or is skipped.
    */
   release(options?: ReleaseOptions): Promise<void>;
-  /** The record cannot be processed. It goes to the group's dead-letter topic, or is skipped. */
-  reject(): Promise<void>;
-  /** Restarts the lock timeout, for work that takes longer. It fails once the record has been held for `maxPollIntervalMs`. */
+  /** The record cannot be processed. It goes to the group's dead-letter topic, with `error`, or is skipped. */
+  reject(error?: unknown): Promise<void>;
+  /** Restarts the lock timeout, which `run` does by itself. It fails once the record has been held for `maxPollIntervalMs`. */
   renew(): Promise<void>;
 }
 
 export interface ReleaseOptions {
   readonly delayMs?: number;
+  /** Why the record failed. If this was its last delivery, its dead letter has the error's name and message. */
+  readonly error?: unknown;
 }
 
-export const releaseShape: Shape<ReleaseOptions> = { delayMs: aNumber };
+export const releaseShape: Shape<ReleaseOptions> = { delayMs: aNumber, error: checkedLater };
 
 export interface QueueRunOptions<Key, Value> {
-  /** Processes one record. Returning acknowledges it and throwing releases it later, unless the function has settled it itself. */
-  readonly eachMessage: (record: QueueRecord<Key, Value>) => unknown;
+  /**
+   * Processes one record. Returning acknowledges it and throwing releases it later, unless the function has settled it itself.
+   * Its lock is renewed meanwhile, and `signal` aborts if the lock is lost.
+   */
+  readonly eachMessage: (record: QueueRecord<Key, Value>, context: { readonly signal: AbortSignal }) => unknown;
   /** How many records are processed at once, in no particular order. Default: 1. */
   readonly concurrency?: number;
 }
@@ -78,6 +85,7 @@ export const queueShape: Shape<QueueOptions<unknown, unknown>> = {
   retryDelayMs: aNumber,
   deadLetterTopic: aName,
   maxPollIntervalMs: aNumber,
+  sessionTimeoutMs: aNumber,
   keyDeserializer: aFunction,
   valueDeserializer: aFunction,
   onError: aFunction,

@@ -1,12 +1,12 @@
 import { deferred, sleep } from '@millrace/common/async';
 import type { AcquiredPartition, AcquireResponse } from '@millrace/protocol/proto/generated/messages';
 import { type AcknowledgeType, shareLimits } from '@millrace/protocol/shares';
-import { checkOptions, checkRange } from '../arguments.js';
-import { invokeCallback } from '../callbacks.js';
-import { whenDisconnectedFor } from '../connection/disconnect-timeout.js';
+import { checkOptions, checkRange, timerMsMax } from '../arguments.js';
+import { invokeCallback, lazySignal } from '../callbacks.js';
 import { type ConsumerRecord, deserializeRecord, prepareRetryMs, rawRecord, type StoredRecords } from '../consumer/batch.js';
 import { startAt } from '../consumer/positions.js';
 import type { Context } from '../context.js';
+import { type CloseOptions, Drain } from '../drain.js';
 import {
   CorruptDataError,
   closedError,
@@ -14,16 +14,20 @@ import {
   handlerFailed,
   invalidArgument,
   MillraceError,
+  nameOfError,
   type RawRecord,
   RecordError,
+  reasonOf,
   toMillraceError,
 } from '../errors.js';
-import { checkMaxPollInterval, runShape } from '../group/options.js';
+import { checkMaxPollInterval, checkSessionTimeout, runShape } from '../group/options.js';
 import { overdueError, StuckHandlers, warn } from '../group/stuck-handlers.js';
+import { Yielder } from '../group/yielder.js';
 import { expectTopics, type TopicCheck } from '../missing-topics.js';
 import { deserializersOf } from '../serde.js';
-import { Acknowledgements, type Lock } from './acknowledgements.js';
+import { Acknowledgements, type Details } from './acknowledgements.js';
 import { type AcquiredRecords, readAcquired } from './acquired.js';
+import { type Held, HeldRecords } from './held-records.js';
 import { QueueMembership } from './membership.js';
 import {
   type QueueOptions,
@@ -34,12 +38,11 @@ import {
   releaseShape,
 } from './options.js';
 
-/** An acquired record that the application has not asked for yet. */
-interface Buffered extends Readonly<AcquiredRecords['records'][number]> {
+/** An acquired record, as it was read. */
+interface Buffered extends Held, Readonly<AcquiredRecords['records'][number]> {
   readonly topic: string;
-  readonly lock: Lock;
-  readonly lockedUntil: number;
   readonly terms: Terms;
+  isSettled?: boolean;
 }
 
 /** What the node has said about the group and the cluster when it sent the record. */
@@ -84,8 +87,9 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
   /** The calls that wait for a record, oldest first. They get undefined when the queue closes. */
   readonly #takers: ((delivery: Delivery<Key, Value> | undefined | Promise<never>) => void)[] = [];
   readonly #handlers = new Set<Promise<unknown>>();
-  #isAcquiring = false;
-  #lockMs = 0;
+  #acquiring: Promise<void> | undefined;
+  readonly #held: HeldRecords;
+  readonly #drain: Drain;
   #closing: Promise<void> | undefined;
   readonly #stopped = new AbortController();
   #hasLeft = false;
@@ -103,9 +107,16 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
     this.#prefetch = checkRange('prefetch', options.prefetch ?? 1, 1, recordsMax);
     this.#retryDelayMs = checkRange('retryDelayMs', options.retryDelayMs ?? retryDelays.firstMs, 0, shareLimits.delayMsMax);
     this.#maxPollIntervalMs = checkMaxPollInterval(options.maxPollIntervalMs);
+    const sessionTimeoutMs = checkSessionTimeout(options.sessionTimeoutMs);
+    this.#drain = new Drain(context);
     this.#acknowledgements = new Acknowledgements(context, groupId);
     const onLost = () => this.#releaseBuffered();
-    this.#membership = new QueueMembership(context, { groupId, topics, start: from && startAt(from), deadLetterTopic }, onLost);
+    this.#membership = new QueueMembership(
+      context,
+      { groupId, topics, start: from && startAt(from), deadLetterTopic, sessionTimeoutMs },
+      onLost,
+    );
+    this.#held = new HeldRecords(context, groupId, sessionTimeoutMs, () => this.#membership.memberId);
     this.#stuckHandlers = this.#watchForStuckHandlers();
     this.#onClosed = onClosed;
     const close = () => void this.close();
@@ -153,55 +164,93 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
   async run(options: QueueRunOptions<Key, Value>): Promise<void> {
     checkOptions('run', options, runShape);
     const length = checkRange('concurrency', options.concurrency ?? 1, 1, recordsMax);
-    const call = (job: QueueRecord<Key, Value>) => options.eachMessage(job);
-    const eachMessage = this.#context.tracing?.processing(call, this.#options.group) ?? call;
-    const handle = async ({ job, source }: Delivery<Key, Value>) => {
-      try {
-        await eachMessage(job);
-        void job.acknowledge();
-      } catch (error) {
-        this.#retryLater(job, source);
-        this.#reportOrThrow(handlerFailed(rawOf(source), error));
-      }
-    };
+    const eachMessage = this.#context.tracing?.processing(options.eachMessage, this.#options.group) ?? options.eachMessage;
+    const yielder = new Yielder(this.#context);
     const work = async () => {
       for (let taken = await this.#take(); taken !== undefined; taken = await this.#take()) {
-        const handler = handle(taken);
-        this.#handlers.add(handler);
-        await handler.finally(() => this.#handlers.delete(handler));
+        const { promise: ended, resolve: onEnded } = deferred();
+        this.#handlers.add(ended);
+        try {
+          for (let wait = yielder.yieldIfDue(); wait !== undefined; wait = yielder.yieldIfDue()) await wait;
+          if (this.#held.mayBeLost(taken.source)) this.#giveBack(taken.source);
+          else await this.#handle(taken, eachMessage, onEnded);
+        } finally {
+          this.#handlers.delete(ended);
+          onEnded();
+        }
       }
     };
     await Promise.all(Array.from({ length }, work)).finally(() => this.close());
   }
 
+  /** Runs a handler and renews its record's lock. */
+  async #handle({ job, source }: Delivery<Key, Value>, handler: QueueRunOptions<Key, Value>['eachMessage'], onLost: () => void) {
+    const controller = new AbortController();
+    const renew = () => {
+      source.onAging = undefined;
+      // After a failure, the handler has until the lock expires.
+      job.renew().then(
+        () => {
+          source.onAging = renew;
+        },
+        () => undefined,
+      );
+    };
+    source.onAging = renew;
+    source.onLost = (cause) => {
+      if (source.isSettled) return;
+      const error = new RecordError(cause.code, rawOf(source), 'its lock is lost, so it is delivered again', { cause });
+      controller.abort(error);
+      if (!this.#context.connection.isClosed) invokeCallback(this.#options.onError ?? warn, error);
+      onLost();
+    };
+    try {
+      await handler(job, lazySignal(controller));
+      void job.acknowledge();
+    } catch (error) {
+      if (controller.signal.aborted) return;
+      this.#retryLater(job, source, error);
+      this.#reportOrThrow(handlerFailed(rawOf(source), error));
+    } finally {
+      this.#held.beatIfDue();
+    }
+  }
+
   /**
-   * Ends the loops, waits for the calls of `eachMessage` and for the acknowledgements, and releases all other records. It waits at
-   * most for the lock duration, and `closeTimeoutMs` without a connection. Do not await it inside `eachMessage`.
+   * Ends the loops and leaves the group. It then waits for the calls of `eachMessage` that still hold their locks, for at most
+   * `maxPollIntervalMs`, and releases all other records. Do not await it inside `eachMessage`.
    */
-  close(): Promise<void> {
+  async close(options: CloseOptions = {}): Promise<void> {
+    this.#drain.limit(options);
     this.#closing ??= this.#close();
-    return this.#closing;
+    await this.#closing;
   }
 
   async #close(): Promise<void> {
-    const { connection, clock, closeTimeoutMs } = this.#context;
+    const { connection, closeTimeoutMs } = this.#context;
     this.#stopListening();
     this.#stopped.abort();
     for (const taker of this.#takers.splice(0)) taker(this.#endOfRecords());
     this.#releaseBuffered();
-    const { promise: gaveUp, resolve } = deferred();
-    const giveUp = () => resolve();
-    const cancels = [
-      clock.after(this.#lockMs, giveUp),
-      whenDisconnectedFor(connection, clock, closeTimeoutMs, giveUp),
-      connection.listen({ onEnd: giveUp }),
-    ];
-    // A handler may be closing the queue before it has been registered.
-    await Promise.resolve();
-    await Promise.race([Promise.allSettled(this.#handlers).then(() => this.#acknowledgements.flush()), gaveUp]);
-    for (const cancel of cancels) cancel();
+    // A node of an earlier release would release the running records.
+    const left = connection.hasServices && Promise.all([this.#membership.close(true), this.#acquiring]);
+    this.#drain.limit({ timeoutMs: Math.min(this.#maxPollIntervalMs, timerMsMax) });
+    const finish = async () => {
+      await left;
+      while (this.#handlers.size > 0) await Promise.all(this.#handlers);
+      await this.#acknowledgements.flush();
+    };
+    const reason = await this.#drain.wait(finish());
+    for (const held of this.#held.all) {
+      this.#held.lose(held, reason ?? closedError('the queue'));
+      if (left) void this.#acknowledgements.add(held.lock, held.offset, held.offset, 'release');
+    }
     this.#hasLeft = true;
-    await this.#membership.close();
+    this.#held.close();
+    const releases = new Drain(this.#context);
+    releases.limit({ timeoutMs: connection.welcome ? closeTimeoutMs : 0 });
+    await releases.wait(this.#acknowledgements.flush());
+    await this.#membership.close(false);
     this.#onClosed();
   }
 
@@ -233,7 +282,7 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
     this.#awaited = undefined;
     const taken = new Promise<Delivery<Key, Value> | undefined>((resolve) => this.#takers.push(resolve));
     this.#handOut();
-    if (this.#takers.length > 0 && !this.#isAcquiring) void this.#acquire();
+    if (this.#takers.length > 0) this.#acquiring ??= this.#acquire();
     return taken;
   }
 
@@ -243,8 +292,8 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
       const next = this.#buffered.shift();
       if (next === undefined) return;
       try {
-        // A record whose lock has expired may already be with another member.
-        const job = now < next.lockedUntil ? this.#deliver(next, now) : undefined;
+        if (this.#held.mayBeLost(next)) this.#giveBack(next);
+        const job = this.#held.all.has(next) ? this.#deliver(next, now) : undefined;
         if (job !== undefined) this.#takers.shift()?.({ job, source: next });
       } catch (error) {
         this.#takers.shift()?.(Promise.reject(error));
@@ -257,41 +306,49 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
 
   /** Records are acquired only while the application waits for one, so a busy member leaves them to the others. */
   async #acquire(): Promise<void> {
-    this.#isAcquiring = true;
     try {
       while (this.#takers.length > 0) {
-        const [memberId, { partitions, lockMs, hasDeadLetterTopic, canPostpone }] = await this.#membership.acquire(() =>
-          Math.max(this.#prefetch, this.#takers.length),
-        );
+        const [memberId, requestedAt, { partitions, lockMs, needsHeartbeats, hasDeadLetterTopic, canPostpone }] =
+          await this.#membership.acquire(() => Math.max(this.#prefetch, this.#takers.length));
         const lockedUntil = this.#context.clock.monotonicMs() + lockMs;
-        this.#lockMs = lockMs;
-        for (const acquired of partitions) {
-          const { topicId, partition } = acquired;
-          await this.#buffer(acquired, { memberId, topicId, partition, durationMs: lockMs }, lockedUntil, {
-            hasDeadLetterTopic,
-            canPostpone,
-          });
-        }
+        // Until the records of a partition have been read, its first offset stands for all of them in the heartbeats.
+        const unread = partitions.map((acquired) => {
+          const { topicId, partition, ranges } = acquired;
+          const key = `${memberId} ${topicId} ${partition}`;
+          const lock = { memberId, topicId, partition, key, durationMs: lockMs, needsHeartbeats, requestedAt };
+          const held = { offset: ranges[0]?.first ?? 0, lock, lockedUntil };
+          if (ranges.length > 0) this.#held.add(held);
+          return [acquired, held] as const;
+        });
+        for (const [acquired, held] of unread) await this.#buffer(acquired, held, { hasDeadLetterTopic, canPostpone });
         if (this.#closing === undefined) this.#handOut();
         else this.#releaseBuffered();
       }
     } catch (error) {
       for (const taker of this.#takers.splice(0)) taker(Promise.reject(error));
     }
-    this.#isAcquiring = false;
+    this.#acquiring = undefined;
   }
 
   /**
    * Records that cannot be read stay locked, so that their deliveries are not used up in an instant. A lasting error is thrown
    * unless there is an `onError`. A codec that cannot be loaded is always thrown, because every record would reach its delivery limit.
    */
-  async #buffer(acquired: AcquiredPartition, lock: Lock, lockedUntil: number, terms: Terms): Promise<void> {
+  async #buffer(acquired: AcquiredPartition, unread: Held, terms: Terms): Promise<void> {
+    const { lock, lockedUntil } = unread;
     const { topic, partition, error } = acquired;
     try {
       if (error !== null) throw fromWireError(error, `${topic}-${partition}`);
       const { records, gaps } = await readAcquired(acquired, this.#context, (stored) => this.#prepare(stored));
       for (const [first, last] of gaps) void this.#acknowledgements.add(lock, first, last, 'gap');
-      for (const each of records) this.#buffered.push({ ...each, topic, lock, lockedUntil, terms });
+      this.#held.all.delete(unread);
+      for (const { record, deliveryCount } of records) {
+        // A prefetched record that waits behind slow ones would otherwise use up its deliveries.
+        const onAging = lock.needsHeartbeats ? () => this.#giveBack(source) : undefined;
+        const source: Buffered = { record, deliveryCount, offset: record.offset, topic, lock, lockedUntil, terms, onAging };
+        this.#buffered.push(source);
+        this.#held.add(source);
+      }
     } catch (failure) {
       if (!(failure instanceof MillraceError && (failure.retriable || this.#options.onError))) throw failure;
       this.#report(failure);
@@ -319,30 +376,30 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
    */
   #deliver(source: Buffered, nowMs: number): QueueRecord<Key, Value> | undefined {
     const { record, deliveryCount, topic, lock, terms } = source;
+    source.onAging = undefined;
     const methods = this.#methodsOf(source, nowMs);
     try {
       const fields = deserializeRecord(record, { topic, partition: lock.partition }, deserializersOf(this.#options));
       return { ...(fields as ConsumerRecord<Key, Value>), deliveryCount, ...methods };
     } catch (error) {
-      if (terms.hasDeadLetterTopic) void methods.reject();
-      else this.#retryLater(methods, source);
+      if (terms.hasDeadLetterTopic) void methods.reject(error);
+      else this.#retryLater(methods, source, error);
       this.#reportOrThrow(error);
       return undefined;
     }
   }
 
   #methodsOf(source: Buffered, deliveredMs: number): Pick<QueueRecord, 'acknowledge' | 'release' | 'reject' | 'renew'> {
-    let { lock } = source;
     let settled: Promise<void> | undefined;
     const reported = (outcome: Promise<void>) => {
       outcome.catch((error) => this.#report(error));
       return outcome;
     };
-    const send = (type: AcknowledgeType, delayMs = 0): Promise<void> => {
+    const send = (type: AcknowledgeType, details?: Details): Promise<void> => {
       if (this.#hasLeft) return Promise.reject(closedError('the record was released: the queue'));
-      if (delayMs > 0 && !source.terms.canPostpone) return Promise.reject(cannotPostpone(rawOf(source)));
-      const { offset } = source.record;
-      return this.#acknowledgements.add(lock, offset, offset, type, delayMs).catch((thrown) => {
+      if (details?.delayMs && !source.terms.canPostpone) return Promise.reject(cannotPostpone(rawOf(source)));
+      const { lock, offset } = source;
+      return this.#acknowledgements.add(lock, offset, offset, type, details).catch((thrown) => {
         const cause = toMillraceError(thrown);
         throw new RecordError(cause.code, rawOf(source), `the acknowledgement '${type}' failed`, {
           cause,
@@ -350,30 +407,42 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
         });
       });
     };
-    const settle = (type: AcknowledgeType, delayMs?: number) => {
-      settled ??= reported(send(type, delayMs));
+    const settle = (type: AcknowledgeType, details?: Details) => {
+      source.isSettled = true;
+      settled ??= reported(send(type, details).finally(() => this.#held.all.delete(source)));
       return settled;
     };
     const release = (options: ReleaseOptions = {}) => {
       checkOptions('release', options, releaseShape);
-      return settle('release', Math.ceil(checkRange('delayMs', options.delayMs ?? 0, 0, shareLimits.delayMsMax)));
+      const delayMs = Math.ceil(checkRange('delayMs', options.delayMs ?? 0, 0, shareLimits.delayMsMax));
+      return settle('release', { delayMs, error: errorText(options.error) });
     };
     const renew = () => {
       if (settled !== undefined) return settled;
-      if (this.#context.clock.monotonicMs() - deliveredMs > this.#maxPollIntervalMs) {
+      const nowMs = this.#context.clock.monotonicMs();
+      if (nowMs - deliveredMs > this.#maxPollIntervalMs) {
         const problem = `the record was not processed within maxPollIntervalMs (${this.#maxPollIntervalMs} ms), so its lock is not renewed`;
         return reported(Promise.reject(overdueError(rawOf(source), problem)));
       }
       // The record's lock no longer ends with those of its neighbors.
-      lock = { ...lock };
-      return reported(send('renew'));
+      source.lock = { ...source.lock };
+      return reported(
+        send('renew').then(() => {
+          source.lockedUntil = nowMs + source.lock.durationMs;
+        }),
+      );
     };
-    return { acknowledge: () => settle('accept'), release, reject: () => settle('reject'), renew };
+    return {
+      acknowledge: () => settle('accept'),
+      release,
+      reject: (error) => settle('reject', { error: errorText(error) }),
+      renew,
+    };
   }
 
-  #retryLater(job: Pick<QueueRecord, 'release'>, { deliveryCount }: Buffered): void {
+  #retryLater(job: Pick<QueueRecord, 'release'>, { deliveryCount }: Buffered, error: unknown): void {
     const delayMs = this.#retryDelayMs * retryDelays.factor ** Math.min(deliveryCount - 1, 20);
-    void job.release({ delayMs: Math.min(delayMs, shareLimits.delayMsMax) });
+    void job.release({ delayMs: Math.min(delayMs, shareLimits.delayMsMax), error });
   }
 
   #reportOrThrow(error: unknown): void {
@@ -382,13 +451,26 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
   }
 
   #releaseBuffered(): void {
-    for (const { lock, record } of this.#buffered.splice(0))
-      void this.#acknowledgements.add(lock, record.offset, record.offset, 'release');
+    for (const source of this.#buffered.splice(0)) this.#giveBack(source);
+  }
+
+  /** Releases a record that the application has not seen. */
+  #giveBack(held: Held): void {
+    const { lock, offset, lockedUntil } = held;
+    // After its lock has expired, this member may have acquired the record again.
+    if (this.#held.all.delete(held) && this.#context.clock.monotonicMs() < lockedUntil)
+      void this.#acknowledgements.add(lock, offset, offset, 'release', { isUnprocessed: true });
   }
 
   #report(error: unknown): void {
     invokeCallback(this.#options.onError, error);
   }
+}
+
+function errorText(error: unknown): string {
+  if (error === undefined) return '';
+  // Half of a surrogate pair is not valid UTF-8.
+  return `${nameOfError(error)}: ${reasonOf(error)}`.slice(0, shareLimits.errorLengthMax).replace(/\p{Surrogate}/gu, '?');
 }
 
 function cannotPostpone(record: RawRecord): RecordError {

@@ -1,4 +1,4 @@
-import { aFunction, aNumber, aSignal, checkOptions, checkRange, type Shape, timerMsMax } from '../arguments.js';
+import { aBoolean, aFunction, aNumber, aSignal, checkOptions, checkRange, type Shape, timerMsMax } from '../arguments.js';
 import type { ConsumerRecord } from '../consumer/batch.js';
 import { Consumer } from '../consumer/consumer.js';
 import { bytesOf } from '../consumer/filter.js';
@@ -14,9 +14,11 @@ import {
   defaultTimeoutMs,
   headerNames,
   headerText,
+  randomId,
   sendWithRetries,
   withPermissionHint,
 } from './protocol.js';
+import { ServerCheck } from './server-check.js';
 
 export type RequestRecord<Key, Value> = Omit<ProducerRecord<Key, Value>, 'timestamp'>;
 
@@ -28,6 +30,8 @@ export interface RequestOptions<Key, Value, ReplyKey, Reply> {
   readonly signal?: AbortSignal | undefined;
   /** Default: the request's topic followed by `.replies`. */
   readonly replyTopic?: string;
+  /** Waits up to `timeoutMs` if the topic has no server, instead of failing with a `NoServerError`. Default: false. */
+  readonly waitForServer?: boolean;
   readonly keySerializer?: Serializer<Key>;
   readonly valueSerializer?: Serializer<Value>;
   readonly keyDeserializer?: Deserializer<ReplyKey>;
@@ -38,6 +42,7 @@ const requestShape: Shape<RequestOptions<unknown, unknown, unknown, unknown>> = 
   timeoutMs: aNumber,
   signal: aSignal,
   replyTopic: aName,
+  waitForServer: aBoolean,
   keySerializer: aFunction,
   valueSerializer: aFunction,
   keyDeserializer: aFunction,
@@ -47,7 +52,7 @@ const requestShape: Shape<RequestOptions<unknown, unknown, unknown, unknown>> = 
 /** A request that waits for its reply. */
 interface Call {
   readonly replyTopic: string;
-  stage: 'subscribing' | 'sending' | 'sent';
+  stage: 'checking' | 'subscribing' | 'sending' | 'sent';
   onReply(reply: ConsumerRecord): void;
   fail(error: unknown): void;
 }
@@ -65,13 +70,18 @@ export class Caller {
   readonly #context: Context;
   readonly #id = randomId();
   readonly #producer: Producer;
+  readonly #servers: ServerCheck;
+  /** Whether this client has a server for the topic, which may still be starting. */
+  readonly #isServedHere: (topic: string) => boolean;
   /** By correlation id. */
   readonly #calls = new Map<string, Call>();
   /** By reply topic. Each resolves once the subscription has its start offsets. */
   readonly #subscriptions = new Map<string, Promise<void>>();
   readonly #closing = new AbortController();
 
-  constructor(context: Context) {
+  constructor(context: Context, isServedHere: (topic: string) => boolean) {
+    this.#isServedHere = isServedHere;
+    this.#servers = new ServerCheck(context);
     this.#context = context;
     this.#producer = new Producer(context, { lingerMs: 0 }, () => undefined);
   }
@@ -93,15 +103,16 @@ export class Caller {
       const message = `${callsMax} requests are already waiting for replies`;
       throw new LimitExceededError('buffer-full', message, true, 'await some of them before sending more');
     }
-    const reply = await this.#call(Object.assign({}, record, { key, value }), replyTopic, timeoutMs, signal).catch(
+    const reply = await this.#call(Object.assign({}, record, { key, value }), replyTopic, timeoutMs, options).catch(
       (error: unknown) => {
         throw withPermissionHint(error, `a caller needs write on the topic '${topic}' and read on '${replyTopic}'`);
       },
     );
+    this.#servers.noteServed(topic);
     const errorMessage = headerText(reply, headerNames.errorMessage);
     if (errorMessage !== undefined)
       throw new RequestFailedError(topic, headerText(reply, headerNames.errorName) ?? 'Error', errorMessage);
-    return (await decode(reply, deserializersOf(options), options)) as ConsumerRecord<ReplyKey, Reply>;
+    return await decode(reply, deserializersOf(options), options, (decoded) => decoded as ConsumerRecord<ReplyKey, Reply>);
   }
 
   /** Rejects the calls that are waiting. */
@@ -111,12 +122,21 @@ export class Caller {
     this.#producer.destroy();
   }
 
-  #call(record: ProducerRecord, replyTopic: string, timeoutMs: number, signal: AbortSignal | undefined): Promise<ConsumerRecord> {
+  #call(
+    record: ProducerRecord,
+    replyTopic: string,
+    timeoutMs: number,
+    { signal, waitForServer = false }: Pick<RequestOptions<never, never, never, never>, 'signal' | 'waitForServer'>,
+  ): Promise<ConsumerRecord> {
     const { clock, connection } = this.#context;
     const id = `${this.#id}/${randomId()}`;
     const endMs = clock.monotonicMs() + timeoutMs;
     const isWaiting = () => this.#calls.has(id);
     const send = async (call: Call) => {
+      const { topic } = record;
+      if (!this.#servers.isKnown(topic) && !this.#isServedHere(topic)) await this.#servers.check(topic, waitForServer, isWaiting);
+      if (!isWaiting()) return;
+      call.stage = 'subscribing';
       await this.#subscription(replyTopic);
       call.stage = 'sending';
       // The estimate of the cluster's time is wrong after the machine has slept, until the client has reconnected.
@@ -141,7 +161,7 @@ export class Caller {
           signal?.removeEventListener('abort', onAbort);
           settle(outcome);
         };
-      const call: Call = { replyTopic, stage: 'subscribing', onReply: end(resolve), fail: end(reject) };
+      const call: Call = { replyTopic, stage: 'checking', onReply: end(resolve), fail: end(reject) };
       const onAbort = () => call.fail(signal?.reason);
       const cancelTimer = clock.after(timeoutMs, () => call.fail(noReply(record.topic, call, timeoutMs)));
       signal?.addEventListener('abort', onAbort);
@@ -200,25 +220,10 @@ export class Caller {
 
 function noReply(topic: string, { stage, replyTopic }: Call, timeoutMs: number): TimeoutError {
   const hint = {
+    checking: `the request was not sent; check that the topic '${topic}' exists and is available`,
     subscribing: `the request was not sent; check that the topic '${replyTopic}' exists and is available`,
     sending: `the request was not acknowledged; check that the topic '${topic}' exists and is available`,
     sent: `the request may or may not have been handled; check that a server reads '${topic}' and replies to '${replyTopic}'`,
   }[stage];
   return new TimeoutError('timed-out', `request to '${topic}': no reply within ${timeoutMs} ms`, true, hint);
-}
-
-/** One call of `getRandomValues` costs about as much for 256 ids as for one. */
-const randomBytes = new Uint8Array(12 * 256);
-let usedBytesCount = randomBytes.length;
-const hexOfByte = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
-
-/** 96 unpredictable bits as text. */
-function randomId(): string {
-  if (usedBytesCount === randomBytes.length) {
-    crypto.getRandomValues(randomBytes);
-    usedBytesCount = 0;
-  }
-  let id = '';
-  while (id.length < 24) id += hexOfByte[randomBytes[usedBytesCount++] as number];
-  return id;
 }

@@ -35,15 +35,19 @@ export function headerText(record: ConsumerRecord, name: string): string | undef
   return bytes && decoder.decode(bytes);
 }
 
-/** Deserializes one record. Unlike a consumer, it prepares each record separately, so that a bad schema id fails only that one. */
-export async function decode(
+/**
+ * Deserializes one record and passes it to `use`, synchronously if the deserializers allow that. Unlike a consumer, it prepares each
+ * record separately, so that a bad schema id fails only that one.
+ */
+export async function decode<T>(
   record: ConsumerRecord,
   { key, value }: Deserializers,
   owner: { readonly signal?: AbortSignal | undefined },
+  use: (decoded: ConsumerRecord<unknown, unknown>) => T,
 ) {
   if (key.prepare) await key.prepare([record], 'key', owner.signal);
   if (value.prepare) await value.prepare([record], 'value', owner.signal);
-  return { ...record, key: deserializePart(record, 'key', key), value: deserializePart(record, 'value', value) };
+  return use({ ...record, key: deserializePart(record, 'key', key), value: deserializePart(record, 'value', value) });
 }
 
 /** Whether a failed send may succeed if it is repeated. A duplicate request or reply is better than a lost one. */
@@ -66,4 +70,20 @@ export function sendWithRetries(
 export function withPermissionHint(error: unknown, hint: string): unknown {
   if (!(error instanceof AuthorizationError) || error.hint !== '') return error;
   return new AuthorizationError(error.code, error.reason, error.retriable, hint);
+}
+
+/** One call of `getRandomValues` costs about as much for 256 ids as for one. */
+const randomBytes = new Uint8Array(12 * 256);
+let usedBytesCount = randomBytes.length;
+const hexOfByte = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
+
+/** 96 unpredictable bits as text. */
+export function randomId(): string {
+  if (usedBytesCount === randomBytes.length) {
+    crypto.getRandomValues(randomBytes);
+    usedBytesCount = 0;
+  }
+  let id = '';
+  while (id.length < 24) id += hexOfByte[randomBytes[usedBytesCount++] as number];
+  return id;
 }

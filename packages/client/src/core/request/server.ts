@@ -13,18 +13,29 @@ import {
   type Shape,
   timerMsMax,
 } from '../arguments.js';
-import { invokeCallback } from '../callbacks.js';
+import { invokeCallback, lazySignal } from '../callbacks.js';
 import type { ConsumerRecord } from '../consumer/batch.js';
 import { type StartPosition, startAt } from '../consumer/positions.js';
 import type { Context } from '../context.js';
-import { handlerFailed, type MillraceError, RecordError, reasonOf, TimeoutError, toMillraceError } from '../errors.js';
-import { GroupConsumer, type GroupPorts } from '../group/group-consumer.js';
-import { concurrencyMax } from '../group/options.js';
+import { type CloseOptions, Drain } from '../drain.js';
+import {
+  handlerFailed,
+  type MillraceError,
+  nameOfError,
+  RecordError,
+  reasonOf,
+  TimeoutError,
+  toMillraceError,
+} from '../errors.js';
+import type { GroupPorts } from '../group/group-consumer.js';
+import { checkSessionTimeout, concurrencyMax } from '../group/options.js';
 import { warn } from '../group/stuck-handlers.js';
 import { Producer } from '../producer/producer.js';
 import { type ProducerRecord, serialize } from '../producer/record.js';
 import { type Deserializer, type Deserializers, defaultSerializer, deserializersOf, type Serializer } from '../serde.js';
 import { aName } from '../transaction/options.js';
+import { Dispatcher, type DispatcherSettings } from './dispatcher.js';
+import type { RunningRequest } from './progress.js';
 import {
   decode,
   defaultReplyTopic,
@@ -49,6 +60,8 @@ export interface ServeOptions<Key, Value, Reply> {
   readonly defaultTimeoutMs?: number;
   /** A request fails if its handler has not returned after this long, and no longer counts towards `concurrency`. Default: 5 minutes. */
   readonly handlerTimeoutMs?: number;
+  /** Other servers take over if this one is silent for this long, for example because it blocks its event loop. Default: 4 s. */
+  readonly sessionTimeoutMs?: number;
   /** The start position of a new group. Default: `beginning`, so that a request can be sent before its server starts. */
   readonly from?: StartPosition;
   readonly keyDeserializer?: Deserializer<Key>;
@@ -65,7 +78,7 @@ export interface ServeOptions<Key, Value, Reply> {
 
 /**
  * Returns the reply's value. What it throws reaches the caller as a `RequestFailedError`. `signal` aborts at the request's deadline,
- * after `handlerTimeoutMs`, and when the partition has moved to another server.
+ * after `handlerTimeoutMs`, and when the request is left to another server.
  */
 export type RequestHandler<Key, Value, Reply> = (
   request: ConsumerRecord<Key, Value>,
@@ -80,6 +93,7 @@ const serveShape: Shape<ServeOptions<unknown, unknown, unknown>> = {
   replyTopics: arrayOf('topic names', aName),
   defaultTimeoutMs: aNumber,
   handlerTimeoutMs: aNumber,
+  sessionTimeoutMs: aNumber,
   from: checkedLater,
   keyDeserializer: aFunction,
   valueDeserializer: aFunction,
@@ -97,11 +111,6 @@ interface ReturnAddress {
   readonly deadline: number;
 }
 
-/** Aborts a handler's signal, and stops waiting for the handler. */
-type Abandon = (reason: unknown) => void;
-
-/** After a crash, the next server handles the requests of this long again. */
-const autoCommitIntervalMs = 1_000;
 const traceHeaders = ['traceparent', 'tracestate'];
 const errorTextLengthMax = 1_000;
 const logIntervalMs = 1_000;
@@ -111,6 +120,7 @@ const logIntervalMs = 1_000;
  * acknowledged, or after `onError` has been told why it gets none. A handler therefore runs at least once.
  */
 export class RequestServer {
+  readonly topic: string;
   /** Resolves when the server has closed. Rejects if it had to stop, for example because it may not read the topic. */
   readonly closed: Promise<void>;
   readonly #context: Context;
@@ -124,8 +134,8 @@ export class RequestServer {
   readonly #producer: Producer;
   readonly #started = deferred();
   readonly #closing = new AbortController();
-  /** The running handlers, by the signal of their partition. Node warns of more than 10 listeners on a signal. */
-  readonly #running = new WeakMap<AbortSignal, Set<Abandon>>();
+  readonly #drain: Drain;
+  #dispatcher: Dispatcher | undefined;
   #unloggedCount = 0;
   #isLogPaused = false;
 
@@ -140,7 +150,10 @@ export class RequestServer {
     checkArgument('serve', 'the handler', handler, aFunction);
     const { topic, group, from = 'beginning', signal, onError } = options;
     const concurrency = checkRange('concurrency', options.concurrency ?? 100, 1, concurrencyMax);
+    const sessionTimeoutMs = checkSessionTimeout(options.sessionTimeoutMs);
     startAt(from);
+    this.topic = topic;
+    this.#drain = new Drain(ports.context);
     this.#context = ports.context;
     this.#handler = handler;
     this.#deserializers = deserializersOf(options);
@@ -153,7 +166,7 @@ export class RequestServer {
     const close = () => this.#closing.abort();
     signal?.addEventListener('abort', close);
     if (signal?.aborted) close();
-    this.closed = this.#run({ topic, group, from, concurrency }, ports)
+    this.closed = this.#run({ topic, group, from, concurrency, sessionTimeoutMs }, ports)
       .catch((error: unknown) => {
         const replies = this.#replyTopics.map((name) => `'${name}'`).join(', ');
         throw withPermissionHint(
@@ -177,37 +190,38 @@ export class RequestServer {
     return Promise.race([this.#started.promise, this.closed]);
   }
 
-  /** Lets the running handlers reply, for at most the client's `closeTimeoutMs`, and leaves the group. Do not await it in a handler. */
-  close(): Promise<void> {
+  /**
+   * Hands the partitions to the other servers at once, and resolves when the running handlers have replied. Do not await it in a handler.
+   */
+  async close(options: CloseOptions = {}): Promise<void> {
+    this.#drain.limit(options);
     this.#closing.abort();
-    return this.closed.catch(() => undefined);
+    await this.closed.catch(() => undefined);
   }
 
-  async #run(settings: { topic: string; group: string; from: StartPosition; concurrency: number }, ports: GroupPorts) {
-    const { topic, group, from, concurrency } = settings;
+  async #run(settings: DispatcherSettings, ports: GroupPorts): Promise<void> {
     const { signal } = this.#closing;
     const onError = (error: unknown) => void (signal.aborted || this.#report(error));
     // This creates the topics if the node allows it. A caller with a limited token cannot.
     const creations = this.#replyTopics.map((name) => this.#producer.partitionCount(name).catch(onError));
+    const failed = deferred<unknown>();
     try {
-      await unlessAborted(this.#producer.partitionCount(topic), signal);
+      await unlessAborted(this.#producer.partitionCount(settings.topic), signal);
+      this.#dispatcher = new Dispatcher(settings, ports, {
+        serve: this.#context.tracing?.processing(this.#serve, settings.group) ?? this.#serve,
+        onStarted: () => void Promise.all(creations).then(() => this.#started.resolve()),
+        onError: this.#report,
+        onFailed: failed.resolve,
+      });
+      throw await unlessAborted(failed.promise, signal);
     } catch (error) {
       if (!signal.aborted) throw error;
-      return;
+    } finally {
+      await (this.#dispatcher?.close(this.#drain) ?? this.#drain.wait(Promise.resolve()));
     }
-    // `handlerTimeoutMs` takes the place of this limit, with which one stuck request would stop all others.
-    const maxPollIntervalMs = Number.POSITIVE_INFINITY;
-    const options = { topics: [topic], group, from, autoCommitIntervalMs, maxPollIntervalMs, onError: this.#report, signal };
-    const consumer = new GroupConsumer(options, ports, () => undefined);
-    Promise.all([consumer.ready(), ...creations]).then(
-      () => this.#started.resolve(),
-      () => undefined,
-    );
-    await consumer.runWith({ isUnordered: true, onCorruptBatch: this.#report }, { concurrency, eachMessage: this.#serve });
   }
 
-  /** Rejects only if the partition has moved, which leaves the request to the next server. */
-  readonly #serve = async (request: ConsumerRecord, { signal: partitionSignal }: { readonly signal: AbortSignal }) => {
+  readonly #serve = async (request: ConsumerRecord, running: RunningRequest) => {
     const address = this.#returnAddress(request);
     if (address instanceof RecordError) return this.#report(address);
     const { clock, connection } = this.#context;
@@ -222,20 +236,19 @@ export class RequestServer {
       isPastDeadline = true;
       controller.abort(new TimeoutError('timed-out', "the request's deadline has passed"));
     });
-    const isWanted = () => !isPastDeadline && !partitionSignal.aborted;
+    const isWanted = () => !isPastDeadline && running.abandonedFor === undefined;
     let isHandled = false;
     try {
-      const value = await this.#handle(request, controller, partitionSignal);
+      const value = await this.#handle(request, controller, running);
       isHandled = true;
       await this.#reply(request, address, serialize(this.#serializer, value, address.topic), [], isWanted);
     } catch (cause) {
-      partitionSignal.throwIfAborted();
+      if (running.abandonedFor) return void (connection.isClosed || this.#report(leftToAnother(request, running.abandonedFor)));
       this.#report(isHandled ? replyFailed(request, cause) : handlingFailed(request, cause));
       // After the deadline, an error reply could arrive just before the caller's own timeout.
       if (isPastDeadline) return;
       await this.#reply(request, address, null, errorHeaders(cause, isHandled), isWanted).catch((failure: unknown) => {
-        partitionSignal.throwIfAborted();
-        if (!isHandled) this.#report(replyFailed(request, failure));
+        if (!isHandled && !running.abandonedFor) this.#report(replyFailed(request, failure));
       });
     } finally {
       cancelTimer();
@@ -243,31 +256,27 @@ export class RequestServer {
   };
 
   /**
-   * Runs the handler, and stops waiting for it after `handlerTimeoutMs` or when the partition moves. The deadline does not end the
+   * Runs the handler, and stops waiting for it after `handlerTimeoutMs` or when the request is abandoned. The deadline does not end the
    * wait, because a caller could then exceed `concurrency` with short deadlines.
    */
-  #handle(request: ConsumerRecord, controller: AbortController, partitionSignal: AbortSignal): Promise<unknown> {
-    // Node creates the signal on first use, which is slow, and many handlers never use it.
-    const context = {
-      get signal() {
-        return controller.signal;
-      },
-    };
-    const abandoned = deferred<unknown>();
-    const abandon = (reason: unknown) => {
-      abandoned.resolve(reason);
-      controller.abort(reason);
-    };
-    const running = this.#runningIn(partitionSignal).add(abandon);
-    const cancelTimer = this.#context.clock.after(this.#handlerTimeoutMs, () =>
-      abandon(
-        new TimeoutError('timed-out', `the handler has not returned within handlerTimeoutMs (${this.#handlerTimeoutMs} ms)`),
-      ),
-    );
-    const handled = decode(request, this.#deserializers, context).then((decoded) => this.#handler(decoded, context));
-    return Promise.race([handled, abandoned.promise.then((reason) => Promise.reject(reason))]).finally(() => {
+  #handle(request: ConsumerRecord, controller: AbortController, running: RunningRequest): Promise<unknown> {
+    const context = lazySignal(controller);
+    let cancelTimer: () => void;
+    return new Promise((resolve, reject) => {
+      const stop = (reason: unknown) => {
+        reject(reason);
+        controller.abort(reason);
+      };
+      running.onAbandoned = stop;
+      cancelTimer = this.#context.clock.after(this.#handlerTimeoutMs, () =>
+        stop(
+          new TimeoutError('timed-out', `the handler has not returned within handlerTimeoutMs (${this.#handlerTimeoutMs} ms)`),
+        ),
+      );
+      decode(request, this.#deserializers, context, (decoded) => this.#handler(decoded, context)).then(resolve, reject);
+    }).finally(() => {
       cancelTimer();
-      running.delete(abandon);
+      this.#dispatcher?.keepAlive();
     });
   }
 
@@ -309,17 +318,6 @@ export class RequestServer {
     return sendWithRetries(this.#context, this.#producer, reply, remainingMs, isWanted);
   }
 
-  #runningIn(partitionSignal: AbortSignal): Set<Abandon> {
-    const known = this.#running.get(partitionSignal);
-    if (known !== undefined) return known;
-    const running = new Set<Abandon>();
-    this.#running.set(partitionSignal, running);
-    partitionSignal.addEventListener('abort', () => {
-      for (const abandon of running) abandon(partitionSignal.reason);
-    });
-    return running;
-  }
-
   /** Without `onError`, logs one error a second and counts the others, because callers decide how many there are. */
   readonly #report = (error: unknown): void => {
     this.#context.tracing?.fail(error);
@@ -345,9 +343,13 @@ function handlingFailed(request: ConsumerRecord, cause: unknown): RecordError {
 function errorHeaders(cause: unknown, isAboutReply: boolean) {
   const message = `${isAboutReply ? 'the reply could not be sent: ' : ''}${reasonOf(cause)}`;
   return [
-    [headerNames.errorName, `${cause instanceof Error ? cause.name : 'Error'}`.slice(0, errorTextLengthMax)],
+    [headerNames.errorName, nameOfError(cause).slice(0, errorTextLengthMax)],
     [headerNames.errorMessage, message.slice(0, errorTextLengthMax)],
   ] as const;
+}
+
+function leftToAnother(request: ConsumerRecord, cause: MillraceError): RecordError {
+  return new RecordError(cause.code, request, 'the request is left to another server', { cause });
 }
 
 function replyFailed(request: ConsumerRecord, cause: unknown): RecordError {

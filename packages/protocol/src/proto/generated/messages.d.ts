@@ -145,6 +145,10 @@ export declare const millrace: {
     readonly AcknowledgedRange: Codec<AcknowledgedRange>;
     readonly AcknowledgeResponse: Codec<AcknowledgeResponse>;
     readonly AcknowledgeResult: Codec<AcknowledgeResult>;
+    readonly QueueHeartbeatRequest: Codec<QueueHeartbeatRequest>;
+    readonly HeldPartition: Codec<HeldPartition>;
+    readonly QueueHeartbeatResponse: Codec<QueueHeartbeatResponse>;
+    readonly HeldRecords: Codec<HeldRecords>;
     readonly LeaveQueueRequest: Codec<LeaveQueueRequest>;
     readonly LeaveQueueResponse: Codec<LeaveQueueResponse>;
     readonly Quotas: Codec<Quotas>;
@@ -153,6 +157,12 @@ export declare const millrace: {
     readonly ListQuotasResponse: Codec<ListQuotasResponse>;
     readonly SetQuotasRequest: Codec<SetQuotasRequest>;
     readonly SetQuotasResponse: Codec<SetQuotasResponse>;
+    readonly CommitProgressRequest: Codec<CommitProgressRequest>;
+    readonly ReportedProgress: Codec<ReportedProgress>;
+    readonly CommitProgressResponse: Codec<CommitProgressResponse>;
+    readonly StoredProgress: Codec<StoredProgress>;
+    readonly FindServerRequest: Codec<FindServerRequest>;
+    readonly FindServerResponse: Codec<FindServerResponse>;
     readonly ListUsersRequest: Codec<ListUsersRequest>;
     readonly ListUsersResponse: Codec<ListUsersResponse>;
     readonly UserSummary: Codec<UserSummary>;
@@ -239,12 +249,15 @@ export type ClientMessage = {
   | { readonly body: 'deleteGroup'; readonly deleteGroup: DeleteGroupRequest }
   | { readonly body: 'describeGroupConfigs'; readonly describeGroupConfigs: DescribeGroupConfigsRequest }
   | { readonly body: 'alterGroupConfigs'; readonly alterGroupConfigs: AlterGroupConfigsRequest }
+  | { readonly body: 'commitProgress'; readonly commitProgress: CommitProgressRequest }
+  | { readonly body: 'findServer'; readonly findServer: FindServerRequest }
   | { readonly body: 'listQuotas'; readonly listQuotas: ListQuotasRequest }
   | { readonly body: 'setQuotas'; readonly setQuotas: SetQuotasRequest }
   | { readonly body: 'joinQueue'; readonly joinQueue: JoinQueueRequest }
   | { readonly body: 'acquire'; readonly acquire: AcquireRequest }
   | { readonly body: 'acknowledge'; readonly acknowledge: AcknowledgeRequest }
   | { readonly body: 'leaveQueue'; readonly leaveQueue: LeaveQueueRequest }
+  | { readonly body: 'queueHeartbeat'; readonly queueHeartbeat: QueueHeartbeatRequest }
   | { readonly body: 'listUsers'; readonly listUsers: ListUsersRequest }
   | { readonly body: 'createUser'; readonly createUser: UserPasswordRequest }
   | { readonly body: 'setUserPassword'; readonly setUserPassword: UserPasswordRequest }
@@ -309,12 +322,15 @@ export type ServerMessage = {
   | { readonly body: 'groupAssignment'; readonly groupAssignment: GroupAssignment }
   | { readonly body: 'groupHeartbeatDue'; readonly groupHeartbeatDue: GroupHeartbeatDue }
   | { readonly body: 'groupMemberEnded'; readonly groupMemberEnded: GroupMemberEnded }
+  | { readonly body: 'commitProgress'; readonly commitProgress: CommitProgressResponse }
+  | { readonly body: 'findServer'; readonly findServer: FindServerResponse }
   | { readonly body: 'listQuotas'; readonly listQuotas: ListQuotasResponse }
   | { readonly body: 'setQuotas'; readonly setQuotas: SetQuotasResponse }
   | { readonly body: 'joinQueue'; readonly joinQueue: JoinQueueResponse }
   | { readonly body: 'acquire'; readonly acquire: AcquireResponse }
   | { readonly body: 'acknowledge'; readonly acknowledge: AcknowledgeResponse }
   | { readonly body: 'leaveQueue'; readonly leaveQueue: LeaveQueueResponse }
+  | { readonly body: 'queueHeartbeat'; readonly queueHeartbeat: QueueHeartbeatResponse }
   | { readonly body: 'listUsers'; readonly listUsers: ListUsersResponse }
   | { readonly body: 'createUser'; readonly createUser: SecurityChangeResponse }
   | { readonly body: 'setUserPassword'; readonly setUserPassword: SecurityChangeResponse }
@@ -333,7 +349,7 @@ export interface Hello {
   readonly version: number;
   /** Client name and version for the server's log, such as "millrace-js/0.1.0". */
   readonly client: string;
-  /** Optional features that the client supports. There is one: "filters" (see SubscribeRequest). */
+  /** Optional features that the client supports. They are "filters" (see SubscribeRequest) and "services" (see request.proto). */
   readonly features: readonly string[];
   /** A client that sends credentials must wait for Welcome before it sends anything else. Without them, the client is identified by its TLS certificate, or is anonymous. */
   readonly credentials: Credentials | null;
@@ -1000,6 +1016,8 @@ export interface JoinGroupRequest {
   readonly rebalanceTimeoutMs: number;
   /** Shown when the group is described. Defaults to the client's name from Hello. */
   readonly clientId: string;
+  /** Shortens the group's session timeout for this member, to no less than 3 seconds. 0 keeps the group's. */
+  readonly sessionTimeoutMs: number;
 }
 
 /** Precedes the member's first GroupAssignment. */
@@ -1305,6 +1323,8 @@ export interface JoinQueueRequest {
   readonly start: StartAt | null;
   /** Makes this the group's dead-letter topic, with keys and values copied. The topic is created or enabled if necessary. Each step that is necessary needs the permission of the corresponding admin request. Empty leaves the group's configs as they are. */
   readonly deadLetterTopic: string;
+  /** The member and its locks end if the client sends no QueueHeartbeatRequest for this long. From 3 to 60 seconds, or 0 for a client that sends none. The node asks for a late heartbeat with GroupHeartbeatDue. */
+  readonly sessionTimeoutMs: number;
 }
 
 /** The group has a start offset in each of the member's partitions that has a leader, so no later record there is skipped. */
@@ -1329,6 +1349,8 @@ export interface AcquireResponse {
   readonly hasDeadLetterTopic: boolean;
   /** Whether every node of the cluster honors `AcknowledgedRange.delay_ms`. */
   readonly canPostpone: boolean;
+  /** Whether the locks depend on heartbeats. That needs `session_timeout_ms`, and a cluster in which every node supports it. */
+  readonly needsHeartbeats: boolean;
 }
 
 export interface AcquiredPartition {
@@ -1368,6 +1390,10 @@ export interface AcknowledgedRange {
   readonly type: number;
   /** Only with type 2: the records are not delivered again for this long, which may be up to a day. The delay is stored. */
   readonly delayMs: number;
+  /** With type 2 or 3: why the records failed, for their dead letters. At most 1000 characters. */
+  readonly error: string;
+  /** Only with type 2: the application has not seen the records, so this delivery does not count. */
+  readonly isUnprocessed: boolean;
 }
 
 export interface AcknowledgeResponse {
@@ -1380,10 +1406,40 @@ export interface AcknowledgeResult {
   readonly error: Error | null;
 }
 
+/** Shows that a worker is alive. It does not extend a lock beyond `lock_ms`. Any connection can send this, also after the worker has left the group. It needs the feature "services". */
+export interface QueueHeartbeatRequest {
+  readonly groupId: string;
+  /** The worker's latest member. */
+  readonly memberId: string;
+  /** At most 5000. */
+  readonly partitions: readonly HeldPartition[];
+}
+
+export interface HeldPartition {
+  /** The member that acquired records there. */
+  readonly memberId: string;
+  readonly topicId: Uint8Array;
+  readonly partition: number;
+}
+
+export interface QueueHeartbeatResponse {
+  /** One result per partition, in request order. */
+  readonly results: readonly HeldRecords[];
+}
+
+export interface HeldRecords {
+  /** Set if the partition's leader did not respond. */
+  readonly error: Error | null;
+  /** The records that the member still holds. */
+  readonly ranges: readonly AcquiredRange[];
+}
+
 /** On the connection that joined, this also releases the member's records. On any other, it only frees the member's partitions, which a client does after losing its connection. It succeeds if the member is already gone. */
 export interface LeaveQueueRequest {
   readonly groupId: string;
   readonly memberId: string;
+  /** Leaves the member's records locked, so that it can finish them. Needs the feature "services". */
+  readonly keepsRecords: boolean;
 }
 
 export interface LeaveQueueResponse {}
@@ -1418,6 +1474,60 @@ export interface SetQuotasRequest {
 }
 
 export interface SetQuotasResponse {}
+
+/** Tells the group which requests a server has started and finished. Any connection can send this, also after the server has left the group. Keep one in flight per server. The group's committed offset becomes that of the oldest unfinished request. */
+export interface CommitProgressRequest {
+  readonly groupId: string;
+  /** The server's latest member. The request counts as a heartbeat of that member. */
+  readonly memberId: string;
+  /** Up to 32 random letters and digits, which stay the same when the server joins again. */
+  readonly serverId: string;
+  /** The server's running requests are abandoned unless it commits again within this time. At most a minute. */
+  readonly timeoutMs: number;
+  readonly topic: string;
+  readonly topicId: Uint8Array;
+  /** At most 1000. */
+  readonly partitions: readonly ReportedProgress[];
+}
+
+export interface ReportedProgress {
+  readonly partition: number;
+  /** The position after the last request that the server has started. It is ignored once another server has taken the partition over. */
+  readonly next: Position | null;
+  /** The offsets of all requests that the server is running. */
+  readonly running: readonly number[];
+  /** The offsets that were reported as running or abandoned, and that the server has finished since its last successful commit. */
+  readonly finished: readonly number[];
+}
+
+export interface CommitProgressResponse {
+  /** In request order. If there are fewer than were sent, the others were not committed; send them again. */
+  readonly partitions: readonly StoredProgress[];
+  /** Whether the member is still in the group, so that its lease is renewed. */
+  readonly isMember: boolean;
+}
+
+export interface StoredProgress {
+  /** Where the partition's next owner starts to read. Absent if the group has no offset. */
+  readonly next: Position | null;
+  /** Unfinished requests that no server runs. The partition's owner must run them. */
+  readonly abandoned: readonly number[];
+  /** How many requests other servers run. The owner keeps asking until there are none. */
+  readonly elsewhereCount: number;
+  /** The requests that were reported as running, but that another server has taken over or finished. */
+  readonly lost: readonly number[];
+}
+
+/** Fails with a retriable error if the node cannot tell. */
+export interface FindServerRequest {
+  readonly topic: string;
+}
+
+export interface FindServerResponse {
+  readonly hasTopic: boolean;
+  /** Whether a member of any group subscribes to the topic, or did so in the last ten seconds. */
+  readonly hasServer: boolean;
+}
 
 export interface ListUsersRequest {}
 

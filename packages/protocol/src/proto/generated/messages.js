@@ -66,12 +66,15 @@ export const millrace = $root.millrace = (() => {
             ClientMessage.prototype.deleteGroup = null;
             ClientMessage.prototype.describeGroupConfigs = null;
             ClientMessage.prototype.alterGroupConfigs = null;
+            ClientMessage.prototype.commitProgress = null;
+            ClientMessage.prototype.findServer = null;
             ClientMessage.prototype.listQuotas = null;
             ClientMessage.prototype.setQuotas = null;
             ClientMessage.prototype.joinQueue = null;
             ClientMessage.prototype.acquire = null;
             ClientMessage.prototype.acknowledge = null;
             ClientMessage.prototype.leaveQueue = null;
+            ClientMessage.prototype.queueHeartbeat = null;
             ClientMessage.prototype.listUsers = null;
             ClientMessage.prototype.createUser = null;
             ClientMessage.prototype.setUserPassword = null;
@@ -183,6 +186,10 @@ export const millrace = $root.millrace = (() => {
                     $root.millrace.v1.DescribeGroupConfigsRequest.encode(message.describeGroupConfigs, writer.uint32(466).fork(), _depth + 1).ldelim();
                 if (message.alterGroupConfigs != null && $Object.hasOwnProperty.call(message, "alterGroupConfigs"))
                     $root.millrace.v1.AlterGroupConfigsRequest.encode(message.alterGroupConfigs, writer.uint32(474).fork(), _depth + 1).ldelim();
+                if (message.commitProgress != null && $Object.hasOwnProperty.call(message, "commitProgress"))
+                    $root.millrace.v1.CommitProgressRequest.encode(message.commitProgress, writer.uint32(506).fork(), _depth + 1).ldelim();
+                if (message.findServer != null && $Object.hasOwnProperty.call(message, "findServer"))
+                    $root.millrace.v1.FindServerRequest.encode(message.findServer, writer.uint32(514).fork(), _depth + 1).ldelim();
                 if (message.listQuotas != null && $Object.hasOwnProperty.call(message, "listQuotas"))
                     $root.millrace.v1.ListQuotasRequest.encode(message.listQuotas, writer.uint32(562).fork(), _depth + 1).ldelim();
                 if (message.setQuotas != null && $Object.hasOwnProperty.call(message, "setQuotas"))
@@ -195,6 +202,8 @@ export const millrace = $root.millrace = (() => {
                     $root.millrace.v1.AcknowledgeRequest.encode(message.acknowledge, writer.uint32(658).fork(), _depth + 1).ldelim();
                 if (message.leaveQueue != null && $Object.hasOwnProperty.call(message, "leaveQueue"))
                     $root.millrace.v1.LeaveQueueRequest.encode(message.leaveQueue, writer.uint32(666).fork(), _depth + 1).ldelim();
+                if (message.queueHeartbeat != null && $Object.hasOwnProperty.call(message, "queueHeartbeat"))
+                    $root.millrace.v1.QueueHeartbeatRequest.encode(message.queueHeartbeat, writer.uint32(674).fork(), _depth + 1).ldelim();
                 if (message.listUsers != null && $Object.hasOwnProperty.call(message, "listUsers"))
                     $root.millrace.v1.ListUsersRequest.encode(message.listUsers, writer.uint32(722).fork(), _depth + 1).ldelim();
                 if (message.createUser != null && $Object.hasOwnProperty.call(message, "createUser"))
@@ -544,6 +553,20 @@ export const millrace = $root.millrace = (() => {
                             message.body = "alterGroupConfigs";
                             continue;
                         }
+                    case 63: {
+                            if (wireType !== 2)
+                                break;
+                            message.commitProgress = $root.millrace.v1.CommitProgressRequest.decode(reader, reader.size(), $undefined, _depth + 1, message.commitProgress);
+                            message.body = "commitProgress";
+                            continue;
+                        }
+                    case 64: {
+                            if (wireType !== 2)
+                                break;
+                            message.findServer = $root.millrace.v1.FindServerRequest.decode(reader, reader.size(), $undefined, _depth + 1, message.findServer);
+                            message.body = "findServer";
+                            continue;
+                        }
                     case 70: {
                             if (wireType !== 2)
                                 break;
@@ -584,6 +607,13 @@ export const millrace = $root.millrace = (() => {
                                 break;
                             message.leaveQueue = $root.millrace.v1.LeaveQueueRequest.decode(reader, reader.size(), $undefined, _depth + 1, message.leaveQueue);
                             message.body = "leaveQueue";
+                            continue;
+                        }
+                    case 84: {
+                            if (wireType !== 2)
+                                break;
+                            message.queueHeartbeat = $root.millrace.v1.QueueHeartbeatRequest.decode(reader, reader.size(), $undefined, _depth + 1, message.queueHeartbeat);
+                            message.body = "queueHeartbeat";
                             continue;
                         }
                     case 90: {
@@ -733,12 +763,15 @@ export const millrace = $root.millrace = (() => {
             ServerMessage.prototype.groupAssignment = null;
             ServerMessage.prototype.groupHeartbeatDue = null;
             ServerMessage.prototype.groupMemberEnded = null;
+            ServerMessage.prototype.commitProgress = null;
+            ServerMessage.prototype.findServer = null;
             ServerMessage.prototype.listQuotas = null;
             ServerMessage.prototype.setQuotas = null;
             ServerMessage.prototype.joinQueue = null;
             ServerMessage.prototype.acquire = null;
             ServerMessage.prototype.acknowledge = null;
             ServerMessage.prototype.leaveQueue = null;
+            ServerMessage.prototype.queueHeartbeat = null;
             ServerMessage.prototype.listUsers = null;
             ServerMessage.prototype.createUser = null;
             ServerMessage.prototype.setUserPassword = null;
@@ -862,6 +895,10 @@ export const millrace = $root.millrace = (() => {
                     $root.millrace.v1.GroupHeartbeatDue.encode(message.groupHeartbeatDue, writer.uint32(490).fork(), _depth + 1).ldelim();
                 if (message.groupMemberEnded != null && $Object.hasOwnProperty.call(message, "groupMemberEnded"))
                     $root.millrace.v1.GroupMemberEnded.encode(message.groupMemberEnded, writer.uint32(498).fork(), _depth + 1).ldelim();
+                if (message.commitProgress != null && $Object.hasOwnProperty.call(message, "commitProgress"))
+                    $root.millrace.v1.CommitProgressResponse.encode(message.commitProgress, writer.uint32(506).fork(), _depth + 1).ldelim();
+                if (message.findServer != null && $Object.hasOwnProperty.call(message, "findServer"))
+                    $root.millrace.v1.FindServerResponse.encode(message.findServer, writer.uint32(514).fork(), _depth + 1).ldelim();
                 if (message.listQuotas != null && $Object.hasOwnProperty.call(message, "listQuotas"))
                     $root.millrace.v1.ListQuotasResponse.encode(message.listQuotas, writer.uint32(562).fork(), _depth + 1).ldelim();
                 if (message.setQuotas != null && $Object.hasOwnProperty.call(message, "setQuotas"))
@@ -874,6 +911,8 @@ export const millrace = $root.millrace = (() => {
                     $root.millrace.v1.AcknowledgeResponse.encode(message.acknowledge, writer.uint32(658).fork(), _depth + 1).ldelim();
                 if (message.leaveQueue != null && $Object.hasOwnProperty.call(message, "leaveQueue"))
                     $root.millrace.v1.LeaveQueueResponse.encode(message.leaveQueue, writer.uint32(666).fork(), _depth + 1).ldelim();
+                if (message.queueHeartbeat != null && $Object.hasOwnProperty.call(message, "queueHeartbeat"))
+                    $root.millrace.v1.QueueHeartbeatResponse.encode(message.queueHeartbeat, writer.uint32(674).fork(), _depth + 1).ldelim();
                 if (message.listUsers != null && $Object.hasOwnProperty.call(message, "listUsers"))
                     $root.millrace.v1.ListUsersResponse.encode(message.listUsers, writer.uint32(722).fork(), _depth + 1).ldelim();
                 if (message.createUser != null && $Object.hasOwnProperty.call(message, "createUser"))
@@ -1265,6 +1304,20 @@ export const millrace = $root.millrace = (() => {
                             message.body = "groupMemberEnded";
                             continue;
                         }
+                    case 63: {
+                            if (wireType !== 2)
+                                break;
+                            message.commitProgress = $root.millrace.v1.CommitProgressResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.commitProgress);
+                            message.body = "commitProgress";
+                            continue;
+                        }
+                    case 64: {
+                            if (wireType !== 2)
+                                break;
+                            message.findServer = $root.millrace.v1.FindServerResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.findServer);
+                            message.body = "findServer";
+                            continue;
+                        }
                     case 70: {
                             if (wireType !== 2)
                                 break;
@@ -1305,6 +1358,13 @@ export const millrace = $root.millrace = (() => {
                                 break;
                             message.leaveQueue = $root.millrace.v1.LeaveQueueResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.leaveQueue);
                             message.body = "leaveQueue";
+                            continue;
+                        }
+                    case 84: {
+                            if (wireType !== 2)
+                                break;
+                            message.queueHeartbeat = $root.millrace.v1.QueueHeartbeatResponse.decode(reader, reader.size(), $undefined, _depth + 1, message.queueHeartbeat);
+                            message.body = "queueHeartbeat";
                             continue;
                         }
                     case 90: {
@@ -10548,6 +10608,7 @@ export const millrace = $root.millrace = (() => {
             JoinGroupRequest.prototype.assignor = "";
             JoinGroupRequest.prototype.rebalanceTimeoutMs = 0;
             JoinGroupRequest.prototype.clientId = "";
+            JoinGroupRequest.prototype.sessionTimeoutMs = 0;
 
             JoinGroupRequest.encode = function (message, writer, _depth) {
                 if (!writer)
@@ -10573,6 +10634,8 @@ export const millrace = $root.millrace = (() => {
                     writer.uint32(56).uint32(message.rebalanceTimeoutMs);
                 if (message.clientId != null && $Object.hasOwnProperty.call(message, "clientId") && message.clientId !== "")
                     writer.uint32(66).string(message.clientId);
+                if (message.sessionTimeoutMs != null && $Object.hasOwnProperty.call(message, "sessionTimeoutMs") && message.sessionTimeoutMs !== 0)
+                    writer.uint32(72).uint32(message.sessionTimeoutMs);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -10675,6 +10738,15 @@ export const millrace = $root.millrace = (() => {
                                 message.clientId = value;
                             else
                                 delete message.clientId;
+                            continue;
+                        }
+                    case 9: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.uint32())
+                                message.sessionTimeoutMs = value;
+                            else
+                                delete message.sessionTimeoutMs;
                             continue;
                         }
                     }
@@ -15102,6 +15174,7 @@ export const millrace = $root.millrace = (() => {
             JoinQueueRequest.prototype.topics = $util.emptyArray;
             JoinQueueRequest.prototype.start = null;
             JoinQueueRequest.prototype.deadLetterTopic = "";
+            JoinQueueRequest.prototype.sessionTimeoutMs = 0;
 
             JoinQueueRequest.encode = function (message, writer, _depth) {
                 if (!writer)
@@ -15121,6 +15194,8 @@ export const millrace = $root.millrace = (() => {
                     $root.millrace.v1.StartAt.encode(message.start, writer.uint32(34).fork(), _depth + 1).ldelim();
                 if (message.deadLetterTopic != null && $Object.hasOwnProperty.call(message, "deadLetterTopic") && message.deadLetterTopic !== "")
                     writer.uint32(42).string(message.deadLetterTopic);
+                if (message.sessionTimeoutMs != null && $Object.hasOwnProperty.call(message, "sessionTimeoutMs") && message.sessionTimeoutMs !== 0)
+                    writer.uint32(48).uint32(message.sessionTimeoutMs);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -15193,6 +15268,15 @@ export const millrace = $root.millrace = (() => {
                                 message.deadLetterTopic = value;
                             else
                                 delete message.deadLetterTopic;
+                            continue;
+                        }
+                    case 6: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.uint32())
+                                message.sessionTimeoutMs = value;
+                            else
+                                delete message.sessionTimeoutMs;
                             continue;
                         }
                     }
@@ -15417,6 +15501,7 @@ export const millrace = $root.millrace = (() => {
             AcquireResponse.prototype.lockMs = 0;
             AcquireResponse.prototype.hasDeadLetterTopic = false;
             AcquireResponse.prototype.canPostpone = false;
+            AcquireResponse.prototype.needsHeartbeats = false;
 
             AcquireResponse.encode = function (message, writer, _depth) {
                 if (!writer)
@@ -15434,6 +15519,8 @@ export const millrace = $root.millrace = (() => {
                     writer.uint32(24).bool(message.hasDeadLetterTopic);
                 if (message.canPostpone != null && $Object.hasOwnProperty.call(message, "canPostpone") && message.canPostpone !== false)
                     writer.uint32(32).bool(message.canPostpone);
+                if (message.needsHeartbeats != null && $Object.hasOwnProperty.call(message, "needsHeartbeats") && message.needsHeartbeats !== false)
+                    writer.uint32(40).bool(message.needsHeartbeats);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -15500,6 +15587,15 @@ export const millrace = $root.millrace = (() => {
                                 message.canPostpone = value;
                             else
                                 delete message.canPostpone;
+                            continue;
+                        }
+                    case 5: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.bool())
+                                message.needsHeartbeats = value;
+                            else
+                                delete message.needsHeartbeats;
                             continue;
                         }
                     }
@@ -15890,6 +15986,8 @@ export const millrace = $root.millrace = (() => {
             AcknowledgedRange.prototype.last = 0;
             AcknowledgedRange.prototype.type = 0;
             AcknowledgedRange.prototype.delayMs = 0;
+            AcknowledgedRange.prototype.error = "";
+            AcknowledgedRange.prototype.isUnprocessed = false;
 
             AcknowledgedRange.encode = function (message, writer, _depth) {
                 if (!writer)
@@ -15910,6 +16008,10 @@ export const millrace = $root.millrace = (() => {
                     writer.uint32(40).uint32(message.type);
                 if (message.delayMs != null && $Object.hasOwnProperty.call(message, "delayMs") && message.delayMs !== 0)
                     writer.uint32(48).uint32(message.delayMs);
+                if (message.error != null && $Object.hasOwnProperty.call(message, "error") && message.error !== "")
+                    writer.uint32(58).string(message.error);
+                if (message.isUnprocessed != null && $Object.hasOwnProperty.call(message, "isUnprocessed") && message.isUnprocessed !== false)
+                    writer.uint32(64).bool(message.isUnprocessed);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -15995,6 +16097,24 @@ export const millrace = $root.millrace = (() => {
                                 message.delayMs = value;
                             else
                                 delete message.delayMs;
+                            continue;
+                        }
+                    case 7: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.error = value;
+                            else
+                                delete message.error;
+                            continue;
+                        }
+                    case 8: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.bool())
+                                message.isUnprocessed = value;
+                            else
+                                delete message.isUnprocessed;
                             continue;
                         }
                     }
@@ -16179,6 +16299,394 @@ export const millrace = $root.millrace = (() => {
             return AcknowledgeResult;
         })();
 
+        v1.QueueHeartbeatRequest = (function() {
+
+            const QueueHeartbeatRequest = function (properties) {
+                this.partitions = [];
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            QueueHeartbeatRequest.prototype.groupId = "";
+            QueueHeartbeatRequest.prototype.memberId = "";
+            QueueHeartbeatRequest.prototype.partitions = $util.emptyArray;
+
+            QueueHeartbeatRequest.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.groupId != null && $Object.hasOwnProperty.call(message, "groupId") && message.groupId !== "")
+                    writer.uint32(10).string(message.groupId);
+                if (message.memberId != null && $Object.hasOwnProperty.call(message, "memberId") && message.memberId !== "")
+                    writer.uint32(18).string(message.memberId);
+                if (message.partitions != null && message.partitions.length)
+                    for (let i = 0; i < message.partitions.length; ++i)
+                        $root.millrace.v1.HeldPartition.encode(message.partitions[i], writer.uint32(26).fork(), _depth + 1).ldelim();
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            QueueHeartbeatRequest.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message, value;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.QueueHeartbeatRequest();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.groupId = value;
+                            else
+                                delete message.groupId;
+                            continue;
+                        }
+                    case 2: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.memberId = value;
+                            else
+                                delete message.memberId;
+                            continue;
+                        }
+                    case 3: {
+                            if (wireType !== 2)
+                                break;
+                            if (!(message.partitions && message.partitions.length))
+                                message.partitions = [];
+                            message.partitions.push($root.millrace.v1.HeldPartition.decode(reader, reader.size(), $undefined, _depth + 1));
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return QueueHeartbeatRequest;
+        })();
+
+        v1.HeldPartition = (function() {
+
+            const HeldPartition = function (properties) {
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            HeldPartition.prototype.memberId = "";
+            HeldPartition.prototype.topicId = $util.newBuffer([]);
+            HeldPartition.prototype.partition = 0;
+
+            HeldPartition.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.memberId != null && $Object.hasOwnProperty.call(message, "memberId") && message.memberId !== "")
+                    writer.uint32(10).string(message.memberId);
+                if (message.topicId != null && $Object.hasOwnProperty.call(message, "topicId") && message.topicId.length)
+                    writer.uint32(18).bytes(message.topicId);
+                if (message.partition != null && $Object.hasOwnProperty.call(message, "partition") && message.partition !== 0)
+                    writer.uint32(24).uint32(message.partition);
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            HeldPartition.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message, value;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.HeldPartition();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.memberId = value;
+                            else
+                                delete message.memberId;
+                            continue;
+                        }
+                    case 2: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.bytes()).length)
+                                message.topicId = value;
+                            else
+                                delete message.topicId;
+                            continue;
+                        }
+                    case 3: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.uint32())
+                                message.partition = value;
+                            else
+                                delete message.partition;
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return HeldPartition;
+        })();
+
+        v1.QueueHeartbeatResponse = (function() {
+
+            const QueueHeartbeatResponse = function (properties) {
+                this.results = [];
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            QueueHeartbeatResponse.prototype.results = $util.emptyArray;
+
+            QueueHeartbeatResponse.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.results != null && message.results.length)
+                    for (let i = 0; i < message.results.length; ++i)
+                        $root.millrace.v1.HeldRecords.encode(message.results[i], writer.uint32(10).fork(), _depth + 1).ldelim();
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            QueueHeartbeatResponse.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.QueueHeartbeatResponse();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            if (!(message.results && message.results.length))
+                                message.results = [];
+                            message.results.push($root.millrace.v1.HeldRecords.decode(reader, reader.size(), $undefined, _depth + 1));
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return QueueHeartbeatResponse;
+        })();
+
+        v1.HeldRecords = (function() {
+
+            const HeldRecords = function (properties) {
+                this.ranges = [];
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            HeldRecords.prototype.error = null;
+            HeldRecords.prototype.ranges = $util.emptyArray;
+
+            HeldRecords.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.error != null && $Object.hasOwnProperty.call(message, "error"))
+                    $root.millrace.v1.Error.encode(message.error, writer.uint32(10).fork(), _depth + 1).ldelim();
+                if (message.ranges != null && message.ranges.length)
+                    for (let i = 0; i < message.ranges.length; ++i)
+                        $root.millrace.v1.AcquiredRange.encode(message.ranges[i], writer.uint32(18).fork(), _depth + 1).ldelim();
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            HeldRecords.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message, value;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.HeldRecords();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            message.error = $root.millrace.v1.Error.decode(reader, reader.size(), $undefined, _depth + 1, message.error);
+                            continue;
+                        }
+                    case 2: {
+                            if (wireType !== 2)
+                                break;
+                            if (!(message.ranges && message.ranges.length))
+                                message.ranges = [];
+                            message.ranges.push($root.millrace.v1.AcquiredRange.decode(reader, reader.size(), $undefined, _depth + 1));
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return HeldRecords;
+        })();
+
         v1.LeaveQueueRequest = (function() {
 
             const LeaveQueueRequest = function (properties) {
@@ -16190,6 +16698,7 @@ export const millrace = $root.millrace = (() => {
 
             LeaveQueueRequest.prototype.groupId = "";
             LeaveQueueRequest.prototype.memberId = "";
+            LeaveQueueRequest.prototype.keepsRecords = false;
 
             LeaveQueueRequest.encode = function (message, writer, _depth) {
                 if (!writer)
@@ -16202,6 +16711,8 @@ export const millrace = $root.millrace = (() => {
                     writer.uint32(10).string(message.groupId);
                 if (message.memberId != null && $Object.hasOwnProperty.call(message, "memberId") && message.memberId !== "")
                     writer.uint32(18).string(message.memberId);
+                if (message.keepsRecords != null && $Object.hasOwnProperty.call(message, "keepsRecords") && message.keepsRecords !== false)
+                    writer.uint32(24).bool(message.keepsRecords);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -16251,6 +16762,15 @@ export const millrace = $root.millrace = (() => {
                                 message.memberId = value;
                             else
                                 delete message.memberId;
+                            continue;
+                        }
+                    case 3: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.bool())
+                                message.keepsRecords = value;
+                            else
+                                delete message.keepsRecords;
                             continue;
                         }
                     }
@@ -16880,6 +17400,686 @@ export const millrace = $root.millrace = (() => {
             };
 
             return SetQuotasResponse;
+        })();
+
+        v1.CommitProgressRequest = (function() {
+
+            const CommitProgressRequest = function (properties) {
+                this.partitions = [];
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            CommitProgressRequest.prototype.groupId = "";
+            CommitProgressRequest.prototype.memberId = "";
+            CommitProgressRequest.prototype.serverId = "";
+            CommitProgressRequest.prototype.timeoutMs = 0;
+            CommitProgressRequest.prototype.topic = "";
+            CommitProgressRequest.prototype.topicId = $util.newBuffer([]);
+            CommitProgressRequest.prototype.partitions = $util.emptyArray;
+
+            CommitProgressRequest.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.groupId != null && $Object.hasOwnProperty.call(message, "groupId") && message.groupId !== "")
+                    writer.uint32(10).string(message.groupId);
+                if (message.memberId != null && $Object.hasOwnProperty.call(message, "memberId") && message.memberId !== "")
+                    writer.uint32(18).string(message.memberId);
+                if (message.serverId != null && $Object.hasOwnProperty.call(message, "serverId") && message.serverId !== "")
+                    writer.uint32(26).string(message.serverId);
+                if (message.timeoutMs != null && $Object.hasOwnProperty.call(message, "timeoutMs") && message.timeoutMs !== 0)
+                    writer.uint32(32).uint32(message.timeoutMs);
+                if (message.topic != null && $Object.hasOwnProperty.call(message, "topic") && message.topic !== "")
+                    writer.uint32(42).string(message.topic);
+                if (message.topicId != null && $Object.hasOwnProperty.call(message, "topicId") && message.topicId.length)
+                    writer.uint32(50).bytes(message.topicId);
+                if (message.partitions != null && message.partitions.length)
+                    for (let i = 0; i < message.partitions.length; ++i)
+                        $root.millrace.v1.ReportedProgress.encode(message.partitions[i], writer.uint32(58).fork(), _depth + 1).ldelim();
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            CommitProgressRequest.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message, value;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.CommitProgressRequest();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.groupId = value;
+                            else
+                                delete message.groupId;
+                            continue;
+                        }
+                    case 2: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.memberId = value;
+                            else
+                                delete message.memberId;
+                            continue;
+                        }
+                    case 3: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.serverId = value;
+                            else
+                                delete message.serverId;
+                            continue;
+                        }
+                    case 4: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.uint32())
+                                message.timeoutMs = value;
+                            else
+                                delete message.timeoutMs;
+                            continue;
+                        }
+                    case 5: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.topic = value;
+                            else
+                                delete message.topic;
+                            continue;
+                        }
+                    case 6: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.bytes()).length)
+                                message.topicId = value;
+                            else
+                                delete message.topicId;
+                            continue;
+                        }
+                    case 7: {
+                            if (wireType !== 2)
+                                break;
+                            if (!(message.partitions && message.partitions.length))
+                                message.partitions = [];
+                            message.partitions.push($root.millrace.v1.ReportedProgress.decode(reader, reader.size(), $undefined, _depth + 1));
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return CommitProgressRequest;
+        })();
+
+        v1.ReportedProgress = (function() {
+
+            const ReportedProgress = function (properties) {
+                this.running = [];
+                this.finished = [];
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            ReportedProgress.prototype.partition = 0;
+            ReportedProgress.prototype.next = null;
+            ReportedProgress.prototype.running = $util.emptyArray;
+            ReportedProgress.prototype.finished = $util.emptyArray;
+
+            ReportedProgress.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.partition != null && $Object.hasOwnProperty.call(message, "partition") && message.partition !== 0)
+                    writer.uint32(8).uint32(message.partition);
+                if (message.next != null && $Object.hasOwnProperty.call(message, "next"))
+                    $root.millrace.v1.Position.encode(message.next, writer.uint32(18).fork(), _depth + 1).ldelim();
+                if (message.running != null && message.running.length)
+                    writer.uint32(26).uint64s(message.running);
+                if (message.finished != null && message.finished.length)
+                    writer.uint32(34).uint64s(message.finished);
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            ReportedProgress.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message, value;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.ReportedProgress();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.uint32())
+                                message.partition = value;
+                            else
+                                delete message.partition;
+                            continue;
+                        }
+                    case 2: {
+                            if (wireType !== 2)
+                                break;
+                            message.next = $root.millrace.v1.Position.decode(reader, reader.size(), $undefined, _depth + 1, message.next);
+                            continue;
+                        }
+                    case 3: {
+                            if (wireType === 2) {
+                                if (!(message.running && message.running.length))
+                                    message.running = [];
+                                reader.uint64s(message.running);
+                                continue;
+                            }
+                            if (wireType !== 0)
+                                break;
+                            if (!(message.running && message.running.length))
+                                message.running = [];
+                            message.running.push(reader.uint64());
+                            continue;
+                        }
+                    case 4: {
+                            if (wireType === 2) {
+                                if (!(message.finished && message.finished.length))
+                                    message.finished = [];
+                                reader.uint64s(message.finished);
+                                continue;
+                            }
+                            if (wireType !== 0)
+                                break;
+                            if (!(message.finished && message.finished.length))
+                                message.finished = [];
+                            message.finished.push(reader.uint64());
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return ReportedProgress;
+        })();
+
+        v1.CommitProgressResponse = (function() {
+
+            const CommitProgressResponse = function (properties) {
+                this.partitions = [];
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            CommitProgressResponse.prototype.partitions = $util.emptyArray;
+            CommitProgressResponse.prototype.isMember = false;
+
+            CommitProgressResponse.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.partitions != null && message.partitions.length)
+                    for (let i = 0; i < message.partitions.length; ++i)
+                        $root.millrace.v1.StoredProgress.encode(message.partitions[i], writer.uint32(10).fork(), _depth + 1).ldelim();
+                if (message.isMember != null && $Object.hasOwnProperty.call(message, "isMember") && message.isMember !== false)
+                    writer.uint32(16).bool(message.isMember);
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            CommitProgressResponse.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message, value;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.CommitProgressResponse();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            if (!(message.partitions && message.partitions.length))
+                                message.partitions = [];
+                            message.partitions.push($root.millrace.v1.StoredProgress.decode(reader, reader.size(), $undefined, _depth + 1));
+                            continue;
+                        }
+                    case 2: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.bool())
+                                message.isMember = value;
+                            else
+                                delete message.isMember;
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return CommitProgressResponse;
+        })();
+
+        v1.StoredProgress = (function() {
+
+            const StoredProgress = function (properties) {
+                this.abandoned = [];
+                this.lost = [];
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            StoredProgress.prototype.next = null;
+            StoredProgress.prototype.abandoned = $util.emptyArray;
+            StoredProgress.prototype.elsewhereCount = 0;
+            StoredProgress.prototype.lost = $util.emptyArray;
+
+            StoredProgress.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.next != null && $Object.hasOwnProperty.call(message, "next"))
+                    $root.millrace.v1.Position.encode(message.next, writer.uint32(10).fork(), _depth + 1).ldelim();
+                if (message.abandoned != null && message.abandoned.length)
+                    writer.uint32(18).uint64s(message.abandoned);
+                if (message.elsewhereCount != null && $Object.hasOwnProperty.call(message, "elsewhereCount") && message.elsewhereCount !== 0)
+                    writer.uint32(24).uint32(message.elsewhereCount);
+                if (message.lost != null && message.lost.length)
+                    writer.uint32(34).uint64s(message.lost);
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            StoredProgress.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message, value;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.StoredProgress();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            message.next = $root.millrace.v1.Position.decode(reader, reader.size(), $undefined, _depth + 1, message.next);
+                            continue;
+                        }
+                    case 2: {
+                            if (wireType === 2) {
+                                if (!(message.abandoned && message.abandoned.length))
+                                    message.abandoned = [];
+                                reader.uint64s(message.abandoned);
+                                continue;
+                            }
+                            if (wireType !== 0)
+                                break;
+                            if (!(message.abandoned && message.abandoned.length))
+                                message.abandoned = [];
+                            message.abandoned.push(reader.uint64());
+                            continue;
+                        }
+                    case 3: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.uint32())
+                                message.elsewhereCount = value;
+                            else
+                                delete message.elsewhereCount;
+                            continue;
+                        }
+                    case 4: {
+                            if (wireType === 2) {
+                                if (!(message.lost && message.lost.length))
+                                    message.lost = [];
+                                reader.uint64s(message.lost);
+                                continue;
+                            }
+                            if (wireType !== 0)
+                                break;
+                            if (!(message.lost && message.lost.length))
+                                message.lost = [];
+                            message.lost.push(reader.uint64());
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return StoredProgress;
+        })();
+
+        v1.FindServerRequest = (function() {
+
+            const FindServerRequest = function (properties) {
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            FindServerRequest.prototype.topic = "";
+
+            FindServerRequest.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.topic != null && $Object.hasOwnProperty.call(message, "topic") && message.topic !== "")
+                    writer.uint32(10).string(message.topic);
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            FindServerRequest.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message, value;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.FindServerRequest();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 2)
+                                break;
+                            if ((value = reader.stringVerify()).length)
+                                message.topic = value;
+                            else
+                                delete message.topic;
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return FindServerRequest;
+        })();
+
+        v1.FindServerResponse = (function() {
+
+            const FindServerResponse = function (properties) {
+                if (properties)
+                    for (let keys = $Object.keys(properties), i = 0; i < keys.length; ++i)
+                        if (properties[keys[i]] != null && keys[i] !== "__proto__")
+                            this[keys[i]] = properties[keys[i]];
+            };
+
+            FindServerResponse.prototype.hasTopic = false;
+            FindServerResponse.prototype.hasServer = false;
+
+            FindServerResponse.encode = function (message, writer, _depth) {
+                if (!writer)
+                    writer = $Writer.create();
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $util.recursionLimit)
+                    throw $Error("max depth exceeded");
+                if (message.hasTopic != null && $Object.hasOwnProperty.call(message, "hasTopic") && message.hasTopic !== false)
+                    writer.uint32(8).bool(message.hasTopic);
+                if (message.hasServer != null && $Object.hasOwnProperty.call(message, "hasServer") && message.hasServer !== false)
+                    writer.uint32(16).bool(message.hasServer);
+                if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
+                    for (let i = 0; i < message.$unknowns.length; ++i)
+                        writer.raw(message.$unknowns[i]);
+                return writer;
+            };
+
+            FindServerResponse.decode = function (reader, length, _end, _depth, _target) {
+                if (!(reader instanceof $Reader))
+                    reader = $Reader.create(reader);
+                if (_depth === $undefined)
+                    _depth = 0;
+                if (_depth > $Reader.recursionLimit)
+                    throw $Error("max depth exceeded");
+                let end, message, value;
+                if (length === $undefined)
+                    end = reader.len;
+                else {
+                    end = reader.pos + length;
+                    if (end > reader.len)
+                        throw $RangeError("index out of range");
+                    length = reader.len;
+                    reader.len = end;
+                }
+                message = _target || new $root.millrace.v1.FindServerResponse();
+                while (reader.pos < end) {
+                    let start = reader.pos;
+                    let tag = reader.tag();
+                    if (tag === _end) {
+                        _end = $undefined;
+                        break;
+                    }
+                    let wireType = tag & 7;
+                    switch (tag >>>= 3) {
+                    case 1: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.bool())
+                                message.hasTopic = value;
+                            else
+                                delete message.hasTopic;
+                            continue;
+                        }
+                    case 2: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.bool())
+                                message.hasServer = value;
+                            else
+                                delete message.hasServer;
+                            continue;
+                        }
+                    }
+                    reader.skipType(wireType, _depth, tag);
+                    if (!reader.discardUnknown) {
+                        $util.makeProp(message, "$unknowns", false);
+                        (message.$unknowns || (message.$unknowns = [])).push(reader.raw(start, reader.pos));
+                    }
+                }
+                if (length !== $undefined) {
+                    if (reader.pos !== end)
+                        throw $RangeError("index out of range");
+                    reader.len = length;
+                }
+                if (_end !== $undefined)
+                    throw $Error("missing end group");
+                return message;
+            };
+
+            return FindServerResponse;
         })();
 
         v1.ListUsersRequest = (function() {

@@ -1,0 +1,43 @@
+import { deferred } from '@millrace/common/async';
+import { aNumber, checkOptions, checkRange, timerMsMax } from './arguments.js';
+import { whenDisconnectedFor } from './connection/disconnect-timeout.js';
+import type { Context } from './context.js';
+import { closedError, connectionLost, type MillraceError, timedOut } from './errors.js';
+
+export interface CloseOptions {
+  /** How long to wait for running handlers. Their signals then abort, and other members repeat their work. */
+  readonly timeoutMs?: number;
+}
+
+/** Decides how long a closing server or queue waits for its handlers. */
+export class Drain {
+  readonly #context: Context;
+  readonly #gaveUp = deferred<MillraceError>();
+  readonly #ended = deferred();
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  /** Applies the options of one call of `close`. The earliest timeout counts. */
+  limit(options: CloseOptions): void {
+    checkOptions('close', options, { timeoutMs: aNumber });
+    if (options.timeoutMs === undefined) return;
+    const timeoutMs = checkRange('timeoutMs', options.timeoutMs, 0, timerMsMax);
+    void this.#ended.promise.then(this.#context.clock.after(timeoutMs, () => this.#gaveUp.resolve(timedOut('close', timeoutMs))));
+  }
+
+  /** Waits for `work`, or resolves with the reason for giving up. */
+  async wait(work: Promise<unknown>): Promise<MillraceError | undefined> {
+    const { connection, clock, closeTimeoutMs } = this.#context;
+    const { promise, resolve } = this.#gaveUp;
+    const cancels = [
+      whenDisconnectedFor(connection, clock, closeTimeoutMs, () => resolve(connectionLost(connection.lastFailure))),
+      connection.listen({ onEnd: () => resolve(closedError('the client')) }),
+    ];
+    const reason = await Promise.race([work.then(() => undefined), promise]);
+    for (const cancel of cancels) cancel();
+    this.#ended.resolve();
+    return reason;
+  }
+}

@@ -1,0 +1,125 @@
+import { appendTo, firstIndex } from '@millrace/common/collections';
+import type { HeldRecords as Confirmed } from '@millrace/protocol/proto/generated/messages';
+import type { Context } from '../context.js';
+import { connectionLost, errorForName, type MillraceError } from '../errors.js';
+import type { Lock } from './acknowledgements.js';
+
+/** A record from when it is acquired until its acknowledgement has ended. */
+export interface Held {
+  readonly offset: number;
+  lock: Lock;
+  /** On the monotonic clock. */
+  lockedUntil: number;
+  /** Called repeatedly once a third of the lock's time has passed. */
+  onAging?: (() => void) | undefined;
+  onLost?: ((reason: MillraceError) => void) | undefined;
+}
+
+/** One more than the node expects, so that it has to ask only a client whose timers are late. */
+const beatsPerSession = 5;
+
+const expired = () => errorForName('invalid-record-state', 'it has expired, or the partition has a new leader');
+
+/**
+ * Tracks the records that a queue holds, and sends its heartbeats. A heartbeat keeps the membership and the locks from ending after
+ * the session timeout, and its response shows which locks are lost.
+ */
+export class HeldRecords {
+  readonly all = new Set<Held>();
+  readonly #context: Context;
+  readonly #groupId: string;
+  readonly #sessionTimeoutMs: number;
+  readonly #memberId: () => string | undefined;
+  readonly #stopListening: () => void;
+  #intervalMs: number;
+  #beatAt: number;
+  /** When this process last ran again after a pause of about the session timeout. */
+  #resumedAt = Number.NEGATIVE_INFINITY;
+  #unansweredCount = 0;
+  #cancelTimer: (() => void) | undefined;
+
+  constructor(context: Context, groupId: string, sessionTimeoutMs: number, memberId: () => string | undefined) {
+    this.#context = context;
+    this.#groupId = groupId;
+    this.#sessionTimeoutMs = sessionTimeoutMs;
+    this.#memberId = memberId;
+    this.#intervalMs = sessionTimeoutMs / beatsPerSession;
+    this.#beatAt = context.clock.monotonicMs();
+    this.#cancelTimer = context.clock.after(this.#intervalMs, this.#beat);
+    this.#stopListening = context.connection.listen({ onOpen: this.#beat, onNotification: () => this.beatIfDue() });
+  }
+
+  add(held: Held): void {
+    const intervalMs = held.lock.durationMs / beatsPerSession;
+    this.all.add(held);
+    if (intervalMs >= this.#intervalMs) return;
+    this.#intervalMs = intervalMs;
+    this.#beat();
+  }
+
+  /** Call this between handlers. Several that block the event loop can run before any timer does. */
+  beatIfDue(): void {
+    if (this.#context.clock.monotonicMs() - this.#beatAt >= this.#intervalMs) this.#beat();
+  }
+
+  /** Whether the record may already be with another member. A worker that was frozen finds such records in its socket. */
+  mayBeLost(held: Held): boolean {
+    const { lock, lockedUntil } = held;
+    this.beatIfDue();
+    const hasPaused = lock.needsHeartbeats && lock.requestedAt < this.#resumedAt;
+    return hasPaused || !this.all.has(held) || this.#context.clock.monotonicMs() >= lockedUntil;
+  }
+
+  lose(held: Held, reason: MillraceError): void {
+    if (this.all.delete(held)) held.onLost?.(reason);
+  }
+
+  close(): void {
+    this.#cancelTimer?.();
+    this.#cancelTimer = undefined;
+    this.#stopListening();
+  }
+
+  readonly #beat = (): void => {
+    const { clock, connection } = this.#context;
+    const now = clock.monotonicMs();
+    if (this.#cancelTimer === undefined) return;
+    this.#cancelTimer();
+    this.#cancelTimer = clock.after(this.#intervalMs, this.#beat);
+    if (now - this.#beatAt > 0.9 * this.#sessionTimeoutMs) this.#resumedAt = now;
+    this.#beatAt = now;
+    // If only the node is stalled, the locks survive, so this waits for longer than the cluster does.
+    const isCutOff =
+      Math.min(this.#unansweredCount++ * this.#intervalMs, now - connection.lastMessageMs) > 2 * this.#sessionTimeoutMs;
+    const byPartition = new Map<string, Held[]>();
+    for (const held of this.all) {
+      const { needsHeartbeats, durationMs, key } = held.lock;
+      if (now >= held.lockedUntil) this.lose(held, expired());
+      else if (isCutOff && needsHeartbeats) this.lose(held, connectionLost('no heartbeat was confirmed'));
+      else {
+        if (needsHeartbeats) appendTo(byPartition, key, held);
+        if (held.lockedUntil - now < (2 * durationMs) / 3) held.onAging?.();
+      }
+    }
+    if (connection.hasServices) this.#send([...byPartition.values()]);
+  };
+
+  #send(lists: readonly (readonly Held[])[]): void {
+    const partitions = lists.flatMap(([first]) => first?.lock ?? []);
+    const queueHeartbeat = { groupId: this.#groupId, memberId: this.#memberId(), partitions };
+    const onConfirmed = ({ error, ranges }: Confirmed, index: number) => {
+      for (const held of error ? [] : (lists[index] ?? [])) {
+        const range = ranges[firstIndex(ranges, ({ last }) => last >= held.offset)];
+        if (range === undefined || range.first > held.offset) this.lose(held, expired());
+      }
+    };
+    this.#context.connection.requestUntilLost({ queueHeartbeat }, 'queueHeartbeat').then(
+      ({ results }) => {
+        this.#unansweredCount = 0;
+        results.forEach(onConfirmed);
+      },
+      // The next heartbeat is the retry.
+      () => undefined,
+    );
+  }
+}

@@ -1,0 +1,264 @@
+import { deferred } from '@millrace/common/async';
+import type { BatchRecord } from '@millrace/protocol/records/iterate';
+import type { ConsumerRecord } from '../consumer/batch.js';
+import { Consumer } from '../consumer/consumer.js';
+import { fetchOnce } from '../consumer/fetch.js';
+import type { StartPosition } from '../consumer/positions.js';
+import type { DecodedBatch } from '../consumer/push-reader.js';
+import { type Context, withRetries } from '../context.js';
+import type { Drain } from '../drain.js';
+import { CorruptDataError, errorForName, type MillraceError, toMillraceError } from '../errors.js';
+import type { GroupPorts } from '../group/group-consumer.js';
+import { Membership } from '../group/membership.js';
+import { OffsetLookup } from '../group/offset-lookup.js';
+import { splitGroupOptions } from '../group/options.js';
+import type { OwnedPartition } from '../group/owned-partition.js';
+import { Yielder } from '../group/yielder.js';
+import { type PartitionProgress, Progress, type RunningRequest } from './progress.js';
+import { defaultTimeoutMs } from './protocol.js';
+
+export interface DispatcherSettings {
+  readonly topic: string;
+  readonly group: string;
+  readonly from: StartPosition;
+  readonly concurrency: number;
+  readonly sessionTimeoutMs: number;
+}
+
+export interface DispatcherHost {
+  /** Resolves when the request is finished or abandoned. */
+  serve(request: ConsumerRecord, running: RunningRequest): unknown;
+  onStarted(): void;
+  onError(error: unknown): void;
+  /** An error that closes the server. */
+  onFailed(error: unknown): void;
+}
+
+/** After a crash, the requests that finished in this time run again. It is below the heartbeat interval, so commits replace heartbeats. */
+const commitIntervalMs = 850;
+/** No further request starts while the running ones take this many bytes. */
+const runningSizeMax = 128 << 20;
+
+/**
+ * Reads a server's share of the requests and starts them. A running request does not hold its partition: that moves at once, and the
+ * request finishes here. The next owner runs it only if this server falls silent.
+ */
+export class Dispatcher {
+  readonly #context: Context;
+  readonly #concurrency: number;
+  readonly #host: DispatcherHost;
+  readonly #consumer: Consumer;
+  readonly #membership: Membership;
+  readonly #progress: Progress;
+  readonly #yielder: Yielder;
+  readonly #reading: Promise<void>;
+  readonly #running = new Set<RunningRequest>();
+  /** The partitions whose abandoned requests are being fetched. */
+  readonly #recovering = new Set<PartitionProgress>();
+  #runningSize = 0;
+  /** Resolved when a request ends, if anything waits for that. */
+  #ended: ReturnType<typeof deferred<void>> | undefined;
+  /** The request that the consumer is returning. It is registered before the position moves, so no commit can pass it. */
+  #delivered: readonly [PartitionProgress, RunningRequest] | undefined;
+  #cancelTimer: () => void;
+
+  constructor({ topic, concurrency, ...options }: DispatcherSettings, { context, admin }: GroupPorts, host: DispatcherHost) {
+    const { group, sessionTimeoutMs } = options;
+    const offsets = new OffsetLookup(context, admin, group, {});
+    const commit = () => this.#commitAsMember();
+    const callbacks = { onPartitionsAssigned: commit, onPartitionsRevoked: commit, onPartitionsLost: () => undefined };
+    const [settings, reading] = splitGroupOptions<Uint8Array | null, Uint8Array | null>({
+      ...options,
+      ...callbacks,
+      topics: [topic],
+      autoCommit: false,
+    });
+    this.#context = context;
+    this.#concurrency = concurrency;
+    this.#host = host;
+    this.#yielder = new Yielder(context);
+    this.#progress = new Progress({ context, group, offsets, ownership: () => this.#membership.current }, sessionTimeoutMs);
+    this.#consumer = new Consumer(context, reading, {
+      group: {
+        topics: [topic],
+        admit: (batch) => this.#admit(batch),
+        onDelivery: (reader, record) => {
+          const progress = this.#progressOf(reader);
+          this.#delivered = [progress, progress.start((record as BatchRecord).offset)];
+        },
+        onWaited: () => this.#yielder.noteYield(),
+        onError: host.onError,
+      },
+    });
+    this.#membership = new Membership({
+      ...host,
+      context,
+      settings: { ...settings, outlivesLease: true },
+      offsets: { committed: (added) => this.#progress.load(added), resolve: (...args) => offsets.resolve(...args) },
+      startReading: (owned) => this.#resume(this.#progressOf(owned)),
+      stopReading: (owned) => {
+        const { reader } = owned;
+        owned.stop();
+        if (reader !== undefined) this.#consumer.removePartition(reader);
+      },
+      beforeRejoin: () => this.#progress.commit(),
+      // The consumer recovers from retriable errors by itself.
+      onStarted: () =>
+        void this.#consumer
+          .ready()
+          .then(host.onStarted, (error: MillraceError) => (error.retriable ? host.onStarted() : host.onFailed(error))),
+    });
+    this.#reading = this.#read().catch(host.onFailed);
+    this.#cancelTimer = context.clock.after(commitIntervalMs, this.#tick);
+  }
+
+  /** Leaves the group at once, and then waits for the running requests. */
+  async close(drain: Drain): Promise<void> {
+    const { closeTimeoutMs, connection } = this.#context;
+    const left = this.#membership.close(0).then(() => this.#consumer.close());
+    const finish = async () => {
+      await this.#reading;
+      while (this.#running.size > 0) await this.#nextEnd();
+    };
+    const reason = await drain.wait(finish());
+    if (reason !== undefined) for (const running of [...this.#running, this.#delivered?.[1]]) running?.abandon(reason);
+    await left;
+    this.#cancelTimer();
+    this.#progress.timeoutMs = 0;
+    await withRetries(this.#context, reason ? 0 : closeTimeoutMs, () => this.#progress.commit()).catch(
+      (error: unknown) => connection.isClosed || this.#host.onError(error),
+    );
+  }
+
+  #progressOf({ partition }: Pick<OwnedPartition, 'partition'>): PartitionProgress {
+    return this.#progress.partitions.get(partition) as PartitionProgress;
+  }
+
+  async #read(): Promise<void> {
+    for (const requests = this.#consumer[Symbol.asyncIterator](); ; this.#delivered = undefined) {
+      for (let wait = this.#waitToStart(); wait !== undefined; wait = this.#waitToStart()) await wait;
+      try {
+        const { done, value } = await requests.next();
+        if (done || this.#delivered === undefined) return;
+        // An abandoned request may have taken the last place meanwhile.
+        while (this.#isFull) await this.#nextEnd();
+        void this.#run(value, ...this.#delivered);
+      } catch (error) {
+        if (!(error instanceof CorruptDataError)) throw error;
+        this.#delivered?.[0].finish(this.#delivered[1]);
+        this.#host.onError(error);
+      }
+    }
+  }
+
+  /** A server that was frozen finds requests in its socket that others have answered since. */
+  async #admit({ partition, end }: DecodedBatch): Promise<void> {
+    const [ownership, owned] = [this.#membership.current, this.#progress.partitions.get(partition.partition)?.owned];
+    if (owned?.reader === partition) ownership?.endIfRecreated(owned, end);
+    for (let wait = ownership?.member.renewLeaseBelow(0); wait; wait = ownership?.member.renewLeaseBelow(0)) await wait;
+  }
+
+  get #isFull(): boolean {
+    return this.#running.size >= this.#concurrency || this.#runningSize >= runningSizeMax;
+  }
+
+  #nextEnd(): Promise<void> {
+    this.#ended ??= deferred();
+    return this.#ended.promise;
+  }
+
+  /** Returns undefined if a request can start now. */
+  #waitToStart(): Promise<void> | undefined {
+    return this.#isFull ? this.#nextEnd() : (this.#membership.current?.member.renewLeaseBelow(0) ?? this.#yielder.yieldIfDue());
+  }
+
+  /** Call this when a handler returns. Several that block the event loop can run before any timer does. */
+  keepAlive(): void {
+    this.#membership.current?.member.keepAlive();
+  }
+
+  async #run(request: ConsumerRecord, progress: PartitionProgress, running: RunningRequest): Promise<void> {
+    const size = request.value?.length ?? 0;
+    this.#running.add(running);
+    this.#runningSize += size;
+    try {
+      if (running.abandonedFor === undefined) await this.#host.serve(request, running);
+      if (running.abandonedFor === undefined) progress.finish(running);
+    } catch (error) {
+      this.#host.onFailed(error);
+    }
+    this.#running.delete(running);
+    this.#runningSize -= size;
+    this.#ended?.resolve();
+    this.#ended = undefined;
+  }
+
+  readonly #tick = (): void => {
+    this.#cancelTimer = this.#context.clock.after(commitIntervalMs, this.#tick);
+    this.keepAlive();
+    this.#progress.commit().then(
+      () => {
+        for (const progress of this.#progress.partitions.values()) this.#resume(progress);
+      },
+      // The membership reports a lost connection.
+      (error: unknown) => this.#context.connection.welcome && this.#host.onError(error),
+    );
+  };
+
+  /** A partition must not move before its progress is committed. If that fails, the server commits before it joins again. */
+  async #commitAsMember(): Promise<void> {
+    const member = this.#membership.current?.member;
+    await member?.withRetries(() => this.#progress.commit()).catch((error: unknown) => member.end(toMillraceError(error)));
+  }
+
+  /** Starts to read a partition, and to recover the requests that other servers have abandoned there. */
+  #resume(progress: PartitionProgress): void {
+    const { owned } = progress;
+    // With one request at a time, a partition keeps its order even across servers.
+    if (owned.phase === 'starting' && !(this.#concurrency === 1 && progress.hasInherited)) {
+      owned.phase = 'reading';
+      owned.reader = this.#consumer.addPartition(owned.topic, owned.partition, owned.at, false);
+    }
+    if (progress.abandoned.size === 0 || owned.phase === 'loading' || this.#recovering.has(progress)) return;
+    this.#recovering.add(progress);
+    this.#recover(progress)
+      .catch(this.#host.onError)
+      .finally(() => this.#recovering.delete(progress));
+  }
+
+  async #recover(progress: PartitionProgress): Promise<void> {
+    const { owned } = progress;
+    const { topic, partition } = owned;
+    const isWanted = (offset: number) => progress.owned === owned && progress.isOwned && progress.abandoned.has(offset);
+    const skip = (offset: number, error: unknown) => {
+      progress.finish(progress.start(offset));
+      this.#host.onError(error);
+    };
+    for (const offset of progress.abandoned) {
+      if (!isWanted(offset)) continue;
+      try {
+        const at = { topic, partition, offset: owned.positionAt(offset), maxBytes: 64 << 10 };
+        const { records, next, event } = await fetchOnce<Uint8Array | null, Uint8Array | null>(
+          this.#context,
+          defaultTimeoutMs,
+          at,
+        );
+        let isFound = false;
+        for (const request of records) {
+          isFound ||= request.offset === offset;
+          if (!isWanted(request.offset)) continue;
+          for (let wait = this.#waitToStart(); wait !== undefined; wait = this.#waitToStart()) await wait;
+          if (isWanted(request.offset)) void this.#run(request, progress, progress.start(request.offset));
+        }
+        if (!isFound && (event !== undefined || next.offset > offset))
+          skip(
+            offset,
+            errorForName('offset-out-of-range', `the unfinished request at offset ${offset} of ${topic}-${partition} is gone`),
+          );
+      } catch (error) {
+        if (!(error instanceof CorruptDataError)) throw error;
+        if (isWanted(offset)) skip(offset, error);
+      }
+    }
+  }
+}

@@ -1,0 +1,62 @@
+import { sleep } from '@millrace/common/async';
+import { serverGraceMs } from '@millrace/protocol/services';
+import { timerMsMax } from '../arguments.js';
+import type { Context } from '../context.js';
+import { NoServerError } from '../errors.js';
+
+/** A server that has just been started gets this long to appear, and the node twice as long to respond. */
+const patienceMs = 750;
+const pollMs = 150;
+
+/**
+ * Finds out whether a topic has a server, before a request is sent. A request that fails for lack of one therefore never runs. A
+ * recent reply makes the check unnecessary.
+ */
+export class ServerCheck {
+  readonly #context: Context;
+  /** By topic, on the monotonic clock. */
+  readonly #servedUntilMs = new Map<string, number>();
+  readonly #queries = new Map<string, Promise<{ readonly hasTopic: boolean; readonly hasServer: boolean } | undefined>>();
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  isKnown(topic: string): boolean {
+    return this.#context.clock.monotonicMs() < (this.#servedUntilMs.get(topic) ?? 0);
+  }
+
+  noteServed(topic: string, forMs = serverGraceMs): void {
+    this.#servedUntilMs.set(topic, this.#context.clock.monotonicMs() + forMs);
+  }
+
+  /** Resolves when a request may be sent. A caller that waits for a server needs only the topic, which it does not create. */
+  async check(topic: string, waitsForServer: boolean, isWanted: () => boolean): Promise<void> {
+    for (let waitedMs = 0; isWanted(); waitedMs += pollMs) {
+      if (!this.#queries.has(topic))
+        this.#queries.set(
+          topic,
+          this.#query(topic).finally(() => this.#queries.delete(topic)),
+        );
+      const found = await this.#queries.get(topic);
+      if (found === undefined || found.hasServer || (waitsForServer && found.hasTopic)) return;
+      if (waitedMs >= patienceMs && !waitsForServer) {
+        const message = `request to '${topic}': ${found.hasTopic ? 'no server reads the topic' : 'the topic does not exist'}`;
+        throw new NoServerError('no-server', message, true, 'check its name, start a server, or set waitForServer');
+      }
+      await sleep(this.#context.clock, pollMs);
+    }
+  }
+
+  /** Resolves with undefined if the node cannot tell, for example during a failover. */
+  async #query(topic: string) {
+    const { connection } = this.#context;
+    await connection.opened(timerMsMax);
+    const query = connection.hasServices
+      ? connection.request({ findServer: { topic } }, 'findServer', 2 * patienceMs)
+      : undefined;
+    const found = await query?.catch(() => undefined);
+    if (found?.hasServer) this.noteServed(topic, patienceMs);
+    return found;
+  }
+}

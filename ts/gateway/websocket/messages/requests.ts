@@ -1,0 +1,36 @@
+import { topicIdOf } from '@millrace/protocol/ids';
+import type { Offset } from '@millrace/protocol/offset';
+import { progressProblem } from '../../../model/groups/request-progress.js';
+import { checkFeature } from '../../../model/metadata-features.js';
+import { groupFailure } from '../../operations/group-routing.js';
+import type { MessageHandler } from './handler.js';
+
+export const commitProgress: MessageHandler<'commitProgress'> = (context, requestId, body) => {
+  const { routing, groupRouting, clock } = context.operations;
+  const unsupported = checkFeature(routing.view, 'tracking servers and workers');
+  if (unsupported !== undefined) return context.fail(requestId, unsupported);
+  const { groupId, memberId, serverId, timeoutMs, topic } = body;
+  const topicId = topicIdOf(body.topicId);
+  if (topicId === undefined) return context.fail(requestId, { error: 'invalid-request', message: 'a topic id has 16 bytes' });
+  const partitions = body.partitions.map(({ partition, next, running, finished }) => ({
+    partition,
+    next: next === null ? undefined : { offset: next.offset as Offset, leaderEpoch: next.leaderEpoch ?? undefined },
+    running,
+    finished,
+  }));
+  const request = { groupId, memberId, serverId, timeoutMs, topic, topicId, partitions };
+  const message = progressProblem(request);
+  if (message !== undefined) return context.fail(requestId, { error: 'invalid-request', message });
+  const receivedMs = clock.monotonicMs();
+  groupRouting.forward('commitProgress', request, (result) => {
+    if (!result.ok) return context.fail(requestId, groupFailure(result.error));
+    const isMember = result.value.isMember && context.members.noteRenewal(groupId, memberId, receivedMs);
+    context.respond(requestId, { commitProgress: { ...result.value, isMember } });
+  });
+};
+
+export const findServer: MessageHandler<'findServer'> = async (context, requestId, { topic }) => {
+  const found = await context.operations.requestServers.find(topic);
+  if (found.ok) context.respond(requestId, { findServer: found.value });
+  else context.fail(requestId, found.error);
+};
