@@ -10,7 +10,9 @@ import { newDirectory, removeDirectoriesAfterwards } from '../../support/directo
 removeDirectoriesAfterwards();
 
 const guide = readFileSync(join(root, 'docs/testing-an-application.md'), 'utf8');
-const [application = '', tests = '', ...others] = [...guide.matchAll(/```js\n([\s\S]*?)```/g)].map(([, code]) => code);
+const [application = '', tests = '', accessTests = '', ...others] = [...guide.matchAll(/```js\n([\s\S]*?)```/g)].map(
+  ([, code]) => code,
+);
 
 /** Runs Node in a new project, which finds its packages in the clone. Returns its output once no broker's directory is left. */
 async function runProject(files: Readonly<Record<string, string>>, ...args: readonly string[]): Promise<string> {
@@ -32,12 +34,13 @@ test.each(['forks', 'threads'])("the guide's tests pass in parallel files, with 
     'vitest.config.js': 'export default {};',
     'billing.js': application,
     'billing.test.js': tests,
+    'access.test.js': accessTests,
     // This copy never stops its brokers.
     'careless.test.js': tests.replace('await broker.stop();', ''),
   };
   const options = [`--pool=${pool}`, '--maxWorkers=2', '--testTimeout=30000', '--hookTimeout=30000'];
   const output = await runProject(files, join(root, 'node_modules/vitest/vitest.mjs'), 'run', ...options);
-  expect(output).toMatch(/Tests +4 passed/);
+  expect(output).toMatch(/Tests +5 passed/);
 });
 
 test('a node:test file that never stops its broker ends, and so does the broker', async () => {

@@ -6,24 +6,31 @@ import { existsSync, mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { anArray, aString, checkOptions, objectOf, rule, type Shape } from '../core/arguments.js';
+import { aBoolean, anArray, aString, checkOptions, objectOf, rule, type Shape } from '../core/arguments.js';
 import { invalidArgument } from '../core/errors.js';
 import { connect, type NewTopic } from '../node/index.js';
+import { prepareSecurity } from './security.js';
 import { type BrokerSettings, startTemporaryNode, type TemporaryNode } from './temporary-node.js';
 
 export interface BrokerOptions {
   /** Topics that exist when `startBroker` resolves: names, or a name with the options of `admin.createTopic`. */
   readonly topics?: readonly (string | (NewTopic & { readonly topic: string }))[];
+  /** Requires logins and enforces ACLs, without TLS. Kafka clients use SASL_PLAINTEXT. Log in with `adminAuth` first. */
+  readonly secure?: boolean;
   /** For example, `{ 'auto.create.topics.enable': false }`. */
   readonly settings?: BrokerSettings;
   /** The path of the `millrace` command. Default: that of the clone which built this package, or else the one on the PATH. */
   readonly command?: string;
 }
 
-export interface Broker extends TemporaryNode, AsyncDisposable {}
+export interface Broker extends TemporaryNode, AsyncDisposable {
+  /** The super user's login, for the option `auth` of `connect`. Undefined without `secure`. */
+  readonly adminAuth: { readonly username: string; readonly password: string } | undefined;
+}
 
 const brokerShape: Shape<BrokerOptions> = {
   topics: anArray,
+  secure: aBoolean,
   settings: objectOf(rule('a string, number or boolean', (value) => ['string', 'number', 'boolean'].includes(typeof value))),
   command: aString,
 };
@@ -42,19 +49,21 @@ export async function startBroker(options: BrokerOptions = {}): Promise<Broker> 
   checkOptions('startBroker', options, brokerShape);
   const command = findCommand(options.command);
   const directory = mkdtempSync(join(resolve(tmpdir()), 'millrace-test-'));
-  const node = await startTemporaryNode(command, directory, { ...defaultSettings, ...options.settings });
+  const security = options.secure ? prepareSecurity(directory) : undefined;
+  const node = await startTemporaryNode(command, directory, { ...defaultSettings, ...security?.settings, ...options.settings });
+  const broker = { ...node, adminAuth: security?.auth, [Symbol.asyncDispose]: node.stop };
   try {
-    await createTopics(node.gateway, options.topics ?? []);
+    await createTopics(broker, options.topics ?? []);
   } catch (error) {
     await node.stop();
     throw error;
   }
-  return { ...node, [Symbol.asyncDispose]: node.stop };
+  return broker;
 }
 
-async function createTopics(gateway: string, topics: NonNullable<BrokerOptions['topics']>): Promise<void> {
+async function createTopics({ gateway, adminAuth }: Broker, topics: NonNullable<BrokerOptions['topics']>): Promise<void> {
   if (topics.length === 0) return;
-  const client = await connect(gateway);
+  const client = await connect(gateway, { auth: adminAuth });
   try {
     for (const entry of topics) {
       const { topic, ...options } = typeof entry === 'string' ? { topic: entry } : entry;
