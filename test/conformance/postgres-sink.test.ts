@@ -24,7 +24,7 @@ async function openSink(
   const reject = async ({ origin }: SinkRecord, reason: unknown) => {
     rejected[origin.offset] = String(reason);
   };
-  const task = await postgresSink.open({ ...context, reject });
+  const task = await postgresSink.open({ ...context, backOff: async () => undefined, reject });
   onTestFinished(() => task.close?.());
   const partition = { topic, partition: 0 };
   const startOffset = (await task.assign?.([{ ...partition, topicId }]))?.[0]?.offset;

@@ -70,7 +70,7 @@ async function openTask(directory: string) {
   const config = await parseSettings(s3Sink.config, settingsOf(directory));
   const observed = new TaskObservations();
   const context = testContext(config, {}, new AbortController().signal, observed);
-  const task = await s3Sink.open({ ...context, reject: () => Promise.resolve() });
+  const task = await s3Sink.open({ ...context, backOff: async () => undefined, reject: () => Promise.resolve() });
   onTestFinished(() => task.close?.());
   return { task, observed };
 }
@@ -471,7 +471,7 @@ test("without keys the sink uses the worker's role, but only for the worker's ow
     const config = await parseSettings(s3Sink.config, { 's3.bucket.name': s3.bucket, 'topics.dir': 'role', ...settings });
     const access = new AccessPolicy({ buckets, hosts: ['127.0.0.0/8'] }, { connector: 'lake', owner: 'User:ann' });
     const context = testContext(config, {}, new AbortController().signal, new TaskObservations());
-    await (await s3Sink.open({ ...context, access, reject: () => Promise.resolve() })).close?.();
+    await (await s3Sink.open({ ...context, access, backOff: async () => undefined, reject: () => Promise.resolve() })).close?.();
   };
   await open([`User:ann=${s3.bucket}`]);
   await expect(open([`User:bob=${s3.bucket}`])).rejects.toThrow('--allow-bucket');

@@ -175,6 +175,12 @@ export interface TopicLimits {
   readonly invalidSchemaIds?: ReadonlyMap<string, string>;
 }
 
+/** An asynchronous call of user code. */
+export interface WatchedCall {
+  /** Returns the error that stops the instance if the call takes too long. */
+  errorOf(problem: string): Error;
+}
+
 /** What a runner provides to a task. An error thrown by the host or by a store bypasses the error policy and ends the task. */
 export interface TaskHost {
   readonly partition: number;
@@ -197,6 +203,8 @@ export interface TaskHost {
   dropped(reason: DropReason, operator: string, error?: Error): void;
   /** Runs work in the trace that a record's headers name. Present if the application uses OpenTelemetry. */
   readonly tracing?: { resume<T>(record: Pick<InputRecord, 'headers'>, work: () => T): T } | undefined;
+  /** Applies `maxPollIntervalMs` to the time between `start` and `end`. Absent if there is no broker. */
+  readonly stuckCalls?: { start(call: WatchedCall): void; end(call: WatchedCall): void };
   /** Wall-clock time in milliseconds since the Unix epoch. */
   now(): number;
   /** Asks for a call to `poll`, because an asynchronous call has finished. May be called at any time before `close`. */

@@ -25,6 +25,11 @@ export interface SinkContext<Config> extends TaskContext<Config> {
    * the dead-letter topic, so await it before storing an offset. Otherwise it rejects, which fails the task.
    */
   reject(record: SinkRecord, reason: unknown): Promise<void>;
+  /**
+   * Waits before a retry, and rejects if the task stops. `consumer.override.max.poll.interval.ms` starts again after the wait. Unlike
+   * `heartbeat`, this is not progress, so a task that only retries is still reported as stalled.
+   */
+  backOff(delayMs: number): Promise<void>;
 }
 
 /** The worker calls one method at a time. If a method throws, the task is closed and restarted. */

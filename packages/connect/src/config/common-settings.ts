@@ -87,4 +87,8 @@ export const sinkSettings = {
     ['none', 'earliest'],
     { default: 'none' },
   ),
+  'consumer.override.max.poll.interval.ms': field.integer(
+    'How long one call of the sink may make no progress before the task fails, gives up its partitions and restarts.',
+    { default: 300_000, min: 100 },
+  ),
 };

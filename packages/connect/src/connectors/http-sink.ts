@@ -7,7 +7,6 @@ import {
 } from 'node:http';
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
 import type { LookupFunction } from 'node:net';
-import { setTimeout as delay } from 'node:timers/promises';
 import { backoffMs } from '@millrace/common/async';
 import { type ConfigOf, field } from '../api/config.js';
 import type { Access } from '../api/connector.js';
@@ -116,14 +115,14 @@ class HttpSinkTask implements SinkTask {
   }
 
   async #sendWithRetries(records: readonly SinkRecord[]): Promise<Outcome> {
-    const { config, signal } = this.#context;
+    const { config } = this.#context;
     const items = records.map((record) => stringifyJson(contentOf(record, config.content)));
     const body = config.format === 'array' ? `[${items.join(',')}]` : `${items.join('\n')}\n`;
     for (let attempt = 0; ; attempt++) {
       const outcome = await this.#send(body);
       const isTransient = [0, 408, 429].includes(outcome.status) || outcome.status >= 500;
       if (!isTransient || attempt >= config['max.retries']) return outcome;
-      await delay(Math.max(outcome.retryAfterMs, backoffMs(retryBackoff, attempt)), undefined, { signal });
+      await this.#context.backOff(Math.max(outcome.retryAfterMs, backoffMs(retryBackoff, attempt)));
     }
   }
 

@@ -9,6 +9,7 @@ import { sinkGroupOf } from '../storage/generations.js';
 import { withPlainData } from '../transforms/chain.js';
 import type { Attempt } from './context.js';
 import { DeadLetters, type Stage } from './dead-letters.js';
+import type { SinkWatchdog } from './sink-watchdog.js';
 
 const nullData: Data = { value: null };
 
@@ -17,12 +18,14 @@ export class SinkDelivery {
   readonly #attempt: Attempt<SinkConfig>;
   readonly #deadLetters: DeadLetters;
   readonly #producer: Producer;
+  readonly #watchdog: SinkWatchdog;
   #current: readonly ConsumerRecord[] = [];
   /** The rejections in the current batch. Its offset must not be committed unless all succeed, even if the sink ignores them. */
   #rejections: Promise<void>[] = [];
   #deadLetterCount = 0;
 
-  constructor(attempt: Attempt<SinkConfig>) {
+  constructor(attempt: Attempt<SinkConfig>, watchdog: SinkWatchdog) {
+    this.#watchdog = watchdog;
     this.#attempt = attempt;
     this.#deadLetters = new DeadLetters(attempt);
     this.#producer = attempt.worker.client.producer({ maxBufferedBytes: 4 * 1024 * 1024 });
@@ -52,7 +55,7 @@ export class SinkDelivery {
     const records = await unlessAborted(this.#decode(consumed), context.signal);
     // The sink may store `nextOffset`, so the dead letters before it must be durable first.
     await this.#producer.flush();
-    await task.write({ ...batch, records });
+    await this.#watchdog.watch('write', () => task.write({ ...batch, records }));
     await Promise.all(this.#rejections);
     this.#current = [];
     if (context.signal.aborted) return;
@@ -76,6 +79,7 @@ export class SinkDelivery {
     if (consumed?.topic !== origin.topic || consumed.partition !== origin.partition)
       throw new Error('the connector rejected a record that is not in its current batch');
     await this.#producer.send(await this.#letterFor(consumed, 'TASK_PUT', reason));
+    this.#watchdog.renew();
   }
 
   async #decode(batch: readonly ConsumerRecord[]): Promise<readonly SinkRecord[]> {

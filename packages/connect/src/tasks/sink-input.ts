@@ -57,7 +57,7 @@ export class SinkInput {
       topics,
       from: 'beginning',
       autoCommit: false,
-      // Reading stops while the sink retries a write. Another task would wait for the same destination.
+      // The consumer sees only the read-ahead, which also stops during retries. `SinkWatchdog` limits the sink's calls instead.
       maxPollIntervalMs: Number.POSITIVE_INFINITY,
       signal: context.signal,
       onPartitionsAssigned: (partitions) => this.#assign(partitions, hooks),

@@ -13,6 +13,7 @@ import { Mutex } from '../waiting.js';
 import type { Attempt, TaskRunner } from './context.js';
 import { SinkDelivery } from './sink-delivery.js';
 import { type Assignment, type InputBatch, SinkInput } from './sink-input.js';
+import { SinkWatchdog } from './sink-watchdog.js';
 
 const commitIntervalMs = 1_000;
 const topicPollMs = 5_000;
@@ -22,6 +23,7 @@ const unassignedActivity = 'has no partitions: its topics are missing or unreada
 export class SinkRunner implements TaskRunner {
   readonly #attempt: Attempt<SinkConfig>;
   readonly #delivery: SinkDelivery;
+  readonly #watchdog: SinkWatchdog;
   /** Serializes the calls of the sink's methods. */
   readonly #calls = new Mutex();
   /** The cached descriptions of the topics, by name. The cache is cleared at every commit interval. */
@@ -30,17 +32,28 @@ export class SinkRunner implements TaskRunner {
 
   constructor(attempt: Attempt<SinkConfig>) {
     this.#attempt = attempt;
-    this.#delivery = new SinkDelivery(attempt);
+    this.#watchdog = new SinkWatchdog(attempt);
+    this.#delivery = new SinkDelivery(attempt, this.#watchdog);
   }
 
   async run(): Promise<void> {
     const { config, context, fail } = this.#attempt;
     const topics = await this.#subscription();
-    const task = await config.connector.open({ ...context, reject: (record, reason) => this.#delivery.reject(record, reason) });
+    const task = await this.#watchdog.watch('open', () =>
+      config.connector.open({
+        ...context,
+        reject: (record, reason) => this.#delivery.reject(record, reason),
+        backOff: (delayMs) => this.#watchdog.backOff(delayMs),
+        heartbeat: (activity) => {
+          this.#watchdog.renew();
+          context.heartbeat(activity);
+        },
+      }),
+    );
     try {
       const input = new SinkInput(this.#attempt, topics, {
         assign: (partitions) => this.#calls.run(() => this.#assign(task, partitions)),
-        revoke: (partitions) => this.#durableOffsets(() => task.revoke?.(partitions)),
+        revoke: (partitions) => this.#durableOffsets('revoke', () => task.revoke?.(partitions)),
       });
       await Promise.all([input.read(), this.#write(input, task), this.#monitor(input, task)].map((loop) => loop.catch(fail)));
       await input.consumer.close();
@@ -50,6 +63,7 @@ export class SinkRunner implements TaskRunner {
   }
 
   destroy(): void {
+    this.#watchdog.close();
     this.#delivery.destroy();
   }
 
@@ -94,7 +108,7 @@ export class SinkRunner implements TaskRunner {
     this.#descriptions.clear();
     const assigned: SinkPartition[] = [];
     for (const each of partitions) assigned.push({ ...each, topicId: (await this.#describeTopic(each)).topicId });
-    return task.assign(assigned);
+    return this.#watchdog.watch('assign', () => task.assign?.(assigned) ?? []);
   }
 
   async #write({ queue }: SinkInput, task: SinkTask): Promise<void> {
@@ -128,11 +142,14 @@ export class SinkRunner implements TaskRunner {
   }
 
   /** Calls `preCommit` or `revoke`, unless the task is stopping. An error fails the task before any other call can start. */
-  #durableOffsets(call: () => Promise<readonly PartitionOffset[]> | undefined): Promise<readonly PartitionOffset[]> {
+  #durableOffsets(
+    method: 'preCommit' | 'revoke',
+    call: () => Promise<readonly PartitionOffset[]> | undefined,
+  ): Promise<readonly PartitionOffset[]> {
     const { context, fail } = this.#attempt;
     return this.#calls.run(async () => {
       try {
-        return context.signal.aborted ? [] : ((await call()) ?? []);
+        return context.signal.aborted ? [] : ((await this.#watchdog.watch(method, call)) ?? []);
       } catch (error) {
         fail(error);
         return [];
@@ -155,7 +172,7 @@ export class SinkRunner implements TaskRunner {
     health.started();
     while (!signal.aborted) {
       this.#descriptions.clear();
-      if (task.preCommit !== undefined) input.markDurable(await this.#durableOffsets(() => task.preCommit?.()));
+      if (task.preCommit !== undefined) input.markDurable(await this.#durableOffsets('preCommit', () => task.preCommit?.()));
       await unlessAborted(input.commit(), signal);
       // Without a response there is no heartbeat, so a lasting failure shows as a stall.
       await unlessAborted(this.#checkLag(input), signal).catch(() => undefined);

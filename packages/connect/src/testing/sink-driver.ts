@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import type { RawConfig } from '../api/config.js';
 import type { PartitionOffset, SinkRecord, SourceRecord } from '../api/records.js';
 import type { SinkConnector, SinkTask } from '../api/sink.js';
@@ -97,6 +98,7 @@ export class SinkTestDriver {
     const sink = await this.#connector.open({
       ...testContext(config, this.#options, controller.signal, this.observed),
       reject: async (record, reason) => void this.rejected.push({ record, reason: messageOf(reason) }),
+      backOff: (delayMs) => delay(delayMs, undefined, { signal: controller.signal }),
     });
     return { sink, controller, nextOffset: await this.#assign(sink) };
   }

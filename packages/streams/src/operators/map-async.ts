@@ -1,6 +1,7 @@
 import { setMaxListeners } from 'node:events';
 import type { ConsumerHeader } from '@millrace/client';
-import type { InputRecord } from '../contract.js';
+import type { InputRecord, WatchedCall } from '../contract.js';
+import { ProcessingError } from '../errors.js';
 import type { AsyncCalls, TaskContext } from '../graph/context.js';
 import type { Handler, Operator } from '../graph/node.js';
 import { type AnySerde, KeyCodec } from '../serde.js';
@@ -13,7 +14,7 @@ export interface AsyncMap {
   readonly maxBuffered: number;
 }
 
-interface Call {
+interface Call extends WatchedCall {
   readonly key: unknown;
   readonly value: unknown;
   readonly timestamp: number;
@@ -81,9 +82,10 @@ class OrderedCalls implements AsyncCalls {
   }
 
   add(key: unknown, value: unknown, timestamp: number): void {
-    const { input, headers, pending } = this.#context;
+    const { input, headers, pending, host } = this.#context;
     const id = key == null ? undefined : this.#keys.encode(key);
-    const call: Call = { key, value, timestamp, input, headers, id, next: undefined };
+    const errorOf = (problem: string) => new ProcessingError('process', this.name, host.partition, input, new Error(problem));
+    const call: Call = { key, value, timestamp, input, headers, id, next: undefined, errorOf };
     this.#held.add(call);
     if (timestamp < this.pendingTime) this.#setPendingTime(timestamp);
     if (input !== undefined) pending.retain(input);
@@ -119,6 +121,7 @@ class OrderedCalls implements AsyncCalls {
 
   close(): void {
     this.#abort.abort();
+    for (const call of this.#held) this.#context.host.stuckCalls?.end(call);
     this.#ready.clear();
     this.#finished = [];
   }
@@ -134,6 +137,7 @@ class OrderedCalls implements AsyncCalls {
       if (this.#runningCount >= this.#settings.concurrency || this.#abort.signal.aborted) return;
       this.#ready.delete(call);
       this.#runningCount++;
+      this.#context.host.stuckCalls?.start(call);
       const map = () => this.#settings.mapper(call.value, call.key, this.#abort.signal);
       // A call that has waited starts while the trace of another record is active.
       const { tracing } = this.#context.host;
@@ -147,6 +151,7 @@ class OrderedCalls implements AsyncCalls {
   #finish(outcome: Outcome): void {
     if (this.#abort.signal.aborted) return;
     this.#runningCount--;
+    this.#context.host.stuckCalls?.end(outcome.call);
     this.#finished.push(outcome);
     this.#startReady();
     this.#context.wake();

@@ -126,7 +126,26 @@ export class ActiveTask {
 
   /** Waits for the asynchronous calls, if the caller or the topology requires that. This is the first step of a commit. */
   drain(isRequired: boolean): Promise<void> | undefined {
-    return isRequired || this.#task?.mustDrain ? this.#task?.drain() : undefined;
+    return isRequired || this.#task?.mustDrain ? this.#drain() : undefined;
+  }
+
+  /**
+   * A transaction usually times out before `maxPollIntervalMs`, which aborts a stuck call and starts it again. No single call would
+   * ever reach the limit, so these waits add up.
+   */
+  async #drain(): Promise<void> {
+    const startedAt = performance.now();
+    await this.#task?.drain();
+    if (!this.#stopped.signal.aborted) return;
+    const { maxPollIntervalMs, transactionTimeoutMs } = this.#host.context.settings;
+    // The cap keeps a suspended process from using up the limit.
+    const waitMs = Math.min(performance.now() - startedAt, transactionTimeoutMs);
+    for (const input of this.inputs) input.rolledBackWaitMs += waitMs;
+    if (this.inputs.every((input) => input.rolledBackWaitMs > maxPollIntervalMs))
+      throw new Error(
+        `task ${this.id} has waited for mapAsync for more than maxPollIntervalMs (${maxPollIntervalMs} ms) without a commit; ` +
+          `give the calls a timeout, or raise transactionTimeoutMs (${transactionTimeoutMs} ms)`,
+      );
   }
 
   flushOperators(): void {
@@ -153,7 +172,11 @@ export class ActiveTask {
    * records.
    */
   confirm(changelogEnd: (topic: string, partition: number) => number | undefined): void {
-    for (const [index, { offset }] of this.#committing.entries()) (this.inputs[index] as Input).committedOffset = offset;
+    for (const [index, { offset }] of this.#committing.entries()) {
+      const input = this.inputs[index] as Input;
+      if (offset !== input.committedOffset) input.rolledBackWaitMs = 0;
+      input.committedOffset = offset;
+    }
     this.#committing = [];
     this.#hasWritten = false;
     if (!this.isRunning || this.restorer === undefined) return;
@@ -284,6 +307,7 @@ export class ActiveTask {
         context.settings.onEvent({ type: 'record-failed', message: `${reason}: ${error.message}`, error });
       },
       tracing,
+      stuckCalls: context.stuckCalls,
       now: Date.now,
       wake,
     };

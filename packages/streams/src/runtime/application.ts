@@ -12,6 +12,7 @@ import { createMetrics, type TaskStatus } from './metrics.js';
 import { type ApplicationOptions, settingsOf } from './options.js';
 import { Queries, QueryError, type QueryOptions, type TaskQuery } from './queries.js';
 import { QueryServer } from './query-server.js';
+import { watchCalls } from './stuck-calls.js';
 import { TaskRunner } from './task-runner.js';
 import { Topics } from './topics.js';
 
@@ -78,7 +79,8 @@ export class Application {
   #hasStopped = false;
 
   /** @internal Use `start`. */
-  constructor(context: Context, server: QueryServer) {
+  constructor(shared: Omit<Context, 'stuckCalls'>, server: QueryServer) {
+    const context = { ...shared, stuckCalls: watchCalls(shared.settings.maxPollIntervalMs, (error) => this.#runner.fail(error)) };
     this.#context = context;
     this.#address = server.address;
     this.#runner = new TaskRunner(context, () => void this.#housekeeping.review());
@@ -147,12 +149,13 @@ export class Application {
   }
 
   async #run(server: QueryServer): Promise<void> {
-    const { client, directory } = this.#context;
+    const { client, directory, stuckCalls } = this.#context;
     try {
       await this.#runner.run(() => this.#housekeeping.purge());
     } finally {
       this.#hasStopped = true;
       clearTimeout(this.#closeTimer);
+      stuckCalls.close();
       this.#housekeeping.stop();
       server.close();
       client.destroy();

@@ -1,14 +1,17 @@
-import { type ConsumerEvent, type GroupConsumer, prepareOnly, type TopicPartition } from '@millrace/client';
+import type { ConsumerEvent, GroupConsumer, TopicPartition } from '@millrace/client';
 import { messageOf } from '@millrace/common/result';
 import { partitionKey } from '@millrace/protocol/ids';
 import { TopologyError } from '../errors.js';
 import { type Context, isFatal, warn } from './context.js';
 import { InputQueue } from './input-queue.js';
+import { watchedPrepareOnly } from './stuck-calls.js';
 
 /** An input partition, from its assignment to this instance until it is revoked or lost. */
 export interface Input extends TopicPartition {
   /** The group's committed offset, or else the start of the partition. */
   committedOffset: number;
+  /** Time spent waiting for `mapAsync` in commits that were rolled back, since `committedOffset` last moved. */
+  rolledBackWaitMs: number;
   /** Set when the group has asked for the partition back. */
   isRevoked: boolean;
   /** Set while a task reads the partition. Otherwise the partition is paused. */
@@ -48,9 +51,10 @@ export class Assignment {
       from: 'beginning',
       autoCommit: false,
       // The next batch is read only when the tasks have run out of records, and they may take any time to work through them.
+      // stuck-calls.ts limits each call of user code instead.
       maxPollIntervalMs: Number.POSITIVE_INFINITY,
-      keyDeserializer: prepareOnly(context.plan.prepare),
-      valueDeserializer: prepareOnly(context.plan.prepare),
+      keyDeserializer: watchedPrepareOnly(context.stuckCalls, context.plan.prepare),
+      valueDeserializer: watchedPrepareOnly(context.stuckCalls, context.plan.prepare),
       assignor: 'copartitioned',
       onPartitionsAssigned: (partitions) => this.#add(partitions),
       onPartitionsRevoked: (partitions) => this.#revoke(partitions),
@@ -136,7 +140,7 @@ export class Assignment {
   #add(partitions: readonly TopicPartition[]): void {
     for (const { topic, partition } of partitions) {
       const committedOffset = this.consumer.position(topic, partition)?.offset as number;
-      const input: Input = { topic, partition, committedOffset, isRevoked: false, queue: undefined };
+      const input: Input = { topic, partition, committedOffset, rolledBackWaitMs: 0, isRevoked: false, queue: undefined };
       this.#inputs.set(partitionKey(input), input);
       this.#setPaused(input, true);
       this.consumer.signal(topic, partition).addEventListener('abort', () => {

@@ -14,6 +14,7 @@ import type { Plan } from '../contract.js';
 import type { StateDirectory } from '../state/directory.js';
 import type { Metrics } from './metrics.js';
 import type { Settings } from './options.js';
+import type { StuckCalls } from './stuck-calls.js';
 import type { Topics } from './topics.js';
 
 /** What all parts of an instance share. */
@@ -24,6 +25,7 @@ export interface Context {
   readonly topics: Topics;
   readonly directory: StateDirectory;
   readonly metrics: Metrics;
+  readonly stuckCalls: StuckCalls;
 }
 
 export function warn({ settings }: Pick<Context, 'settings'>, message: string): void {

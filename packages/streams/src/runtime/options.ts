@@ -11,6 +11,8 @@ export interface ApplicationOptions {
   readonly commitIntervalMs?: number;
   /** With `exactly-once`, the longest time between two commits, including waits for `mapAsync`. Default: the interval plus 30 s. */
   readonly transactionTimeoutMs?: number;
+  /** How long a call of `mapAsync` may take before the instance stops and its tasks move. Default: 5 min. `Infinity` turns this off. */
+  readonly maxPollIntervalMs?: number;
   /** Holds the local state. Instances may share it. Default: `./streams-state`. */
   readonly stateDirectory?: string;
   /** Estimated bytes of state that this instance keeps as objects. Default: 64 MiB. */
@@ -60,6 +62,7 @@ const optionalNames: readonly string[] = ['partitions', 'replicationFactor', 'ad
 const minimums = {
   commitIntervalMs: 1,
   transactionTimeoutMs: 1,
+  maxPollIntervalMs: 1,
   cacheSize: 0,
   standbyReplicas: 0,
   partitions: 1,
@@ -83,6 +86,7 @@ export function settingsOf(options: ApplicationOptions): Settings {
     guarantee,
     commitIntervalMs,
     transactionTimeoutMs: commitIntervalMs + 30_000,
+    maxPollIntervalMs: 300_000,
     stateDirectory: './streams-state',
     cacheSize: 64 * 1024 * 1024,
     standbyReplicas: 0,
@@ -95,6 +99,7 @@ export function settingsOf(options: ApplicationOptions): Settings {
   const unknown = Object.keys(given).find((name) => !names.includes(name));
   if (unknown !== undefined) throw new TypeError(`unknown option '${unknown}'; the options are ${names.join(', ')}`);
   for (const [name, min] of Object.entries(minimums)) {
+    if (name === 'maxPollIntervalMs' && given[name] === Number.POSITIVE_INFINITY) continue;
     if (name in given && !(Number.isSafeInteger(given[name]) && given[name] >= min))
       throw new RangeError(`${name} must be an integer of at least ${min}, but is ${given[name]}`);
   }

@@ -1,4 +1,4 @@
-import { type Position, type Prepare, prepareOnly } from '@millrace/client';
+import type { Position, Prepare } from '@millrace/client';
 import { sleep } from '@millrace/common/async';
 import { systemClock } from '@millrace/common/clock';
 import { messageOf } from '@millrace/common/result';
@@ -6,6 +6,7 @@ import type { Subtopology } from '../contract.js';
 import type { StateDatabase } from '../state/database.js';
 import { storeKeyOf } from '../state/table.js';
 import { type Context, isFatal, warn } from './context.js';
+import { watchedPrepareOnly } from './stuck-calls.js';
 
 /** A topic partition, and the table that it is read into. */
 export interface Feed {
@@ -137,7 +138,7 @@ export class Restorer {
     const { client, metrics } = this.#context;
     const { topic, partition } = feed;
     const table = this.database.table(feed.table);
-    const valueDeserializer = prepareOnly(feed.prepare);
+    const valueDeserializer = watchedPrepareOnly(this.#context.stuckCalls, feed.prepare);
     for (;;) {
       const checkpoint = this.#checkpointOf(feed);
       const offset = checkpoint?.offset ?? 0;

@@ -5,14 +5,14 @@ import { type MillraceError, type RawRecord, RecordError, toMillraceError } from
 import type { GroupSettings } from './options.js';
 import type { Work } from './owned-partition.js';
 
-export interface StuckHandlersHost<T> {
+export interface StuckHandlersHost<T, E = MillraceError> {
   readonly clock: Clock;
   readonly maxPollIntervalMs: number;
-  errorOf(work: T): MillraceError;
+  errorOf(work: T): E;
   /** Whether the application has paused all of the consumer's partitions. That time does not count. */
   isPaused(): boolean;
   /** Called once when work exceeds the limit, and not again until `onUnstuck` has been called. */
-  onStuck(error: MillraceError): void;
+  onStuck(error: E): void;
   onUnstuck(): void;
 }
 
@@ -26,17 +26,17 @@ const tickMsMax = 30_000;
  * Time is measured by counting the ticks of a timer, and not by reading a clock. A suspended machine, a frozen browser tab or a
  * change of the system time therefore adds at most one tick. The member's lease covers a process that does not run at all.
  */
-export class StuckHandlers<T = Work> {
+export class StuckHandlers<T = Work, E = MillraceError> {
   /** Set while some work is over the limit. */
-  error: MillraceError | undefined;
-  readonly #host: StuckHandlersHost<T>;
+  error: E | undefined;
+  readonly #host: StuckHandlersHost<T, E>;
   readonly #tickMs: number;
   /** The work that is being processed, oldest first, with the value of `#ticksCount` when it started. */
   readonly #running = new Map<T, number>();
   #ticksCount = 0;
   #cancelTimer: () => void;
 
-  constructor(host: StuckHandlersHost<T>) {
+  constructor(host: StuckHandlersHost<T, E>) {
     this.#host = host;
     this.#tickMs = Math.min(host.maxPollIntervalMs / ticksPerIntervalMin, tickMsMax);
     this.#cancelTimer = host.clock.after(this.#tickMs, this.#tick);
