@@ -9,6 +9,7 @@ import { GroupOffsets } from '../../../ts/gateway/operations/group-offsets.js';
 import { GroupRouting } from '../../../ts/gateway/operations/group-routing.js';
 import { Groups } from '../../../ts/gateway/operations/groups.js';
 import { MissingTopics } from '../../../ts/gateway/operations/missing-topics.js';
+import { RequestServers } from '../../../ts/gateway/operations/request-servers.js';
 import { Shares } from '../../../ts/gateway/operations/shares.js';
 import { Transactions } from '../../../ts/gateway/operations/transactions.js';
 import { Routing } from '../../../ts/gateway/partitions/routing.js';
@@ -149,6 +150,7 @@ class Harness implements Socket {
         groupRouting,
         shares,
         localShares: shares,
+        requestServers: new RequestServers(routing, groupRouting, deadlines),
         groupOffsets: new GroupOffsets(groupRouting, { routing, groups, transactions }),
         transactions,
         node,

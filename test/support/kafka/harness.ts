@@ -27,6 +27,7 @@ import { GroupRouting } from '../../../ts/gateway/operations/group-routing.js';
 import { Groups } from '../../../ts/gateway/operations/groups.js';
 import { MissingTopics } from '../../../ts/gateway/operations/missing-topics.js';
 import type { Operations } from '../../../ts/gateway/operations/operations.js';
+import { RequestServers } from '../../../ts/gateway/operations/request-servers.js';
 import { Shares } from '../../../ts/gateway/operations/shares.js';
 import { Transactions } from '../../../ts/gateway/operations/transactions.js';
 import { Routing } from '../../../ts/gateway/partitions/routing.js';
@@ -203,6 +204,7 @@ export class KafkaHarness implements Peer {
       produce: newProduce({ routing, missing, node, deadlines, clock }, batchSizeMax),
       groups,
       groupRouting,
+      requestServers: new RequestServers(routing, groupRouting, deadlines),
       groupOffsets: new GroupOffsets(groupRouting, { routing, groups, transactions }),
       shares: new Shares({ leaders, deadlines, hosts }, true),
       localShares: new Shares({ leaders, deadlines, hosts }, false),

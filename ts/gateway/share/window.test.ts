@@ -18,7 +18,7 @@ import {
 const empty: ShareState = { nextOffset: 0 as Offset, unfinished: [] };
 const rules: WindowRules = { shareDeliveryCountLimit: 3, sharePartitionMaxRecordLocks: 100, deadLetterTopic: undefined };
 const clockAt = (monotonicMs: number, wallMs = 0) => ({ monotonicMs: () => monotonicMs, wallMs: () => wallMs });
-const ports: WindowPorts = { clock: clockAt(0), count: () => undefined, onSkipped: () => undefined };
+const ports: WindowPorts = { errors: { length: 0 }, clock: clockAt(0), count: () => undefined, onSkipped: () => undefined };
 const batch = (first: number, last: number): BatchSpan => ({ first, last, isDeliverable: true });
 const ack = (first: number, last: number, type: Acknowledgement['type']) => ({ first, last, type }) as Acknowledgement;
 const lockOf = (memberId: string, endMs = 10): Lock => ({ memberId, endMs });
@@ -39,6 +39,27 @@ test('many small batches become one range', () => {
   const batches = Array.from({ length: 50 }, (_, offset) => batch(offset, offset));
   expect(window.acquire(0, batches, claim('a'), rules)).toEqual([{ first: 0, last: 49, deliveryCount: 1 }]);
   expect(window.state).toEqual({ nextOffset: 50, unfinished: [{ first: 0, last: 49, deliveryCount: 0 }] });
+});
+
+test('a member that fell silent can still accept its records, once, but cannot release or reject them', () => {
+  const window = new InFlightWindow(empty, ports);
+  window.acquire(0, [batch(0, 0)], claim('a'), rules);
+  window.release('a', rules, true);
+  window.acquire(0, [batch(0, 0)], claim('b'), rules);
+  const outcomes = (['release', 'reject', 'renew', 'accept', 'accept'] as const).map((type) =>
+    window.acknowledge([ack(0, 0, type)], lockOf('a'), rules),
+  );
+  expect([outcomes, window.heldBy('b')]).toEqual([[0, 0, 0, undefined, 0], []]);
+});
+
+test("a worker's error is part of the stored state, and its memory is returned when the window closes", () => {
+  const errors = { length: 0 };
+  const window = new InFlightWindow(empty, { ...ports, errors });
+  window.acquire(0, [batch(0, 1)], claim('a'), rules);
+  window.acknowledge([{ ...ack(0, 1, 'reject'), error: 'boom' }], lockOf('a'), { ...rules, deadLetterTopic: 'dlq.t' });
+  expect([new InFlightWindow(window.state, ports).archiving, errors.length]).toMatchObject([[{ error: 'boom' }], 8]);
+  window.close();
+  expect(errors.length).toBe(0);
 });
 
 test('the record limit ends with a whole batch unless it is strict, and the lock limit is always strict', () => {
@@ -273,7 +294,12 @@ test('the window agrees with a model of single records, and its version changes 
     const skipped: string[] = [];
     const onSkipped = ({ offset, count, reason }: Skipped) =>
       skipped.push(...Array.from({ length: count }, (_, at) => `${offset + at} ${reason}`));
-    const ports = { count, onSkipped, clock: { monotonicMs: () => model.nowMs, wallMs: () => 1e12 + model.nowMs } };
+    const ports = {
+      errors: { length: 0 },
+      count,
+      onSkipped,
+      clock: { monotonicMs: () => model.nowMs, wallMs: () => 1e12 + model.nowMs },
+    };
     let window = new InFlightWindow(empty, ports);
     for (const each of steps) {
       const before = { version: window.version, outcomes: outcomes() };

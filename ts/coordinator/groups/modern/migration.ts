@@ -132,6 +132,7 @@ export function classicMemberOf(details: ClassicDetails, { topics, rackId }: Cla
     regex: undefined,
     principal: undefined,
     rebalanceTimeoutMs,
+    sessionTimeoutMs: undefined,
     assignor: undefined,
     classic: { sessionTimeoutMs, protocols },
   };
