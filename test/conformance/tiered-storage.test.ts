@@ -10,6 +10,7 @@ import { commandsAt, linesOf, waitForOutput } from '../support/cli/command.js';
 import { removeDirectoriesAfterwards } from '../support/directory.js';
 import { recordsIn } from '../support/gateway/transactional-batches.js';
 import { eventually } from '../support/kafka/cluster.js';
+import { loadTable } from '../support/key-index.js';
 import { Site } from '../support/mirror.js';
 import { noFaults, transientFaults } from '../support/s3/fault-proxy.js';
 import { damageObject } from '../support/s3/server.js';
@@ -291,4 +292,15 @@ test('DeleteRecords, retention and the deletion of the topic remove objects', as
   await untilSegments(0);
   await cluster.sdk.admin.deleteTopic('old');
   await eventually(async () => expect(await cluster.objectsOf('old')).toEqual([]));
+});
+
+test.each(['auto', 'on'])('with key.index=%s, a lookup and a table find a key that is only in the bucket', async (setting) => {
+  const [topic, { sdk }] = [`keyed-${setting}`, cluster];
+  await cluster.createTopic(topic, [1, 2], { 'key.index': setting });
+  const producer = sdk.producer();
+  for (const value of ['old', 'new']) await producer.send({ topic, key: 'ann', value });
+  await cluster.fill(topic, 0, 200);
+  await cluster.untilRemote(topic, 100);
+  expect((await sdk.get(topic, 'ann', asText))?.value).toBe('new');
+  expect([...(await loadTable(sdk, topic, 'a'))]).toEqual([['ann', 'new']]);
 });

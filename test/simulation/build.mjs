@@ -91,10 +91,9 @@ function substitute(plugin, edits) {
   }));
   plugin.onLoad({ filter: /\.ts$/ }, ({ path }) => {
     const own = edits.filter(({ file }) => join(root, file) === path);
-    if (own.length === 0) return undefined;
-    return {
-      contents: own.reduce((text, { find, replace }) => text.replace(find, () => replace), readFileSync(path, 'utf8')),
-      loader: 'ts',
-    };
+    const edited = own.reduce((text, { find, replace }) => text.replace(find, () => replace), readFileSync(path, 'utf8'));
+    // A module's counters would otherwise make a run depend on the runs before it.
+    const reset = '$& (globalThis.moduleResets ??= []).push(() => $1);';
+    return { contents: edited.replaceAll(/^let (\w+(?:Count|Id|Ms) = .*);$/gm, reset), loader: 'ts' };
   });
 }

@@ -42,6 +42,8 @@ const silenceMsMax = 400_000;
 /** Runs a plan. `print` receives the lines of the timeline. */
 export async function simulate(plan: Plan, print?: (line: string) => void): Promise<Outcome> {
   scheduler.reset(plan.seed);
+  // build.mjs collects these.
+  for (const reset of Reflect.get(globalThis, 'moduleResets')) reset();
   scheduler.preemptionChance = plan.machines.preemptionChance;
   const report = new Report(print);
   scheduler.onUncaught = (error) => {

@@ -33,7 +33,7 @@ export const metadataFeatures = {
   'skipping a record': 8,
   "listing a topic's groups": 8,
   'a key index on every replica': 9,
-  'tracking servers and workers': 9,
+  'tracking servers and workers': 10,
 } as const;
 
 export type MetadataFeature = keyof typeof metadataFeatures;

@@ -139,3 +139,11 @@ test('with key.index=on the index is built without a read, and returns no delete
   expect(await client.get('t', 'rare')).toBeUndefined();
   expect([...(await loadTable(client, 't', 'v2/')).values()]).toEqual(['180002', '190002']);
 });
+
+test('a replica that moves to another node is indexed there', async () => {
+  const partitions = [{ topic: 't', partition: 0, replicas: [outsider] }];
+  await adminClient(cluster.node(outsider).gateway).startReassignments({ partitions });
+  await indexed(cluster.dataOf(outsider), topicId, count);
+  await expect.poll(() => indexFiles(cluster.dataOf(follower), topicId), patience).toEqual([]);
+  expect([...(await loadTable(client, 't', 'v2/')).values()]).toEqual(['180002', '190002']);
+});

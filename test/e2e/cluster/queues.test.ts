@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { json, text } from '@millrace/client';
+import { deferred } from '@millrace/common/async';
 import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/configs';
 import { errorNameOf } from '@millrace/protocol/proto/enums';
 import type { AcknowledgedRange, ClientMessage } from '@millrace/protocol/proto/generated/messages';
@@ -324,4 +325,16 @@ test("a dead letter has the handler's last error and the record's headers, excep
     'tenant=ann',
   ]);
   await Promise.all([queue.close(), running]);
+});
+
+test('close gives up on a handler that ignores its signal, and its record returns', async () => {
+  await fill('ignored', ['job']);
+  const [started, released] = [deferred(), deferred()];
+  const queue = queueOf(client, 'ignored', { onError: () => undefined });
+  const running = queue.run({ eachMessage: () => Promise.all([started.resolve(), released.promise]) });
+  await started.promise;
+  await queue.close({ timeoutMs: 200 });
+  expect(await drain('ignored', 1)).toEqual(['job']);
+  released.resolve();
+  await running;
 });

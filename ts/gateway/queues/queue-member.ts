@@ -63,6 +63,8 @@ export class QueueMember {
   lastAcquired: readonly SharedPartition[] = [];
   /** The last assignment whose partitions all have a start offset. Most heartbeats repeat it. */
   #adopted: readonly NamedPartitions[] | undefined;
+  #assignment: readonly NamedPartitions[] = [];
+  #isAdopting = false;
   #joining: Promise<unknown> | undefined;
   #fetch: { readonly done: Promise<unknown>; stop(): void } | undefined;
   /** True once this member has started to leave its share group, or the coordinator has removed it. */
@@ -95,9 +97,9 @@ export class QueueMember {
     this.#joining = joining;
     const joined = await joining;
     if (!joined.ok) return joined.error.error === 'group-id-not-found' ? idInUse(this.groupId) : groupFailure(joined.error);
-    const assignment = joined.value.assignment ?? [];
-    const failure = await this.#adopt(assignment);
-    void this.#stayInGroup(joined.value, assignment, failure === undefined);
+    const adopted = this.#follow(joined.value);
+    void this.#stayInGroup(joined.value);
+    await adopted;
     return undefined;
   }
 
@@ -155,12 +157,8 @@ export class QueueMember {
   }
 
   /** Sends a heartbeat whenever the coordinator reports a change, and at least once per interval. */
-  async #stayInGroup(
-    joined: HeartbeatResult,
-    firstAssignment: readonly NamedPartitions[],
-    isFirstAdopted: boolean,
-  ): Promise<void> {
-    let [last, assignment, isSettled] = [joined, firstAssignment, isFirstAdopted];
+  async #stayInGroup(joined: HeartbeatResult): Promise<void> {
+    let [last, isSettled] = [joined, true];
     while (!this.#hasEnded) {
       const { memberEpoch } = last;
       const waitMs = memberTiming(last, this.#heartbeat.sessionTimeoutMs).heartbeatIntervalMs;
@@ -172,11 +170,22 @@ export class QueueMember {
       isSettled = false;
       if (!response.ok || this.#hasEnded) continue;
       last = response.value;
-      assignment = last.assignment ?? assignment;
+      void this.#follow(last);
       // If the heartbeat did not show the change that the poll reported, another poll would return at once, in a busy loop.
       const isFalseAlarm = polled?.ok === true && polled.value.isChanged && last.memberEpoch === memberEpoch;
-      isSettled = (await this.#adopt(assignment)) === undefined && !isFalseAlarm;
+      isSettled = !isFalseAlarm;
     }
+  }
+
+  /** Adopts the latest assignment, and retries in the background. Heartbeats must not wait for a partition that has no leader. */
+  async #follow({ assignment = this.#assignment }: Partial<HeartbeatResult> = {}): Promise<void> {
+    this.#assignment = assignment;
+    if (this.#isAdopting || this.#hasEnded) return;
+    this.#isAdopting = true;
+    const failure = await this.#adopt(assignment);
+    if (failure !== undefined) await this.#pause();
+    this.#isAdopting = false;
+    if (failure !== undefined || this.#assignment !== assignment) void this.#follow();
   }
 
   /** Starts fetching from an assignment. After a failure, the affected partitions wait for the next call. */

@@ -222,8 +222,9 @@ export class SharePartition implements TailFollower {
   }
 
   keepAlive(memberId: string): readonly DeliveredRange[] {
-    this.#sessions.get(memberId)?.restart();
-    return this.#window?.heldBy(memberId) ?? [];
+    const session = this.#sessions.get(memberId);
+    session?.restart();
+    return (session && this.#window?.heldBy(memberId)) ?? [];
   }
 
   /** Makes all of the member's records available to others. See `InFlightWindow.release`. */

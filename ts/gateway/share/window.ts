@@ -279,7 +279,8 @@ export class InFlightWindow {
   release(memberId: string, rules: WindowRules, isSilent = false): void {
     const nowMs = this.#ports.clock.monotonicMs();
     this.#rewrite(0, this.#nextOffset, (range) => {
-      if (range.lock?.memberId !== memberId) return range;
+      // After the last delivery, no other member is waiting for the record.
+      if (range.lock?.memberId !== memberId || (isSilent && range.deliveryCount >= rules.shareDeliveryCountLimit)) return range;
       const lapsed = isSilent && (range.lapsed?.endMs ?? nowMs) <= nowMs ? range.lock : range.lapsed;
       return this.#unlocked({ ...range, lapsed }, isSilent ? 'expired' : 'released', rules);
     });

@@ -25,6 +25,8 @@ export interface MessageThrottlePorts {
 const holdMsMax = 10_000;
 /** One connection may hold a message of any size, but no further ones beyond this. */
 const heldSizeMax = 4 << 20;
+/** A queue's heartbeat of up to this size, or about 170 partitions, is never held. */
+const heartbeatSizeMax = 8 << 10;
 const messageOverhead = 256;
 /** The time for matching about a thousand small records. */
 const filteringStepMs = 0.25;
@@ -36,13 +38,7 @@ const byteQuotas: Readonly<Partial<Record<RequestName, ByteQuota>>> = {
 };
 
 /** These keep a connection and its memberships alive. Those that reach TypeScript are charged, but never held. */
-const neverHeld: ReadonlySet<RequestName> = new Set<RequestName>([
-  'ping',
-  'credit',
-  'groupHeartbeat',
-  'queueHeartbeat',
-  'refreshLogin',
-]);
+const neverHeld: ReadonlySet<RequestName> = new Set<RequestName>(['ping', 'credit', 'groupHeartbeat', 'refreshLogin']);
 
 interface HeldMessage {
   readonly requestId: number;
@@ -79,7 +75,7 @@ export class MessageThrottle implements PushQuota {
    * among all connections that share the quota.
    */
   admit(request: RequestName, requestId: number, bytes: Uint8Array): 'start' | 'held' | Failure {
-    if (neverHeld.has(request)) return 'start';
+    if (neverHeld.has(request) || (request === 'queueHeartbeat' && bytes.length <= heartbeatSizeMax)) return 'start';
     const byteQuota = byteQuotas[request];
     const throttle = this.quota.meter?.throttle(byteQuota);
     const mustWait = throttle !== undefined || this.#lanes.has(byteQuota);

@@ -1,4 +1,4 @@
-import { deferred } from '@millrace/common/async';
+import { deferred, sleep } from '@millrace/common/async';
 import { aNumber, checkOptions, checkRange, timerMsMax } from './arguments.js';
 import { whenDisconnectedFor } from './connection/disconnect-timeout.js';
 import type { Context } from './context.js';
@@ -9,11 +9,14 @@ export interface CloseOptions {
   readonly timeoutMs?: number;
 }
 
+const finishMsMin = 1_000;
+
 /** Decides how long a closing server or queue waits for its handlers. */
 export class Drain {
   readonly #context: Context;
   readonly #gaveUp = deferred<MillraceError>();
   readonly #ended = deferred();
+  #hasGivenUp = false;
 
   constructor(context: Context) {
     this.#context = context;
@@ -38,6 +41,15 @@ export class Drain {
     const reason = await Promise.race([work.then(() => undefined), promise]);
     for (const cancel of cancels) cancel();
     this.#ended.resolve();
+    this.#hasGivenUp = reason !== undefined;
     return reason;
+  }
+
+  /** Waits for the last requests to the node, but not for long: without them, the group only waits for the session timeout. */
+  async finish(requests: Promise<unknown>): Promise<void> {
+    const { clock, closeTimeoutMs } = this.#context;
+    const ended = new AbortController();
+    await Promise.race([requests, sleep(clock, Math.max(finishMsMin, this.#hasGivenUp ? 0 : closeTimeoutMs), ended.signal)]);
+    ended.abort();
   }
 }

@@ -53,6 +53,8 @@ export function commitProgress(context: StepContext, request: CommitProgressRequ
   if (typeOf(group) === 'share') return failed(wrongType(group.groupId, 'consumer'));
   const addedCount = partitions.filter(({ partition }) => group.stored.offset(topic, partition) === undefined).length;
   if (offsetsCount + addedCount > offsetsMaxOf(settings, group.groupId)) return failed({ error: 'invalid-commit-offset-size' });
+  // If this server's commit is late, the coordinator may have stalled, and the commits of the others follow in a moment.
+  const isLate = (group.servers.get(request.serverId) ?? Number.POSITIVE_INFINITY) - now.monotonicMs < request.timeoutMs / 4;
   if (!renewServer(context, request)) return failed({ error: 'group-max-size-reached' });
   const isMember = modern?.members.has(memberId) === true;
   if (isMember) renewSession(context, modern, memberId);
@@ -61,7 +63,7 @@ export function commitProgress(context: StepContext, request: CommitProgressRequ
   let size = 0;
   for (const reported of partitions) {
     size += group.stored.offset(topic, reported.partition)?.metadata.length ?? 0;
-    results.push(commitPartition(context, request, reported));
+    results.push(commitPartition(context, request, reported, isLate));
     if (size > stepSizeMax) break;
   }
   return ok({ isMember, partitions: results });
@@ -87,7 +89,12 @@ function isAlive({ group, now }: StepContext, serverId: string, timeoutMs: numbe
   return serverId !== noServer && now.monotonicMs < (group.servers.get(serverId) ?? group.loadedAtMs + timeoutMs);
 }
 
-function commitPartition(context: StepContext, request: CommitProgressRequest, reported: ReportedProgress): StoredProgress {
+function commitPartition(
+  context: StepContext,
+  request: CommitProgressRequest,
+  reported: ReportedProgress,
+  isLate: boolean,
+): StoredProgress {
   const { groupId, stored } = context.group;
   const { memberId, serverId, timeoutMs, topic, topicId } = request;
   const { partition } = reported;
@@ -111,7 +118,7 @@ function commitPartition(context: StepContext, request: CommitProgressRequest, r
     });
   const { next, unfinished } = progress;
   const ofOthers = [...unfinished].filter(([, id]) => id !== serverId);
-  const abandoned = ofOthers.flatMap(([offset, id]) => (isAlive(context, id, timeoutMs) ? [] : offset));
+  const abandoned = ofOthers.flatMap(([offset, id]) => (isLate || isAlive(context, id, timeoutMs) ? [] : offset));
   const isLost = (offset: number) => progress.ownerId !== serverId && offset < next.offset && unfinished.get(offset) !== serverId;
   return {
     next,

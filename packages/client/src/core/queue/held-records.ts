@@ -1,7 +1,7 @@
 import { appendTo, firstIndex } from '@millrace/common/collections';
 import type { HeldRecords as Confirmed } from '@millrace/protocol/proto/generated/messages';
 import type { Context } from '../context.js';
-import { connectionLost, errorForName, type MillraceError } from '../errors.js';
+import { connectionLost, errorForName, type MillraceError, toMillraceError } from '../errors.js';
 import type { Lock } from './acknowledgements.js';
 
 /** A record from when it is acquired until its acknowledgement has ended. */
@@ -46,7 +46,11 @@ export class HeldRecords {
     this.#intervalMs = sessionTimeoutMs / beatsPerSession;
     this.#beatAt = context.clock.monotonicMs();
     this.#cancelTimer = context.clock.after(this.#intervalMs, this.#beat);
-    this.#stopListening = context.connection.listen({ onOpen: this.#beat, onNotification: () => this.beatIfDue() });
+    const onEnd = (error: Error) => {
+      for (const held of this.all) this.lose(held, toMillraceError(error));
+      this.close();
+    };
+    this.#stopListening = context.connection.listen({ onOpen: this.#beat, onNotification: () => this.beatIfDue(), onEnd });
   }
 
   add(held: Held): void {

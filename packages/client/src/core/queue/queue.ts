@@ -168,14 +168,14 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
     const yielder = new Yielder(this.#context);
     const work = async () => {
       for (let taken = await this.#take(); taken !== undefined; taken = await this.#take()) {
-        const { promise: ended, resolve: onEnded } = deferred();
+        const { promise: ended, resolve } = deferred();
+        const onEnded = () => resolve(void this.#handlers.delete(ended));
         this.#handlers.add(ended);
         try {
           for (let wait = yielder.yieldIfDue(); wait !== undefined; wait = yielder.yieldIfDue()) await wait;
           if (this.#held.mayBeLost(taken.source)) this.#giveBack(taken.source);
           else await this.#handle(taken, eachMessage, onEnded);
         } finally {
-          this.#handlers.delete(ended);
           onEnded();
         }
       }
@@ -186,15 +186,11 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
   /** Runs a handler and renews its record's lock. */
   async #handle({ job, source }: Delivery<Key, Value>, handler: QueueRunOptions<Key, Value>['eachMessage'], onLost: () => void) {
     const controller = new AbortController();
-    const renew = () => {
+    const renew = async () => {
       source.onAging = undefined;
-      // After a failure, the handler has until the lock expires.
-      job.renew().then(
-        () => {
-          source.onAging = renew;
-        },
-        () => undefined,
-      );
+      const error = await job.renew().catch(toMillraceError);
+      // After a lasting failure, the handler has until the lock expires.
+      if (!error || (error.retriable && error.code !== 'max-poll-interval-exceeded')) source.onAging = renew;
     };
     source.onAging = renew;
     source.onLost = (cause) => {
@@ -227,7 +223,7 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
   }
 
   async #close(): Promise<void> {
-    const { connection, closeTimeoutMs } = this.#context;
+    const { connection } = this.#context;
     this.#stopListening();
     this.#stopped.abort();
     for (const taker of this.#takers.splice(0)) taker(this.#endOfRecords());
@@ -247,10 +243,8 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
     }
     this.#hasLeft = true;
     this.#held.close();
-    const releases = new Drain(this.#context);
-    releases.limit({ timeoutMs: connection.welcome ? closeTimeoutMs : 0 });
-    await releases.wait(this.#acknowledgements.flush());
-    await this.#membership.close(false);
+    await this.#drain.finish(Promise.resolve(connection.welcome && this.#acknowledgements.flush()));
+    await this.#drain.finish(this.#membership.close(false));
     this.#onClosed();
   }
 

@@ -1,4 +1,4 @@
-import { deferred } from '@millrace/common/async';
+import { deferred, sleep } from '@millrace/common/async';
 import type { BatchRecord } from '@millrace/protocol/records/iterate';
 import type { ConsumerRecord } from '../consumer/batch.js';
 import { Consumer } from '../consumer/consumer.js';
@@ -66,7 +66,11 @@ export class Dispatcher {
     const { group, sessionTimeoutMs } = options;
     const offsets = new OffsetLookup(context, admin, group, {});
     const commit = () => this.#commitAsMember();
-    const callbacks = { onPartitionsAssigned: commit, onPartitionsRevoked: commit, onPartitionsLost: () => undefined };
+    const callbacks = {
+      onPartitionsAssigned: commit,
+      onPartitionsRevoked: () => this.#handOver(),
+      onPartitionsLost: () => undefined,
+    };
     const [settings, reading] = splitGroupOptions<Uint8Array | null, Uint8Array | null>({
       ...options,
       ...callbacks,
@@ -122,11 +126,18 @@ export class Dispatcher {
     };
     const reason = await drain.wait(finish());
     if (reason !== undefined) for (const running of [...this.#running, this.#delivered?.[1]]) running?.abandon(reason);
-    await left;
     this.#cancelTimer();
-    this.#progress.timeoutMs = 0;
-    await withRetries(this.#context, reason ? 0 : closeTimeoutMs, () => this.#progress.commit()).catch(
-      (error: unknown) => connection.isClosed || this.#host.onError(error),
+    const commit = async () => {
+      await left;
+      await this.#progress.commit();
+      // Only abandoned requests are left, and the next owners need not wait for them.
+      this.#progress.timeoutMs = 0;
+      await this.#progress.commit();
+    };
+    await drain.finish(
+      withRetries(this.#context, closeTimeoutMs, commit).catch(
+        (error: unknown) => connection.isClosed || this.#host.onError(error),
+      ),
     );
   }
 
@@ -204,6 +215,14 @@ export class Dispatcher {
       (error: unknown) => this.#context.connection.welcome && this.#host.onError(error),
     );
   };
+
+  /** On a cluster of an earlier release, the next owner repeats the running requests, so short ones get time to finish. */
+  async #handOver(): Promise<void> {
+    const isBusy = () => [...this.#progress.partitions.values()].some((each) => !each.isOwned && each.runningOffsets.length > 0);
+    for (let leftMs = 2_000; leftMs > 0 && !this.#progress.isSupported && isBusy(); leftMs -= 20)
+      await sleep(this.#context.clock, 20);
+    await this.#commitAsMember();
+  }
 
   /** A partition must not move before its progress is committed. If that fails, the server commits before it joins again. */
   async #commitAsMember(): Promise<void> {

@@ -125,7 +125,7 @@ export class Progress {
   readonly #host: ProgressHost;
   readonly #serverId = randomId().slice(0, 12);
   /** False until the cluster has accepted a commit of single requests, which one of an earlier release never does. */
-  #isSupported = false;
+  isSupported = false;
   #last: Promise<unknown> = Promise.resolve();
   #waiting: Promise<void> | undefined;
 
@@ -145,7 +145,7 @@ export class Progress {
       return [owned, progress] as const;
     });
     await this.commit();
-    if (!this.#isSupported) return this.#host.offsets.committed(added);
+    if (!this.isSupported) return this.#host.offsets.committed(added);
     return new Map(loading.flatMap(([owned, { storedNext }]) => (storedNext ? [[owned, storedNext]] : [])));
   }
 
@@ -165,7 +165,7 @@ export class Progress {
     const ownership = this.#host.ownership();
     const due = [...this.partitions.values()].filter(({ needsCommit }) => needsCommit);
     if (ownership === undefined || due[0] === undefined) return;
-    if (connection.welcome && !connection.hasServices && !this.#isSupported) return this.#commitOldest(ownership);
+    if (connection.welcome && !connection.hasServices && !this.isSupported) return this.#commitOldest(ownership);
     const { member } = ownership;
     const { topic, topicId } = due[0].owned;
     const sender = { groupId, memberId: member.id, serverId: this.#serverId, timeoutMs: this.timeoutMs };
@@ -180,14 +180,14 @@ export class Progress {
         };
         const onRenewed = member.prepareRenewal();
         const { partitions, isMember } = await connection.requestUntilLost({ commitProgress }, 'commitProgress');
-        this.#isSupported = true;
+        this.isSupported = true;
         if (isMember) onRenewed();
         for (const [index, stored] of partitions.entries()) commits[index]?.confirm(stored);
         due.splice(0, partitions.length);
       }
     } catch (error) {
       const { code } = toMillraceError(error);
-      if (code === 'unsupported-version' && !this.#isSupported) return this.#commitOldest(ownership);
+      if (code === 'unsupported-version' && !this.isSupported) return this.#commitOldest(ownership);
       if (code !== 'group-id-not-found') throw error;
       // The group was deleted while it had no members.
       member.end(errorForName('unknown-member-id', 'the group was deleted'));
