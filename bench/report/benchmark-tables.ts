@@ -261,6 +261,22 @@ const serviceTables: readonly Table[] = [
       'request-reply/32 in flight on 3 nodes': '32 requests at a time, three nodes',
     },
   }),
+  {
+    title: 'Deploying a service, against NATS core',
+    description:
+      'The longest delay of a short request in each step, in ms, beside NATS with a queue group and `drain()`. Three nodes with default settings have one server each. A caller sends 200 requests/s to 6 partitions. Handlers take 1 ms, except for three per second that take 3 s. A request fails if its reply is 10 s late, and then does not count towards the delay. The load continues for 8 s after each step, and NATS loses requests to a frozen server for all that time. "Repeated" counts extra handler runs. Each step is measured once.',
+    columns: {
+      ...{ Delay: 'ours_delay_max_ms', Failed: 'ours_requests_failed', Repeated: 'ours_runs_repeated' },
+      ...{ 'NATS: delay': 'nats_delay_max_ms', 'NATS: failed': 'nats_requests_failed', 'NATS: repeated': 'nats_runs_repeated' },
+    },
+    rows: {
+      'deploy/roll': 'Replace the three servers in turn',
+      'deploy/add': 'Add a fourth server',
+      'deploy/remove': 'Remove one of three servers',
+      'deploy/freeze': 'SIGSTOP of a server',
+      'deploy/kill': '`kill -9` of a server and its node, the group’s coordinator',
+    },
+  },
 ];
 
 export const sdkTables: readonly Table[] = [

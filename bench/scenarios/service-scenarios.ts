@@ -19,6 +19,11 @@ const sendToArrival = [
 
 export const sendToArrivalCases = sendToArrival.flatMap(({ names }) => names);
 
+const deploy = [
+  { names: ['roll', 'add', 'remove'], goal: atMost('ours_runs_repeated', 0) },
+  { names: ['freeze', 'kill'], goal: atMost('ours_delay_max_ms', 5000) },
+];
+
 const shared = { coresAwake: ['none'], sharesProcess: true, secondsMax: 240 } as const;
 
 const remarksOf = (peer: string, label: string) => [
@@ -52,4 +57,20 @@ export const serviceScenarios: readonly Scenario[] = [
     goals: [atMost('p50_ratio', 2)],
     remarks: remarksOf('nats', 'NATS'),
   },
+  ...deploy.map(
+    ({ names, goal }): Scenario => ({
+      ...shared,
+      name: 'deploy',
+      program: 'deploy.js',
+      cases: cases(...names),
+      headline: { ours: 'ours_delay_max_ms', peer: 'nats_delay_max_ms', unit: 'ms, longest delay' },
+      goals: [atMost('ours_requests_failed', 0), goal],
+      remarks: [
+        remark('ours_requests_failed', 'failed requests'),
+        remark('nats_requests_failed', 'with NATS'),
+        remark('ours_runs_repeated', 'repeated handler runs'),
+        remark('nats_runs_repeated', 'with NATS'),
+      ],
+    }),
+  ),
 ];
