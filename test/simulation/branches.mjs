@@ -14,6 +14,8 @@ export const rareBranches = {
   'truncation: a follower cuts its log': /truncating a replica/,
   "truncation: a follower's log is discarded": /discarding a replica's log/,
   'truncation: dropped records are kept in a file': /has dropped records that may have been acknowledged/,
+  'truncation: a consumer is told of it': /is told of a truncation/,
+  'truncation: records with acks=1 are lost': /records that only a leader had acknowledged/,
   'recovery: replays a journal': /data directory opened.*"entries":[1-9]/,
   'recovery: cuts a torn tail': /data directory opened.*"truncatedSize":[1-9]/,
   'recovery: discards a torn direct append': /data directory opened.*"tornWrites":\["/,

@@ -101,10 +101,11 @@ function describePlan({ episodes, ...cluster }) {
   /** @param {import('./plan.mjs').Fault} fault */
   const describe = ({ kind, victim, atMs }) =>
     `${kind} (${victim === 'controller' ? victim : `node ${victim}`}) after ${atMs} ms`;
-  const lines = episodes.map(({ faults, lasting }, index) => {
+  const lines = episodes.map(({ faults, lasting, linkFaults = [] }, index) => {
     const parts = [
       ...faults.toSorted((a, b) => a.atMs - b.atMs).map((fault) => `${describe(fault)} for ${fault.forMs} ms`),
       ...(lasting ? [`lasting ${describe(lasting)}`] : []),
+      ...linkFaults.map((fault) => `${describe(fault)}, lasting outside the core`),
     ];
     return `episode ${index + 1}: ${parts.join(', ')}`;
   });

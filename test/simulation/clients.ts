@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, connect, text } from '@millrace/client';
 import type { Writer } from '../../ts/load/driver.js';
 import { KafkaDriver } from '../../ts/load/kafka-driver.js';
+import { requestTimeoutMs as kafkaTimeoutMs } from '../../ts/load/kafka-session.js';
 import { History } from '../fault/cluster/history.mjs';
 import { Random } from '../fault/crash/kill/random.mjs';
 import { TransactionLoad } from '../support/transactions/load.mjs';
@@ -12,13 +13,22 @@ import { connectSdkTransactor } from '../support/transactions/sdk-commands.mjs';
 import type { Transactor } from '../support/transactions/workload.mjs';
 import { connectClassicTransactor } from './classic-transactor.js';
 import { KeyReaders } from './key-readers.js';
+import { LossyTopic } from './lossy-topics.js';
 import type { SimulatedNode } from './nodes.js';
 import { oneOf, type Plan } from './plan.mjs';
 import type { Report } from './report.js';
+import { network } from './runtime/network.js';
 import { Process, scheduler } from './runtime/scheduler.js';
+import { startQueue, startRequests } from './services.js';
+import { patienceMs, type Workload, type WorkloadContext } from './workload.js';
 
-/** How long a client retries. It is longer than any run, so no client gives up. */
-const patienceMs = 3_600_000;
+const workloadStarters = {
+  queue: startQueue,
+  requests: startRequests,
+  'acks-1': (context: WorkloadContext) => new LossyTopic('acks-1', context).start(),
+  unclean: (context: WorkloadContext) => new LossyTopic('unclean', context).start(),
+};
+
 /** A client with direct connections talks to each leader. One without them makes its node proxy. */
 const clientOptions = { direct: { directConnections: true }, proxied: { directConnections: false } } as const;
 const clientNames = Object.keys(clientOptions) as (keyof typeof clientOptions)[];
@@ -30,6 +40,12 @@ const consumerNames = [...clientNames, ...clientNames.map((name) => `${name}-fil
 interface Partition {
   readonly topic: string;
   readonly partition: number;
+}
+
+interface ProgressCheck {
+  /** The time that this kind of client needs for its own pauses and timeouts, once the cluster serves it again. */
+  readonly ownSeconds: number;
+  findWaiting(): string | undefined;
 }
 
 /** Sends a record, and resolves with its offset, or with -1 if the client does not report it. */
@@ -82,6 +98,7 @@ export class Clients {
   readonly transactions: TransactionLoad | undefined;
   readonly partitions: readonly Partition[];
   readonly keyReaders: KeyReaders;
+  readonly workloads: Workload[] = [];
   readonly #plan: Plan;
   readonly #nodes: readonly SimulatedNode[];
   readonly #report: Report;
@@ -93,6 +110,8 @@ export class Clients {
   #deleter: Promise<Client> | undefined;
   #unacknowledgedCount = 0;
   #isProducing = true;
+  /** When the latest progress checks began. */
+  #checkedSinceMs = 0;
   /** The producer of `streamLargeRecords`, and the number of its next record. */
   #stream: { readonly send: Send; sequence: number } | undefined;
 
@@ -136,8 +155,10 @@ export class Clients {
     await admin.close();
     const watch = (name: string, task: Promise<unknown>) =>
       task.catch((error) => this.#report.onViolation('client-error', `${name}: ${error?.stack ?? error}`));
+    const clients: Client[] = [];
     for (const name of clientNames) {
       const client = await this.connect({ clientId: name, ...clientOptions[name] });
+      clients.push(client);
       // A short timeout makes the producer resend what may have been stored.
       const producer = client.producer({ deliveryTimeoutMs: patienceMs, requestTimeoutMs: 4000 });
       const send: Send = async (target, value) => (await producer.send({ ...target, key, value })).offset ?? -1;
@@ -153,6 +174,43 @@ export class Clients {
         );
     }
     void watch('kafka', this.#produce('kafka', await this.#startKafkaClient()));
+    if (load.hasSingleNodeReaders)
+      for (const node of this.#nodes) void watch(`reader of node ${node.id}`, this.keyReaders.readFrom(node));
+    const context: WorkloadContext = {
+      nodes: this.#nodes,
+      random: new Random(seed + 3),
+      report: this.#report,
+      clients: clients as [Client, Client],
+      connect: (options) => this.connect(options),
+      isProducing: () => this.#isProducing,
+      watch,
+    };
+    for (const name of load.workloads) this.workloads.push(await workloadStarters[name](context));
+  }
+
+  /** Returns a check for each kind of client, which passes once it has completed work that began after this call. */
+  progressChecks(healthyNodes: readonly SimulatedNode[]): ProgressCheck[] {
+    const sinceMs = performance.now();
+    this.#checkedSinceMs = sinceMs;
+    let ends: ReadonlyMap<string, number> | undefined;
+    const findWaitingConsumer = () => {
+      const producer = this.#findWaitingProducer(sinceMs);
+      if (producer === undefined) ends ??= this.history.ends();
+      return ends === undefined ? producer : this.findLaggingConsumer(ends);
+    };
+    // Only its request timeout tells the Kafka client that it cannot reach a node.
+    const kafkaSeconds = this.#nodes.every(({ host }) => network.isIntact(host, scheduler.main.host)) ? 0 : kafkaTimeoutMs / 1000;
+    return [
+      // A request timeout of 4 s, and a pause of 2 s.
+      { ownSeconds: 6 + kafkaSeconds, findWaiting: () => this.#findWaitingProducer(sinceMs) },
+      // The producers' time, a session timeout of 6 s, a heartbeat and a commit.
+      { ownSeconds: 14 + kafkaSeconds, findWaiting: findWaitingConsumer },
+      // A transaction timeout of 8 s, and several transactions with pauses of 1.5 s, because a quarter of them abort.
+      { ownSeconds: 20, findWaiting: () => this.transactions?.findStuck(sinceMs) },
+      // A request timeout of up to 5 s, a session timeout of 4 s, and a pause of 2 s.
+      { ownSeconds: 11, findWaiting: () => this.keyReaders.findWaiting(sinceMs, healthyNodes) },
+      ...this.workloads.map(({ progress }) => ({ ownSeconds: 11, findWaiting: () => progress.findWaiting(sinceMs) })),
+    ];
   }
 
   /** Starts a consumer on the Kafka protocol, and returns its producer. */
@@ -180,7 +238,7 @@ export class Clients {
   }
 
   /** Describes a producer that has not been served by every partition since a time. */
-  findWaitingProducer(sinceMs: number): string | undefined {
+  #findWaitingProducer(sinceMs: number): string | undefined {
     const waiting = [...this.#servedMs].find(([, sentMs]) => sentMs < sinceMs);
     return waiting && `no recent acknowledgement for ${waiting[0]}`;
   }
@@ -263,7 +321,12 @@ export class Clients {
     const { pauseMs, largeShare } = this.#plan.load;
     const random = new Random(this.#random.between(0, 2 ** 31));
     for (const partition of this.partitions) this.#servedMs.set(`${name} in ${nameOf(partition)}`, -1);
+    let checkedSinceMs = 0;
     for (let sequence = 0; this.#isProducing; await sleep(2 * pauseMs * random.next())) {
+      // A progress check must not wait until chance has picked every partition.
+      if (checkedSinceMs < this.#checkedSinceMs)
+        for (const target of this.partitions) void this.#send(name, send, target, sequence++, 100);
+      checkedSinceMs = this.#checkedSinceMs;
       for (let count = random.pick([1, 1, 2, 8]); count > 0; count--) {
         const size = random.chance(largeShare) ? random.pick([5000, 70_000]) : 100;
         void this.#send(name, send, oneOf(random, this.partitions), sequence++, size);

@@ -23,7 +23,7 @@ export interface Scene {
   /** Requests that undo a change. The next recovery repeats each until it succeeds. */
   readonly pendingRequests: (() => Promise<unknown>)[];
   /** Waits until an obstacle is gone, and reports a violation if it stays. */
-  waitFor(findObstacle: () => Promise<string | undefined> | string | undefined): Promise<void>;
+  waitFor(findObstacle: () => Promise<string | undefined> | string | undefined, violation?: string): Promise<void>;
   awaitRecovery(): Promise<void>;
 }
 
@@ -45,6 +45,8 @@ type Heal = () => unknown;
 type Injector = (target: Target) => Heal | undefined | Promise<Heal | undefined>;
 
 const dayMs = 86_400_000;
+/** The largest segment that passes a link with a wrong MTU. */
+const smallSegmentSize = 1400;
 
 const all =
   (heals: readonly Heal[]): Heal =>
@@ -57,9 +59,15 @@ const staggered = (heals: readonly Heal[], spreadMs: number, random: Random) =>
 
 // The network.
 
-function impair(from: readonly Host[], to: readonly Host[], effect: LinkFault['effect'], isOneWay = false): Heal {
+function impair(
+  from: readonly Host[],
+  to: readonly Host[],
+  effect: LinkFault['effect'],
+  isOneWay = false,
+  only: Pick<LinkFault, 'aboveSize' | 'dialler'> = {},
+): Heal {
   const goes = (sender: Host, receiver: Host) => from.includes(sender) && to.includes(receiver);
-  const fault = { effect, matches: (a: Host, b: Host) => goes(a, b) || (!isOneWay && goes(b, a)) };
+  const fault = { ...only, effect, matches: (a: Host, b: Host) => goes(a, b) || (!isOneWay && goes(b, a)) };
   network.faults.add(fault);
   return () => network.faults.delete(fault);
 }
@@ -256,6 +264,20 @@ const injectors: Readonly<Record<FaultKind, Injector>> = {
     say(`its ${isMute ? 'outgoing' : 'incoming'} packets are lost`);
     return isMute ? impair([victim.host], hostsOf(others), 'drop', true) : impair(hostsOf(others), [victim.host], 'drop', true);
   },
+  'drop-large'({ victim, others, random, say }) {
+    const peers = random.chance(0.6) ? others : someOf(others, 1, random);
+    const direction = random.pick(['to', 'from', 'to and from']);
+    say(`segments above ${smallSegmentSize} bytes ${direction} nodes ${peers.map(({ id }) => id)} are lost`);
+    const [from, to] = direction === 'from' ? [peers, [victim]] : [[victim], peers];
+    return impair(hostsOf(from), hostsOf(to), 'drop', direction !== 'to and from', { aboveSize: smallSegmentSize });
+  },
+  'cut-dialled'({ victim, others, random, say }) {
+    const [from, to] = someOf([victim, ...someOf(others, 1, random)], 2, random);
+    if (from === undefined || to === undefined) return undefined;
+    const effect = random.pick<'drop' | 'reject'>(['drop', 'reject']);
+    say(`the connections that node ${from.id} dials to node ${to.id} fail (${effect})`);
+    return impair([from.host], [to.host], effect, false, { dialler: from.host });
+  },
   refuse: ({ victim, others }) => impair([victim.host], hostsOf(others), 'reject'),
   delay({ plan, victim, others, random, isLasting, say }) {
     // A classic transaction sends up to 19 requests in a row. With 400 ms in each direction, it exceeds its timeout of 8 s.
@@ -423,14 +445,29 @@ const injectors: Readonly<Record<FaultKind, Injector>> = {
   },
 };
 
+export function victimOf({ victim }: Fault, nodes: readonly SimulatedNode[]): SimulatedNode {
+  const controller = nodes.reduce((latest, node) => (node.controllerSinceMs > latest.controllerSinceMs ? node : latest));
+  return (victim === 'controller' ? undefined : nodes[victim - 1]) ?? controller;
+}
+
+/** Starts and ends each fault at its own times. */
+export async function injectBriefly(faults: readonly Fault[], scene: Scene): Promise<void> {
+  await Promise.all(
+    faults.map(async (fault) => {
+      const heal = await inject(fault, scene);
+      await sleep(fault.forMs);
+      await heal();
+    }),
+  );
+}
+
 /** Starts a fault at its time. Resolves with the function that ends it. */
 export async function inject(fault: Fault, scene: Scene, { isLasting = false } = {}): Promise<() => Promise<void>> {
-  const { kind, victim: wanted, atMs, forMs, choice } = fault;
+  const { kind, atMs, forMs, choice } = fault;
   await sleep(atMs);
   const { nodes, report } = scene;
   const random = new Random(choice);
-  const controller = nodes.reduce((latest, node) => (node.controllerSinceMs > latest.controllerSinceMs ? node : latest));
-  const victim = (wanted === 'controller' ? undefined : nodes[wanted - 1]) ?? controller;
+  const victim = victimOf(fault, nodes);
   const name = kind.endsWith('-all') || kind === 'outage' ? kind : `${kind} of node ${victim.id}`;
   const say = (text: string) => report.note('FAULT', `${name}: ${text}`);
   const others = nodes.filter((node) => node !== victim);

@@ -1,10 +1,12 @@
 // Clients that read a compacted topic by key. One producer counts upwards, so a value says how recent it is.
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Client, json, MillraceError } from '@millrace/client';
+import { type Client, connect, json, MillraceError } from '@millrace/client';
 import type { Random } from '../fault/crash/kill/random.mjs';
+import type { SimulatedNode } from './nodes.js';
 import { oneOf } from './plan.mjs';
 import type { Report } from './report.js';
+import { patienceMs } from './workload.js';
 
 const topic = 'keyed';
 const keys = Array.from({ length: 12 }, (_, index) => `${index % 3}/${index}`);
@@ -18,6 +20,9 @@ export class KeyReaders {
   readonly #acknowledged = new Map<string, number>();
   /** When each client began its last completed round of reads. */
   readonly #servedMs = new Map<string, number>();
+  /** When the reader of each single node began its last completed lookup, and its last loaded table. */
+  readonly #nodeServedMs = new Map<SimulatedNode, { lookup: number; table: number }>();
+  #lastAcknowledgedKey = keys[0] as string;
 
   constructor(random: Random, report: Report) {
     [this.#random, this.#report] = [random, report];
@@ -38,6 +43,7 @@ export class KeyReaders {
       const value = this.#sent.push(key) - 1;
       await producer.send({ topic, key, value: String(value) });
       this.#acknowledged.set(key, value);
+      this.#lastAcknowledgedKey = key;
     }
   }
 
@@ -46,13 +52,8 @@ export class KeyReaders {
     const lasting = client.table(topic, { ...options, intervalMs: 300 });
     for (this.#servedMs.set(name, -1); ; await sleep(1500)) {
       const [startedMs, floor, key] = [performance.now(), new Map(this.#acknowledged), oneOf(this.#random, keys)];
-      const check = (reader: string, each: string, value: number | null | undefined) => {
-        if ((value ?? -1) < (floor.get(each) ?? -1) || (typeof value === 'number' && this.#sent[value] !== each))
-          this.#report.onViolation(
-            'wrong-value',
-            `${name}: ${reader} has ${value} for ${each}, after ${floor.get(each)} was acknowledged`,
-          );
-      };
+      const check = (reader: string, each: string, value: number | null | undefined) =>
+        this.#check(`${name}: ${reader}`, each, value, floor.get(each));
       try {
         check('a lookup', key, (await client.get(topic, key, options))?.value);
       } catch (error) {
@@ -70,7 +71,50 @@ export class KeyReaders {
     }
   }
 
-  findWaiting(sinceMs: number): string | undefined {
+  /**
+   * Reads the most recently written key through one node's address alone. A read may fail or hang, but must not be stale. Reads
+   * overlap, so that one that hangs does not hide the seconds in which a cut-off leader still responds.
+   */
+  async readFrom(node: SimulatedNode): Promise<never> {
+    const [name, servedMs, timeoutMs] = [`the reader of ${node.address('gateway')}`, { lookup: -1, table: -1 }, 4000];
+    this.#nodeServedMs.set(node, servedMs);
+    const client = await connect(node.address('gateway'), {
+      connectTimeoutMs: patienceMs,
+      requestTimeoutMs: timeoutMs,
+      directConnections: false,
+    });
+    const readers = {
+      lookup: async (key: string) => (await client.get(topic, key, options))?.value,
+      async table(key: string) {
+        const table = client.table(topic, { ...options, filter: { keys: [key] }, signal: AbortSignal.timeout(timeoutMs) });
+        return table
+          .ready()
+          .then(() => table.get(key))
+          .finally(() => table.close());
+      },
+    };
+    for (let round = 0; ; await sleep(800)) {
+      const kind = round++ % 3 === 0 ? 'table' : 'lookup';
+      const [startedMs, key] = [performance.now(), this.#lastAcknowledgedKey];
+      const floor = this.#acknowledged.get(key);
+      const onValue = (value: number | null | undefined) => {
+        this.#check(`${name}: a ${kind}`, key, value, floor);
+        servedMs[kind] = Math.max(servedMs[kind], startedMs);
+      };
+      readers[kind](key).then(onValue, () => undefined);
+    }
+  }
+
+  /** `floor` is the key's highest value that was acknowledged before the read began. */
+  #check(reader: string, key: string, value: number | null | undefined, floor: number | undefined): void {
+    if ((value ?? -1) < (floor ?? -1) || (typeof value === 'number' && this.#sent[value] !== key))
+      this.#report.onViolation('wrong-value', `${reader} has ${value} for ${key}, after ${floor} was acknowledged`);
+  }
+
+  findWaiting(sinceMs: number, healthyNodes: readonly SimulatedNode[]): string | undefined {
+    for (const [node, { lookup, table }] of this.#nodeServedMs)
+      if (healthyNodes.includes(node) && Math.min(lookup, table) < sinceMs)
+        return `no recent read by key through node ${node.id}`;
     const waiting = [...this.#servedMs].find(([, startedMs]) => startedMs < sinceMs);
     return waiting && `the reads by key of ${waiting[0]} have not caught up`;
   }

@@ -74,6 +74,8 @@ const commonSettings = {
   'group-consumer-session-timeout-ms': 6000,
   'group-consumer-min-heartbeat-interval-ms': 1000,
   'group-consumer-heartbeat-interval-ms': 1000,
+  // A delivery that a fault loses counts too, and a queue skips a job at this limit.
+  'group-share-delivery-count-limit': 10,
   'log-cleaner-backoff-ms': 2000,
   // A wrong clock gets many chances to expire offsets and transactional IDs.
   'offsets-retention-check-interval-ms': 2000,

@@ -5,7 +5,7 @@ import { Random } from '../fault/crash/kill/random.mjs';
 /** The faults that lose no synced byte. Any number of them may overlap. */
 const mixedKinds = /** @type {const} */ ([
   ...['kill', 'kill-all', 'restart', 'pause', 'kill-client'],
-  ...['isolate', 'isolate-peers', 'split', 'cut-link', 'one-way', 'refuse', 'delay', 'reset'],
+  ...['isolate', 'isolate-peers', 'split', 'cut-link', 'one-way', 'drop-large', 'cut-dialled', 'refuse', 'delay', 'reset'],
   ...['power-cut', 'power-cut-all', 'outage', 'hang', 'slow', 'full', 'full-all', 'io-errors', 'clock'],
   ...['elect', 'reassign', 'voters', 'drain', 'move-shard', 'drain-drive', 'delete-records', 'churn'],
 ]);
@@ -29,6 +29,21 @@ const lastingKinds = [
   'clock',
   'full-all',
 ];
+/** The faults that stay outside a core. Those that are listed twice are twice as likely. @type {readonly FaultKind[]} */
+const linkKinds = [
+  'isolate',
+  'isolate-peers',
+  'one-way',
+  'refuse',
+  'cut-dialled',
+  'cut-link',
+  'cut-link',
+  'drop-large',
+  'drop-large',
+];
+/** These faults could move replicas or votes out of a core. @type {readonly FaultKind[]} */
+const placementKinds = ['elect', 'reassign', 'voters', 'drain'];
+const workloadNames = /** @type {const} */ (['queue', 'requests', 'acks-1', 'unclean']);
 /** @type {readonly FaultKind[]} */
 const powerCutKinds = ['power-cut', 'power-cut-all', 'outage', 'io-errors', ...damageKinds];
 /**
@@ -55,7 +70,18 @@ const kindsForThreeNodes = ['io-errors', 'outage', 'clock', 'voters', 'drain', .
  * @typedef {object} Episode
  * @property {readonly Fault[]} faults These start, run and heal independently of each other.
  * @property {Fault} [lasting] This fault heals only after the others have, and all clients have been served in spite of it.
+ * @property {readonly Fault[]} [linkFaults] These stay outside a core of nodes until all clients have been served; see liveness.ts.
  * @property {boolean} startsHealthy Whether the episode waits until the cluster has fully recovered from the one before.
+ */
+
+/**
+ * @typedef {object} Load
+ * @property {number} pauseMs
+ * @property {number} largeShare
+ * @property {number} transactorsCount
+ * @property {number} transactionPauseMs
+ * @property {boolean} hasSingleNodeReaders Whether each node has a key reader that knows no other address.
+ * @property {readonly typeof workloadNames[number][]} workloads
  */
 
 /**
@@ -67,7 +93,7 @@ const kindsForThreeNodes = ['io-errors', 'outage', 'clock', 'voters', 'drain', .
  * @property {{ latencyMs: number, sendBufferSize: number }} network
  * @property {{ diskLatencyMs: number, preemptionChance: number }} machines
  * @property {readonly { topic: string, partitions: number, configs: Record<string, string> }[]} topics
- * @property {{ pauseMs: number, largeShare: number, transactorsCount: number, transactionPauseMs: number }} load
+ * @property {Load} load
  * @property {readonly Episode[]} episodes
  */
 
@@ -80,7 +106,17 @@ export function planOf(seed) {
   const possible = [...mixedKinds, ...damageKinds].filter((kind) => nodesCount >= 3 || !kindsForThreeNodes.includes(kind));
   const kinds = [oneOf(random, possible), ...possible.filter(() => random.chance(share))];
   const configs = { 'segment.bytes': String(random.pick([20_000, 200_000, 1 << 20])) };
-  const episodes = Array.from({ length: random.between(2, 5) }, () => planEpisode(random, kinds, nodesCount)).map(afterDamage);
+  const drawn = Array.from({ length: random.between(2, 5) }, () => planEpisode(random, kinds, nodesCount));
+  const workloads = workloadNames.filter(() => random.chance(0.25));
+  const directed = [
+    ...(nodesCount >= 3 && random.chance(1 / 3) ? [planCoreEpisode(random, [], nodesCount)] : []),
+    ...(drivesCount > 1 && random.chance(0.6) ? [planDriveMove(random, nodesCount)] : []),
+    ...(nodesCount >= 3 && workloads.includes('unclean') && random.chance(0.5) ? [planRollingFailure(random, nodesCount)] : []),
+  ];
+  // These replace drawn episodes, so that runs get no longer.
+  drawn.splice(1, directed.length);
+  for (const episode of directed) drawn.splice(random.between(0, drawn.length), 0, episode);
+  const episodes = drawn.map(afterDamage);
   const powerCuts = episodes
     .flatMap(({ faults, lasting }) => [...faults, ...(lasting ? [lasting] : [])])
     .filter(({ kind }) => powerCutKinds.includes(kind));
@@ -119,25 +155,62 @@ export function planOf(seed) {
       largeShare: random.pick([0, 0.01, 0.05]),
       transactorsCount: random.between(0, 2),
       transactionPauseMs: random.pick([500, 1500]),
+      hasSingleNodeReaders: random.chance(0.4),
+      workloads,
     },
     episodes,
   };
 }
 
-/** @param {Random} random @param {readonly FaultKind[]} kinds @param {number} nodesCount @returns {Episode} */
-function planEpisode(random, kinds, nodesCount) {
-  /** @param {FaultKind} kind @returns {Fault} */
-  const faultOf = (kind) => ({
+/** @param {Random} random @param {FaultKind} kind @param {number} nodesCount @returns {Fault} */
+function planFault(random, kind, nodesCount) {
+  return {
     kind,
     victim: random.chance(0.25) ? 'controller' : random.between(1, nodesCount),
     atMs: random.between(0, random.pick([20, 1000, 6000])),
     forMs: random.between(1, random.pick([300, 4000, 9000])),
     choice: random.between(0, 2 ** 31),
-  });
+  };
+}
+
+/** @param {Random} random @param {readonly Fault[]} faults @param {number} nodesCount @returns {Episode} */
+function planCoreEpisode(random, faults, nodesCount) {
+  const linkFaults = Array.from({ length: random.pick([1, 1, 2, 3]) }, () =>
+    planFault(random, oneOf(random, linkKinds), nodesCount),
+  );
+  return { faults: faults.filter(({ kind }) => !placementKinds.includes(kind)), linkFaults, startsHealthy: true };
+}
+
+/** A node crashes while it moves replicas between its drives. @param {Random} random @param {number} nodesCount @returns {Episode} */
+function planDriveMove(random, nodesCount) {
+  const move = { ...planFault(random, 'drain-drive', nodesCount), atMs: 400 };
+  const crash = planFault(random, random.pick(['kill', 'power-cut']), nodesCount);
+  const atMs = move.atMs + random.between(0, random.pick([50, 300, 1500]));
+  return { faults: [move, { ...crash, victim: move.victim, atMs }], startsHealthy: true };
+}
+
+/**
+ * Each node fails just before the previous one returns, so a replica that is behind becomes the only one left.
+ * @param {Random} random @param {number} nodesCount @returns {Episode}
+ */
+function planRollingFailure(random, nodesCount) {
+  const [first, stepMs] = [random.between(0, nodesCount - 1), random.between(6000, 10_000)];
+  const faults = [0, 1, 2].map((step) => ({
+    ...planFault(random, random.pick(['refuse', 'refuse', 'restart', 'kill', 'isolate-peers']), nodesCount),
+    victim: 1 + ((first + step) % nodesCount),
+    atMs: step * stepMs,
+    forMs: stepMs + 50,
+  }));
+  return { faults, startsHealthy: true };
+}
+
+/** @param {Random} random @param {readonly FaultKind[]} kinds @param {number} nodesCount @returns {Episode} */
+function planEpisode(random, kinds, nodesCount) {
   /** @param {readonly FaultKind[]} allowed @param {number} count */
   const someOf = (allowed, count) => {
     const enabled = kinds.filter((kind) => allowed.includes(kind));
-    const faults = enabled.length === 0 ? [] : Array.from({ length: count }, () => faultOf(oneOf(random, enabled)));
+    const faults =
+      enabled.length === 0 ? [] : Array.from({ length: count }, () => planFault(random, oneOf(random, enabled), nodesCount));
     // A majority of the clocks must be right.
     return faults.filter(({ kind }, index) => kind !== 'clock' || faults.findIndex((first) => first.kind === kind) === index);
   };
@@ -145,6 +218,7 @@ function planEpisode(random, kinds, nodesCount) {
   const besideDamage = mixedKinds.filter((kind) => !kindsWithoutDamage.includes(kind));
   if (damage.length > 0) return { faults: [...damage, ...someOf(besideDamage, random.between(0, 3))], startsHealthy: true };
   const faults = someOf(mixedKinds, random.between(1, random.pick([2, 6])));
+  if (nodesCount >= 3 && random.chance(0.1)) return planCoreEpisode(random, faults, nodesCount);
   const [lasting] = nodesCount >= 3 && random.chance(0.35) ? someOf(lastingKinds, 1) : [];
   if (lasting === undefined) return { faults, startsHealthy: random.chance(0.3) };
   return { faults: faults.filter(({ kind }) => kind !== 'clock' || lasting.kind !== 'clock'), lasting, startsHealthy: true };
@@ -174,9 +248,14 @@ export function* simplerPlans(plan) {
   for (const [index, episode] of episodes.entries()) {
     const { lasting, ...brief } = episode;
     if (lasting !== undefined) yield withEpisodes(episodes.with(index, brief));
+    const { linkFaults = [] } = episode;
+    for (const at of linkFaults.keys())
+      yield withEpisodes(episodes.with(index, { ...episode, linkFaults: linkFaults.toSpliced(at, 1) }));
     for (const at of episode.faults.keys())
       yield withEpisodes(episodes.with(index, { ...episode, faults: episode.faults.toSpliced(at, 1) }));
   }
+  for (const at of load.workloads.keys()) yield { ...plan, load: { ...load, workloads: load.workloads.toSpliced(at, 1) } };
+  if (load.hasSingleNodeReaders) yield { ...plan, load: { ...load, hasSingleNodeReaders: false } };
   if (load.transactorsCount > 0) yield { ...plan, load: { ...load, transactorsCount: 0 } };
   if (machines.preemptionChance > 0) yield { ...plan, machines: { ...machines, preemptionChance: 0 } };
   if (nodes.some(({ drivesCount }) => drivesCount > 1))

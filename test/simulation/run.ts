@@ -8,7 +8,8 @@ import { until } from '../../bench/load/cluster/until.js';
 import { Random } from '../fault/crash/kill/random.mjs';
 import { ledger, table } from '../support/transactions/workload.mjs';
 import { Clients } from './clients.js';
-import { inject, type Scene } from './faults.js';
+import { inject, injectBriefly, type Scene } from './faults.js';
+import { checkCore } from './liveness.js';
 import { SimulatedNode, uncleanRecoveryMs } from './nodes.js';
 import type { Episode, Plan } from './plan.mjs';
 import { compareReplicas } from './replicas.js';
@@ -101,6 +102,7 @@ class Run implements Scene {
       this.episodesCount += 1;
       this.report.note('FAULT', `episode ${this.episodesCount} starts`);
       await this.#runEpisode(episode);
+      if (this.report.violations.length > 0) return;
     }
     await this.#checkHealedCluster();
   }
@@ -119,26 +121,21 @@ class Run implements Scene {
 
   /** Waits until all clients are served and all replicas are in sync. */
   readonly awaitRecovery = async (): Promise<void> => {
-    await this.#awaitService('stuck');
+    await this.#awaitService('stuck', this.nodes);
     for (const send of this.pendingRequests.splice(0)) await this.waitFor(() => send().then(() => undefined));
     await this.waitFor(() => this.#findUnhealthy());
     this.report.note('CHECK', 'all clients are served, and all replicas are in sync');
   };
 
-  async #runEpisode({ faults, lasting }: Episode): Promise<void> {
+  async #runEpisode({ faults, lasting, linkFaults = [] }: Episode): Promise<void> {
+    if (linkFaults.length > 0) return checkCore(linkFaults, faults, this);
     const lastingStarted = lasting && inject(lasting, this, { isLasting: true });
-    await Promise.all(
-      faults.map(async (fault) => {
-        const heal = await inject(fault, this);
-        await sleep(fault.forMs);
-        await heal();
-      }),
-    );
+    await injectBriefly(faults, this);
     const heal = await lastingStarted;
     if (heal === undefined) return;
     // Full disks stop the producers, and nothing else.
     if (lasting?.kind === 'full-all') await this.#awaitDrainage();
-    else await this.#awaitService('unavailable');
+    else await this.#awaitService('unavailable', []);
     this.report.note('CHECK', `the clients are served in spite of ${lasting?.kind}`);
     await heal();
   }
@@ -150,12 +147,9 @@ class Run implements Scene {
     await this.waitFor(() => this.clients.findLaggingConsumer(ends) ?? findNewGroup(), 'unavailable');
   }
 
-  /** Waits until every producer is served everywhere, and the consumers and the group get that far. */
-  async #awaitService(violation: string): Promise<void> {
-    const [{ clients }, sinceMs] = [this, performance.now()];
-    await this.waitFor(() => clients.findWaitingProducer(sinceMs) ?? clients.transactions?.findStuck(sinceMs), violation);
-    const ends = clients.history.ends();
-    await this.waitFor(() => clients.findLaggingConsumer(ends) ?? clients.keyReaders.findWaiting(sinceMs), violation);
+  /** Waits until every kind of client is served. A client with one address counts only if that is one of `healthyNodes`. */
+  async #awaitService(violation: string, healthyNodes: readonly SimulatedNode[]): Promise<void> {
+    for (const { findWaiting } of this.clients.progressChecks(healthyNodes)) await this.waitFor(findWaiting, violation);
   }
 
   /** Returns why the cluster is unhealthy, if it is. With `isThorough`, the cluster is described even if a node is not ready. */
@@ -190,8 +184,10 @@ class Run implements Scene {
     );
     await this.waitFor(() => clients.findLaggingConsumer(clients.history.ends()));
     await clients.checkLogs();
+    for (const workload of clients.workloads) await this.waitFor(() => workload.findUnfinished?.(), 'undelivered');
     await this.waitFor(() => this.#findUnhealthy());
     const names = [...this.plan.topics.map(({ topic }) => topic), '__consumer_offsets'];
+    names.push(...clients.workloads.flatMap(({ topics }) => topics));
     if (clients.transactions !== undefined) names.push(ledger.topic, table.topic, '__transaction_state');
     const topics = await Promise.all(names.map((name) => client.admin.describeTopic(name)));
     for (const node of nodes) node.terminate();

@@ -9,6 +9,8 @@ import { simplerPlans } from './plan.mjs';
 
 /** A run takes seconds. This limit only ends one whose code loops without returning to the scheduler. */
 const runMsMax = 900_000;
+/** A run allocates many short-lived objects, and helper threads for collecting them only add CPU time. */
+const v8Flags = ['--min-semi-space-size=32', '--max-semi-space-size=32', '--single-threaded-gc'];
 const nothingCounted = { digest: 0, simulatedMs: 0, eventsCount: 0, cpuMs: 0, branches: {} };
 
 export class Simulator {
@@ -31,7 +33,7 @@ export class Simulator {
   run(plan, { printsTimeline = false } = {}) {
     // Source maps cost a second at the first exception, so only a replay has them.
     if (printsTimeline) this.restart();
-    const execArgv = [...process.execArgv, ...(printsTimeline ? ['--enable-source-maps'] : [])];
+    const execArgv = [...process.execArgv, ...v8Flags, ...(printsTimeline ? ['--enable-source-maps'] : [])];
     this.#child ??= fork(this.#bundle, { execArgv, stdio: ['ignore', 'pipe', 'pipe', 'ipc'] });
     const child = this.#child;
     let errors = '';

@@ -12,6 +12,10 @@ export interface LinkFault {
   matches(from: Host, to: Host): boolean;
   /** `reject` responds with a TCP reset. A number delays each packet by up to that many milliseconds. */
   readonly effect: 'drop' | 'reject' | number;
+  /** Only segments with more bytes than this are hit. A dropped segment blocks all later ones of its connection. */
+  readonly aboveSize?: number;
+  /** Only the connections that this host has dialled are hit. */
+  readonly dialler?: Host;
 }
 
 export interface NetworkSettings {
@@ -95,7 +99,10 @@ class End {
   #transmit(): void {
     const { peer } = this;
     const segment = this.#queue[0]?.segment as Segment;
-    const fate = network.fateOf(this.host, peer.host) ?? (segment === 'syn' ? network.fateOf(peer.host, this.host) : undefined);
+    const [size, dialler] = [typeof segment === 'string' ? 0 : segment.length, this.address === '' ? this.host : peer.host];
+    const fate =
+      network.fateOf(this.host, peer.host, size, dialler) ??
+      (segment === 'syn' ? network.fateOf(peer.host, this.host, size, dialler) : undefined);
     if (fate === 'drop') {
       const firstMs = segment === 'syn' ? retransmission.firstSynMs : retransmission.firstMs;
       this.#retryMs = Math.min(Math.max(firstMs, 2 * this.#retryMs), retransmission.maxMs);
@@ -148,6 +155,8 @@ class Network {
   /** Owns the packets in flight, which outlive their senders. */
   process!: Process;
   readonly faults = new Set<LinkFault>();
+  /** No fault applies between two of these hosts. */
+  readonly core = new Set<Host>();
   /** Several listeners share a port if their node has several threads. */
   readonly listeners = new Map<string, readonly Listener[]>();
   readonly nativeEnds = new Map<number, End>();
@@ -157,26 +166,40 @@ class Network {
   readonly #nativeListeners = new Map<number, () => void>();
 
   reset(hosts: readonly Host[], settings: NetworkSettings, seed: number): void {
-    for (const table of [this.faults, this.listeners, this.nativeEnds, this.#hosts, this.#ends, this.#nativeListeners])
+    for (const table of [this.faults, this.core, this.listeners, this.nativeEnds, this.#hosts, this.#ends, this.#nativeListeners])
       table.clear();
     socketPaths.clear();
     for (const host of hosts) this.#hosts.set(host.address, host);
     this.settings = settings;
     this.process = new Process('network', new Host(''), seed);
+    this.process.callsKernel = false;
     scheduler.onSocketNotice = (notice) => this.#onNotice(notice);
   }
 
   delayMs(from: Host, to: Host): number {
     let maxMs = from === to ? 0.01 : this.settings.latencyMs;
-    for (const fault of this.faults) if (typeof fault.effect === 'number' && fault.matches(from, to)) maxMs += fault.effect;
+    for (const fault of this.faults)
+      if (typeof fault.effect === 'number' && this.#applies(fault, from, to)) maxMs += fault.effect;
     return maxMs * (0.25 + 0.75 * this.process.random.next());
   }
 
-  fateOf(from: Host, to: Host): 'drop' | 'reject' | undefined {
+  fateOf(from: Host, to: Host, size: number, dialler: Host): 'drop' | 'reject' | undefined {
     if (!from.hasPower || !to.hasPower) return 'drop';
     if (from === to) return undefined;
-    for (const fault of this.faults) if (typeof fault.effect === 'string' && fault.matches(from, to)) return fault.effect;
+    for (const fault of this.faults) {
+      const hitsSegment = size > (fault.aboveSize ?? -1) && dialler === (fault.dialler ?? dialler);
+      if (typeof fault.effect === 'string' && hitsSegment && this.#applies(fault, from, to)) return fault.effect;
+    }
     return undefined;
+  }
+
+  /** Whether the link between two hosts has no fault in either direction. */
+  isIntact(a: Host, b: Host): boolean {
+    return ![...this.faults].some((fault) => this.#applies(fault, a, b) || this.#applies(fault, b, a));
+  }
+
+  #applies(fault: LinkFault, from: Host, to: Host): boolean {
+    return fault.matches(from, to) && !(this.core.has(from) && this.core.has(to));
   }
 
   /** Starts to connect the running process to HOST:PORT, or to HOST:PATH for a Unix socket. */

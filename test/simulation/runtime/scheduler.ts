@@ -56,6 +56,8 @@ export class Process {
   onOutput: (line: string) => void = () => undefined;
   onExit: (code: number) => void = () => undefined;
   isAlive = true;
+  /** False saves a call into the addon for each event. The process must then neither run native code nor end another. */
+  callsKernel = true;
   readonly #startedNs = scheduler.nowNs;
   /** The pending expiry of each native timer. Descriptor 0 stands for the disk. */
   readonly #timers = new Map<number, ScheduledEvent>();
@@ -185,7 +187,7 @@ class Scheduler {
 
   enter(process: Process): void {
     this.running = process;
-    kernel.enterProcess(process.id, process.host.disk, this.nowNs);
+    if (process.callsKernel) kernel.enterProcess(process.id, process.host.disk, this.nowNs);
   }
 
   /** Runs events until `isDone`, and then ends all processes. */
@@ -197,6 +199,7 @@ class Scheduler {
       const turn = () => {
         if (isDone()) {
           for (const process of this.processes) process.end();
+          this.enter(this.main);
           this.#finishEvent();
           return resolve();
         }
