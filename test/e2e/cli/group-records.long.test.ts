@@ -191,13 +191,13 @@ test('a resent dead letter has the key, value and headers of the original, and w
   const all = await resend('--from', 'beginning', '--execute', '--json');
   expect([all.status, ...jsonLinesOf(all.stdout)]).toMatchObject([
     1,
-    { isSent: false, problem: expect.stringContaining('only without its headers') },
+    { isSent: false, problem: expect.stringContaining('may be without its headers') },
     { isSent: true, offset: 2, hasHeaders: true },
     { isSent: false, problem: expect.stringContaining('does not read salaries-0') },
   ]);
   expect(await resend('--letter', '0:0', '--without-headers', '--execute')).toMatchObject({ status: 0 });
   expect(original?.headers).toHaveLength(3);
-  expect(await read(2)).toMatchObject([original, { key: 'trimmed', headers: [] }]);
+  expect(await read(2)).toMatchObject([original, { key: 'trimmed', headers: original?.headers }]);
   expect(await resend('--letter', '0:3')).toMatchObject({
     status: 1,
     stderr: expect.stringContaining('no dead letter of mailers at 0:3'),

@@ -47,6 +47,7 @@ test('under node and server kills, each call gets its own reply or a timeout, an
   }
   onTestFinished(async () => void (await Promise.all(callers.map(({ client }) => client.destroy()))));
   const servers = [startServer(startingAt(1)), startServer(startingAt(2))];
+  await backend.request({ topic: 'echo', value: '' }, { waitForServer: true, timeoutMs: patience.timeout });
 
   const problems: string[] = [];
   let [sentCount, timeoutsCount, isRunning] = [0, 0, true];

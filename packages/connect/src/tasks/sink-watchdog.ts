@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { StuckHandlers } from '@millrace/client/internal/core/group/stuck-handlers';
 import { systemClock } from '@millrace/common/clock';
+import { StuckHandlers } from '@millrace/common/stuck-handlers';
 import type { SinkConfig } from '../config/connector-config.js';
 import type { Attempt } from './context.js';
 
@@ -11,7 +11,7 @@ const setting = 'consumer.override.max.poll.interval.ms';
  * its partitions move. `close` is not watched: it runs after the consumer has closed, and the supervisor limits the wait for it.
  */
 export class SinkWatchdog {
-  readonly #calls: StuckHandlers<string, Error>;
+  readonly #calls: StuckHandlers<string>;
   readonly #signal: AbortSignal;
   /** The sink's method that is running. They run one at a time. */
   #method: string | undefined;
@@ -21,7 +21,7 @@ export class SinkWatchdog {
     const maxPollIntervalMs = config.sink[setting];
     const problem = `made no progress within ${setting} (${maxPollIntervalMs} ms); give slow calls a timeout, or raise that setting`;
     this.#signal = context.signal;
-    this.#calls = new StuckHandlers<string, Error>({
+    this.#calls = new StuckHandlers<string>({
       clock: systemClock,
       maxPollIntervalMs,
       errorOf: (method) => new Error(`the sink's ${method} ${problem}`),

@@ -2,16 +2,16 @@
 // callbacks are synchronous. If one of them never returns, the heartbeats stop too, and the group's session timeout moves the tasks.
 
 import { type Prepare, prepareOnly } from '@millrace/client';
-import { StuckHandlers } from '@millrace/client/internal/core/group/stuck-handlers';
 import { unlessAborted } from '@millrace/common/async';
 import { systemClock } from '@millrace/common/clock';
+import { StuckHandlers } from '@millrace/common/stuck-handlers';
 import type { WatchedCall } from '../contract.js';
 
-export type StuckCalls = StuckHandlers<WatchedCall, Error>;
+export type StuckCalls = StuckHandlers<WatchedCall>;
 
 export function watchCalls(maxPollIntervalMs: number, onStuck: (error: Error) => void): StuckCalls {
   const problem = `the call did not finish within maxPollIntervalMs (${maxPollIntervalMs} ms); give it a timeout, or raise the limit`;
-  return new StuckHandlers<WatchedCall, Error>({
+  return new StuckHandlers<WatchedCall>({
     clock: systemClock,
     maxPollIntervalMs,
     errorOf: (call) => call.errorOf(problem),

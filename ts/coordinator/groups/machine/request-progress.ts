@@ -158,22 +158,22 @@ const headerGrowthMax = 80;
 
 /**
  * The metadata is "requests OFFSET NEXT EPOCH OWNER", followed by " SERVER:GAP,GAP,…" for each server. A gap is the distance from the
- * previous offset in base 36. OFFSET repeats the committed offset, because a tool may move that and keep the metadata.
+ * previous offset in base 36, and is empty for 1. OFFSET repeats the committed offset, because a tool may move that and keep
+ * the metadata.
  */
 function encode({ next, ownerId, unfinished }: Progress): NextRequest & { readonly metadata: string } {
   const sorted = [...unfinished].sort(([a], [b]) => a - b);
   const offset = Math.min(next.offset, sorted[0]?.[0] ?? next.offset) as Offset;
   const byServer = new Map<string, number[]>();
   for (const [each, id] of sorted) appendTo(byServer, id, each);
-  const lists = Array.from(
-    byServer,
-    ([id, all]) => ` ${id}:${all.map((each, at) => (each - (all[at - 1] ?? offset)).toString(36))}`,
-  );
+  const lists = Array.from(byServer, ([id, all]) => ` ${id}:${all.map((each, at) => encodeGap(each - (all[at - 1] ?? offset)))}`);
   const metadata = `requests ${offset} ${next.offset} ${next.leaderEpoch ?? ''} ${ownerId}${lists.join('')}`;
   return { offset, leaderEpoch: offset === next.offset ? next.leaderEpoch : undefined, metadata };
 }
 
-const format = /^requests (\d+) (\d+) (\d{0,9}) (\w+)((?: \w*:[0-9a-z,]+)*)$/;
+const encodeGap = (gap: number) => (gap === 1 ? '' : gap.toString(36));
+
+const format = /^requests (\d+) (\d+) (\d{0,9}) (\w+)((?: \w*:[0-9a-z,]*)*)$/;
 
 /** Any client can commit any metadata. If it is not valid, nothing from the committed offset on has started. */
 function decode({ offset, leaderEpoch, metadata }: CommittedOffset): Progress {
@@ -185,7 +185,7 @@ function decode({ offset, leaderEpoch, metadata }: CommittedOffset): Progress {
     .map((list) => list.split(':'))) {
     let at: number = offset;
     for (const gap of gaps.split(',')) {
-      at += Number.parseInt(gap, 36);
+      at += Number.parseInt(gap || '1', 36);
       unfinished.set(at, id);
     }
   }

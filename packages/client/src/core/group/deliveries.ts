@@ -1,17 +1,17 @@
+import type { StuckHandlers } from '@millrace/common/stuck-handlers';
 import { partitionKey } from '@millrace/protocol/ids';
 import type { BatchRecord } from '@millrace/protocol/records/iterate';
 import { murmur2 } from '@millrace/protocol/records/murmur2';
 import { rawRecord, type StoredRecords } from '../consumer/batch.js';
 import type { Context } from '../context.js';
-import { handlerFailed } from '../errors.js';
+import { handlerFailed, type MillraceError } from '../errors.js';
 import { Lanes } from './lanes.js';
 import type { OwnedPartition, Work } from './owned-partition.js';
-import type { StuckHandlers } from './stuck-handlers.js';
 import { Yielder } from './yielder.js';
 
 export interface DeliveriesHost {
   readonly context: Context;
-  readonly stuckHandlers: StuckHandlers;
+  readonly stuckHandlers: StuckHandlers<Work, MillraceError>;
   /** Ends the membership if its lease is over, which drops its partitions. */
   checkLease(): void;
   /** Returns a promise if the lease must be renewed before more work starts. */

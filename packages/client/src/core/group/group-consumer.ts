@@ -1,4 +1,5 @@
 import { deferred } from '@millrace/common/async';
+import { StuckHandlers } from '@millrace/common/stuck-handlers';
 import { partitionKey } from '@millrace/protocol/ids';
 import type { Admin } from '../admin.js';
 import { aCount, checkArgument, checkOptions, checkRange, checkTopicName, partitionNumbers } from '../arguments.js';
@@ -26,9 +27,9 @@ import {
   runShape,
   splitGroupOptions,
 } from './options.js';
-import type { Commit, OwnedPartition } from './owned-partition.js';
+import type { Commit, OwnedPartition, Work } from './owned-partition.js';
 import { nameOf } from './ownership.js';
-import { StuckHandlers, stuckError, warn } from './stuck-handlers.js';
+import { stuckError, warn } from './stuck-handlers.js';
 
 export interface PartitionLag extends TopicPartition {
   /** The next offset to read. */
@@ -60,7 +61,7 @@ export class GroupConsumer<Key = Uint8Array | null, Value = Uint8Array | null> {
   readonly #offsets: OffsetLookup;
   readonly #deliveries: Deliveries;
   readonly #membership: Membership;
-  readonly #stuckHandlers: StuckHandlers;
+  readonly #stuckHandlers: StuckHandlers<Work, MillraceError>;
   readonly #maxBufferedBytes: number;
   readonly #reading = new Map<PartitionReader, OwnedPartition>();
   /** By topic. Pauses outlast rebalances. */

@@ -1,4 +1,5 @@
 import { deferred, sleep } from '@millrace/common/async';
+import { StuckHandlers } from '@millrace/common/stuck-handlers';
 import type { AcquiredPartition, AcquireResponse } from '@millrace/protocol/proto/generated/messages';
 import { type AcknowledgeType, shareLimits } from '@millrace/protocol/shares';
 import { checkOptions, checkRange, timerMsMax } from '../arguments.js';
@@ -21,7 +22,7 @@ import {
   toMillraceError,
 } from '../errors.js';
 import { checkMaxPollInterval, checkSessionTimeout, runShape } from '../group/options.js';
-import { overdueError, StuckHandlers, warn } from '../group/stuck-handlers.js';
+import { overdueError, warn } from '../group/stuck-handlers.js';
 import { Yielder } from '../group/yielder.js';
 import { expectTopics, type TopicCheck } from '../missing-topics.js';
 import { deserializersOf } from '../serde.js';
@@ -77,7 +78,7 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
   readonly #acknowledgements: Acknowledgements;
   readonly #retryDelayMs: number;
   readonly #maxPollIntervalMs: number;
-  readonly #stuckHandlers: StuckHandlers<Buffered>;
+  readonly #stuckHandlers: StuckHandlers<Buffered, MillraceError>;
   /** The record that was handed out last, while the application asks for no further one. */
   #awaited: Buffered | undefined;
   readonly #onClosed: () => void;
@@ -253,10 +254,10 @@ export class Queue<Key = Uint8Array | null, Value = Uint8Array | null> {
   }
 
   /** A member whose handlers are all stuck leaves the group, so that its partitions move. Its next `acquire` joins again. */
-  #watchForStuckHandlers(): StuckHandlers<Buffered> {
+  #watchForStuckHandlers(): StuckHandlers<Buffered, MillraceError> {
     const { group, onError = warn } = this.#options;
     const problem = `no further record was asked for within maxPollIntervalMs (${this.#maxPollIntervalMs} ms), so the queue leaves group '${group}' until one is`;
-    return new StuckHandlers<Buffered>({
+    return new StuckHandlers<Buffered, MillraceError>({
       clock: this.#context.clock,
       maxPollIntervalMs: this.#maxPollIntervalMs,
       errorOf: (source) => overdueError(rawOf(source), problem),
