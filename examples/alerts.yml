@@ -103,8 +103,15 @@ groups:
         annotations:
           summary: "A node has stopped, or the controller cannot reach it. See millrace cluster status."
           runbook: docs/OPERATING.md#millracenodefenced
+      - alert: MillraceLinkFailing
+        expr: max by (job, from, to) (millrace_cluster_failing_link) > 0
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Node {{ $labels.from }} cannot reach node {{ $labels.to }}, which is running. See millrace cluster status."
+          runbook: docs/OPERATING.md#millracelinkfailing
       - alert: MillraceIsrFlapping
-        expr: sum by (instance) (increase(millrace_shard_isr_shrinks_total[15m])) > 0
+        expr: sum by (instance) (increase(millrace_shard_isr_shrinks_total[15m]) - increase(millrace_shard_isr_stall_shrinks_total[15m])) > 0.5
         for: 1h
         labels: { severity: ticket }
         annotations:

@@ -263,7 +263,8 @@ test('the cluster alerts fire for lasting trouble, and not for a restart, a shor
   const ruleTest = {
     interval: '5m',
     input_series: [
-      ...inBoth('shard_isr_shrinks_total', '0+1x300', '0x297 5000x2'),
+      ...inBoth('shard_isr_shrinks_total', '0+1x300', '0+1x297 5000x2'),
+      ...inBoth('shard_isr_stall_shrinks_total', '0x300', '0+1x300'),
       ...inBoth('cluster_preferred_leader_imbalance', '3x300', '0x297 3x2'),
       ...inBoth('reassigning_partitions', '1x300', '0x100 8x199'),
       ...inBoth('damage_found_total', '0x297 1x2', '1x300'),
@@ -274,6 +275,7 @@ test('the cluster alerts fire for lasting trouble, and not for a restart, a shor
       ...inBoth('cluster_security_settings_differ', '1x300', '0x297 1x2'),
       ...inBoth('shard_open_transactions', '1x300', '20x300'),
       ...inBoth('transactions_open', '0x300', '5x300'),
+      series('cluster_failing_link{job="a", from="2", to="3"}', '1x300'),
       series('transaction_oldest_age_seconds{job="b"}', '30x300'),
       series('transaction_oldest_age_seconds{job="c"}', '0+300x300'),
     ],
@@ -283,6 +285,7 @@ test('the cluster alerts fire for lasting trouble, and not for a restart, a shor
         eval_time: '25h',
         exp_samples: [
           alert('IsrFlapping', 'instance="a"'),
+          alert('LinkFailing', 'job="a", from="2", to="3"'),
           alert('LeaderImbalance', 'job="a"'),
           alert('ReassignmentStuck', 'job="a"'),
           alert('DamageFound', 'job="a", instance="a"'),

@@ -10,7 +10,7 @@ let client: Client;
 
 const asText = { valueDeserializer: text.deserialize };
 const call = async (value: string, key?: string) =>
-  (await client.request({ topic: 'spring', key, value }, { ...asText, timeoutMs: 120_000 })).value;
+  (await client.request({ topic: 'spring', key, value }, { ...asText, timeoutMs: 120_000, waitForServer: true })).value;
 
 removeDirectoriesAfterwards();
 beforeAll(async () => {

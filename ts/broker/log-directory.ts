@@ -234,6 +234,7 @@ function openDirectory(
       segmentWritesMax: config['segment-writes-max'],
       segmentPreallocateMax: config['segment-preallocate-max'],
       checkpointIntervalMs: config['checkpoint-interval-ms'],
+      replicaStallMaxMs: config['replica.stall.time.max.ms'],
       replicaLagMaxMs: config['replica.lag.time.max.ms'],
       writesInline: config.peer === undefined,
     },

@@ -121,6 +121,7 @@ class TestLog implements MetadataLog {
 
   join = notAlone;
   guardVotes = notAlone;
+  addWitness = notAlone;
   entries = notAlone;
   foundWith = notAlone;
   forgetLeader = notAlone;

@@ -18,6 +18,7 @@ import { manualBalancing } from './balance/settings.js';
 import type { LocalUsage } from './balance/usage-collector.js';
 import { ControllerClient } from './controller/client.js';
 import { Controller } from './controller/controller.js';
+import { LinkMonitor } from './controller/link-monitor.js';
 import { LongestLogElections } from './controller/longest-log-elections.js';
 import type { ControllerSettings } from './controller/settings.js';
 import { TopicGrowth } from './controller/topic-growth.js';
@@ -51,6 +52,7 @@ import { QuorumRecovery, type RecoveryRequest } from './quorum/recovery.js';
 import { type RunIdentity, removedNode } from './quorum/run-identity.js';
 import { VoterDisks } from './quorum/voter-disks.js';
 import { nodeIdsOf } from './quorum/voters.js';
+import { Witness } from './quorum/witness.js';
 import type { MetadataLog } from './raft/host.js';
 import { MetadataReplica } from './raft/metadata-replica.js';
 import type { ViewChange } from './view.js';
@@ -162,6 +164,8 @@ export class ControlPlane {
   readonly #controller: Controller;
   readonly #elections: LongestLogElections;
   readonly #growth: TopicGrowth;
+  readonly #linkMonitor: LinkMonitor;
+  readonly #witness: Witness;
   readonly #client: ControllerClient;
   readonly #balancing: Balancing;
   readonly #registration: Registration;
@@ -214,7 +218,7 @@ export class ControlPlane {
       onRaftMessage: (link, message) => this.#step(link, message),
       onRequest: (...request) =>
         serveRequest(
-          { links, clock, controller, client, publications, balancing, recovery, time, logEnds, ...handlers },
+          { links, clock, controller, client, publications, balancing, recovery, witness, time, logEnds, ...handlers },
           ...request,
         ),
       onChange: () => {
@@ -317,6 +321,9 @@ export class ControlPlane {
       publisher,
       publications,
     });
+    this.#linkMonitor = new LinkMonitor({ replica, links, controller, onRecovered: () => balancing.restoreLeaders() });
+    const witness: Witness = new Witness(replica, links, clock);
+    this.#witness = witness;
     this.#campaigner = new Campaigner(raft, clock, timeouts);
     this.voterDisks = new VoterDisks(raft, links);
     this.#log = new ClusterLog(events, ticksIn(2 * timeouts.electionMs));
@@ -512,6 +519,10 @@ export class ControlPlane {
     if (this.#bootstrap.isMember) {
       this.#replica.raft.tick();
       this.#campaigner.tick();
+      this.#witness.tick();
+      const { log, description } = this.#options;
+      if (this.#phase === 'joining')
+        this.#witness.ask(description.hasStoppedCleanly === true, (member) => log.addWitness(member));
     }
     this.#bootstrap.tick(this.#phase === 'ready');
     this.#recovery.tick();
@@ -520,6 +531,7 @@ export class ControlPlane {
     this.#publications.tick();
     this.#elections.tick();
     this.#growth.tick();
+    this.#linkMonitor.tick();
     this.#review();
     this.#log.tick(this.#client.controller !== 0, this.obstacle, this.#links.failures);
   }

@@ -140,3 +140,13 @@ function worstPartitions(topics: readonly TopicRoute[]): ClusterStatus['unhealth
   }
   return found;
 }
+
+/** A sentence for each failing link. */
+export function linkProblems(nodes: Iterable<ClusterView['nodes'][number]>): readonly string[] {
+  return [...nodes].flatMap(({ nodeId, failingLinks = [] }) =>
+    failingLinks.map(({ to, dropsLargePackets }) => {
+      const rest = dropsLargePackets ? ' with large packets; check the MTU' : ', which is running; check the network';
+      return `node ${nodeId} cannot reach node ${to}${rest} between them`;
+    }),
+  );
+}

@@ -23,6 +23,13 @@ export interface DepartureRequest {
   readonly throttle?: number | undefined;
 }
 
+/** A node's connections to another running node do not work. */
+export interface FailingLink {
+  readonly to: number;
+  /** Connections open, but carry only small packets. */
+  readonly dropsLargePackets: boolean;
+}
+
 /** A registered node. Immutable: any change creates a new object. */
 export interface ClusterNode {
   readonly nodeId: number;
@@ -31,6 +38,8 @@ export interface ClusterNode {
   readonly state: NodeState;
   /** Set while the node is being drained or removed. */
   readonly departure?: Departure;
+  /** Absent if there are none. They outlast a restart. */
+  readonly failingLinks?: readonly FailingLink[];
   readonly rack: string | undefined;
   readonly shardsCount: number;
   /** The node's drives. Absent if the node has never had more than one data directory. */

@@ -34,6 +34,7 @@ export const metadataFeatures = {
   "listing a topic's groups": 8,
   'a key index on every replica': 9,
   'tracking servers and workers': 10,
+  'avoiding failing links': 10,
 } as const;
 
 export type MetadataFeature = keyof typeof metadataFeatures;

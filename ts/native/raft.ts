@@ -70,6 +70,10 @@ export class Consensus {
     this.#native.guardVotes(waitTicks);
   }
 
+  addWitness(member: number): void {
+    this.#native.addWitness(member);
+  }
+
   /** Call it before the first `processReady`. */
   setElectionTicks(ticks: number): void {
     const failure = this.#native.setElectionTicks(ticks);

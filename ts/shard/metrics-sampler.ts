@@ -21,6 +21,7 @@ const counted = [
   'nativeCalls',
   'readCopiedSize',
   'isrShrinks',
+  'isrStallShrinks',
   'isrExpands',
   'keyIndexRead',
   'keyIndexFailures',

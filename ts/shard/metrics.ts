@@ -38,6 +38,7 @@ export const shardMetrics = {
   partitions: gauge('shard_partitions', 'none', 'Partitions with a replica on this shard.'),
   heldAcks: gauge('shard_held_acks', 'none', 'Batches that are durable on this leader and wait for its followers.'),
   isrShrinks: counter('shard_isr_shrinks', 'none', 'Times that a partition led by this shard lost in-sync replicas.'),
+  isrStallShrinks: counter('shard_isr_stall_shrinks', 'none', 'The ISR shrinks that were for replica.stall.time.max.ms.'),
   isrExpands: counter('shard_isr_expands', 'none', 'Times that a partition led by this shard gained in-sync replicas.'),
   followerLagMax: gauge(
     'shard_follower_lag_max',

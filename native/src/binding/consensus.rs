@@ -259,6 +259,11 @@ impl BindingConsensus {
     }
 
     #[napi]
+    pub fn add_witness(&mut self, member: f64) {
+        guarded(|| self.open.iter_mut().for_each(|(consensus, _)| consensus.add_witness(member as u64)));
+    }
+
+    #[napi]
     pub fn forget_leader(&mut self) {
         guarded(|| self.open.iter_mut().for_each(|(consensus, _)| consensus.forget_leader()));
     }

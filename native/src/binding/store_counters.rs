@@ -31,6 +31,7 @@ pub struct BindingStoreCounters {
     /// Bytes read from files and copied out to JavaScript for sending.
     pub read_copied_size: f64,
     pub isr_shrinks: f64,
+    pub isr_stall_shrinks: f64,
     pub isr_expands: f64,
     /// Acknowledgements that currently wait for followers.
     pub held_acks: f64,
@@ -58,6 +59,7 @@ impl BindingStoreCounters {
             journal_size: exact(journal.bytes),
             journal_used: store.journal_used_share(),
             read_copied_size: exact(read_copied_size),
+            isr_stall_shrinks: exact(counters.isr_stall_shrinks),
             isr_shrinks: exact(counters.isr_shrinks),
             isr_expands: exact(counters.isr_expands),
             held_acks: exact(store.held_acks_count() as u64),

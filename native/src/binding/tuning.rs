@@ -22,6 +22,8 @@ pub struct BindingTuning {
     pub checkpoint_interval_ms: Option<u32>,
     /// How long a follower may stay behind before its leader takes it out of the in-sync replicas.
     pub replica_lag_max_ms: Option<u32>,
+    /// How long a follower may make no progress while another is ahead, before it leaves an ISR that can spare it. 0 is for ever.
+    pub replica_stall_max_ms: Option<u32>,
     /// Whether a shard's thread may do small buffered writes itself, which blocks it if the disk hangs. True by default.
     pub writes_inline: Option<bool>,
 }
@@ -43,6 +45,7 @@ impl BindingTuning {
             reserve_size_max: self.segment_preallocate_max.map_or(defaults.reserve_size_max, |size| size as u64),
             checkpoint_age_max_ms: self.checkpoint_interval_ms.map_or(defaults.checkpoint_age_max_ms, u64::from),
             replica_lag_max_ms: self.replica_lag_max_ms.map_or(defaults.replica_lag_max_ms, u64::from),
+            replica_stall_max_ms: self.replica_stall_max_ms.map_or(defaults.replica_stall_max_ms, u64::from),
             ..defaults
         }
         .clamped()

@@ -11,7 +11,11 @@ use std::collections::BTreeMap;
 
 /// The terms that a voter skips when it stops waiting. An absent voter may hold entries of terms that the others have forgotten,
 /// and Raft takes two entries with the same index and term for the same entry.
-pub const TERMS_SKIPPED: u64 = 100;
+const TERMS_SKIPPED: u64 = 100;
+/// With a witness no entry is lost, but a last vote may be. So few terms do not make the nodes doubt their leaders.
+const TERMS_SKIPPED_WITH_WITNESS: u64 = 10;
+/// A witness is relied on after this many ticks, in which a leader or the absent voters usually show up.
+const WITNESS_TICKS: u32 = 3;
 /// The wait stands still when no voter has asked for a vote for this many ticks.
 const SILENT_TICKS_MAX: u32 = 10;
 
@@ -24,11 +28,21 @@ pub struct VoteGuard {
     announced: BTreeMap<u64, LogEnd>,
     silent_ticks: u32,
     ticks_left: u32,
+    /// A voter that has every committed entry which this one may have lost, and the ticks for which it has been without a leader.
+    witness: Option<(u64, u32)>,
 }
 
 impl VoteGuard {
     pub fn new(wait_ticks: u32) -> Self {
-        Self { announced: BTreeMap::new(), silent_ticks: 0, ticks_left: wait_ticks }
+        Self { announced: BTreeMap::new(), silent_ticks: 0, ticks_left: wait_ticks.max(1), witness: None }
+    }
+
+    pub fn add_witness(&mut self, member: u64) {
+        self.witness.get_or_insert((member, 0));
+    }
+
+    pub fn is_over(&self) -> bool {
+        self.ticks_left == 0
     }
 
     /// Whether Raft may see the message. A granted pre-vote is withheld too, because this node would then vote for itself.
@@ -42,19 +56,29 @@ impl VoteGuard {
             MessageType::MsgRequestPreVoteResponse if !message.reject => own,
             _ => return true,
         };
-        // That many other voters include one of every majority that this node was ever part of.
-        let needed = (voters.len() + 1 - majority(voters)).min(voters.len().saturating_sub(1));
-        self.announced.len() >= needed && self.announced.values().all(|other| candidate >= *other)
+        let has_witness = self.witness.is_some_and(|(_, ticks)| ticks >= WITNESS_TICKS);
+        (has_witness || self.has_heard_enough(voters)) && self.announced.values().all(|other| candidate >= *other)
     }
 
-    /// Returns true when the wait is over. It runs only while a majority is present, which could otherwise elect a leader.
-    pub fn tick(&mut self, voters: &[u64]) -> bool {
+    /// That many other voters include one of every majority that this node was ever part of.
+    fn has_heard_enough(&self, voters: &[u64]) -> bool {
+        self.announced.len() >= (voters.len() + 1 - majority(voters)).min(voters.len().saturating_sub(1))
+    }
+
+    /// Returns the terms to skip now. The wait runs only while a majority is present, which could otherwise elect a leader.
+    pub fn tick(&mut self, voters: &[u64], has_leader: bool) -> Option<u64> {
         self.silent_ticks = self.silent_ticks.saturating_add(1);
         if self.announced.len() + 1 < majority(voters).max(2) || self.silent_ticks > SILENT_TICKS_MAX {
-            return false;
+            return None;
         }
-        self.ticks_left = self.ticks_left.saturating_sub(1);
-        self.ticks_left == 0
+        self.ticks_left -= 1;
+        if self.is_over() {
+            return Some(TERMS_SKIPPED);
+        }
+        let is_stuck = !has_leader && !self.has_heard_enough(voters);
+        let (_, ticks) = self.witness.as_mut().filter(|(member, _)| is_stuck && self.announced.contains_key(member))?;
+        *ticks += 1;
+        (*ticks == WITNESS_TICKS).then_some(TERMS_SKIPPED_WITH_WITNESS)
     }
 }
 

@@ -29,7 +29,7 @@ use crate::io::disk::task::block_on;
 use crate::io::{Io, IoError};
 use crate::storage::journal::metadata::{self, decode_records, MetadataError, MetadataJournal};
 use election::{ELECTION_TICKS, HEARTBEAT_TICKS};
-use lost_entries::{contradicted_entry, VoteGuard, TERMS_SKIPPED};
+use lost_entries::{contradicted_entry, VoteGuard};
 use members::node_of;
 use persistence::Persistence;
 use protobuf::Message as _;
@@ -345,6 +345,11 @@ impl Consensus {
         self.vote_guard = Some(VoteGuard::new(wait_ticks));
     }
 
+    /// Ends the wait for absent voters, because this voter has every committed entry that the disk may have lost.
+    pub fn add_witness(&mut self, member: u64) {
+        self.vote_guard.iter_mut().for_each(|guard| guard.add_witness(member));
+    }
+
     /// Forgets a leader whose process is known to be dead. Until a voter does, it ignores vote requests for a whole
     /// election timeout.
     pub fn forget_leader(&mut self) {
@@ -403,8 +408,11 @@ impl Consensus {
         let raft = &mut self.node.raft;
         if raft.state == StateRole::Leader {
             self.vote_guard = None;
-        } else if self.vote_guard.take_if(|guard| guard.tick(&self.members.voters)).is_some() {
-            raft.become_follower(raft.term + TERMS_SKIPPED, INVALID_ID);
+        } else if let Some(skipped) =
+            self.vote_guard.as_mut().and_then(|guard| guard.tick(&self.members.voters, raft.leader_id != INVALID_ID))
+        {
+            raft.become_follower(raft.term + skipped, INVALID_ID);
+            self.vote_guard.take_if(|guard| guard.is_over());
         }
         if self.node.raft.state == StateRole::Candidate {
             return;

@@ -45,6 +45,8 @@ pub struct StoreConfig {
     pub held_acks_max: usize,
     /// How long a follower may stay behind before it is proposed for removal from the ISR.
     pub replica_lag_max_ms: u64,
+    /// How long a follower may make no progress while another is ahead, before it leaves an ISR that can spare it. 0 is for ever.
+    pub replica_stall_max_ms: u64,
     /// When a checkpoint moves aborted transactions from memory to a file.
     pub aborted_spill: SpillLimits,
     /// A tick waits for computations on other threads. The simulator turns this on, so that its runs can be repeated.
@@ -74,6 +76,7 @@ impl Default for StoreConfig {
             needs_roles: false,
             held_acks_max: 1 << 18,
             replica_lag_max_ms: LAG_MAX_MS,
+            replica_stall_max_ms: 0,
             aborted_spill: SpillLimits::default(),
             awaits_computations: false,
             checks_invariants: false,

@@ -177,5 +177,6 @@ pub struct StoreCounters {
     pub read_ahead_bytes: u64,
     /// Committed changes that made the ISR of a partition led here smaller, and larger.
     pub isr_shrinks: u64,
+    pub isr_stall_shrinks: u64,
     pub isr_expands: u64,
 }

@@ -6,7 +6,7 @@ use super::environment::Environment;
 use super::handle_set::HandleSet;
 use super::log::partition::Partition;
 use super::partitions::Partitions;
-use super::replica::{AckFailure, AckResult, IsrProposal, NodeId, Replica, ReplicaStatus, Role, RoleAssignment, NO_NODE};
+use super::replica::{AckFailure, AckResult, IsrProposal, NodeId, Peers, Replica, ReplicaStatus, Role, RoleAssignment, NO_NODE};
 use super::rings::Rings;
 use super::types::{Ack, Acks, Offset};
 use super::{AppendError, Event, StoreError};
@@ -20,8 +20,7 @@ const SWEEP_LATE_MS: u64 = 1000;
 /// The state that the replicas of one shard share.
 #[derive(Default)]
 pub struct SharedReplicaState {
-    /// The unfenced nodes and their broker epochs.
-    active_nodes: Vec<(NodeId, u64)>,
+    pub peers: Peers,
     /// Partitions that serve consumers, and whose high watermark moved since events were last taken.
     pub advanced: HandleSet,
     /// Replicated partitions whose `ReplicaStatus` changed since replication last asked.
@@ -40,7 +39,7 @@ pub struct SharedReplicaState {
 /// The time at which `sweep` or a follower's log start is due.
 pub fn deadline_ms(env: &Environment) -> Option<u64> {
     let shared = &env.replicas;
-    let sweep = (!shared.timed.is_empty()).then_some(shared.sweep_ms);
+    let sweep = (!shared.timed.is_empty()).then_some(shared.sweep_ms).into_iter().chain(shared.peers.stalls.deadline_ms()).min();
     (!shared.log_starts_due.is_empty()).then_some(env.now.monotonic_ms).or(sweep)
 }
 
@@ -83,10 +82,13 @@ pub fn assign(
     if state.replica().is_replicated() {
         env.replicas.changed.insert(handle);
     }
+    let is_dropped = |node| state.replica().waits_for(node) && !assignment.isr.contains(&node);
+    let is_for_stall = assignment.replicas.iter().any(|&node| is_dropped(node) && env.replicas.peers.stalls.is_kept_out(node));
     state.replica_mut().lag_max_ms = env.config.replica_lag_max_ms;
     releasing(env, state, handle, |state, release| state.assign(node, assignment, now_ms, release));
     if let (false, Some(before), Some(after)) = (is_new_role, isr_before, state.replica().isr_count()) {
         env.counters.isr_shrinks += u64::from(after < before);
+        env.counters.isr_stall_shrinks += u64::from(after < before && is_for_stall);
         env.counters.isr_expands += u64::from(after > before);
     }
     if is_new_role {
@@ -100,8 +102,8 @@ pub fn assign(
 
 /// See `Store::set_active_nodes`.
 pub fn set_active_nodes(env: &mut Environment, partitions: &mut Partitions, nodes: &[(NodeId, u64)]) {
-    if env.replicas.active_nodes != nodes {
-        env.replicas.active_nodes = nodes.to_vec();
+    if env.replicas.peers.active != nodes {
+        env.replicas.peers.active = nodes.to_vec();
         partitions.iter_mut().for_each(|(handle, state)| propose(env, state, handle, false));
     }
 }
@@ -189,9 +191,15 @@ pub fn advance(env: &mut Environment, state: &mut Partition, handle: u32) {
     propose(env, state, handle, false);
 }
 
-/// Times out held acknowledgements, proposes to remove lagging followers and repeats pending proposals, if that is due.
+/// Times out held acknowledgements, proposes to remove lagging or stalled followers and repeats pending proposals, if due.
 pub fn sweep(env: &mut Environment, partitions: &mut Partitions) {
     let now_ms = env.now.monotonic_ms;
+    let trails = |node, handle| {
+        partitions.get(handle).is_some_and(|state| state.replica().trailing(state.log_ends()).any(|other| other == node))
+    };
+    if env.replicas.peers.stalls.check(now_ms, env.config.replica_stall_max_ms, trails) {
+        partitions.iter_mut().for_each(|(handle, state)| propose(env, state, handle, false));
+    }
     if env.replicas.timed.is_empty() || now_ms < env.replicas.sweep_ms {
         return;
     }
@@ -216,11 +224,15 @@ fn propose(env: &mut Environment, state: &mut Partition, handle: u32, may_remove
     if env.offline.is_some() || !state.lifecycle().is_readable() {
         return;
     }
-    if let Some(proposal) = state.replica_mut().propose(handle, &env.replicas.active_nodes, may_remove, env.now.monotonic_ms) {
+    if let Some(proposal) = state.replica_mut().propose(handle, &env.replicas.peers, may_remove, env.now.monotonic_ms) {
         if env.replicas.proposals.is_empty() {
             env.events.push(Event::IsrProposed);
         }
         env.replicas.proposals.insert(handle, proposal);
+    }
+    if env.config.replica_stall_max_ms > 0 {
+        let due_ms = env.now.monotonic_ms + env.config.replica_stall_max_ms;
+        state.replica().trailing(state.log_ends()).for_each(|node| env.replicas.peers.stalls.on_trailing(node, handle, due_ms));
     }
     start_timer(env, state.replica(), handle);
 }

@@ -188,7 +188,7 @@ export class DriveMonitor {
       resign: () => controlPlane().resign(),
       disconnectClients: (includesAccepted) => disconnectClients(clientPorts, includesAccepted),
       onChange: (state) => {
-        if (state === 'stalled' || state === 'failed-over') this.#spareMetadataLog(path);
+        if (state !== 'working' && state !== 'recovering') this.#spareMetadataLog(path);
         health.setDiskState(state);
       },
     });

@@ -2,8 +2,8 @@ import { backoffMs } from '@millrace/common/async';
 import type { Clock } from '@millrace/common/clock';
 import type { Image } from '../../cluster/metadata/image.js';
 
-/** The first disconnect comes after 10 to 20 s, when the other nodes have long elected new leaders. */
-const backoff = { initialMs: 20_000, maxMs: 40_000 };
+/** The first disconnect comes 2 to 4 s after the node counts as isolated, when the other nodes have elected new leaders. */
+const backoff = { initialMs: 4_000, maxMs: 40_000 };
 
 /** Whether another node may have taken over one of this node's partitions. If not, a disconnect would only harm its clients. */
 export function leadsReplicatedPartition({ topics }: Pick<Image, 'topics'>, nodeId: number): boolean {
@@ -18,7 +18,7 @@ export function leadsReplicatedPartition({ topics }: Pick<Image, 'topics'>, node
  * An isolated node does not learn that its partitions have new leaders. It keeps naming itself in Metadata responses, and its fetches
  * stay empty without an error. A disconnect is the one signal that makes every Kafka client request metadata from another broker.
  * The node still accepts connections, because the whole cluster may be without a controller. A client may therefore come back,
- * so the disconnect is repeated every 20 to 40 s.
+ * so the disconnect is repeated, at intervals that grow to 40 s.
  */
 export class ClientRedirector {
   readonly #clock: Pick<Clock, 'after'>;

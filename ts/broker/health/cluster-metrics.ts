@@ -23,6 +23,11 @@ export const clusterMetricDefinitions = {
     'Voters of the metadata quorum, by the state of their nodes. The controller needs a majority of them. See millrace cluster voters.',
     valuesOf('state', ['active', 'stopping', 'fenced']),
   ),
+  failingLink: gauge(
+    'cluster_failing_link',
+    'none',
+    '1 for each node that cannot reach another running node. The labels from and to have their IDs.',
+  ),
   isVoter: gauge('voter', 'none', '1 if this node is a voter of the metadata quorum, and 0 if it is a learner.'),
   offline: gauge('cluster_offline_partitions', 'none', 'Partitions in the whole cluster that have no leader to serve them.'),
   notOnPreferredLeader: gauge(
@@ -92,10 +97,14 @@ export function clusterMetrics(view: ClusterView, exceptionsCount = 0): readonly
     metric,
     samples: metric.series.map((labels) => ({ labels, value: counted.filter(({ state }) => state === labels['state']).length })),
   });
+  const failingLinks = nodes.flatMap(
+    (node) => node.failingLinks?.map(({ to }) => ({ from: `${node.nodeId}`, to: `${to}` })) ?? [],
+  );
   const voters = nodes.filter((node) => view.voters.includes(node.nodeId));
   return [
     byState(metrics.nodes, nodes),
     byState(metrics.voters, voters),
+    { metric: metrics.failingLink, samples: failingLinks.map((labels) => ({ labels, value: 1 })) },
     single(metrics.isVoter, Number(view.voters.includes(nodeId))),
     single(metrics.offline, all.offline),
     single(metrics.notOnPreferredLeader, all.notOnPreferredLeader),

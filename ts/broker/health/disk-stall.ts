@@ -8,13 +8,14 @@
 // partition that has a replica on it.
 //
 // While the disks of most voters stall too, no leader could change, and a report would only move leaderships once they are back.
+// The node then stays ready, or a load balancer would remove all nodes, until one probe has taken three timeouts: the disk is hung.
 
 import { constants, open } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '@millrace/common/clock';
 
 /** In `failed-over` the node rejects writes. In `recovering` it accepts them again, but its replicas stay out of service. */
-export type DiskState = 'working' | 'stalled' | 'failed-over' | 'recovering';
+export type DiskState = 'working' | 'stalled' | 'hung' | 'failed-over' | 'recovering';
 
 export interface DiskStallPorts {
   readonly clock: Pick<Clock, 'after'>;
@@ -35,6 +36,7 @@ export interface DiskStallPorts {
 
 /** Time is counted in polls, so that a process that was paused does not blame its disk. */
 const stalledPolls = 10;
+const hungPolls = 3 * stalledPolls;
 const slowPolls = 5;
 /**
  * Detects repeated short stalls. Of the last `count` polls, this many must have found the probe still waiting for the disk to
@@ -126,8 +128,9 @@ export class DiskStall {
   #nextState(): DiskState {
     const hasFailedOver = this.#state === 'failed-over' || this.#state === 'recovering';
     const isChronic = this.#recentWaitsCount >= recentPolls.stalled;
-    if (this.#probe.waitedPolls >= stalledPolls || isChronic || this.#ports.hasStalledShard())
-      return hasFailedOver || this.#quorumPolls > quorumPollsMin ? 'failed-over' : 'stalled';
+    const isHung = this.#probe.waitedPolls >= hungPolls || this.#ports.hasStalledShard();
+    if (this.#probe.waitedPolls >= stalledPolls || isChronic || isHung)
+      return hasFailedOver || this.#quorumPolls > quorumPollsMin ? 'failed-over' : isHung ? 'hung' : 'stalled';
     return hasFailedOver && this.#goodProbes < recoveredProbes ? 'recovering' : 'working';
   }
 

@@ -8,6 +8,7 @@ import type { DiskHeadroom } from './disk-watch.js';
 const stalledReason = 'the disk or a data thread has not responded within disk.stall.timeout.ms';
 const diskStateTexts: Readonly<Record<DiskState, string>> = {
   stalled: `${stalledReason}; this node keeps its partitions, because the disks of most voters are slow too`,
+  hung: `${stalledReason}, nor since; this node is not ready until it does`,
   'failed-over': `${stalledReason}; handing the disk's partitions to other nodes, and disconnecting this node's clients`,
   recovering: 'the disk responds again; its replicas will catch up if it keeps doing so',
   working: 'the disk works again',
@@ -36,12 +37,17 @@ export class DriveHealth {
 
   /** Everything that is wrong with the drive, for the operator. */
   get problems(): readonly string[] {
-    const stall = this.#diskState === 'stalled' ? stalledReason : undefined;
+    const stall = this.isStalled && this.#diskState !== 'failed-over' ? stalledReason : undefined;
     return [this.#storageFailure?.message, stall, this.#fullDisk?.message].filter((problem) => problem !== undefined);
   }
 
   get isStalled(): boolean {
-    return this.#diskState === 'stalled' || this.#diskState === 'failed-over';
+    return this.#diskState !== 'working' && this.#diskState !== 'recovering';
+  }
+
+  /** Whether writes succeed, however slowly. */
+  get isWritable(): boolean {
+    return this.rejection === undefined && this.#diskState !== 'hung';
   }
 
   /** Whether other nodes must take over the drive's partitions. One failed shard makes the whole drive reject writes. */

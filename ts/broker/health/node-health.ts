@@ -152,7 +152,7 @@ export class HealthMonitor {
     const reasons = [
       this.#waitingFor ?? (this.#isStarting ? 'the node is starting' : undefined),
       // A node is ready for as long as one of its drives works.
-      ...(healths.every(({ problems }) => problems.length > 0) ? healths.flatMap(({ problems }) => problems) : []),
+      ...(healths.every(({ isWritable }) => !isWritable) ? healths.flatMap(({ problems }) => problems) : []),
       this.#isIsolated ? isolatedReason : undefined,
       this.#isDraining ? 'shutting down' : undefined,
     ].filter((reason) => reason !== undefined);

@@ -68,7 +68,7 @@ function summary({ cluster, node }: StatusReport): string {
     lines.push(
       `${counted(notOnPreferredLeader, 'partition')} can return to the preferred leader: millrace cluster elect-leaders`,
     );
-  return `${[...lines, ...(cluster.driveProblems ?? []), ...clockLines].join('\n')}\n`;
+  return `${[...lines, ...(cluster.linkProblems ?? []), ...(cluster.driveProblems ?? []), ...clockLines].join('\n')}\n`;
 }
 
 function controllerLine({ controllerId, quorum }: ClusterStatus, nodeId: number): string {

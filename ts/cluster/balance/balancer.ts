@@ -63,7 +63,7 @@ export class Balancer {
     this.#ticks = isController() ? this.#ticks + 1 : 0;
     const isDue = (intervalMs: number | undefined) =>
       intervalMs !== undefined && this.#ticks > 0 && this.#ticks % Math.ceil(intervalMs / tickMs) === 0;
-    if (isDue(settings.leaderCheckMs) && !this.#isElecting) this.#restoreLeaders();
+    if (isDue(settings.leaderCheckMs)) this.restoreLeaders();
     if (isDue(settings.replicaCheckMs) && !this.#isChecking) this.#checkReplicas();
   }
 
@@ -72,14 +72,16 @@ export class Balancer {
     this.#rebalancer = undefined;
   }
 
-  #restoreLeaders(): void {
+  /** Gives partitions back to their preferred leaders, unless the settings leave that to the operator. */
+  restoreLeaders(): void {
+    if (this.#isElecting || this.#ports.settings.leaderCheckMs === undefined) return;
     this.#isElecting = true;
     this.#ports.controller.submit(restoreLeaders, ({ result }) => {
       const count = result.ok ? result.value : 0;
       this.#isElecting = false;
       this.#electedLeaders += count;
       if (count > 0) this.#ports.onLog({ level: 'info', fields: { count }, text: 'preferred leaders elected automatically' });
-      if (count === restoredLeadersMax) this.#restoreLeaders();
+      if (count === restoredLeadersMax) this.restoreLeaders();
     });
   }
 

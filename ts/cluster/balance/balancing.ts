@@ -57,6 +57,10 @@ export class Balancing {
     this.#balancer.review();
   }
 
+  restoreLeaders(): void {
+    this.#balancer.restoreLeaders();
+  }
+
   tick(): void {
     this.#balancer.tick();
     this.#drainer.tick();

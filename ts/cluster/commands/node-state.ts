@@ -2,6 +2,7 @@
 
 import { ok } from '@millrace/common/result';
 import type { NodeState } from '@millrace/protocol/admin/cluster-status';
+import type { FailingLink } from '../../model/cluster.js';
 import { array, boolean, object, partitionName, type TypeOf, typed } from '../../rpc/schema.js';
 import type { Image } from '../metadata/image.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
@@ -69,6 +70,23 @@ export function setDiskFull(image: Image, request: TypeOf<typeof diskState>): De
   const changes = new PartitionChanges(image);
   changes.changeReplicasOf(new Set([nodeId]), (draft) => draft.touch());
   return ok({ records: [{ type: 'node-disk-changed', nodeId, isFull }, ...changes.records], response: undefined });
+}
+
+/** Replaces the failing links of all nodes, and moves leaders away from them. Responds with whether a link has recovered. */
+export function setFailingLinks(image: Image, byNode: ReadonlyMap<number, readonly FailingLink[]>): Decision<boolean> {
+  const nodes = new Map(image.nodes);
+  const records: MetadataRecord[] = [];
+  let hasRecovered = false;
+  for (const [nodeId, node] of image.nodes) {
+    const [before = [], failingLinks = []] = [node.failingLinks, byNode.get(nodeId)];
+    if (JSON.stringify(before) === JSON.stringify(failingLinks)) continue;
+    hasRecovered ||= failingLinks.length < before.length;
+    nodes.set(nodeId, { ...node, failingLinks });
+    records.push({ type: 'node-links-set', nodeId, failingLinks });
+  }
+  const changes = new PartitionChanges({ ...image, nodes });
+  changes.avoidFailingLinks();
+  return ok({ records: [...records, ...changes.records], response: hasRecovered });
 }
 
 /** Takes a running node's replicas out of service, because their shard or their files have failed. Repeating it changes nothing. */

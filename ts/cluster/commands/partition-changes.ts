@@ -4,6 +4,7 @@ import { hasFeature } from '../../model/metadata-features.js';
 import { isReadOnlyEpoch, isReadOnlyTopic } from '../../model/read-only.js';
 import { shardsOfTopic } from '../assignments/shard-of.js';
 import type { Image, PartitionImage, TopicImage } from '../metadata/image.js';
+import { LinkFaults } from '../metadata/link-faults.js';
 import { partitionsRecord } from '../metadata/records/partitions.js';
 import type { MetadataRecord } from '../metadata/records/record.js';
 import { PartitionDraft } from './partition-rules.js';
@@ -56,12 +57,14 @@ class LeaderBalance {
 export class PartitionChanges {
   readonly #image: Image;
   readonly #balance: LeaderBalance;
+  readonly #linkFaults: LinkFaults;
   readonly #changed = new Map<TopicId, Map<number, PartitionImage>>();
 
   /** `image` must already have the nodes and topic defaults that will apply once the command is committed. */
   constructor(image: Image) {
     this.#image = image;
     this.#balance = new LeaderBalance(image);
+    this.#linkFaults = new LinkFaults(image.nodes);
   }
 
   /** A partition's state, including the changes so far. */
@@ -104,6 +107,13 @@ export class PartitionChanges {
     }
   }
 
+  /** Looks for a better leader wherever the leader has a failing link. */
+  avoidFailingLinks(): void {
+    for (const topic of this.#image.topics.values())
+      for (const [partition, { leader }] of topic.partitions.entries())
+        if (this.#linkFaults.cutFrom(leader).size > 0) this.#change(topic, partition, () => undefined);
+  }
+
   get records(): readonly MetadataRecord[] {
     return [...this.#changed].map(([topicId, states]) => {
       const changes = [...states].map(([partition, state]) => ({ partition, state }));
@@ -123,6 +133,7 @@ export class PartitionChanges {
       isReadOnly: isReadOnlyTopic(topic),
       stateOf: (nodeId) => nodes.get(nodeId)?.state,
       isLeaving: (nodeId) => nodes.get(nodeId)?.departure !== undefined,
+      linkFaults: this.#linkFaults,
       choose: (candidates) => this.#balance.choose(topic, partition, candidates),
     });
     edit(draft);

@@ -27,6 +27,7 @@ import { replicationFactorOf, requiredIsrCount } from '@millrace/protocol/admin/
 import { noNode } from '../../model/cluster.js';
 import { leaderEpochFrom } from '../../model/read-only.js';
 import type { PartitionImage } from '../metadata/image.js';
+import type { LinkFaults } from '../metadata/link-faults.js';
 import { areSameNodes } from '../metadata/partition-state.js';
 
 /** What the rules need to know about a partition's topic and cluster. */
@@ -40,6 +41,7 @@ export interface PartitionContext {
   stateOf(nodeId: number): NodeState | undefined;
   /** Whether the node is being drained or removed. It then leads only while no other in-sync replica can. */
   isLeaving(nodeId: number): boolean;
+  readonly linkFaults: LinkFaults;
   /** Chooses the new leader among one or more equally safe candidates. */
   choose(candidates: readonly number[]): number;
 }
@@ -158,10 +160,11 @@ export class PartitionDraft {
     }
   }
 
-  /** Moves the leadership to the preferred replica. Returns false if that replica is not in sync. */
+  /** Moves the leadership to the preferred replica. Returns false if that replica is not in sync, or is less fit to lead. */
   electPreferred(): boolean {
     const [preferred = noNode] = this.#next.replicas;
     if (!this.#electable(this.#next.isr).includes(preferred) || this.#context.isLeaving(preferred)) return false;
+    if (this.#unfitnessOf(preferred) > this.#unfitnessOf(this.#next.leader)) return false;
     this.#setLeader(preferred);
     return true;
   }
@@ -222,7 +225,7 @@ export class PartitionDraft {
     const next = this.#next;
     if (next.leader !== noNode) this.#handOver();
     if (next.leader === noNode) this.#electIfLeaderless();
-    this.#relieveLeavingLeader();
+    this.#relieveUnfitLeader();
     if (this.#doubting !== undefined && this.#doubting !== next.leader) {
       next.uncleanEpoch = next.leaderEpoch;
       this.touch();
@@ -293,12 +296,28 @@ export class PartitionDraft {
     else if (hasFailed && this.#context.allowsUncleanElection) this.electUnclean();
   }
 
-  /** The former leader stays in sync, because the partition needs its copy until another node has one. */
-  #relieveLeavingLeader(): void {
-    const { isLeaving } = this.#context;
-    if (!isLeaving(this.#next.leader)) return;
-    const successor = this.#choose(this.#next.isr.filter((nodeId) => !isLeaving(nodeId)));
-    if (successor !== undefined) this.#setLeader(successor);
+  /** The former leader stays in sync if it reaches the new one, because the partition needs its copy. */
+  #relieveUnfitLeader(): void {
+    const { linkFaults } = this.#context;
+    const { leader, isr, elr } = this.#next;
+    const unfitness = this.#unfitnessOf(leader);
+    if (unfitness === 0) return;
+    // A leader with failing links may have expelled the healthy followers.
+    const candidates = this.#electable([...isr, ...elr.filter((nodeId) => linkFaults.cutFrom(leader).has(nodeId))]);
+    const least = Math.min(...candidates.map((nodeId) => this.#unfitnessOf(nodeId)));
+    if (least >= unfitness) return;
+    const successor = this.#context.choose(candidates.filter((nodeId) => this.#unfitnessOf(nodeId) === least));
+    this.#elect(successor);
+    for (const nodeId of linkFaults.cutFrom(successor)) this.leaveIsr(nodeId);
+  }
+
+  /** From worst to least bad, a leader reaches too few replicas to commit, is to blame for failing links, or is leaving. */
+  #unfitnessOf(nodeId: number): number {
+    const { linkFaults, isLeaving, minInSyncReplicas } = this.#context;
+    const cut = linkFaults.cutFrom(nodeId);
+    const reachedCount = () => this.#electable(this.#next.replicas).filter((other) => !cut.has(other)).length;
+    const cannotCommit = cut.size > 0 && reachedCount() < requiredIsrCount(this.#next, minInSyncReplicas);
+    return 100 * Number(cannotCommit) + 10 * linkFaults.blameOf(nodeId) + Number(isLeaving(nodeId));
   }
 
   #electIfLeaderless(): void {

@@ -195,24 +195,24 @@ export function stayingNodes({ nodes }: Pick<Image, 'nodes'>): readonly NodeImag
 /** The nodes as shards and gateways see them, in order of their IDs. */
 export function clusterNodesOf({ nodes }: Image): readonly ClusterNode[] {
   return [...nodes.values()]
-    .map(
-      ({ nodeId, brokerEpoch, state, departure, rack, shardsCount, drives, version, metadataVersions, peer, gateway, kafka }) => {
-        return {
-          nodeId,
-          brokerEpoch,
-          state,
-          ...(departure && { departure }),
-          rack,
-          shardsCount,
-          ...(drives && { drives }),
-          version,
-          metadataVersions,
-          peer,
-          gateway,
-          kafka,
-        };
-      },
-    )
+    .map(({ departure, drives, failingLinks, ...node }) => {
+      const { nodeId, brokerEpoch, state, rack, shardsCount, version, metadataVersions, peer, gateway, kafka } = node;
+      return {
+        nodeId,
+        brokerEpoch,
+        state,
+        ...(departure && { departure }),
+        ...(failingLinks && { failingLinks }),
+        rack,
+        shardsCount,
+        ...(drives && { drives }),
+        version,
+        metadataVersions,
+        peer,
+        gateway,
+        kafka,
+      };
+    })
     .sort((a, b) => a.nodeId - b.nodeId);
 }
 

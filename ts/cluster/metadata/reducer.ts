@@ -26,6 +26,7 @@ import type {
   NodeConfigsSet,
   NodeDepartureSet,
   NodeDiskChanged,
+  NodeLinksSet,
   NodeRemoved,
   NodeStarted,
   NodeStateChanged,
@@ -153,6 +154,8 @@ export class Draft {
         return this.#setNodeState(record);
       case 'node-disk-changed':
         return this.#setDisk(record);
+      case 'node-links-set':
+        return this.#setLinks(record);
       case 'node-departure-set':
         return this.#setDeparture(record);
       case 'node-removed':
@@ -323,9 +326,19 @@ export class Draft {
   }
 
   #register(node: NodeImage): string | undefined {
-    const { brokerEpoch: known = 0, departure, drainThrottle, isDiskFull } = this.#image.nodes.get(node.nodeId) ?? {};
+    const {
+      brokerEpoch: known = 0,
+      departure,
+      drainThrottle,
+      isDiskFull,
+      failingLinks,
+    } = this.#image.nodes.get(node.nodeId) ?? {};
     if (node.brokerEpoch <= known) return `node ${node.nodeId} registers with broker epoch ${node.brokerEpoch} after ${known}`;
-    return this.#putNode({ ...withDeparture(node, departure, drainThrottle), ...(isDiskFull && { isDiskFull }) });
+    return this.#putNode({
+      ...withDeparture(node, departure, drainThrottle),
+      ...(isDiskFull && { isDiskFull }),
+      ...(failingLinks && { failingLinks }),
+    });
   }
 
   #setDisk({ nodeId, isFull }: NodeDiskChanged): string | undefined {
@@ -333,6 +346,13 @@ export class Draft {
     if (known === undefined) return `node ${nodeId} is not registered`;
     const { isDiskFull: _, ...node } = known;
     return this.#putNode(isFull ? { ...node, isDiskFull: true } : node);
+  }
+
+  #setLinks({ nodeId, failingLinks }: NodeLinksSet): string | undefined {
+    const known = this.#image.nodes.get(nodeId);
+    if (known === undefined) return `node ${nodeId} is not registered`;
+    const { failingLinks: _, ...node } = known;
+    return this.#putNode(failingLinks.length > 0 ? { ...node, failingLinks } : node);
   }
 
   #setDeparture({ nodeId, departure, throttle }: NodeDepartureSet): string | undefined {

@@ -33,11 +33,12 @@ export function snapshotRecords(image: Image): readonly MetadataRecord[] {
 }
 
 function nodeRecords(node: NodeImage): readonly MetadataRecord[] {
-  const { nodeId, startCount, brokerEpoch, departure, drainThrottle: throttle, drives } = node;
+  const { nodeId, startCount, brokerEpoch, departure, drainThrottle: throttle, drives, failingLinks } = node;
   return [
     brokerEpoch === 0 ? { type: 'node-known', nodeId, startCount } : { type: 'node-registered', node },
     ...(drives === undefined ? [] : [{ type: 'node-drives-set', nodeId, drives } as const]),
     ...(departure === undefined ? [] : [{ type: 'node-departure-set', nodeId, departure, throttle } as const]),
+    ...(failingLinks === undefined ? [] : [{ type: 'node-links-set', nodeId, failingLinks } as const]),
     ...(node.isDiskFull ? [{ type: 'node-disk-changed', nodeId, isFull: true } as const] : []),
   ];
 }

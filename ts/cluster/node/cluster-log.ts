@@ -1,5 +1,6 @@
 import { stackOfContained } from '@millrace/common/assert';
 import { noNode } from '../../model/cluster.js';
+import { linkProblems } from '../../model/cluster-health.js';
 import { policyDifferences } from '../../model/security/node-policies.js';
 import type { Image } from '../metadata/image.js';
 import type { Delta } from '../metadata/reducer.js';
@@ -84,6 +85,10 @@ export class ClusterLog {
   }
 
   #logNodeChanges({ before, after }: Delta): void {
+    const [known, problems] = [new Set(linkProblems(before.nodes.values())), linkProblems(after.nodes.values())];
+    for (const text of problems) if (!known.has(text)) this.#events.onLog({ level: 'warn', fields: {}, text });
+    if (known.size > 0 && problems.length === 0)
+      this.#events.onLog({ level: 'info', fields: {}, text: 'no link between running nodes is failing any more' });
     for (const { nodeId, brokerEpoch, state } of after.nodes.values()) {
       const previous = before.nodes.get(nodeId);
       const fields = { nodeId, brokerEpoch };

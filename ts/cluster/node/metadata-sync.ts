@@ -19,8 +19,23 @@ type Ports = Omit<StopCheckerPorts, 'nodeId'>;
 
 const votersWaitMs = 2000;
 
+/** Returns a `syncMetadata` whose callers share the next sync while one is running. */
+export function sharedMetadataSync(ports: Ports): () => Promise<Result<undefined, Failure>> {
+  let last: Promise<unknown> = Promise.resolve();
+  let next: Promise<Result<undefined, Failure>> | undefined;
+  const start = () => {
+    next = undefined;
+    return syncMetadata(ports);
+  };
+  return () => {
+    next ??= last.then(start, start);
+    last = next;
+    return next;
+  };
+}
+
 /** Resolves once this node's gateways have been sent every change that was committed before the call. */
-export async function syncMetadata(ports: Ports): Promise<Result<undefined, Failure>> {
+async function syncMetadata(ports: Ports): Promise<Result<undefined, Failure>> {
   const { result, index } = await new Promise<ControllerResponse<QuorumDescription>>((resolve) =>
     ports.client.call('describeQuorum', {}, resolve),
   );

@@ -31,12 +31,14 @@ import { type Balancing, rebalanceStatusCall } from '../balance/balancing.js';
 import { usageCall } from '../balance/usage-collector.js';
 import type { ControllerClient } from '../controller/client.js';
 import type { Controller, ControllerResponse } from '../controller/controller.js';
+import { linksCall } from '../controller/link-monitor.js';
 import { controllerRequestOf } from '../controller/requests.js';
 import { joinCall } from '../quorum/bootstrap.js';
 import type { ControlLink, NodeCall } from '../quorum/link.js';
 import type { ControlLinks } from '../quorum/links.js';
 import { type QuorumRecovery, recoverCall } from '../quorum/recovery.js';
 import { diskCall } from '../quorum/voter-disks.js';
+import { type Witness, witnessCall } from '../quorum/witness.js';
 import { type ClusterTime, timeCall } from './cluster-time.js';
 import type { Publications } from './publications.js';
 import { withDeadline } from './with-deadline.js';
@@ -49,6 +51,7 @@ export interface RequestServerPorts {
   readonly publications: Publications;
   readonly balancing: Balancing;
   readonly recovery: QuorumRecovery;
+  readonly witness: Witness;
   readonly time: ClusterTime | undefined;
   logEnds(names: readonly PartitionName[], done: (ends: readonly ReplicaLogEnd[]) => void): void;
   readonly lookUp: ((lookups: readonly LogLookup[], done: (results: readonly LookupResult[]) => void) => void) | undefined;
@@ -115,6 +118,8 @@ export const nodeCalls = [
   publishedCall,
   logEndsCall,
   diskCall,
+  linksCall,
+  witnessCall,
   settingsCall,
   usageCall,
   rebalanceStatusCall,
@@ -160,6 +165,8 @@ export function serveRequest(
     ) ||
     serves(logEndsCall, ports.logEnds) ||
     serves(diskCall, (_, done) => done({ isSlow: ports.isDiskSlow?.() === true })) ||
+    serves(linksCall, (_, done) => done(ports.links.report)) ||
+    serves(witnessCall, ({ hasStoppedCleanly }, done) => done(ports.witness.vouchesFor(link.peer, hasStoppedCleanly))) ||
     serves(settingsCall, (_, done) => done(ports.localSettings?.())) ||
     serves(usageCall, ({ detail }, done) => balancing.usage.report(detail, done)) ||
     serves(rebalanceStatusCall, (_, done) => done(balancing.status)) ||

@@ -1,9 +1,12 @@
 // One control connection between two nodes. Either end may send any frame, whichever of them dialled:
 //
-//   ping       0
+//   ping       0 · padding
 //   Raft       1 · the raft crate's protobuf message
 //   request    2 · JSON { id, name, body }
 //   response   3 · JSON { id, body }
+//
+// A path that drops only large packets, as with a wrong MTU, carries heartbeats but no records. Padded pings make it fail like a cut one.
+// Each end opens with such a ping, and sends nothing else until it has the other's. A second frame therefore proves both directions.
 
 import { PendingRequests } from '../../rpc/pending-requests.js';
 import { anything, type CallSchemas, count, matches, object, parseJson } from '../../rpc/schema.js';
@@ -14,6 +17,9 @@ const frameKinds = { ping: 0, raft: 1, request: 2, response: 3 } as const;
 
 /** A link that has sent nothing for a second sends a ping. */
 const idleTicksMax = 10;
+/** Larger than a jumbo frame. */
+const padding = new Uint8Array(9216);
+const paddedPingTicks = 20;
 /** Limit on unanswered requests in each direction. */
 const requestsMax = 4096;
 
@@ -38,6 +44,10 @@ export class ControlLink {
   readonly #events: ControlLinkEvents;
   readonly #requests = new PendingRequests<(body: unknown) => void>();
   #unansweredCount = 0;
+  /** The frames that wait for the other end's first one. The link closes if that takes a session timeout. */
+  #held: (readonly Uint8Array[])[] | undefined = [[Uint8Array.of(frameKinds.ping)]];
+  #isProven = false;
+  #ticks = 0;
   #idleTicks = 0;
   #silentTicks = 0;
   #isClosed = false;
@@ -46,6 +56,12 @@ export class ControlLink {
     this.peer = peer;
     this.#events = events;
     this.#channel = open({ onFrame: (frame) => this.#receive(frame), onClose: (reason) => this.close(reason) });
+    this.#channel.send(Uint8Array.of(frameKinds.ping), padding);
+  }
+
+  /** Whether large packets have passed in both directions. */
+  get isProven(): boolean {
+    return this.#isProven;
   }
 
   /** Ticks since the last frame arrived. */
@@ -74,6 +90,7 @@ export class ControlLink {
 
   tick(silentTicksMax: number): void {
     if (++this.#silentTicks >= silentTicksMax) this.close(`it has been silent for ${silentTicksMax * tickMs} ms`);
+    else if (++this.#ticks % paddedPingTicks === 0) this.#send(frameKinds.ping, padding);
     else if (++this.#idleTicks >= idleTicksMax) this.#send(frameKinds.ping);
   }
 
@@ -87,12 +104,18 @@ export class ControlLink {
 
   #send(kind: number, ...parts: readonly Uint8Array[]): void {
     this.#idleTicks = 0;
-    if (!this.#isClosed) this.#channel.send(Uint8Array.of(kind), ...parts);
+    if (this.#isClosed) return;
+    if (this.#held === undefined) this.#channel.send(Uint8Array.of(kind), ...parts);
+    else this.#held.push([Uint8Array.of(kind), ...parts]);
   }
 
   #receive(frame: Uint8Array): void {
     if (this.#isClosed) return;
     this.#silentTicks = 0;
+    const held = this.#held;
+    this.#held = undefined;
+    this.#isProven = held === undefined;
+    for (const parts of held ?? []) this.#channel.send(...parts);
     const [kind, rest] = [frame[0], frame.subarray(1)];
     if (kind === frameKinds.raft) this.#events.onRaftMessage(this, rest);
     else if (kind !== frameKinds.ping && !this.#receiveJson(kind, rest)) this.close('it sent a malformed frame');

@@ -1,5 +1,5 @@
 import type { Clock } from '@millrace/common/clock';
-import { noNode } from '../../model/cluster.js';
+import { type FailingLink, noNode } from '../../model/cluster.js';
 import type { HandshakeFailure } from '../../rpc/peer/handshake.js';
 import type { Hello, Rejection, Welcome } from '../../rpc/peer/hello.js';
 import type { NodeImage } from '../metadata/image.js';
@@ -21,12 +21,18 @@ const retryMinMs = 10;
 const retryMaxMs = 250;
 /** A link that has delivered a frame within 1.5 s proves that its run is alive. An idle one pings every second. */
 const aliveTicksMax = 15;
-const linksMax = 1024;
+const linksMax = 2048;
 
 export interface ControlLinksEvents extends Omit<ControlLinkEvents, 'onClose'> {
   knowledge(): ClusterKnowledge;
   /** A link has opened or closed, or an address has started or stopped refusing connections. */
   onChange(): void;
+}
+
+/** The other nodes, by whether the link that this node has dialled works. */
+export interface LinkReport {
+  readonly reached: readonly number[];
+  readonly failing: readonly FailingLink[];
 }
 
 /** An address that this node keeps a link to. */
@@ -41,11 +47,13 @@ interface Target {
   retryMs: number;
   /** Why the last dial failed. Cleared when a link to the node opens. */
   failure?: HandshakeFailure | undefined;
+  /** The last dial succeeded, but the padded pings did not pass. */
+  dropsLargePackets?: boolean;
 }
 
 /**
- * This node's control links. It dials every target that has no link, accepts links from other nodes, and knows which nodes
- * are alive, silent or dead. Two nodes that dial each other at the same time keep both links.
+ * This node's control links. It dials every target, accepts links from other nodes, and knows which nodes are alive, silent
+ * or dead. Two nodes have two links, because replication and forwarding need connections to open in both directions.
  */
 export class ControlLinks {
   /** A node that has been silent for this long is fenced, and its link is closed and dialled again. */
@@ -73,13 +81,11 @@ export class ControlLinks {
     return [...this.#links];
   }
 
-  /** The links to other members of this node's cluster. */
+  /** One link to each other member of this node's cluster. */
   get toMembers(): readonly ControlLink[] {
-    const { own } = this.#events.knowledge();
-    return this.all.filter(({ peer }) => areFellowMembers(own, peer));
+    return this.all.filter((link) => this.toMember(link.peer.memberId) === link);
   }
 
-  /** Whether the link is one of `toMembers`. */
   isToMember(link: ControlLink): boolean {
     return this.#links.has(link) && areFellowMembers(this.#events.knowledge().own, link.peer);
   }
@@ -95,7 +101,7 @@ export class ControlLinks {
   /** Ticks since the node's last frame, or `undefined` if it has never had a link as a member. */
   silentTicksOf(nodeId: number): number | undefined {
     const lastHeardTick = this.#lastHeardTicks.get(nodeId);
-    const open = this.#memberLinksTo(nodeId).map((link) => link.silentTicks);
+    const open = this.#memberLinksTo(nodeId).flatMap((link) => (link.isProven ? link.silentTicks : []));
     const all = lastHeardTick === undefined ? open : [...open, this.#ticks - lastHeardTick];
     return all.length === 0 ? undefined : Math.min(...all);
   }
@@ -120,6 +126,16 @@ export class ControlLinks {
     return [...this.#targets.values()].flatMap(({ address, nodeId, failure }) =>
       failure ? [{ address, nodeId, ...failure }] : [],
     );
+  }
+
+  get report(): LinkReport {
+    const targets = [...this.#targets.values()].filter(({ nodeId }) => nodeId !== noNode);
+    const works = ({ link }: Target) => link?.isProven === true && link.silentTicks < (2 * this.silentTicksMax) / 3;
+    const reached = new Set(targets.filter(works).map(({ nodeId }) => nodeId));
+    const failing = targets.flatMap(({ nodeId: to, dropsLargePackets = false }) =>
+      reached.has(to) ? [] : { to, dropsLargePackets },
+    );
+    return { reached: [...reached], failing };
   }
 
   /** Sets the addresses to keep links to, each with the node that is expected there. */
@@ -170,6 +186,10 @@ export class ControlLinks {
   tick(): void {
     this.#ticks += 1;
     for (const link of this.all) link.tick(this.silentTicksMax);
+    for (const target of this.#targets.values()) {
+      const { isProven = false, silentTicks = 0 } = target.link ?? {};
+      if (isProven || silentTicks >= aliveTicksMax) target.dropsLargePackets = !isProven;
+    }
   }
 
   close(): void {
@@ -201,7 +221,7 @@ export class ControlLinks {
 
   #remove(link: ControlLink): void {
     const { nodeId } = link.peer;
-    if (this.isToMember(link))
+    if (this.isToMember(link) && link.isProven)
       this.#lastHeardTicks.set(nodeId, Math.max(this.#lastHeardTicks.get(nodeId) ?? 0, this.#ticks - link.silentTicks));
     this.#links.delete(link);
     const remaining = this.#linksTo(nodeId).filter((other) => other !== link);
@@ -219,7 +239,7 @@ export class ControlLinks {
 
   #dial(target: Target): void {
     const { address, nodeId } = target;
-    const hasLink = target.link !== undefined || (nodeId !== noNode && this.toNode(nodeId) !== undefined);
+    const hasLink = target.link !== undefined;
     if (hasLink) target.retryMs = retryMinMs;
     if (hasLink || target.isBusy || this.#isClosed || this.#targets.get(address) !== target) return;
     target.isBusy = true;
@@ -248,6 +268,7 @@ export class ControlLinks {
   }
 
   #onDialFailed(target: Target, dialedAs: RunIdentity, failure: HandshakeFailure): void {
+    target.dropsLargePackets = false;
     if (!this.#isCurrent(dialedAs) || this.toNode(target.nodeId) !== undefined) return;
     const isNew = target.failure?.code !== failure.code;
     target.failure = failure;

@@ -21,6 +21,7 @@ export interface MetadataLog {
   setElectionTicks(ticks: number): void;
   campaign(): Failure | undefined;
   guardVotes(waitTicks: number): void;
+  addWitness(member: number): void;
   forgetLeader(): void;
   transferLeadership(member: number): void;
   propose(content: Uint8Array): Result<LogPosition, Failure>;

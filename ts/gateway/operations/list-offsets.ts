@@ -49,15 +49,28 @@ export interface ListedOffsets {
   readonly offsets: readonly { readonly partition: number; readonly result: Result<ListedOffset, Failure> }[];
 }
 
+interface ListRequest {
+  readonly topic: string;
+  readonly partitions: readonly number[];
+  readonly at: Start;
+  readonly isolation?: Isolation;
+}
+
 /**
- * Resolves a position to an offset in each requested partition of a topic. `done` is called once, possibly before this
- * returns.
+ * Resolves a position to an offset in each requested partition of a topic. An end includes every acknowledged write. `done` is
+ * called once, possibly before this returns.
  */
 export function listOffsets(
   leaders: Leaders,
-  request: { readonly topic: string; readonly partitions: readonly number[]; readonly at: Start; readonly isolation?: Isolation },
+  request: ListRequest,
   done: (result: Result<ListedOffsets, Failure>) => void,
 ): void {
+  const list = () => listInView(leaders, request, done);
+  if (request.at.at === 'end' || request.at.at === 'timestamp') leaders.readCurrent(list, done);
+  else list();
+}
+
+function listInView(leaders: Leaders, request: ListRequest, done: (result: Result<ListedOffsets, Failure>) => void): void {
   const topic = leaders.routing.topic(request.topic);
   if (topic === undefined) {
     done(failed({ error: 'unknown-topic' }));

@@ -6,6 +6,7 @@ import { noNode } from '../../model/cluster.js';
 import { isIsolated } from '../../model/cluster-health.js';
 import type { PartitionRoute, TopicRoute } from '../../model/ports.js';
 import type { Deadlines } from '../requests/deadlines.js';
+import { inRequest } from '../requests/queue.js';
 import { isAtFollower } from './follower-reads.js';
 import { isLeaderFailure, LeaderWaits, leaderWaitMs } from './leader-waits.js';
 import type { RoutedPartition, Routing } from './routing.js';
@@ -53,6 +54,11 @@ export const isViewCurrent: ViewCheck = () => undefined;
 const viewMayBeBehind: Failure = {
   error: 'offset-not-available',
   message: 'the position is not in the log that this node knows, and the node may lack the latest metadata',
+};
+const unconfirmed: Failure = {
+  error: 'leader-not-available',
+  message:
+    'the node cannot confirm who leads the partition, because it does not reach the controller; retry, or use another node',
 };
 /** How long `syncView` waits. A metadata sync normally takes two round trips. */
 const syncWaitMs = 1000;
@@ -129,14 +135,30 @@ export class Leaders {
 
   /** Waits briefly until the view includes every change that was committed before this call. */
   syncView(done: (isCurrent: boolean) => void): void {
+    if (isIsolated(this.routing.view)) done(false);
+    else this.#awaitSync(syncWaitMs, done);
+  }
+
+  /**
+   * Runs a read that promises every acknowledged write. A leader that is cut off does not know that it has a successor, so the view
+   * is synced first. All reads that arrive during one sync share the next.
+   */
+  readCurrent<T>(read: () => void, done: Done<T>): void {
+    this.#awaitSync(
+      leaderWaitMs,
+      inRequest((isSynced) => (isSynced ? read() : done(failed(unconfirmed)))),
+    );
+  }
+
+  #awaitSync(waitMs: number, done: (isSynced: boolean) => void): void {
     const { syncMark } = this;
     const resume = () => {
       if (this.viewCheck(syncMark)() !== undefined) return false;
       done(true);
       return true;
     };
-    const limit = { waitMs: syncWaitMs, size: 0, onExpired: () => done(false) };
-    if (isIsolated(this.routing.view) || (!resume() && this.reads.add('', { resume, limit }) === undefined)) done(false);
+    const limit = { waitMs, size: 0, onExpired: () => done(false) };
+    if (!resume() && this.reads.add('', { resume, limit }) === undefined) done(false);
   }
 
   readonly #startSync: ViewCheck = () => {

@@ -24,6 +24,12 @@ export const failureTimeoutSettings = {
     min: 1000,
     help: 'How long a follower may stay behind before it leaves the in-sync replicas. An acks=all write waits for twice this time at most.',
   },
+  'replica.stall.time.max.ms': {
+    ...timeout,
+    default: 100,
+    min: 0,
+    help: 'How long a follower may make no progress while another is ahead, before it leaves the in-sync replicas. A majority of the replicas and min.insync.replicas always stay. 0 turns this off.',
+  },
   'disk.stall.timeout.ms': {
     ...timeout,
     default: 5000,

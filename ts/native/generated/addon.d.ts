@@ -215,6 +215,7 @@ export interface BindingConsensus {
   members(): ReadonlyArray<ConsensusMember>
   join(member: number): Failure | null
   guardVotes(waitTicks: number): void
+  addWitness(member: number): void
   forgetLeader(): void
   transferLeadership(member: number): void
   step(from: number, message: Uint8Array): Failure | null
@@ -1361,6 +1362,8 @@ export interface LogTuning {
   readonly checkpointIntervalMs?: number
   /** How long a follower may stay behind before its leader takes it out of the in-sync replicas. */
   readonly replicaLagMaxMs?: number
+  /** How long a follower may make no progress while another is ahead, before it leaves an ISR that can spare it. 0 is for ever. */
+  readonly replicaStallMaxMs?: number
   /** Whether a shard's thread may do small buffered writes itself, which blocks it if the disk hangs. True by default. */
   readonly writesInline?: boolean
 }
@@ -1726,6 +1729,7 @@ export interface StoreCounters {
   /** Bytes read from files and copied out to JavaScript for sending. */
   readonly readCopiedSize: number
   readonly isrShrinks: number
+  readonly isrStallShrinks: number
   readonly isrExpands: number
   /** Acknowledgements that currently wait for followers. */
   readonly heldAcks: number

@@ -43,6 +43,19 @@ fn a_majority_that_has_crashed_waits_for_the_third_voter_and_elects_the_longest_
 }
 
 #[test]
+fn a_witness_ends_the_wait_and_is_elected_if_its_log_is_longer() {
+    let mut quorum = after_power_cut();
+    quorum.restart(0);
+    (quorum.0[0].is_reachable, quorum.0[2].is_reachable) = (true, false);
+    run(&mut quorum, 10);
+    assert!(quorum.leaders().is_empty());
+    quorum.0[1].consensus.add_witness(1);
+    run(&mut quorum, 10);
+    assert_eq!(quorum.leaders(), [0]);
+    assert!(quorum.0[0].consensus.state().term < 100);
+}
+
+#[test]
 fn the_wait_does_not_run_while_a_voter_is_alone() {
     let mut quorum = after_power_cut();
     quorum.0[2].is_reachable = false;

@@ -8,13 +8,16 @@
 //! other candidates when it accepts. A partition that is idle, or whose leader is dead, keeps them all (decision 0127).
 
 use super::held_acks::HeldAcks;
-use super::{NodeId, RoleAssignment};
+use super::{NodeId, Peers, RoleAssignment};
 use crate::storage::types::{Ack, Acks, Offset};
 
 /// The default for how long a follower may stay behind before it is proposed for removal from the ISR.
 pub const LAG_MAX_MS: u64 = 5000;
 /// A proposal has no response, so it is repeated at this interval until the partition epoch rises.
 pub const PROPOSAL_REPEAT_MS: u64 = 500;
+
+/// A stalled follower leaves all partitions that were written this recently at once, so that they share a metadata change.
+const RECENT_APPEND_MS: u64 = 5000;
 
 /// The log end that a follower has to reach, and the time at which the log ended there. Under steady appends a follower never
 /// reaches the current end, so it keeps up if it reaches each such target in time.
@@ -57,6 +60,7 @@ pub struct Leader {
     /// The log end at the election. Earlier leaders may have committed anything below it.
     pub epoch_start: Offset,
     log_end: Offset,
+    appended_ms: Option<u64>,
     min_in_sync_replicas: usize,
     lag_max_ms: u64,
     /// The controller may elect a replica that is not in the ISR.
@@ -73,6 +77,7 @@ impl Leader {
             node,
             epoch_start,
             log_end: epoch_start,
+            appended_ms: None,
             min_in_sync_replicas: 1,
             lag_max_ms,
             has_other_candidates: false,
@@ -164,9 +169,16 @@ impl Leader {
         counted.try_fold(durable_end, |lowest, follower| Some(lowest.min(follower.end?)))
     }
 
+    /// The connected in-sync followers that lack records which are durable both here and on another follower.
+    pub fn trailing(&self, durable_end: Offset) -> impl Iterator<Item = NodeId> + '_ {
+        let ahead = self.followers.iter().filter_map(|follower| follower.end).max().min(Some(durable_end));
+        let trails = move |follower: &&Progress| follower.is_in_isr && follower.end.is_some() && follower.end < ahead;
+        self.followers.iter().filter(trails).map(|follower| follower.node)
+    }
+
     pub fn on_append(&mut self, log_end: Offset, now_ms: u64) {
         assert!(self.log_end < log_end, "a leader's log only grows during its epoch");
-        self.log_end = log_end;
+        (self.log_end, self.appended_ms) = (log_end, Some(now_ms));
         for follower in &mut self.followers {
             follower.target.get_or_insert(Target { end: log_end, since_ms: now_ms });
         }
@@ -214,7 +226,7 @@ impl Leader {
     pub fn propose(
         &mut self,
         high_watermark: Offset,
-        active: &[(NodeId, u64)],
+        Peers { active, stalls }: &Peers,
         may_remove: bool,
         now_ms: u64,
     ) -> Option<Vec<(NodeId, u64)>> {
@@ -228,7 +240,18 @@ impl Leader {
         // A new leader's high watermark may be too low, so a follower needs the start of the epoch as well.
         let needed = high_watermark.max(self.epoch_start);
         let lag_max_ms = self.lag_max_ms;
+        let keeps_up = |follower: &&Progress| {
+            follower.is_in_isr
+                && follower.end.is_some()
+                && !stalls.is_stalled(follower.node)
+                && !follower.is_lagging(lag_max_ms, now_ms)
+        };
+        let (working_count, replicas_count) = (1 + self.followers.iter().filter(keeps_up).count(), 1 + self.followers.len());
+        let can_spare = working_count >= self.min_in_sync_replicas && 2 * working_count > replicas_count;
+        let is_busy = self.appended_ms.is_some_and(|appended_ms| now_ms < appended_ms + RECENT_APPEND_MS);
         let belongs = |follower: &Progress| match follower.is_in_isr {
+            true if can_spare && is_busy && stalls.is_stalled(follower.node) => false,
+            false if can_spare && stalls.is_kept_out(follower.node) => false,
             true => !(may_remove && follower.is_lagging(lag_max_ms, now_ms)),
             false => {
                 let is_active = || active.contains(&(follower.node, follower.broker_epoch));

@@ -11,6 +11,7 @@
 mod follower;
 mod held_acks;
 mod leader;
+mod stalls;
 #[cfg(test)]
 mod tests;
 
@@ -24,6 +25,14 @@ use leader::Leader;
 pub type NodeId = i32;
 /// The leader of a partition that is offline.
 pub const NO_NODE: NodeId = -1;
+
+/// What all leaders of a shard know about the other nodes.
+#[derive(Default)]
+pub struct Peers {
+    /// The unfenced nodes and their broker epochs.
+    pub active: Vec<(NodeId, u64)>,
+    pub stalls: stalls::Stalls,
+}
 
 /// The committed state of a partition, as the controller decided it. See `PartitionRole` in ts/model/replication.ts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -235,6 +244,11 @@ impl Replica {
         self.leader().into_iter().flat_map(Leader::followers)
     }
 
+    /// See `Leader::trailing`.
+    pub fn trailing(&self, log: LogEnds) -> impl Iterator<Item = NodeId> + '_ {
+        self.leader().into_iter().flat_map(move |leader| leader.trailing(log.durable))
+    }
+
     /// On a leader: whether the high watermark waits for this follower, which is in the ISR or proposed for it.
     #[must_use]
     pub fn waits_for(&self, node: NodeId) -> bool {
@@ -395,12 +409,11 @@ impl Replica {
         }
     }
 
-    /// Returns the ISR proposal to send now, if any. `active` lists the unfenced nodes with their broker epochs. Followers are
-    /// only removed if `may_remove` is set.
-    pub fn propose(&mut self, partition: u32, active: &[(NodeId, u64)], may_remove: bool, now_ms: u64) -> Option<IsrProposal> {
+    /// Returns the ISR proposal to send now, if any. Lagging followers are only removed if `may_remove` is set.
+    pub fn propose(&mut self, partition: u32, peers: &Peers, may_remove: bool, now_ms: u64) -> Option<IsrProposal> {
         match &mut self.state {
             State::Leader(leader) if !self.is_truncating => {
-                let isr = leader.propose(self.high_watermark, active, may_remove, now_ms)?;
+                let isr = leader.propose(self.high_watermark, peers, may_remove, now_ms)?;
                 Some(IsrProposal { partition, leader_epoch: self.leader_epoch, partition_epoch: self.partition_epoch, isr })
             }
             _ => None,

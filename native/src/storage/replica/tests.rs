@@ -10,7 +10,7 @@ struct Harness {
     replica: Replica,
     role: RoleAssignment,
     log: LogEnds,
-    active: Vec<(NodeId, u64)>,
+    peers: Peers,
     now_ms: u64,
     /// The end of each released batch, with its outcome.
     released: Vec<(u64, AckResult)>,
@@ -34,7 +34,7 @@ impl Harness {
             replica: Replica::without_role(Offset(0), true),
             role,
             log: LogEnds { durable: Offset(end), appended: Offset(end) },
-            active: vec![(2, BROKER_EPOCH), (3, BROKER_EPOCH)],
+            peers: Peers { active: vec![(2, BROKER_EPOCH), (3, BROKER_EPOCH)], ..Peers::default() },
             now_ms: 0,
             released: Vec::new(),
         };
@@ -96,7 +96,7 @@ impl Harness {
     fn sweep_after(&mut self, ms: u64) -> Option<Vec<NodeId>> {
         self.now_ms += ms;
         self.replica.sweep(self.log, self.now_ms, |ack, result| self.released.push((ack.next.0, result)));
-        let proposal = self.replica.propose(0, &self.active, true, self.now_ms)?;
+        let proposal = self.replica.propose(0, &self.peers, true, self.now_ms)?;
         assert_eq!(proposal.partition_epoch, self.role.partition_epoch);
         Some(proposal.isr.iter().map(|(node, _)| *node).collect())
     }
@@ -131,7 +131,7 @@ fn reports_from_another_epoch_or_beyond_the_log_end_are_ignored() {
 fn proposed_addition_holds_back_the_high_watermark_until_it_is_settled() {
     let mut leader = Harness::elected(&[1, 2], 0);
     leader.report(3, 0);
-    let proposal = leader.replica.propose(9, &leader.active, false, 0).expect("node 3 has caught up");
+    let proposal = leader.replica.propose(9, &leader.peers, false, 0).expect("node 3 has caught up");
     assert_eq!((proposal.partition, proposal.isr), (9, vec![(1, 0), (2, 0), (3, BROKER_EPOCH)]));
     leader.write();
     leader.report(2, 1);
@@ -148,10 +148,10 @@ fn follower_joins_only_at_the_start_of_the_epoch_and_in_its_current_broker_epoch
     let mut leader = Harness::elected(&[1, 2], 5);
     leader.report(3, 4);
     assert_eq!(leader.sweep_after(0), None, "the previous leader may have committed all five records");
-    leader.active = vec![(2, BROKER_EPOCH), (3, BROKER_EPOCH + 1)];
+    leader.peers.active = vec![(2, BROKER_EPOCH), (3, BROKER_EPOCH + 1)];
     leader.report(3, 5);
     assert_eq!(leader.sweep_after(0), None, "node 3 has restarted since it reported");
-    leader.active = vec![(3, BROKER_EPOCH)];
+    leader.peers.active = vec![(3, BROKER_EPOCH)];
     assert_eq!(leader.sweep_after(0), Some(vec![1, 2, 3]));
 }
 
@@ -346,14 +346,14 @@ fn a_leader_with_other_candidates_commits_nothing_and_asks_to_drop_them_only_onc
     for (elr, last_known_elr) in [(vec![3], vec![]), (vec![], vec![3])] {
         let mut harness = Harness::elected(&[1, 2], 0);
         harness.assign(RoleAssignment { elr, last_known_elr, partition_epoch: 1, ..harness.role.clone() });
-        assert_eq!(harness.replica.propose(0, &harness.active, true, 0), None);
+        assert_eq!(harness.replica.propose(0, &harness.peers, true, 0), None);
 
         harness.append();
         harness.sync_one();
         harness.replica.on_follower_progress(4, (2, BROKER_EPOCH), Offset(1), harness.log, 0);
         harness.advance();
         assert_eq!((harness.replica.high_watermark(), harness.released.len()), (Offset(0), 0));
-        let proposal = harness.replica.propose(0, &harness.active, false, 0);
+        let proposal = harness.replica.propose(0, &harness.peers, false, 0);
         assert_eq!(proposal.map(|proposal| proposal.isr), Some(vec![(1, 0), (2, 0)]));
 
         harness.assign(RoleAssignment { elr: vec![], last_known_elr: vec![], partition_epoch: 2, ..harness.role.clone() });

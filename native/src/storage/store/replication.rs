@@ -84,6 +84,9 @@ impl Store {
     ) {
         let Some(state) = self.partitions.get_mut(partition) else { return };
         let (log, now_ms) = (state.log_ends(), self.env.now.monotonic_ms);
+        if state.replica().followers().any(|(follower, end)| follower == node && end < Some(durable_end)) {
+            self.env.replicas.peers.stalls.on_progress(node, now_ms);
+        }
         state.replica_mut().on_follower_progress(leader_epoch, (node, broker_epoch), durable_end, log, now_ms);
         roles::on_follower_changed(&mut self.env, state, partition);
     }

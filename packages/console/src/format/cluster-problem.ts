@@ -21,7 +21,7 @@ export function scrubTotal(nodes: readonly NodeScrubStatus[], key: 'damagedCount
 
 /** The cluster's problems in a few words each, the most serious first. `reportedDrives` has those of all nodes that responded. */
 export function clusterProblems(
-  { controllerId, nodes, counts, clocks, driveProblems = [] }: ClusterStatus,
+  { controllerId, nodes, counts, clocks, driveProblems = [], linkProblems = [] }: ClusterStatus,
   scrubs: readonly NodeScrubStatus[] = [],
   reportedDrives?: readonly DriveForecast[],
 ): readonly ClusterProblem[] {
@@ -42,6 +42,8 @@ export function clusterProblems(
   ))
     add('bad', 'MillraceProduceBlocked', `Node ${nodeId} rejecting writes`, problem);
   if (droppedCount > 0) add('warning', 'MillraceRecordsDropped', `${counted(droppedCount, 'file')} of dropped records`);
+  if (linkProblems.length > 0)
+    add('warning', 'MillraceLinkFailing', `${counted(linkProblems.length, 'link')} failing`, linkProblems.join('; '));
   if (down.length > 0) add('warning', 'MillraceNodeFenced', `${counted(down.length, 'node')} down`, down.join(', '));
   const silent = nodes.filter(
     ({ nodeId, state }) => state !== 'fenced' && reportedDrives?.every((drive) => drive.nodeId !== nodeId),

@@ -50,6 +50,16 @@ function DamagedReplicas({ nodes }: { readonly nodes: readonly NodeScrubStatus[]
   );
 }
 
+function LinkProblems({ status: { linkProblems = [] } }: { readonly status: ClusterStatus }) {
+  if (linkProblems.length === 0) return null;
+  return (
+    <div class="banner" role="alert">
+      <strong>Links between nodes are failing, and leaders avoid them:</strong>
+      {linkProblems.map((problem) => <div key={problem}>{problem}</div>)}
+    </div>
+  );
+}
+
 function DroppedRecords({ nodes }: { readonly nodes: readonly NodeScrubStatus[] }) {
   const rows = nodes.flatMap(({ nodeId, status }) => (status?.dropped ?? []).map((file) => ({ nodeId, ...file })));
   if (rows.length === 0) return null;
@@ -112,6 +122,7 @@ export function ClusterView() {
         <>
           {status.value.controllerId === 0 && <NoController />}
           <Clocks status={status.value} />
+          <LinkProblems status={status.value} />
           <DriveProblems problems={status.value.driveProblems} />
           <Facts status={status.value} />
           <Nodes status={status.value} monitor={monitor} onDrain={onDrain} />

@@ -1,6 +1,7 @@
 // The metadata records of nodes.
 
 import type { Departure, NodeState } from '@millrace/protocol/admin/cluster-status';
+import type { FailingLink } from '../../../model/cluster.js';
 import type { NodeConfigs } from '../../../model/config/node-configs.js';
 import type { NodeImage } from '../image.js';
 import { BadField, type FieldReader, type FieldWriter, type Kind } from './fields.js';
@@ -140,6 +141,29 @@ export const nodeDiskChanged: Kind<NodeDiskChanged> = {
     const [nodeId, code] = [fields.u32(), fields.u8()];
     if (code > 1) throw new BadField(`unknown disk state ${code}`);
     return { type: 'node-disk-changed', nodeId, isFull: code === 1 };
+  },
+};
+
+/** Replaces a node's failing links. Layout: node u32 · count u32 · other node u32 and drops large packets u8 per link. */
+export interface NodeLinksSet {
+  readonly type: 'node-links-set';
+  readonly nodeId: number;
+  readonly failingLinks: readonly FailingLink[];
+}
+
+export const nodeLinksSet: Kind<NodeLinksSet> = {
+  kind: 43,
+  encode({ nodeId, failingLinks }, fields) {
+    fields.u32(nodeId).u32(failingLinks.length);
+    for (const { to, dropsLargePackets } of failingLinks) fields.u32(to).u8(Number(dropsLargePackets));
+  },
+  decode(fields) {
+    const decodeLink = () => {
+      const [to, code] = [fields.u32(), fields.u8()];
+      if (code > 1) throw new BadField(`unknown link state ${code}`);
+      return { to, dropsLargePackets: code === 1 };
+    };
+    return { type: 'node-links-set', nodeId: fields.u32(), failingLinks: fields.list(decodeLink) };
   },
 };
 

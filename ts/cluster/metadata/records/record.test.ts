@@ -68,6 +68,7 @@ const examples: Readonly<Record<string, MetadataRecord>> = {
   'node-state-changed': { type: 'node-state-changed', nodeId: 2, brokerEpoch: 7, state: 'fenced' },
   'node-departure-set': { type: 'node-departure-set', nodeId: 2, departure: 'removing', throttle: 2 ** 33 },
   'node-disk-changed': { type: 'node-disk-changed', nodeId: 2, isFull: true },
+  'node-links-set': { type: 'node-links-set', nodeId: 2, failingLinks: [{ to: 3, dropsLargePackets: true }] },
   'node-removed': { type: 'node-removed', nodeId: 2, brokerEpoch: 7 },
   'recovery-set': {
     type: 'recovery-set',

@@ -31,6 +31,7 @@ import {
   type NodeDepartureSet,
   type NodeDiskChanged,
   type NodeKnown,
+  type NodeLinksSet,
   type NodeRegistered,
   type NodeRemoved,
   type NodeStarted,
@@ -39,6 +40,7 @@ import {
   nodeDepartureSet,
   nodeDiskChanged,
   nodeKnown,
+  nodeLinksSet,
   nodeRegistered,
   nodeRemoved,
   nodeStarted,
@@ -89,6 +91,7 @@ export type MetadataRecord =
   | NodeStateChanged
   | NodeDepartureSet
   | NodeDiskChanged
+  | NodeLinksSet
   | NodeDrivesSet
   | ReplicaDrivesSet
   | NodeRemoved
@@ -123,6 +126,7 @@ const kinds: { readonly [T in MetadataRecord['type']]: KindOf<T> } = {
   'node-state-changed': nodeStateChanged,
   'node-departure-set': nodeDepartureSet,
   'node-disk-changed': nodeDiskChanged,
+  'node-links-set': nodeLinksSet,
   'node-drives-set': nodeDrivesSet,
   'replica-drives-set': replicaDrivesSet,
   'node-removed': nodeRemoved,
@@ -145,7 +149,7 @@ const byKind: ReadonlyMap<number, Kind<MetadataRecord>> = new Map(
 );
 
 /** The highest kind that each metadata version has, from version 1. Higher kinds belong to the version after the last. */
-const lastKinds = [16, 18, 27, 27, 30, 30, 30, 41];
+const lastKinds = [16, 18, 27, 27, 30, 30, 30, 41, 42];
 
 /** The lowest metadata version in which the record may be written. */
 export function metadataVersionOf({ type }: MetadataRecord): number {

@@ -1,7 +1,7 @@
 import { ok } from '@millrace/common/result';
 import { actions } from '@millrace/protocol/security/actions';
 import type { DepartureRequest } from '../../../model/cluster.js';
-import { driveProblems, isIsolated } from '../../../model/cluster-health.js';
+import { driveProblems, isIsolated, linkProblems } from '../../../model/cluster-health.js';
 import { withGatewaysFor } from '../../../model/config/listeners.js';
 import { describeDrive } from '../../../model/drives.js';
 import { clusterVersions } from '../../../model/metadata-features.js';
@@ -24,7 +24,9 @@ const ifAny = (driveProblems: readonly string[]) => (driveProblems.length > 0 ? 
 export const clusterHandlers = {
   async describeCluster(_, { operations, access, transport }) {
     const cluster = visibleCluster(access, await describeCluster(operations));
-    const problems = ifAny(driveProblems(operations.routing.view));
+    const { view } = operations.routing;
+    const links = linkProblems(view.nodes);
+    const problems = { ...ifAny(driveProblems(view)), ...(links.length > 0 && { linkProblems: links }) };
     return ok({ ...cluster, nodes: withGatewaysFor(transport, cluster.nodes), clocks: operations.node.clocks(), ...problems });
   },
   describeVersions: (_, { operations }) => ok(clusterVersions(operations.routing.view)),

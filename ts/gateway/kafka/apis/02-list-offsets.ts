@@ -12,7 +12,7 @@ import { visibleEndOf } from '../../partitions/isolation.js';
 import type { RoutedPartition } from '../../partitions/routing.js';
 import { eachAllowedPartition } from './each-partition.js';
 import { apiHandler, codeOf, consumerCodeOf, isolationOf, type RequestContext } from './handler.js';
-import { findLed } from './leadership.js';
+import { confirmLeadership, findLed, mayHaveSuccessor, notLeader } from './leadership.js';
 
 type Request = Decoded<typeof listOffsets.request.fields>;
 type PartitionRequest = Request['topics'][number]['partitions'][number];
@@ -78,6 +78,18 @@ function find(
     return;
   }
   const routed = found.value;
+  const dependsOnEnd = timestamp >= latest || timestamp === maxTimestamp;
+  if (!dependsOnEnd || !mayHaveSuccessor(routed)) findIn(routed, partition, isolation, report);
+  else
+    confirmLeadership(operations.leaders, (isConfirmed) =>
+      isConfirmed(routed)
+        ? findIn(routed, partition, isolation, report)
+        : report(errorResponse(partitionIndex, codeOf(notLeader))),
+    );
+}
+
+function findIn(routed: RoutedPartition, partition: PartitionRequest, isolation: Isolation, report: Report): void {
+  const { partitionIndex, timestamp } = partition;
   if (timestamp === maxTimestamp) newestRecord(routed, isolation, (result) => report(foundResponse(partitionIndex, result)));
   else if (timestamp >= 0) findByTime(routed, timestamp, isolation, (result) => report(foundResponse(partitionIndex, result)));
   else describe(routed, (result) => report(boundaryResponse(partition, isolation, result)));

@@ -203,3 +203,64 @@ fn replication_learns_of_the_role_that_leaves_a_partition_with_one_replica() {
         assert_eq!(changed, [fixture.handle(id(1))]);
     }
 }
+
+/// A leader that watches for stalls, with `count` records that node 2 has and node 3 lacks.
+fn leader_with_trailing_follower(min_in_sync_replicas: usize, count: u64) -> Fixture {
+    let mut fixture = Fixture::with_config(5, StoreConfig { needs_roles: true, replica_stall_max_ms: 100, ..small_config() });
+    fixture.create(id(1), small_log());
+    fixture.store().set_active_nodes(&[(2, 1), (3, 1)]);
+    fixture.assign(&RoleAssignment { min_in_sync_replicas, ..role(1, 1) });
+    fixture.followers_reach(0);
+    for content in 0..count {
+        fixture.submit(id(1), &batch_of(content, 100));
+    }
+    fixture.run_until_idle();
+    report(&mut fixture, 2, count);
+    fixture
+}
+
+fn report(fixture: &mut Fixture, node: i32, end: u64) {
+    let handle = fixture.handle(id(1));
+    fixture.store().on_follower_progress(handle, 1, node, 1, Offset(end));
+}
+
+fn proposed_within(fixture: &mut Fixture, ms: u64) -> Vec<i32> {
+    (0..ms / 10).for_each(|_| fixture.advance_ms(10));
+    fixture.store().take_isr_proposals().iter().flat_map(|proposal| &proposal.isr).map(|(node, _)| *node).collect()
+}
+
+#[test]
+fn a_stalled_follower_leaves_at_once_and_returns_after_a_backoff_or_when_it_is_needed() {
+    for is_needed in [false, true] {
+        let mut fixture = leader_with_trailing_follower(2, 1);
+        assert_eq!(proposed_within(&mut fixture, 130), [1, 2]);
+        assert_eq!(fixture.offsets().high_watermark, Offset(0), "only the controller changes the ISR");
+        fixture.assign(&RoleAssignment { partition_epoch: 11, isr: vec![1, 2], ..role(1, 1) });
+        assert_eq!((fixture.offsets().high_watermark, fixture.store().counters().isr_stall_shrinks), (Offset(1), 1));
+        report(&mut fixture, 3, 1);
+        assert!(proposed_within(&mut fixture, 300).is_empty());
+        if is_needed {
+            let handle = fixture.handle(id(1));
+            fixture.store().on_follower_lost(handle, 2);
+        }
+        assert_eq!(proposed_within(&mut fixture, if is_needed { 0 } else { 800 }), [1, 2, 3]);
+    }
+}
+
+#[test]
+fn a_follower_stays_while_it_makes_progress_or_the_isr_cannot_spare_it() {
+    let mut slow = leader_with_trailing_follower(2, 10);
+    for end in 1..=10 {
+        assert!(proposed_within(&mut slow, 60).is_empty());
+        report(&mut slow, 3, end);
+    }
+    assert!(proposed_within(&mut leader_with_trailing_follower(3, 1), 1000).is_empty());
+    let mut no_majority = leader_with_trailing_follower(1, 1);
+    no_majority.assign(&RoleAssignment {
+        partition_epoch: 11,
+        replicas: vec![1, 2, 3, 4],
+        min_in_sync_replicas: 1,
+        ..role(1, 1)
+    });
+    assert!(proposed_within(&mut no_majority, 1000).is_empty());
+}

@@ -102,6 +102,8 @@ export interface ClusterStatus {
   readonly clocks?: ClockStatus | undefined;
   /** A sentence for each drive that is not online. Only REST reports them. */
   readonly driveProblems?: ReadonlyArray<string> | undefined;
+  /** A sentence for each failing link between nodes. Only REST reports them. */
+  readonly linkProblems?: ReadonlyArray<string> | undefined;
 }
 
 export interface ClusterVersions {

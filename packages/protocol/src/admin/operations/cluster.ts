@@ -93,6 +93,7 @@ const clusterStatus = is.named(
     ),
     clocks: is.optional(clocks),
     driveProblems,
+    linkProblems: is.optional(is.array(is.string(), 'A sentence for each failing link between nodes. Only REST reports them')),
   },
   'The cluster as one node knows it. Without a controller, this is the last state that the node learned',
 );

@@ -1,0 +1,101 @@
+//! Finds the followers that have stopped, so that commits wait for them much less than the lag limit (decision 0177).
+//!
+//! A node is stalled once it has trailed another follower in some partition for the stall limit, without progress in any. A node
+//! that is only overloaded keeps making progress, so it stays in sync and slows the producers down.
+//!
+//! ```text
+//!   Moving ──trails──► Trailing ──limit──► Stalled ──progress──► Moving, but kept out of the ISR for a backoff
+//!      ▲──────progress────┘
+//! ```
+
+use super::NodeId;
+
+/// The backoff doubles while stalls repeat, because each return of a slow disk delays records again.
+const BACKOFF_FIRST_MS: u64 = 1000;
+const BACKOFF_MAX_MS: u64 = 16_000;
+/// A stall counts as a repeat if it comes within this time after the backoff.
+const REPEAT_MS: u64 = 2000;
+/// The least time in which this thread reads the reports that arrived while it was busy.
+const RECHECK_MS: u64 = 5;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Pace {
+    Moving,
+    Trailing { partition: u32, due_ms: u64, is_recheck: bool },
+    Stalled,
+}
+
+struct Watched {
+    node: NodeId,
+    pace: Pace,
+    backoff_ms: u64,
+    backoff_end_ms: u64,
+    is_backing_off: bool,
+}
+
+/// The followers of all partitions that one shard leads.
+#[derive(Default)]
+pub struct Stalls(Vec<Watched>);
+
+impl Stalls {
+    pub fn on_trailing(&mut self, node: NodeId, partition: u32, due_ms: u64) {
+        let pace = Pace::Trailing { partition, due_ms, is_recheck: false };
+        match self.0.iter_mut().find(|watched| watched.node == node) {
+            Some(watched) if watched.pace == Pace::Moving => watched.pace = pace,
+            Some(_) => {}
+            None => self.0.push(Watched { node, pace, backoff_ms: 0, backoff_end_ms: 0, is_backing_off: false }),
+        }
+    }
+
+    pub fn on_progress(&mut self, node: NodeId, now_ms: u64) {
+        let Some(watched) = self.0.iter_mut().find(|watched| watched.node == node) else { return };
+        if std::mem::replace(&mut watched.pace, Pace::Moving) == Pace::Stalled {
+            (watched.backoff_end_ms, watched.is_backing_off) = (now_ms + watched.backoff_ms, true);
+        }
+    }
+
+    #[must_use]
+    pub fn is_stalled(&self, node: NodeId) -> bool {
+        self.0.iter().any(|watched| watched.node == node && watched.pace == Pace::Stalled)
+    }
+
+    /// Whether the node joins only an ISR that needs it.
+    #[must_use]
+    pub fn is_kept_out(&self, node: NodeId) -> bool {
+        self.0.iter().any(|watched| watched.node == node && (watched.is_backing_off || watched.pace == Pace::Stalled))
+    }
+
+    /// The time at which `check` is due.
+    #[must_use]
+    pub fn deadline_ms(&self) -> Option<u64> {
+        let deadlines = self.0.iter().filter_map(|watched| match watched.pace {
+            Pace::Trailing { due_ms, .. } => Some(due_ms),
+            _ => watched.is_backing_off.then_some(watched.backoff_end_ms),
+        });
+        deadlines.min()
+    }
+
+    /// Returns true if a node has stalled or may return. `still_trails` tells whether a node trails in a partition.
+    pub fn check(&mut self, now_ms: u64, limit_ms: u64, still_trails: impl Fn(NodeId, u32) -> bool) -> bool {
+        let mut has_changed = false;
+        for watched in &mut self.0 {
+            if watched.is_backing_off && now_ms >= watched.backoff_end_ms {
+                (watched.is_backing_off, has_changed) = (false, true);
+            }
+            let Pace::Trailing { partition, due_ms, is_recheck } = watched.pace else { continue };
+            let Some(late_ms) = now_ms.checked_sub(due_ms) else { continue };
+            watched.pace = if !still_trails(watched.node, partition) {
+                Pace::Moving
+            } else if is_recheck {
+                let is_repeat = now_ms < watched.backoff_end_ms + REPEAT_MS;
+                watched.backoff_ms = (2 * watched.backoff_ms * u64::from(is_repeat)).clamp(BACKOFF_FIRST_MS, BACKOFF_MAX_MS);
+                has_changed = true;
+                Pace::Stalled
+            } else {
+                // A late check follows a pause of this thread, which may also have delayed the follower's batches.
+                Pace::Trailing { partition, due_ms: now_ms + RECHECK_MS + late_ms.min(limit_ms), is_recheck: true }
+            };
+        }
+        has_changed
+    }
+}

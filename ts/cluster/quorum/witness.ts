@@ -1,0 +1,86 @@
+// A voter that starts waits for the absent voters, because its disk may have forgotten an entry that only they have (decision 0127).
+// A voter that kept running can often rule that out, and so end the wait (decision 0177).
+
+import type { Clock } from '@millrace/common/clock';
+import { boolean, object } from '../../rpc/schema.js';
+import type { MetadataReplica } from '../raft/metadata-replica.js';
+import type { ControlLink } from './link.js';
+import type { ControlLinks } from './links.js';
+import { nodeOf } from './members.js';
+import type { RunIdentity } from './run-identity.js';
+
+export const witnessCall = { name: 'witness', request: object({ hasStoppedCleanly: boolean }), response: boolean };
+
+/** In a longer time that this node did not observe, another could have started, committed entries and crashed. */
+const pauseMsMax = 1000;
+/** An idle link is silent for up to ten ticks. */
+const unobservedTicksMax = 15;
+
+interface SeenRun {
+  readonly run: RunIdentity;
+  /** This node has every entry that was committed with the help of the run. */
+  hasItsEntries: boolean;
+  /** Ticks in which the run was neither heard nor known to be dead. */
+  unobservedTicks: number;
+}
+
+export class Witness {
+  readonly #replica: MetadataReplica;
+  readonly #links: ControlLinks;
+  readonly #clock: Clock;
+  /** The last two runs of each voter that this node had a link to, newest first. */
+  readonly #runs = new Map<number, readonly SeenRun[]>();
+  readonly #asked = new WeakSet<ControlLink>();
+  #tickedMs = 0;
+
+  constructor(replica: MetadataReplica, links: ControlLinks, clock: Clock) {
+    this.#replica = replica;
+    this.#links = links;
+    this.#clock = clock;
+  }
+
+  tick(): void {
+    const { raft, image } = this.#replica;
+    if (this.#wasPaused) this.#runs.clear();
+    this.#tickedMs = this.#clock.monotonicMs();
+    const voters = raft.members.filter(({ isVoter }) => isVoter).map(({ member }) => member);
+    const unfenced = voters.filter((member) => image.nodes.get(nodeOf(member))?.state !== 'fenced');
+    const isNeededForCommits = unfenced.includes(raft.state.member) && 2 * (unfenced.length - 1) <= voters.length;
+    for (const member of voters) this.#observe(member, isNeededForCommits);
+  }
+
+  /** Whether this node has every committed entry that the disk of the new run may have lost. */
+  vouchesFor({ memberId, runId, startCount }: RunIdentity, hasStoppedCleanly: boolean): boolean {
+    const previous = this.#runs.get(memberId)?.find(({ run }) => run.runId !== runId);
+    if (previous?.run.startCount !== startCount - 1 || this.#wasPaused) return false;
+    return hasStoppedCleanly || (previous.hasItsEntries && previous.unobservedTicks <= unobservedTicksMax);
+  }
+
+  /** Asks the voters that have not been asked yet whether they vouch for this run. */
+  ask(hasStoppedCleanly: boolean, onVouched: (member: number) => void): void {
+    for (const { member, isVoter } of this.#replica.raft.members) {
+      const link = this.#links.toMember(member);
+      if (!isVoter || link === undefined || this.#asked.has(link)) continue;
+      this.#asked.add(link);
+      link.request(witnessCall, { hasStoppedCleanly }, (vouches) => vouches && onVouched(member));
+    }
+  }
+
+  get #wasPaused(): boolean {
+    return this.#clock.monotonicMs() - this.#tickedMs > pauseMsMax;
+  }
+
+  #observe(member: number, isNeededForCommits: boolean): void {
+    const { raft, image } = this.#replica;
+    const [link, node, runs = []] = [this.#links.toMember(member), image.nodes.get(nodeOf(member)), this.#runs.get(member)];
+    const [seen] = runs;
+    const hasLeader = raft.state.leader !== 0;
+    if (link !== undefined) {
+      const now = { run: link.peer, hasItsEntries: hasLeader && isNeededForCommits, unobservedTicks: link.silentTicks };
+      this.#runs.set(member, [now, ...runs.filter(({ run }) => run.runId !== link.peer.runId).slice(0, 1)]);
+    } else if (seen !== undefined) {
+      if (node?.runId !== seen.run.runId || !this.#links.isProcessDead(node)) seen.unobservedTicks += 1;
+      else seen.hasItsEntries ||= hasLeader && node.state === 'fenced';
+    }
+  }
+}
