@@ -50,6 +50,15 @@ export const serviceScenarios: readonly Scenario[] = [
   ),
   {
     ...shared,
+    name: 'send-to-arrival',
+    program: 'send-to-arrival.js',
+    cases: cases('200 fsync leader paused'),
+    headline: { ours: 'ours_max_ms', peer: 'jetstream_max_ms', unit: 'ms, slowest record' },
+    goals: [atMost('ours_max_ms', 200)],
+    remarks: [],
+  },
+  {
+    ...shared,
     name: 'request-reply',
     program: 'request-reply.js',
     cases: cases('1 in flight', '32 in flight', '1 in flight on 3 nodes', '32 in flight on 3 nodes'),

@@ -30,6 +30,7 @@ const running = new Set();
  * @property {boolean} [choosesShards] Whether the node picks its own number of shards, from its profile or the cores.
  * @property {string} [main] The `millrace` script of another release.
  * @property {Readonly<Record<string, string>>} [env] Further environment variables, such as those of a `FaultyClock`.
+ * @property {readonly string[]} [launcher] A command, such as `nsenter`, that executes the node under its own process ID.
  * @property {string} [logFile] Receives the log, in place of `RunningNode.log`.
  */
 
@@ -45,7 +46,7 @@ const severalShards = { '--shards': '3' };
  * @param {readonly string[]} options
  * @param {ProcessOptions} [processOptions]
  */
-function spawnNode(data, options, { filesMax, choosesShards = false, main = currentMain, env, logFile } = {}) {
+function spawnNode(data, options, { filesMax, choosesShards = false, main = currentMain, env, logFile, launcher = [] } = {}) {
   // A config file has its own addresses.
   const defaults = {
     ...(!options.includes('--config') && anyPorts),
@@ -55,7 +56,7 @@ function spawnNode(data, options, { filesMax, choosesShards = false, main = curr
   const args = [main, 'start', '--data', data, ...added, ...options];
   const limit = filesMax === undefined ? '' : `ulimit -n ${filesMax}; `;
   const redirection = logFile === undefined ? '' : ` 2>> '${logFile}'`;
-  const child = spawn('sh', ['-c', `${limit}exec "$0" "$@"${redirection}`, process.execPath, ...args], {
+  const child = spawn('sh', ['-c', `${limit}exec "$0" "$@"${redirection}`, ...launcher, process.execPath, ...args], {
     stdio: ['ignore', 'pipe', 'pipe'],
     env: { ...process.env, ...env },
   });

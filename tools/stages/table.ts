@@ -135,6 +135,8 @@ const toolsByPath: readonly (readonly [RegExp, OptionalTool])[] = [
   [/fault\/disk\//, 'disks'],
   [/fault\/disk\/hung\.long/, 'clusterFaults'],
   [/fault\/network\//, 'tc'],
+  [/fault\/network\/broken-links/, 'clusterFaults'],
+  [/fault\/network\/broken-links/, 'kcat'],
 ];
 
 function vitestStage(name: string, project: string, files: readonly string[], ...needs: OptionalTool[]): Stage {
@@ -167,6 +169,7 @@ function fileStage(file: string): Stage {
   const stageIn = (project: string) => vitestStage(nameOf(file), project, [file]);
   // A stalled disk holds up every `sync` on the machine.
   if (file.startsWith('test/fault/disk/')) return { ...unshared('mount', stageIn('disk-long')), lane: 'disks' };
+  if (file.startsWith('test/fault/network/')) return unshared('net', stageIn('long'));
   if (isLong(file)) return stageIn('long');
   return stageIn(/^test\/\w+\/(browser|crash)\//.exec(file)?.[1] ?? 'e2e');
 }

@@ -88,6 +88,7 @@ const millionsIn = ({ sentCount }: Run) => sentCount / 1e6;
 const metrics = [
   ['p50', 'ms', ({ latenciesMs }: Run) => percentile(latenciesMs, 0.5)],
   ['p99', 'ms', ({ latenciesMs }: Run) => percentile(latenciesMs, 0.99)],
+  ['max', 'ms', ({ latenciesMs }: Run) => percentile(latenciesMs, 1)],
   ['cpu', 'per_million', (run: Run) => serverSeconds(run) / millionsIn(run)],
 ] as const;
 

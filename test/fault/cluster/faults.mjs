@@ -65,6 +65,7 @@ const injectors = {
     const [senders, receivers] = choice & 0x200 ? [[victim], others] : [others, [victim]];
     return block(network, `${how} from ${senders} to ${receivers}`, towards(senders, receivers, how));
   },
+  'drop-large': ({ network, victim, others }) => block(network, 'to its peers', towards([victim], others, 'drop-large')),
   /** Imitates the evidence of a dead process, so that a node is fenced at once while it still runs and serves clients. */
   refuse: ({ network, victim, others }) => block(network, 'resets its peers', towards(others, [victim], 'refuse')),
   async wipe(target) {

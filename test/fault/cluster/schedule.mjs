@@ -4,7 +4,7 @@ import { Random } from '../crash/kill/random.mjs';
 /** `--faults` also takes the names of these groups. */
 export const faultGroups = /** @type {const} */ ({
   process: ['kill', 'kill-all', 'restart', 'pause', 'wipe', 'elect'],
-  network: ['isolate', 'isolate-peers', 'split', 'cut-link', 'one-way', 'refuse'],
+  network: ['isolate', 'isolate-peers', 'split', 'cut-link', 'one-way', 'drop-large', 'refuse'],
   disk: [
     ...['power-cut', 'flip-journal', 'flip-segment', 'flip-metadata', 'forget'],
     ...['power-cut-all', 'power-cut-all+flip-journal', 'power-cut-all+flip-segment', 'power-cut-all+flip-metadata'],

@@ -153,6 +153,33 @@ test.for([
   await load.finish();
 });
 
+test.for([{ stallMs: 2500 }, { stallMs: 7000 }])(
+  'every node stays ready while all disks stall for $stallMs ms at a time and writes go on',
+  async ({ stallMs }) => {
+    const { cluster, disks, observer, topicLedBy } = await startOnFaultyDisks(3);
+    const [topic, producer] = [await topicLedBy(1), observer.producer()];
+    await producer.send({ topic, value: 'before' });
+    for (const disk of disks) disk.stallRepeatedly(stallMs, 200);
+    let isWriting = true;
+    const write = async () => {
+      // A node judges its disk by the last 15 s.
+      for (const endMs = performance.now() + 20_000; performance.now() < endMs; ) await producer.send({ topic, value: 'slow' });
+      isWriting = false;
+    };
+    const refusals = new Set<string>();
+    const probe = async (nodeId: number) => {
+      while (isWriting) {
+        const response = await fetch(`${cluster.node(nodeId).url}/readyz`);
+        const body = await response.text();
+        if (!response.ok) refusals.add(`node ${nodeId}: ${response.status} ${body}`);
+        await sleep(200);
+      }
+    };
+    await Promise.all([write(), ...cluster.nodeIds.map(probe)]);
+    expect([...refusals]).toEqual([]);
+  },
+);
+
 test('a hung leader whose memory is full of requests still directs clients to its successor', async ({ annotate }) => {
   const { cluster, disks, observer, topicLedBy } = await startOnFaultyDisks(1, ['--shards', '1', '--memory', '64MiB']);
   const { kafka, gateway } = cluster.node(1);
