@@ -77,7 +77,7 @@ test('a disk that works only for a moment between long stalls stays out of servi
 test('nothing fails over while the disks of most voters stall, nor when those come back a moment earlier', async () => {
   const { run, cluster } = createFixture();
   cluster.haveWorkingDisks = false;
-  expect(await run(20_000, true)).toEqual(['stalled']);
+  expect([await run(14_000, true), await run(6000, true)]).toEqual([['stalled'], ['hung']]);
   cluster.haveWorkingDisks = true;
   expect([...(await run(1000, true)), ...(await run(500, false))]).toEqual(['working']);
 });

@@ -55,7 +55,9 @@ function LinkProblems({ status: { linkProblems = [] } }: { readonly status: Clus
   return (
     <div class="banner" role="alert">
       <strong>Links between nodes are failing, and leaders avoid them:</strong>
-      {linkProblems.map((problem) => <div key={problem}>{problem}</div>)}
+      {linkProblems.map((problem) => (
+        <div key={problem}>{problem}</div>
+      ))}
     </div>
   );
 }

@@ -145,8 +145,9 @@ export function DeadLetters({ client, status, topic }: DeadLettersProps) {
                 </td>
                 <td class="number">{letter.deliveryCount.slice(0, 10)}</td>
                 <td>
-{letter.error !== '' && <div title={letter.error.slice(0, 1000)}>{letter.error.slice(0, 200)}</div>}
-<div class={letter.error === '' ? undefined : 'muted'}>{letter.reason.slice(0, 100)}</div></td>
+                  {letter.error !== '' && <div title={letter.error.slice(0, 1000)}>{letter.error.slice(0, 200)}</div>}
+                  <div class={letter.error === '' ? undefined : 'muted'}>{letter.reason.slice(0, 100)}</div>
+                </td>
               </tr>
             );
           })}

@@ -63,7 +63,7 @@ test("a member's own session timeout survives a failover, commits renew it, and 
   expect([state(3_999), state(1), state(9_999), state(1)].join(' ')).toBe('1,true 0,true 0,true 0,false');
 });
 
-test.each(['', 'requests 4 90  a', 'requests 5 90  a a:,', 'requests 5 99999999999999999999  a'])(
+test.each(['', 'requests 4 90  a', 'requests 5 90  a a:-1', 'requests 5 99999999999999999999  a'])(
   'with the metadata "%s", reading starts at the committed offset',
   (metadata) => {
     const scenario = withOrders();

@@ -20,7 +20,8 @@ function askNewLeader(timestamp: number, version: number): unknown {
   const routing = { view: { nodeId: 1, topic: () => ({ partitions: [route] }) }, find: () => ok({ route, calls }) };
   const request = { topics: [{ name: 't', partitions: [{ partitionIndex: 0, currentLeaderEpoch: -1, timestamp }] }] };
   let response: unknown;
-  const context = { operations: { routing }, access: { check: () => undefined } } as unknown as RequestContext;
+  const leaders = { syncView: (done: (isSynced: boolean) => void) => done(true), isCurrent: () => true };
+  const context = { operations: { routing, leaders }, access: { check: () => undefined } } as unknown as RequestContext;
   const handled = listOffsetsHandler.handle(
     context,
     request,
