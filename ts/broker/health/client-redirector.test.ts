@@ -12,7 +12,7 @@ test('clients are disconnected repeatedly, and only while the node is isolated',
   let disconnectsCount = 0;
   const redirector = new ClientRedirector({ after }, () => disconnectsCount++);
   redirector.setIsolated(true);
-  for (const delayMsMin of [2000, 4000, 8000]) {
+  for (const delayMsMin of [500, 1000, 2000]) {
     const [timer] = timers;
     expect(timer?.delayMs).toBeGreaterThanOrEqual(delayMsMin);
     timers.clear();

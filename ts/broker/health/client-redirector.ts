@@ -2,8 +2,8 @@ import { backoffMs } from '@millrace/common/async';
 import type { Clock } from '@millrace/common/clock';
 import type { Image } from '../../cluster/metadata/image.js';
 
-/** The first disconnect comes 2 to 4 s after the node counts as isolated, when the other nodes have elected new leaders. */
-const backoff = { initialMs: 4_000, maxMs: 40_000 };
+/** A node counts as isolated only after the others have had the time to elect new leaders, so the first disconnect need not wait. */
+const backoff = { initialMs: 1000, maxMs: 40_000 };
 
 /** Whether another node may have taken over one of this node's partitions. If not, a disconnect would only harm its clients. */
 export function leadsReplicatedPartition({ topics }: Pick<Image, 'topics'>, nodeId: number): boolean {
