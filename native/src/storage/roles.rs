@@ -92,6 +92,7 @@ pub fn assign(
         env.counters.isr_expands += u64::from(after > before);
     }
     if is_new_role {
+        env.replicas.peers.stalls.on_role_ended(handle, now_ms);
         let duplicates = state.take_duplicates(Offset::MAX).into_iter();
         env.events.extend(duplicates.map(|ack| event_of(handle, ack, Err(AckFailure::LeaderChanged))));
         reject_waiting(env, partitions, rings, handle, &AppendError::NotLeader);
@@ -145,6 +146,7 @@ pub fn on_operation_ended(env: &mut Environment, state: &mut Partition, handle: 
 
 /// Call this when the partition has left the shard.
 pub fn on_removed(env: &mut Environment, state: &mut Partition, handle: u32) {
+    env.replicas.peers.stalls.on_role_ended(handle, env.now.monotonic_ms);
     releasing(env, state, handle, |state, release| state.replica_mut().resign(release));
     on_log_changed(env, state, handle);
 }

@@ -308,6 +308,7 @@ export class PartitionDraft {
     if (least >= unfitness) return;
     const successor = this.#context.choose(candidates.filter((nodeId) => this.#unfitnessOf(nodeId) === least));
     this.#elect(successor);
+    this.#hasLeaderProposed = false;
     for (const nodeId of linkFaults.cutFrom(successor)) this.leaveIsr(nodeId);
   }
 

@@ -32,6 +32,7 @@ export class LinkMonitor {
   /** The responses of the round in progress. */
   #round: Map<number, LinkReport> | undefined;
   #isSubmitted = false;
+  #settledState = '';
 
   constructor(ports: LinkMonitorPorts) {
     this.#ports = ports;
@@ -58,12 +59,15 @@ export class LinkMonitor {
     const failing = this.#history.addRound(round);
     if (this.#isSubmitted || (failing.size === 0 && nodes.every(({ failingLinks }) => failingLinks === undefined))) return;
     this.#yieldToBetterVoter(round);
-    // This repeats while any link fails, for new partitions and for nodes that are unfenced.
+    // This repeats whenever the image changes, for new partitions and for nodes that are unfenced.
+    const state = `${replica.raft.appliedIndex} ${JSON.stringify([...failing])}`;
+    if (state === this.#settledState) return;
     this.#isSubmitted = true;
     controller.submit(
       (image) => setFailingLinks(image, failing),
       ({ result }) => {
         this.#isSubmitted = false;
+        if (result.ok) this.#settledState = state;
         if (result.ok && result.value) onRecovered();
       },
     );

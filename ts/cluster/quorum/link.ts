@@ -19,7 +19,6 @@ const frameKinds = { ping: 0, raft: 1, request: 2, response: 3 } as const;
 const idleTicksMax = 10;
 /** Larger than a jumbo frame. */
 const padding = new Uint8Array(9216);
-const paddedPingTicks = 20;
 /** Limit on unanswered requests in each direction. */
 const requestsMax = 4096;
 
@@ -88,7 +87,7 @@ export class ControlLink {
     return true;
   }
 
-  tick(silentTicksMax: number): void {
+  tick(silentTicksMax: number, paddedPingTicks: number): void {
     if (++this.#silentTicks >= silentTicksMax) this.close(`it has been silent for ${silentTicksMax * tickMs} ms`);
     else if (++this.#ticks % paddedPingTicks === 0) this.#send(frameKinds.ping, padding);
     else if (++this.#idleTicks >= idleTicksMax) this.#send(frameKinds.ping);

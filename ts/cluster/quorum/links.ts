@@ -21,6 +21,7 @@ const retryMinMs = 10;
 const retryMaxMs = 250;
 /** A link that has delivered a frame within 1.5 s proves that its run is alive. An idle one pings every second. */
 const aliveTicksMax = 15;
+const paddedPingTicks = 20;
 const linksMax = 2048;
 
 export interface ControlLinksEvents extends Omit<ControlLinkEvents, 'onClose'> {
@@ -185,7 +186,10 @@ export class ControlLinks {
 
   tick(): void {
     this.#ticks += 1;
-    for (const link of this.all) link.tick(this.silentTicksMax);
+    const voters = new Set(this.#events.knowledge().members.flatMap(({ member, isVoter }) => (isVoter ? member : [])));
+    // In a large cluster, the links to learners share one padded ping per tick.
+    const sharedTicks = Math.max(paddedPingTicks, this.#links.size);
+    for (const link of this.all) link.tick(this.silentTicksMax, voters.has(link.peer.memberId) ? paddedPingTicks : sharedTicks);
     for (const target of this.#targets.values()) {
       const { isProven = false, silentTicks = 0 } = target.link ?? {};
       if (isProven || silentTicks >= aliveTicksMax) target.dropsLargePackets = !isProven;

@@ -20,6 +20,8 @@ interface SeenRun {
   readonly run: RunIdentity;
   /** This node has every entry that was committed with the help of the run. */
   hasItsEntries: boolean;
+  /** A fencing that came before the run's end does not show that. */
+  readonly wasFenced: boolean;
   /** Ticks in which the run was neither heard nor known to be dead. */
   unobservedTicks: number;
 }
@@ -44,8 +46,10 @@ export class Witness {
     if (this.#wasPaused) this.#runs.clear();
     this.#tickedMs = this.#clock.monotonicMs();
     const voters = raft.members.filter(({ isVoter }) => isVoter).map(({ member }) => member);
-    const unfenced = voters.filter((member) => image.nodes.get(nodeOf(member))?.state !== 'fenced');
-    const isNeededForCommits = unfenced.includes(raft.state.member) && 2 * (unfenced.length - 1) <= voters.length;
+    const present = voters.filter(
+      (member) => image.nodes.get(nodeOf(member))?.state !== 'fenced' || this.#links.toMember(member)?.isProven,
+    );
+    const isNeededForCommits = present.includes(raft.state.member) && 2 * (present.length - 1) <= voters.length;
     for (const member of voters) this.#observe(member, isNeededForCommits);
   }
 
@@ -53,6 +57,8 @@ export class Witness {
   vouchesFor({ memberId, runId, startCount }: RunIdentity, hasStoppedCleanly: boolean): boolean {
     const previous = this.#runs.get(memberId)?.find(({ run }) => run.runId !== runId);
     if (previous?.run.startCount !== startCount - 1 || this.#wasPaused) return false;
+    // A run that never registered may have stopped cleanly after a crash of the one before it.
+    if (this.#replica.image.nodes.get(nodeOf(memberId))?.runId !== previous.run.runId) return false;
     return hasStoppedCleanly || (previous.hasItsEntries && previous.unobservedTicks <= unobservedTicksMax);
   }
 
@@ -76,11 +82,16 @@ export class Witness {
     const [seen] = runs;
     const hasLeader = raft.state.leader !== 0;
     if (link !== undefined) {
-      const now = { run: link.peer, hasItsEntries: hasLeader && isNeededForCommits, unobservedTicks: link.silentTicks };
+      const now = {
+        run: link.peer,
+        wasFenced: node?.state === 'fenced',
+        hasItsEntries: hasLeader && isNeededForCommits,
+        unobservedTicks: link.silentTicks,
+      };
       this.#runs.set(member, [now, ...runs.filter(({ run }) => run.runId !== link.peer.runId).slice(0, 1)]);
     } else if (seen !== undefined) {
       if (node?.runId !== seen.run.runId || !this.#links.isProcessDead(node)) seen.unobservedTicks += 1;
-      else seen.hasItsEntries ||= hasLeader && node.state === 'fenced';
+      else seen.hasItsEntries ||= hasLeader && node.state === 'fenced' && !seen.wasFenced;
     }
   }
 }

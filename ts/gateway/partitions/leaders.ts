@@ -58,7 +58,7 @@ const viewMayBeBehind: Failure = {
 const unconfirmed: Failure = {
   error: 'leader-not-available',
   message:
-    'the node cannot confirm who leads the partition, because it does not reach the controller; retry, or use another node',
+    'the node cannot confirm who leads the partition: it has no controller, is overloaded or is stopping; retry, or use another node',
 };
 /** How long `syncView` waits. A metadata sync normally takes two round trips. */
 const syncWaitMs = 1000;
@@ -143,21 +143,22 @@ export class Leaders {
    * Runs a read that promises every acknowledged write. A leader that is cut off does not know that it has a successor, so the view
    * is synced first. All reads that arrive during one sync share the next.
    */
-  readCurrent<T>(read: () => void, done: Done<T>): void {
+  readCurrent<T>(read: () => void, done: Done<T>, size = 0): void {
     this.#awaitSync(
       leaderWaitMs,
       inRequest((isSynced) => (isSynced ? read() : done(failed(unconfirmed)))),
+      size,
     );
   }
 
-  #awaitSync(waitMs: number, done: (isSynced: boolean) => void): void {
+  #awaitSync(waitMs: number, done: (isSynced: boolean) => void, size = 0): void {
     const { syncMark } = this;
     const resume = () => {
       if (this.viewCheck(syncMark)() !== undefined) return false;
       done(true);
       return true;
     };
-    const limit = { waitMs, size: 0, onExpired: () => done(false) };
+    const limit = { waitMs, size, onExpired: () => done(false) };
     if (!resume() && this.reads.add('', { resume, limit }) === undefined) done(false);
   }
 

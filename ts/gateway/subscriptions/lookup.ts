@@ -66,7 +66,7 @@ export function lookUpKey(all: Subscriptions, request: LookupRequest, done: Done
       const allowed = access.checkFiltered(topic, filter.value);
       done(allowed.ok ? result : allowed);
     };
-    all.leaders.readCurrent(() => new Lookup(all, request, recheck).start(topic, filter.value), recheck);
+    all.leaders.readCurrent(() => new Lookup(all, request, recheck).start(topic, filter.value), recheck, key.length);
   }
 }
 

@@ -22,7 +22,7 @@ const RECHECK_MS: u64 = 5;
 enum Pace {
     Moving,
     Trailing { partition: u32, due_ms: u64, is_recheck: bool },
-    Stalled,
+    Stalled { partition: u32 },
 }
 
 struct Watched {
@@ -31,6 +31,19 @@ struct Watched {
     backoff_ms: u64,
     backoff_end_ms: u64,
     is_backing_off: bool,
+}
+
+impl Watched {
+    fn is_stalled(&self) -> bool {
+        matches!(self.pace, Pace::Stalled { .. })
+    }
+
+    fn resume(&mut self, now_ms: u64) {
+        if self.is_stalled() {
+            (self.backoff_end_ms, self.is_backing_off) = (now_ms + self.backoff_ms, true);
+        }
+        self.pace = Pace::Moving;
+    }
 }
 
 /// The followers of all partitions that one shard leads.
@@ -48,21 +61,26 @@ impl Stalls {
     }
 
     pub fn on_progress(&mut self, node: NodeId, now_ms: u64) {
-        let Some(watched) = self.0.iter_mut().find(|watched| watched.node == node) else { return };
-        if std::mem::replace(&mut watched.pace, Pace::Moving) == Pace::Stalled {
-            (watched.backoff_end_ms, watched.is_backing_off) = (now_ms + watched.backoff_ms, true);
-        }
+        self.0.iter_mut().filter(|watched| watched.node == node).for_each(|watched| watched.resume(now_ms));
+    }
+
+    /// A node that stalled in this partition may have no other in which to show progress.
+    pub fn on_role_ended(&mut self, partition: u32, now_ms: u64) {
+        self.0
+            .iter_mut()
+            .filter(|watched| watched.pace == Pace::Stalled { partition })
+            .for_each(|watched| watched.resume(now_ms));
     }
 
     #[must_use]
     pub fn is_stalled(&self, node: NodeId) -> bool {
-        self.0.iter().any(|watched| watched.node == node && watched.pace == Pace::Stalled)
+        self.0.iter().any(|watched| watched.node == node && watched.is_stalled())
     }
 
     /// Whether the node joins only an ISR that needs it.
     #[must_use]
     pub fn is_kept_out(&self, node: NodeId) -> bool {
-        self.0.iter().any(|watched| watched.node == node && (watched.is_backing_off || watched.pace == Pace::Stalled))
+        self.0.iter().any(|watched| watched.node == node && (watched.is_backing_off || watched.is_stalled()))
     }
 
     /// The time at which `check` is due.
@@ -90,7 +108,7 @@ impl Stalls {
                 let is_repeat = now_ms < watched.backoff_end_ms + REPEAT_MS;
                 watched.backoff_ms = (2 * watched.backoff_ms * u64::from(is_repeat)).clamp(BACKOFF_FIRST_MS, BACKOFF_MAX_MS);
                 has_changed = true;
-                Pace::Stalled
+                Pace::Stalled { partition }
             } else {
                 // A late check follows a pause of this thread, which may also have delayed the follower's batches.
                 Pace::Trailing { partition, due_ms: now_ms + RECHECK_MS + late_ms.min(limit_ms), is_recheck: true }
