@@ -37,7 +37,10 @@ test('a coordinator that was replaced while frozen does not return its outdated 
   process.kill(pidOf(1), 'SIGCONT');
 
   const request = { groupId, topics: [{ name: 'orders', partitionIndexes: [0] }], requireStable: true };
-  const { errorCode, topics } = await cluster.request(1, offsetFetch, request, 7);
+  const response = await cluster.request(1, offsetFetch, request, 7).catch((error: Error) => error);
+  // The node disconnects its clients once it knows that it is isolated, which may come before the coordinator gives up.
+  if (response instanceof Error) return expect(response.message).toBe('the connection is closed');
+  const { errorCode, topics } = response;
   expect(topics[0]?.partitions[0]?.committedOffset).not.toBe(10);
   expect(['NOT_COORDINATOR', 'COORDINATOR_NOT_AVAILABLE']).toContain(errorName(errorCode));
 });
