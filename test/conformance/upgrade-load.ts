@@ -109,7 +109,9 @@ export class UpgradeLoad {
     this.stop();
     await this.#transferring;
     expect(this.#failures).toEqual([]);
-    const acks = await this.#java.call<readonly (readonly [number: number, offset: number])[]>('end');
+    const acks = await this.#java.call<(readonly [number: number, offset: number])[]>('end');
+    // A stored batch that is retried is acknowledged after later ones.
+    acks.sort(([a], [b]) => a - b);
     expect(acks).toEqual(acks.map((_, index) => [index, index]));
     await expect.poll(async () => (await this.#javaValues()).at(-1), patience).toBe(String(acks.length - 1));
     expect(await this.#javaValues()).toEqual(acks.map(([number]) => String(number)));
