@@ -170,8 +170,7 @@ test.for([
   await progress('during the fault', 10_000);
 
   const witness = cluster.node(to === 'third' ? roles.controller : roles.third);
-  const problems = async () =>
-    ((await adminClient(witness.url).describeCluster()) as { linkProblems?: string[] }).linkProblems ?? [];
+  const problems = async () => (await adminClient(witness.url).describeCluster()).linkProblems ?? [];
   const failingLinks = async () =>
     (await Promise.all(nodeIds.map((nodeId) => metricsOf(cluster.node(nodeId).url))))
       .flatMap((metrics) => [...metrics])
