@@ -12,7 +12,7 @@ const newValue = () => String(performance.now()).padEnd(4000);
 /** Every kind of client, on topics with three partitions. A flow is one partition or transactional ID of one kind of client. */
 export class MixedLoad {
   static readonly topics = ['plain', 'transactional', 'kafka'];
-  /** When each flow last completed a record, and when that record was sent. */
+  /** For each client workload, the completion time and the send time of its latest completed record. */
   readonly #flows = new Map<string, { readonly doneMs: number; readonly sentMs: number }>();
   readonly #pausesMs = new Map<string, number>();
   readonly #errors = new Set<string>();

@@ -125,7 +125,7 @@ export class SharePartition implements TailFollower {
   readonly #reviewAlarm: Alarm;
   readonly #members: Admissions;
   readonly #errors: ErrorsTotal;
-  /** By member ID, for the members whose locks depend on heartbeats. */
+  /** Session timers by member ID, for the members that lose their record locks when their heartbeats stop. */
   readonly #sessions = new Map<string, SilenceWatch>();
   /** Members acquire in turn, because concurrent reads would all return the same batches. */
   readonly #acquirers: Acquirer[] = [];

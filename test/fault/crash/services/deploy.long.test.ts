@@ -71,7 +71,7 @@ class Load {
     while (this.failures.length === 0 && [...this.unfinished].some((id) => id < end)) await sleep(100);
   }
 
-  /** Returns the runs that were followed by another of the same value, and forgets them. */
+  /** Removes and returns the handler calls whose request or job ran again later. */
   takeRepeated(): readonly Run[] {
     return [...this.runs.values()].flatMap((runs) => runs.splice(0, runs.length - 1));
   }

@@ -109,7 +109,7 @@ export interface GroupSettings extends Omit<GroupOptions, 'topics' | 'delivery'>
   readonly autoCommit: boolean;
   readonly autoCommitIntervalMs: number;
   readonly isAtMostOnce: boolean;
-  /** The end of the lease only pauses new work, because the member's running work need not stop when its partitions move. */
+  /** If set, an expired lease only pauses new work. Request servers use this, because their handlers outlive a rebalance. */
   readonly outlivesLease?: boolean;
   readonly rebalanceTimeoutMs: number;
   readonly maxPollIntervalMs: number;

@@ -1416,7 +1416,7 @@ export interface QueueHeartbeatRequest {
 }
 
 export interface HeldPartition {
-  /** The member that acquired records there. */
+  /** The member that acquired the records. */
   readonly memberId: string;
   readonly topicId: Uint8Array;
   readonly partition: number;
