@@ -372,6 +372,13 @@ export class Clients {
   /** Reads and commits as a member of the group, and regularly leaves and rejoins it. */
   async #joinGroup(name: string, client: Client): Promise<never> {
     const random = new Random(this.#random.between(0, 2 ** 31));
+    // A commit that failed may have been stored. The partition's next owner then has nothing to commit.
+    let hasFailedCommit = false;
+    const fetchOffsets = async () => {
+      for (const [topic, positions] of await client.admin.fetchOffsets('readers'))
+        for (const [partition, { offset }] of positions) this.history.onFetchedOffset(nameOf({ topic, partition }), offset);
+      hasFailedCommit = false;
+    };
     for (;;) {
       const uncommitted = new Map<string, Partition & { readonly offset: number }>();
       const member = client.consumer({
@@ -398,6 +405,7 @@ export class Clients {
           () => performance.now(),
           () => -1,
         );
+        hasFailedCommit ||= ackedMs < 0;
         for (const committed of offsets) {
           const partition = nameOf(committed);
           this.history.record({ kind: 'commit', client: name, partition, offset: committed.offset, sentMs, ackedMs });
@@ -407,6 +415,7 @@ export class Clients {
       for (let count = random.between(5, 60); count > 0; count--) {
         await Promise.race([sleep(500), reading]);
         if (uncommitted.size > 0) await commit();
+        else if (hasFailedCommit) void fetchOffsets().catch(() => undefined);
       }
       await member.close();
       await reading;

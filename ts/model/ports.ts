@@ -52,6 +52,8 @@ export interface PartitionRoute {
   /** `noNode` if the partition is offline. */
   readonly leader: number;
   readonly leaderEpoch: number;
+  /** The leader epoch of the last unclean election, if there was one. */
+  readonly uncleanEpoch?: number;
   /** Node IDs, with the preferred leader first. */
   readonly replicas: readonly number[];
   readonly isr: readonly number[];

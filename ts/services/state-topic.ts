@@ -72,11 +72,16 @@ export class StateTopic<Value> {
 
   /** Resolves once `entries` has every update that the topic's leader had committed when this was called. */
   async sync(): Promise<void> {
-    if (this.#topicId === undefined) return;
     const deadlineMs = this.#ports.clock.monotonicMs() + timeoutMs;
     for (let attempt = 0; ; attempt++) {
       await this.#beforeAttempt(attempt, deadlineMs);
-      const [end] = await this.#ports.client.admin.listOffsets(this.#topic, 'end', [partition]);
+      // The node's view may lack the topic, so only the response shows that it does not exist.
+      const isKnown = this.#topicId !== undefined;
+      const ends = await this.#ports.client.admin.listOffsets(this.#topic, 'end', [partition]).catch((error: unknown) => {
+        if (isKnown || !(error instanceof MillraceError && error.code === 'unknown-topic')) throw error;
+      });
+      if (ends === undefined) return;
+      const [end] = ends;
       if (end !== undefined && end.error === undefined) return this.#until(() => this.#offset >= end.offset);
     }
   }

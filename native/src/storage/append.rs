@@ -532,6 +532,10 @@ fn plan(
                 if let Some(first) = (!is_known).then(missing).flatten() {
                     return rejected(gap(first.base_sequence));
                 }
+                let may_have_failed_over = || state.replica().is_replicated() && leader_epoch > 0;
+                if !is_known && may_have_failed_over() && state.rejected_batches().needs_retry(&header) {
+                    return rejected(AppendError::PrematureSequence { expected: 0, got: header.base_sequence, leader_epoch });
+                }
             }
             SequenceCheck::Duplicate { base_offset, last_offset, timestamp } => {
                 return Err(Decision::Duplicate(Ack {

@@ -17,3 +17,18 @@ export function offset(value: number): Offset {
 
 /** A committed read ends at the last stable offset, and an uncommitted one at the high watermark. */
 export type Isolation = 'read_uncommitted' | 'read_committed';
+
+/** A reader has received batches of this leader epoch, and none of them below `offset`. */
+export interface ReadEpoch {
+  readonly leaderEpoch: number;
+  readonly offset: number;
+}
+
+export const readEpochsMax = 8;
+
+/** Adds a read that began at `offset` and ended with a batch of `leaderEpoch` to a reader's last epochs, oldest first. */
+export function withRead(epochs: readonly ReadEpoch[], offset: number, leaderEpoch: number): readonly ReadEpoch[] {
+  const last = epochs.at(-1);
+  if (leaderEpoch < 0 || (last?.leaderEpoch === leaderEpoch && last.offset <= offset)) return epochs;
+  return [...epochs.filter((epoch) => epoch.offset < offset), { leaderEpoch, offset }].slice(-readEpochsMax);
+}

@@ -59,6 +59,11 @@ export class History {
     }
   }
 
+  /** Notes an offset that the coordinator has returned. @param {string} name @param {number} offset */
+  onFetchedOffset(name, offset) {
+    this.#of(name).committed = Math.max(this.#of(name).committed, offset);
+  }
+
   /** For each partition, the offset after the last record that any client has seen. */
   ends() {
     return new Map([...this.#partitions].map(([name, partition]) => [name, partition.end]));

@@ -66,6 +66,7 @@ export class ViewPublisher {
         ...(driveFailure && !hasShard && { offlineReason: driveFailure }),
         ...(this.#layout.locations?.get(topicId)?.get(partition)?.isMoving && { isMoving: true as const }),
         ...(reassignment && { reassignment }),
+        ...(state.uncleanEpoch >= 0 && { uncleanEpoch: state.uncleanEpoch }),
         ...(shards && { shards }),
         ...(state.drives && { drives: state.drives }),
       };

@@ -1,7 +1,7 @@
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
-import type { Isolation, Offset } from '@millrace/protocol/offset';
+import type { Isolation, Offset, ReadEpoch } from '@millrace/protocol/offset';
 import type { PartitionDescription, PartitionOffsets } from '../../model/ports.js';
 import { remoteReadPending } from '../../model/tiering.js';
 import { offsetsOf, visibleEndOf } from './isolation.js';
@@ -14,6 +14,7 @@ export interface Position {
   readonly offset: Offset;
   /** Leader epoch of the batch before `offset`, or `undefined` if nothing has been read. */
   readonly leaderEpoch: number | undefined;
+  readonly epochs?: readonly ReadEpoch[];
 }
 
 export type Start =
@@ -169,11 +170,21 @@ function resume(lookup: StartLookup, log: KnownLog, position: Position, done: Do
     if (common < offset) return done(diverged('truncated', offset, Math.max(common, log.logStart) as Offset));
     done(offset < log.logStart ? diverged('offset-out-of-range', offset, log.logStart) : startAt(offset));
   };
-  if (leaderEpoch === undefined) {
-    finish(offset);
-    return;
-  }
-  findCommonOffset(routed, offset, leaderEpoch, (result) => (result.ok ? finish(result.value) : done(result)));
+  const uncleanEpoch = routed.topic.partitions[routed.route.partition]?.uncleanEpoch ?? -1;
+  // An epoch that the log lacks may have begun before the preceding one ends in this log. Everything read in it is gone.
+  const dropLostEpochs = (known: Offset, epochs: readonly ReadEpoch[]): void => {
+    const last = epochs.findLast((epoch) => epoch.offset < known);
+    if (last === undefined || Math.max(last.leaderEpoch, leaderEpoch ?? -1) >= uncleanEpoch) finish(known);
+    else
+      findEpochEnd(routed, last.leaderEpoch, (found) => {
+        if (!found.ok) done(found);
+        else if (found.value.leaderEpoch === last.leaderEpoch) finish(Math.min(known, found.value.end) as Offset);
+        else dropLostEpochs(Math.min(last.offset, found.value.end) as Offset, epochs);
+      });
+  };
+  findCommonOffset(routed, offset, leaderEpoch ?? routed.route.leaderEpoch, (common) =>
+    common.ok ? dropLostEpochs(common.value, position.epochs ?? []) : done(common),
+  );
 }
 
 /**
@@ -207,8 +218,13 @@ export function findCommonOffset(
     done(ok(offset));
     return;
   }
-  routed.calls.call<{ readonly leaderEpoch: number; readonly end: Offset }>(
-    (port, callback) => port.epochEnd(routed.route.handle, leaderEpoch, callback),
-    (result) => done(result.ok ? ok(Math.min(offset, result.value.end) as Offset) : result),
-  );
+  findEpochEnd(routed, leaderEpoch, (found) => done(found.ok ? ok(Math.min(offset, found.value.end) as Offset) : found));
+}
+
+function findEpochEnd(
+  { calls, route }: RoutedPartition,
+  leaderEpoch: number,
+  done: (result: Result<{ readonly leaderEpoch: number; readonly end: Offset }, Failure>) => void,
+): void {
+  calls.call((port, callback) => port.epochEnd(route.handle, leaderEpoch, callback), done);
 }

@@ -2,7 +2,7 @@ import { assert } from '@millrace/common/assert';
 import { ok, type Result } from '@millrace/common/result';
 import { errorRow, type Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
-import type { Isolation, Offset } from '@millrace/protocol/offset';
+import { type Isolation, type Offset, type ReadEpoch, withRead } from '@millrace/protocol/offset';
 import type { PartitionDescription, PartitionOffsets, TopicRoute } from '../../model/ports.js';
 import type { CursorEvent, CursorPosition } from '../../native/cursors.js';
 import type { CancelHandle } from '../partitions/call-queue.js';
@@ -105,6 +105,7 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
    * leader that has all those records ends this epoch at or above `next` too.
    */
   #leaderEpoch: number | undefined;
+  #epochs: readonly ReadEpoch[] | undefined;
   /** The partition's offsets when the reader last started. */
   #startEnds: PartitionOffsets | undefined;
   /** While the cursor runs, these two are out of date. */
@@ -229,6 +230,7 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
     const given = start.at === 'position' ? start.position.leaderEpoch : undefined;
     const isGiven = divergence === undefined && (start.at === 'position' || start.at === 'offset');
     this.#leaderEpoch = isGiven && offset > (ends?.highWatermark ?? 0) ? given : current;
+    this.#epochs = start.at === 'position' && (isGiven || divergence?.kind === 'truncated') ? start.position.epochs : undefined;
     const suspendedAt = this.#next;
     this.#start = undefined;
     this.#startEnds = ends;
@@ -472,11 +474,15 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
     this.#closeCursor();
     if (this.#start === undefined && this.#attachedFeed !== undefined) this.#adoptNextEpoch(this.#attachedFeed.routed);
     if (this.#start === undefined) this.#syncMark = this.#ports.leaders.syncMark;
-    this.#start ??= { at: 'position', position: { topicId, offset: this.#next, leaderEpoch: this.#leaderEpoch } };
+    this.#start ??= {
+      at: 'position',
+      position: { topicId, offset: this.#next, leaderEpoch: this.#leaderEpoch, epochs: this.#epochs ?? [] },
+    };
     this.#leaveFeed('waiting-for-leader');
   }
 
   #raiseEpoch(batchEpoch = -1): void {
+    this.#epochs = withRead(this.#epochs ?? [], this.#next, batchEpoch);
     this.#leaderEpoch = Math.max(this.#leaderEpoch ?? -1, this.#feed.routed.route.leaderEpoch, batchEpoch);
   }
 

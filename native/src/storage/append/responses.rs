@@ -60,8 +60,7 @@ pub fn reject_from(
 fn record_rejection(env: &Environment, rejected: &mut RejectedBatches, append: &PendingAppend, error: &AppendError) {
     use AppendError::{Damaged, NoSpace, NotEnoughReplicas, NotLeader, OutOfFiles, PrematureSequence, TooManyTransactions};
     let header = BatchHeader::parse(append.slice.bytes()).ok().filter(BatchHeader::has_producer);
-    let (AppendOrigin::Leader, Some(BatchHeader { producer_id, producer_epoch, base_sequence, .. })) = (append.origin, header)
-    else {
+    let (AppendOrigin::Leader, Some(header)) = (append.origin, header) else {
         return;
     };
     match error {
@@ -72,9 +71,9 @@ fn record_rejection(env: &Environment, rejected: &mut RejectedBatches, append: &
         | TooManyTransactions
         | Damaged
         | AppendError::DecompressionBacklog => {
-            rejected.record((producer_id, producer_epoch), base_sequence, env.now.monotonic_ms);
+            rejected.record((header.producer_id, header.producer_epoch), header.base_sequence, env.now.monotonic_ms);
         }
-        PrematureSequence { .. } => rejected.count_premature(producer_id),
+        PrematureSequence { .. } => rejected.on_premature(&header, env.now.monotonic_ms),
         _ => {}
     }
 }

@@ -4,6 +4,10 @@
 //! if the log does not know the producer yet, because librdkafka reports the first batch as delivered as soon as a later one
 //! is. Nor may they get a sequence error, on which librdkafka starts a new producer epoch and stores its unacknowledged
 //! batches a second time. Entries are limited in number and age.
+//!
+//! During a failover the earlier batch may be where this log cannot see it: at the old leader, or rejected by a gateway. An
+//! unknown producer that starts above sequence 0 is therefore asked to retry once. Clients retry their oldest batch first, so
+//! the batch that comes next is either the missing one or proves that none is missing.
 
 use crate::protocol::records::batch::BatchHeader;
 use std::collections::VecDeque;
@@ -60,10 +64,23 @@ impl RejectedBatches {
         self.0.push_back(RejectedBatch { producer_id, producer_epoch, base_sequence, at_ms: now_ms, premature_count: 0 });
     }
 
-    /// Counts a batch that was rejected as premature.
-    pub fn count_premature(&mut self, producer_id: i64) {
-        let own = self.0.iter_mut().filter(|rejected| rejected.producer_id == producer_id);
+    /// Counts a batch that was rejected as premature, or records it if no earlier one is known to be missing.
+    pub fn on_premature(&mut self, header: &BatchHeader, now_ms: u64) {
+        if self.missing_before(header, now_ms).is_none() {
+            return self.record((header.producer_id, header.producer_epoch), header.base_sequence, now_ms);
+        }
+        let own = self.0.iter_mut().filter(|rejected| rejected.producer_id == header.producer_id);
         own.for_each(|rejected| rejected.premature_count += 1);
+    }
+
+    /// Whether this batch of an unknown producer must be retried before it can count as the first. Half of the entries are
+    /// left to other rejections; a retry whose entry had been evicted would be rejected again.
+    #[must_use]
+    pub fn needs_retry(&self, header: &BatchHeader) -> bool {
+        let rejected = self.find(header.producer_id).map(|rejected| (rejected.producer_epoch, rejected.base_sequence));
+        header.base_sequence > 0
+            && rejected != Some((header.producer_epoch, header.base_sequence))
+            && self.0.len() < COUNT_MAX / 2
     }
 
     #[must_use]

@@ -1,7 +1,7 @@
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { topicIdOf } from '@millrace/protocol/ids';
-import type { Isolation, Offset } from '@millrace/protocol/offset';
+import { type Isolation, type Offset, readEpochsMax } from '@millrace/protocol/offset';
 import { isolationNameOf } from '@millrace/protocol/proto/enums';
 import type { StartAt } from '@millrace/protocol/proto/generated/messages';
 import type { Start } from '../../partitions/start.js';
@@ -22,7 +22,11 @@ export function startOf(wire: StartAt | null): Result<Start | undefined, Failure
       const id = topicIdOf(topicId);
       if (topicId.length > 0 && id === undefined)
         return failed({ error: 'invalid-request', message: 'a topic id must be 16 bytes long' });
-      return ok({ at: 'position', position: { topicId: id, offset: offset as Offset, leaderEpoch: leaderEpoch ?? undefined } });
+      const epochs = wire.position.epochs.slice(-readEpochsMax);
+      return ok({
+        at: 'position',
+        position: { topicId: id, offset: offset as Offset, leaderEpoch: leaderEpoch ?? undefined, epochs },
+      });
     }
     default:
       return failed({ error: 'invalid-request', message: 'unknown kind of start position' });

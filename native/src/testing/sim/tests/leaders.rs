@@ -30,6 +30,20 @@ fn partition_without_a_role_accepts_and_serves_nothing() {
 }
 
 #[test]
+fn new_leader_stores_no_batch_that_overtook_the_first_but_accepts_a_forgotten_producer() {
+    for retried in [vec![0, 1, 2], vec![1, 2]] {
+        let mut fixture = leader(1, small_log());
+        assert_eq!(fixture.expect_rejection(id(1), &sequenced(1, 1)), fixture.premature_error(id(1), 0, 1));
+        assert_eq!(fixture.expect_rejection(id(1), &sequenced(2, 2)), fixture.premature_error(id(1), 1, 2));
+        for sequence in &retried {
+            fixture.submit(id(1), &sequenced(0, *sequence));
+        }
+        fixture.run_until_idle();
+        assert_eq!(fixture.partition(id(1)).end(), Offset(retried.len() as u64));
+    }
+}
+
+#[test]
 fn batch_is_acknowledged_and_readable_only_once_the_followers_have_it() {
     for config in [small_log(), buffered()] {
         let mut fixture = leader(2, config);

@@ -1,3 +1,4 @@
+import type { ReadEpoch } from '@millrace/protocol/offset';
 import { isPosition, type Position, type StartPosition } from './positions.js';
 import type { Sampler } from './sampler.js';
 
@@ -9,6 +10,8 @@ export class PartitionReader {
   from: StartPosition = 'beginning';
   /** The position after the last received batch. A new subscription resumes here. */
   received: Position | undefined;
+  /** The last leader epochs before `received`. */
+  epochs: readonly ReadEpoch[] = [];
   /** The position after the last record returned to the application. */
   delivered: Position | undefined;
   /** Incremented by every seek. */
@@ -29,6 +32,7 @@ export class PartitionReader {
   moveTo(at: StartPosition | Position): void {
     const position = isPosition(at) ? at : undefined;
     this.received = position;
+    this.epochs = [];
     this.delivered = position;
     if (!isPosition(at)) this.from = at;
   }

@@ -1,5 +1,6 @@
 import { backoffMs, deferred, sleep } from '@millrace/common/async';
 import { type TopicId, topicIdOf } from '@millrace/protocol/ids';
+import { withRead } from '@millrace/protocol/offset';
 import type { Push, SubscribeResponse, SubscriptionEvent, Error as WireError } from '@millrace/protocol/proto/generated/messages';
 import { type Context, retryDelayMs } from '../context.js';
 import { fromWireError, type MillraceError, toMillraceError } from '../errors.js';
@@ -202,6 +203,7 @@ export class TopicReader {
     const offset = isCut ? limit : push.nextOffset;
     if (received !== undefined && offset <= received.offset) this.consumed(push, sentMs);
     else {
+      if (!isCut) partition.epochs = withRead(partition.epochs, received?.offset ?? push.baseOffset, push.leaderEpoch);
       partition.received = { topicId, offset, leaderEpoch: isCut ? undefined : push.leaderEpoch };
       this.#context.observe('consumer.push', { topic: partition.topic, partition: partition.partition, size });
       this.#inbox.put({ kind: 'push', owner: this, partition, generation, push, sampler, sentMs, limit });
@@ -351,9 +353,9 @@ export class TopicReader {
     const subscribe = {
       subscriptionId,
       topic,
-      partitions: wanted.map(({ partition, from, received }) => ({
+      partitions: wanted.map(({ partition, from, received, epochs }) => ({
         partition,
-        start: received === undefined ? startAt(from) : { position: wirePosition(received) },
+        start: received === undefined ? startAt(from) : { position: { ...wirePosition(received), epochs: [...epochs] } },
       })),
       start: startAt(this.#defaultStart),
       credit: isPositionLookup ? 0 : (this.#latestCredit?.initial ?? freeSize),
@@ -530,6 +532,7 @@ export class TopicReader {
     if (topicId === undefined) return;
     const position: Position = { topicId, offset, leaderEpoch: undefined };
     reader.received = position;
+    if (event.type !== 'truncated') reader.epochs = [];
     if (reader.sampler !== undefined) {
       // In a log that has diverged, the old end of the history means nothing.
       if (event.type !== 'offset-out-of-range') reader.sampler = undefined;

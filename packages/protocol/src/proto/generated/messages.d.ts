@@ -62,6 +62,7 @@ export declare const millrace: {
     readonly Beginning: Codec<Beginning>;
     readonly End: Codec<End>;
     readonly Position: Codec<Position>;
+    readonly ReadEpoch: Codec<ReadEpoch>;
     readonly SubscribeRequest: Codec<SubscribeRequest>;
     readonly RecordFilter: Codec<RecordFilter>;
     readonly KeySet: Codec<KeySet>;
@@ -755,6 +756,14 @@ export interface Position {
   readonly offset: number;
   /** Leader epoch of the batch before `offset`. Absent if nothing has been read yet. */
   readonly leaderEpoch: number | null;
+  /** The last epochs that were read, oldest first, of which eight are used. After an unclean election, they show where the reader diverged from a log that lacks `leader_epoch`. */
+  readonly epochs: readonly ReadEpoch[];
+}
+
+/** A reader has received batches of this leader epoch, and none of them below `offset`. */
+export interface ReadEpoch {
+  readonly leaderEpoch: number;
+  readonly offset: number;
 }
 
 export interface SubscribeRequest {
