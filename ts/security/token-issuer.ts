@@ -44,9 +44,9 @@ export class TokenIssuer {
 
   async issue(login: Login, origin: Omit<Requester, 'principal'>, request: TokenRequest): Promise<Result<IssuedToken, Failure>> {
     const issued = await this.#issue(login, request);
-    const { subject, scope, allowKafka } = request;
+    const { subject, scope, limits, allowKafka } = request;
     const details = issued.ok
-      ? { expiresAtMs: issued.value.expiresAtMs, subject, scope, allowKafka: allowKafka || undefined }
+      ? { expiresAtMs: issued.value.expiresAtMs, subject, scope, limits, allowKafka: allowKafka || undefined }
       : {};
     const requester = { ...origin, principal: login.principal };
     this.#ports.audit.record({
@@ -61,7 +61,7 @@ export class TokenIssuer {
 
   async #issue(
     login: Login,
-    { lifetimeMs = lifetimeMsDefault, subject, scope, allowKafka }: TokenRequest,
+    { lifetimeMs = lifetimeMsDefault, subject, scope, limits: given, allowKafka }: TokenRequest,
   ): Promise<Result<IssuedToken, Failure>> {
     const { tokens, sessions, commands, clock, cluster } = this.#ports;
     const { scope: ownScope, expiresAtMs = Number.POSITIVE_INFINITY } = login.principal;
@@ -70,7 +70,11 @@ export class TokenIssuer {
     const ended = sessions.endReason(login);
     if (ended !== undefined) return failed({ error: 'session-ended', message: sessionEndMessages[ended] });
     if (!(lifetimeMs > 0)) return invalidRequest(`a token's lifetime must be positive, not ${lifetimeMs} ms`);
-    const limits = parseTokenLimits({ ...(scope !== undefined && { scope }), ...(subject !== undefined && { subject }) });
+    const limits = parseTokenLimits({
+      limits: given,
+      ...(scope !== undefined && { scope }),
+      ...(subject !== undefined && { subject }),
+    });
     if (!limits.ok) return invalidRequest(limits.error);
     const problem = keyLimitsProblem(limits.value.scope ?? []);
     if (problem !== undefined) return invalidRequest(problem);

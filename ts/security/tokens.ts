@@ -1,7 +1,7 @@
 // Verifies and signs JWTs. They come from this cluster or from an identity provider, and neither's key is ever used for the other:
 //
 //   header typ      algorithm    key                        claims
-//   millrace+jwt    HS256        the cluster's token key    iss, sub, iat, exp, uid (the user's ID), limits (the scope), kafka
+//   millrace+jwt    HS256        the cluster's token key    iss, sub, iat, exp, uid (the user's ID), limits (the scope), kafka, visitor
 //   millrace2+jwt   HS256        the same                   the same, with keys in limits, holder (the subject) and rev
 //   anything else   public key   the provider's key set     iss, aud, exp, and the claims with the name and the limits
 //
@@ -61,6 +61,11 @@ export function hasSubjectOrKeys({ subject, scope }: TokenLimits): boolean {
   return subject !== undefined || scope?.some(isKeyLimited) === true;
 }
 
+/** Every token with a scope is a visitor's, except one for Kafka clients that only narrows its issuer's permissions. */
+function visitorOf(token: TokenLimits, allowKafka: boolean): TokenLimits['limits'] {
+  return token.limits ?? (token.scope !== undefined && (!allowKafka || hasSubjectOrKeys(token)) ? {} : undefined);
+}
+
 export interface TokensPorts {
   readonly cluster: { readonly view: Pick<ClusterView, 'clusterId' | 'security' | 'metadataVersion'> };
   readonly clock: Pick<SystemClock, 'rawWallMs'>;
@@ -87,7 +92,7 @@ export class Tokens {
   async sign(
     { principal, user }: Login,
     expiresAtSeconds: number,
-    { subject, scope, allowKafka }: Omit<TokenRequest, 'lifetimeMs'>,
+    { subject, scope, limits, allowKafka }: Omit<TokenRequest, 'lifetimeMs'>,
   ): Promise<string | undefined> {
     const key = this.#key();
     if (key === undefined) return undefined;
@@ -102,6 +107,7 @@ export class Tokens {
       uid: user?.id,
       limits: scope,
       holder: subject,
+      visitor: limits,
       rev: subject && revokedAtMs(this.#ports.cluster.view.security.tables, principal.name, subject),
       kafka: allowKafka || undefined,
     })
@@ -114,9 +120,10 @@ export class Tokens {
     if (key === undefined) return invalid(signatureIsWrong);
     const claims = await this.#claimsOf(host, token, key, { algorithms: [own.alg], issuer: this.#issuer() });
     if (!claims.ok) return claims;
-    const { sub: name, uid, limits, holder, rev, kafka, iat = 0, expiresAtMs } = claims.value;
+    const { sub: name, uid, limits, holder, visitor, rev, kafka, iat = 0, expiresAtMs } = claims.value;
     if (iat * 1000 > this.#ports.clock.rawWallMs() + issuedAheadMsMax) return issuedAhead;
     const parsed = parseTokenLimits({
+      limits: visitor,
       ...(limits !== undefined && { scope: limits }),
       ...(holder !== undefined && { subject: holder }),
     });
@@ -127,7 +134,7 @@ export class Tokens {
     const user = uid === undefined ? undefined : { name, id: String(uid) };
     const isGatewayOnly = (scope !== undefined && kafka !== true) || undefined;
     return ok({
-      principal: { name: `User:${name}`, host, expiresAtMs, scope, subject },
+      principal: { name: `User:${name}`, host, expiresAtMs, scope, subject, visitor: visitorOf(parsed.value, kafka === true) },
       mechanism: 'token',
       user,
       tokenKeyId,
@@ -164,7 +171,7 @@ export class Tokens {
     if (subject !== undefined && issuedAfterMs > this.#ports.clock.rawWallMs()) return issuedAhead;
     if (subject !== undefined && this.#outlivesRevocations(iat, expiresAtMs)) return livesTooLong;
     return ok({
-      principal: { ...principal, subject, scope },
+      principal: { ...principal, subject, scope, visitor: visitorOf(limits.value, allowKafka) },
       mechanism: 'token',
       issuedAfterMs,
       isGatewayOnly: !allowKafka || undefined,

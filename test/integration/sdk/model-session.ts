@@ -205,7 +205,7 @@ export class ModelSession {
     const { logStart: logStartOffset, end: highWatermark, leaderEpoch: epoch } = partition;
     const ends = { topicId: topic.topicIdBytes, logStartOffset, highWatermark, leaderEpoch: epoch };
     if (topicId.length > 0) {
-      const { offset: resumeOffset, event } = resolvePosition({ topicId, offset, leaderEpoch }, topic, partition);
+      const { offset: resumeOffset, event } = resolvePosition({ topicId, offset, leaderEpoch, epochs: [] }, topic, partition);
       if (event !== undefined) return { fetch: { ...ends, nextOffset: resumeOffset, ...event } as Draft<FetchResponse> };
     }
     if (offset < logStartOffset) {

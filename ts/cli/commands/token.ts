@@ -1,6 +1,7 @@
 // The commands that start with `millrace token`.
 
 import type { TopicLimit } from '@millrace/protocol/security/token-limits';
+import { visitorLimitNames } from '@millrace/protocol/security/visitor';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { withClient } from '../client/client-session.js';
 import { defineCommand } from '../command.js';
@@ -25,6 +26,7 @@ export const tokenCreate = defineCommand({
       help: 'limit the token to reading this topic; NAME=KEY allows one key, and NAME^=PREFIX a key prefix',
     },
     'write-topic': { kind: 'list', value: 'NAME', help: 'like --read-topic, for writing' },
+    limit: { kind: 'list', value: 'NAME=N', help: `change a default limit of a visitor: ${visitorLimitNames.join(', ')}` },
     'allow-kafka': {
       kind: 'flag',
       help: 'let Kafka clients log in with a limited token, which otherwise works only on the gateway',
@@ -43,10 +45,12 @@ export const tokenCreate = defineCommand({
   run({ options }, terminal) {
     const { subject } = options;
     const [readTopics, writeTopics] = [options['read-topic'].map(topicLimitOf), options['write-topic'].map(topicLimitOf)];
+    const limits = options.limit.map((text) => text.split('=')).map(([name, value]) => [name, Number(value)]);
     return withClient(options, terminal, async ({ admin }) => {
       const issued = await admin.issueToken({
         lifetimeMs: options.lifetime * 1000,
         allowKafka: options['allow-kafka'],
+        ...(limits.length > 0 && { limits: Object.fromEntries(limits) }),
         ...(subject !== undefined && { subject }),
         ...(readTopics.length + writeTopics.length > 0 && { readTopics, writeTopics }),
       });

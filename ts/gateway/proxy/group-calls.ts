@@ -55,6 +55,7 @@ const heartbeat = typed<GroupOperations['consumerHeartbeat']['request']>({
       host: text,
       scope: optional(refine(unchecked, (value) => parseScope(value).ok)),
       subject: unchecked,
+      visitor: unchecked,
       expiresAtMs: unchecked,
     }),
   ),

@@ -98,7 +98,7 @@ export const loginSettings = {
   'sasl.oauthbearer.limits.claim.name': {
     kind: 'text',
     value: 'NAME',
-    help: 'The claim that limits the identity provider\'s tokens: an object with subject, readTopics, writeTopics, scope or allowKafka, or "unlimited". If this is set, a token without a valid claim is rejected.',
+    help: 'The claim that limits the identity provider\'s tokens: an object with subject, readTopics, writeTopics, scope, limits or allowKafka, or "unlimited". If this is set, a token without a valid claim is rejected.',
   },
   'sasl.oauthbearer.clock.skew.seconds': {
     kind: 'count',

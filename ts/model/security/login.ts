@@ -66,6 +66,7 @@ export interface TokenRequest {
   readonly scope?: readonly ScopeEntry[] | undefined;
   /** Names the token's holder. It needs a scope. */
   readonly subject?: string | undefined;
+  readonly limits?: Principal['visitor'];
   /** Lets a token with a scope log in on Kafka listeners too. One without a scope always can. */
   readonly allowKafka?: boolean | undefined;
 }

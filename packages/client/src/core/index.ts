@@ -25,6 +25,7 @@ export type { UserDescription } from '@millrace/protocol/security/credentials';
 export type { ScopeEntry } from '@millrace/protocol/security/principal';
 export type { QuotaEntity, QuotaEntry, QuotaName } from '@millrace/protocol/security/quotas';
 export type { IssuedToken, TopicLimit } from '@millrace/protocol/security/token-limits';
+export type { VisitorLimits } from '@millrace/protocol/security/visitor';
 export type { Admin, ElectionOptions, ElectionResult, ListedOffset, NewTopic } from './admin.js';
 export type { Client, ConnectionChange, ConnectOptions, GatewayAddresses } from './client.js';
 export type { AuthOptions, TokenProvider } from './connection/credentials.js';

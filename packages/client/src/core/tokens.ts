@@ -2,7 +2,8 @@ import type { IssueTokenRequest } from '@millrace/protocol/proto/generated/messa
 import type { Draft } from '@millrace/protocol/proto/messages';
 import { isKeyLimited, type ScopeEntry } from '@millrace/protocol/security/principal';
 import { parseTokenLimits, type TopicLimit } from '@millrace/protocol/security/token-limits';
-import { aBoolean, aCount, anArray, aString, checkOptions, checkRange, type Shape } from './arguments.js';
+import type { VisitorLimits } from '@millrace/protocol/security/visitor';
+import { aBoolean, aCount, anArray, anObject, aString, checkOptions, checkRange, type Shape } from './arguments.js';
 import { invalidArgument } from './errors.js';
 
 /** Without `readTopics`, `writeTopics` and `scope`, the token can do everything that its issuer can. */
@@ -17,6 +18,8 @@ export interface TokenOptions {
   readonly writeTopics?: readonly TopicLimit[];
   /** Limits the token to these operations. */
   readonly scope?: readonly ScopeEntry[];
+  /** Changes the small limits that the holder of a limited token has by default. */
+  readonly limits?: Partial<VisitorLimits>;
   /** A limited token works only on the gateway, unless this also lets Kafka clients log in with it. Default: false. */
   readonly allowKafka?: boolean;
 }
@@ -27,6 +30,7 @@ const tokenShape: Shape<TokenOptions> = {
   readTopics: anArray,
   writeTopics: anArray,
   scope: anArray,
+  limits: anObject,
   allowKafka: aBoolean,
 };
 
@@ -38,7 +42,8 @@ export function tokenRequest(options: TokenOptions): Draft<IssueTokenRequest> {
   if (!limits.ok) throw invalidArgument(`issueToken: ${limits.error}`);
   const { subject, scope } = limits.value;
   const entries = scope?.map((entry) => ({ ...entry, keyLimit: isKeyLimited(entry) ? entry : undefined }));
-  return { lifetimeMs, allowKafka, subject, scope: entries && { entries } };
+  const named = Object.entries(options.limits ?? {}).map(([name, value]) => ({ name, value }));
+  return { lifetimeMs, allowKafka, subject, limits: named, scope: entries && { entries } };
 }
 
 /** Whether an older node would ignore a part of the request, and so issue a wider token. */

@@ -1,4 +1,5 @@
 import type { AclOperation, ResourcePattern } from './acl.js';
+import type { VisitorLimits } from './visitor.js';
 
 /** Something that a scoped token permits. As in an ACL, `read` implies `describe`, and so on. */
 export interface ScopeEntry extends ResourcePattern {
@@ -34,11 +35,15 @@ export interface Principal {
    * this. ACLs never see it.
    */
   readonly subject?: string | undefined;
+  /** Set exactly for a visitor. It has the limits that the token sets; the others are those of `defaultVisitorLimits`. */
+  readonly visitor?: Partial<VisitorLimits> | undefined;
 }
 
 /** Whether a connection may replace one principal with the other, given that their names are equal. */
 export function hasSameLimits(one: Principal, other: Principal): boolean {
-  return one.subject === other.subject && JSON.stringify(one.scope) === JSON.stringify(other.scope);
+  return (
+    one.subject === other.subject && JSON.stringify([one.scope, one.visitor]) === JSON.stringify([other.scope, other.visitor])
+  );
 }
 
 /** The principal of a node's own services, a super user. No client can have it, because every login yields a `User:` name. */

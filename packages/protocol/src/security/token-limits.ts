@@ -5,13 +5,14 @@ import { isObject } from '@millrace/common/json';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { aclOperations, patternTypes, resourceTypes, wildcard } from './acl.js';
 import { type Principal, type ScopeEntry, scopeEntriesMax } from './principal.js';
+import { type VisitorLimits, visitorLimitNames } from './visitor.js';
 
 /** A topic's name allows all of its records. An object allows those with one of `keys`, or a key that starts with one of `keyPrefixes`. */
 export type TopicLimit = string | ({ readonly topic: string } & Pick<ScopeEntry, 'keys' | 'keyPrefixes'>);
 
-export type TokenLimits = Pick<Principal, 'subject' | 'scope'>;
+export type TokenLimits = Pick<Principal, 'subject' | 'scope'> & { readonly limits?: Partial<VisitorLimits> | undefined };
 
-export const tokenLimitFields = ['subject', 'readTopics', 'writeTopics', 'scope'] as const;
+export const tokenLimitFields = ['subject', 'readTopics', 'writeTopics', 'scope', 'limits'] as const;
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -19,16 +20,25 @@ const subjectLengthMax = 255;
 
 /** Reads `tokenLimitFields`. A list that is present but undefined permits nothing, so that a bug in a backend cannot widen a token. */
 export function parseTokenLimits(fields: Fields): Result<TokenLimits, string> {
-  const { subject, readTopics = [], writeTopics = [], scope = [] } = fields;
-  const problem = 'subject' in fields ? subjectProblem(subject) : undefined;
+  const { subject, readTopics = [], writeTopics = [], scope = [], limits } = fields;
+  const problem = ('subject' in fields ? subjectProblem(subject) : undefined) ?? limitsProblem(limits);
   if (problem !== undefined) return failed(problem);
   if (!('readTopics' in fields || 'writeTopics' in fields || 'scope' in fields))
-    return subject === undefined ? ok({}) : failed('a token with a subject also needs readTopics, writeTopics or scope');
+    return (subject ?? limits) === undefined
+      ? ok({})
+      : failed('a token with limits or a subject also needs readTopics, writeTopics or scope');
   const [reads, writes] = [entriesFor('read', readTopics), entriesFor('write', writeTopics)];
   if (!reads.ok) return reads;
   if (!writes.ok) return writes;
   const entries = parseScope(Array.isArray(scope) ? [...reads.value, ...writes.value, ...scope] : scope);
-  return entries.ok ? ok({ subject: subject as string | undefined, scope: entries.value }) : entries;
+  return entries.ok ? ok({ subject, scope: entries.value, limits } as TokenLimits) : entries;
+}
+
+function limitsProblem(limits: unknown = {}): string | undefined {
+  const unknown = unknownFieldProblem(limits, visitorLimitNames);
+  if (unknown !== undefined) return `limits has the ${unknown}`;
+  const isValid = isObject(limits) && Object.values(limits).every((value) => Number.isSafeInteger(value) && Number(value) > 0);
+  return isValid ? undefined : 'limits must be an object whose values are positive integers';
 }
 
 export function subjectProblem(subject: unknown): string | undefined {

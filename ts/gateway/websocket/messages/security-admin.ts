@@ -22,7 +22,8 @@ export const issueToken: MessageHandler<'issueToken'> = async (context, requestI
     const keys = keyLimit && { keys: keyLimit.keys, keyPrefixes: keyLimit.keyPrefixes };
     return { resourceType, patternType, resourceName, operation, ...keys } as ScopeEntry;
   });
-  const request = { lifetimeMs: lifetimeMs || undefined, subject: subject ?? undefined, scope: entries, allowKafka };
+  const limits = body.limits.length > 0 ? Object.fromEntries(body.limits.map(({ name, value }) => [name, value])) : undefined;
+  const request = { lifetimeMs: lifetimeMs || undefined, subject: subject ?? undefined, scope: entries, limits, allowKafka };
   const result = await issueTokenOperation(context.operations, context.identity.caller, access, request);
   if (result.ok) context.respond(requestId, { issueToken: { ...result.value, supportsKeyLimits: true } });
   else context.fail(requestId, result.error);

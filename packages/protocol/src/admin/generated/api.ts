@@ -1933,6 +1933,20 @@ export interface AdminApi {
       readonly keys?: ReadonlyArray<string> | undefined;
       readonly keyPrefixes?: ReadonlyArray<string> | undefined;
     }> | undefined;
+    readonly limits?: {
+      /** Changes a visitor's default limit. */
+      readonly maxBatchSize?: number | undefined;
+      /** Changes a visitor's default limit. */
+      readonly maxConnections?: number | undefined;
+      /** Changes a visitor's default limit. */
+      readonly maxSubscriptions?: number | undefined;
+      /** Changes a visitor's default limit. */
+      readonly producerByteRate?: number | undefined;
+      /** Changes a visitor's default limit. */
+      readonly consumerByteRate?: number | undefined;
+      /** Changes a visitor's default limit. */
+      readonly requestPercentage?: number | undefined;
+    } | undefined;
     /** Lets a token with a scope log in on Kafka listeners too. */
     readonly allowKafka?: boolean | undefined;
   }): Promise<{

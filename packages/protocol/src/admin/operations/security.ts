@@ -5,6 +5,7 @@ import { aclFields, aclOperations, patternTypes, permissions, resourceTypes } fr
 import { actions } from '../../security/actions.js';
 import { scramMechanisms } from '../../security/credentials.js';
 import { entityFields, quotaNames } from '../../security/quotas.js';
+import { visitorLimitNames } from '../../security/visitor.js';
 import { toManageConnectors } from '../connect.js';
 import * as is from './schema.js';
 
@@ -95,6 +96,7 @@ export const securityOperations: is.AdminOperations = {
       scope: is.optional(
         is.checkedByHandler(is.array(scopeEntry, 'Limits the token to these operations. An empty list permits nothing')),
       ),
+      limits: is.optional(is.object(is.optionalFields(visitorLimitNames, is.count("Changes a visitor's default limit")))),
       allowKafka: is.optional(is.boolean('Lets a token with a scope log in on Kafka listeners too')),
     }),
     response: is.object({ token: is.string('The new token, as a JWT'), expiresAtMs: is.integer() }),

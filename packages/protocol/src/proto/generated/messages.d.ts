@@ -132,6 +132,7 @@ export declare const millrace: {
     readonly RefreshLoginRequest: Codec<RefreshLoginRequest>;
     readonly RefreshLoginResponse: Codec<RefreshLoginResponse>;
     readonly IssueTokenRequest: Codec<IssueTokenRequest>;
+    readonly VisitorLimit: Codec<VisitorLimit>;
     readonly TokenScope: Codec<TokenScope>;
     readonly ScopeEntry: Codec<ScopeEntry>;
     readonly ScopeKeys: Codec<ScopeKeys>;
@@ -1290,6 +1291,14 @@ export interface IssueTokenRequest {
   readonly allowKafka: boolean;
   /** Names the token's holder, in 1 to 255 characters. Quotas, audit events and revocation then apply to that subject. It needs a scope, and fails if an ACL denies the user create-tokens on the cluster. */
   readonly subject: string | null;
+  /** Changes the default limits of a visitor. It needs a scope. */
+  readonly limits: readonly VisitorLimit[];
+}
+
+export interface VisitorLimit {
+  /** Such as "maxBatchSize". docs/operating/public-gateway.md lists them. */
+  readonly name: string;
+  readonly value: number;
 }
 
 export interface TokenScope {
