@@ -1,3 +1,4 @@
+import { defaultVisitorLimits, type VisitorLimits } from '@millrace/protocol/security/visitor';
 import { defaultFailureTimeouts, type FailureTimeouts } from '../model/config/failure-timeouts.js';
 import type { GatewayProtocol, KafkaProtocol, ListenerAddress } from '../model/config/listeners.js';
 import type { ClientAuth } from '../model/config/tls-config.js';
@@ -165,7 +166,7 @@ export const defaultSettings: GatewaySettings = {
   timeouts: defaultFailureTimeouts,
   login: defaultLoginSettings,
   quotas: { windowMs: 1000, windowsCount: 11 },
-  requests: { elementsMax: 65_536, elementRate: 500, waitingSizeMax: 32 * mebibyte },
+  requests: { elementsMax: 65_536, elementRate: 500, waitingSizeMax: 32 * mebibyte, visitorsSizeMax: 64 * mebibyte },
   hasAuditTopic: false,
   webSockets: {
     tls: undefined,
@@ -215,6 +216,25 @@ export const receivedSizeMax = (messageSizeMax: number) => messageSizeMax + 1024
 
 export function sessionLimitsOf({ limits, login, authorization }: GatewaySettings) {
   return authorization === undefined ? limits : { ...limits, helloMsMax: login.timeoutMs, helloSizeMax: login.requestSizeMax };
+}
+
+/** A visitor's message may exceed its batch size by this much, for a token or the positions of a subscription. */
+const visitorOverhead = 32 << 10;
+
+/** Lowers a node's limits to those of a visitor. */
+export function visitorLimitsOf(limits: SessionLimits, visitor: Partial<VisitorLimits>): SessionLimits {
+  const { maxBatchSize, maxSubscriptions } = { ...defaultVisitorLimits, ...visitor };
+  const messageSizeMax = Math.min(
+    limits.messageSizeMax,
+    Math.max(maxBatchSize, defaultVisitorLimits.maxBatchSize) + visitorOverhead,
+  );
+  return {
+    ...limits,
+    messageSizeMax,
+    batchSizeMax: Math.min(limits.batchSizeMax, maxBatchSize),
+    produceSizeInFlightMax: Math.min(limits.produceSizeInFlightMax, 4 * messageSizeMax),
+    subscriptionsMax: Math.min(limits.subscriptionsMax, maxSubscriptions),
+  };
 }
 
 export function sendBudgetSettings({ unsentSizeMax, stallMsMin, unreadSizeMax }: GatewaySettings) {

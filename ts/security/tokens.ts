@@ -12,7 +12,7 @@
 //
 // jose is loaded on first use, so a node without tokens does not pay for it at startup.
 
-import { createHash } from 'node:crypto';
+import { createHash, randomBytes } from 'node:crypto';
 import { isObject, tryParseJson } from '@millrace/common/json';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { networkOf } from '@millrace/protocol/security/host';
@@ -66,6 +66,16 @@ function visitorOf(token: TokenLimits, allowKafka: boolean): TokenLimits['limits
   return token.limits ?? (token.scope !== undefined && (!allowKafka || hasSubjectOrKeys(token)) ? {} : undefined);
 }
 
+/** The signature is left out of the ID, because its holder can write it in several ways. */
+function withTokenId(login: Login, token: string): Login {
+  const { principal } = login;
+  if (principal.visitor === undefined || principal.subject !== undefined) return login;
+  const tokenId = createHash('sha256')
+    .update(token.slice(0, token.lastIndexOf('.')))
+    .digest('base64');
+  return { ...login, principal: { ...principal, tokenId } };
+}
+
 export interface TokensPorts {
   readonly cluster: { readonly view: Pick<ClusterView, 'clusterId' | 'security' | 'metadataVersion'> };
   readonly clock: Pick<SystemClock, 'rawWallMs'>;
@@ -85,7 +95,8 @@ export class Tokens {
   async verify(host: string, token: string): Promise<Attempt<Login>> {
     const header = await headerOf(token);
     if (header === undefined) return malformed;
-    return isOwn(header.typ) ? this.#verifyOwn(host, token) : this.#verifyProvided(host, token, header);
+    const login = await (isOwn(header.typ) ? this.#verifyOwn(host, token) : this.#verifyProvided(host, token, header));
+    return login.ok ? ok(withTokenId(login.value, token)) : login;
   }
 
   /** Returns `undefined` if the cluster has no token key yet. */
@@ -107,6 +118,7 @@ export class Tokens {
       uid: user?.id,
       limits: scope,
       holder: subject,
+      jti: scope !== undefined && subject === undefined ? randomBytes(9).toString('base64url') : undefined,
       visitor: limits,
       rev: subject && revokedAtMs(this.#ports.cluster.view.security.tables, principal.name, subject),
       kafka: allowKafka || undefined,

@@ -28,7 +28,7 @@ const STEPS_PER_RUN: usize = 8;
 const MATCHED_SIZE_MAX: usize = 64 << 10;
 /// The period between progress reports grows with the number of live cursors, so that a thread sends at most 500 a second.
 const PROGRESS_MS_PER_CURSOR: u64 = 2;
-const PROGRESS_PERIOD_MS: (u64, u64) = (1000, 30_000);
+const PROGRESS_PERIOD_MS: (u64, u64) = (1000, 300_000);
 /// The reports of a period are spread over it in slices of this length, because thousands at once would delay records.
 const PROGRESS_SLICE_MS: u64 = 50;
 
@@ -146,9 +146,13 @@ impl Cursors {
         }
     }
 
+    /// Finds the subscription of a credit message. A flood of those finds none, and so goes to TypeScript, which charges the client.
     #[must_use]
     pub fn find_subscription(&self, socket: ConnectionNumber, number: u32) -> Option<SubscriptionId> {
-        self.by_number.get(&(*self.by_socket.get(&socket)?, number)).copied()
+        self.by_number
+            .get(&(*self.by_socket.get(&socket)?, number))
+            .copied()
+            .filter(|id| self.subscriptions[id].credit.expects_grant())
     }
 
     pub fn add_credit(&mut self, id: SubscriptionId, size: i64) {
@@ -361,7 +365,10 @@ impl Cursors {
         let count = live.clone().count() as u64;
         let span_ms = (count * PROGRESS_MS_PER_CURSOR).min(PROGRESS_PERIOD_MS.1);
         let times = (0..count).map(|index| now_ms + index * span_ms / count / PROGRESS_SLICE_MS * PROGRESS_SLICE_MS);
-        self.reports = times.zip(live.copied()).collect();
+        // The cursors of a subscription have nearby ids, so their reports share a packet.
+        let mut live: Vec<CursorId> = live.copied().collect();
+        live.sort_unstable();
+        self.reports = times.zip(live).collect();
         self.progress_due_ms = memberships().next().map(|_| now_ms + span_ms.max(PROGRESS_PERIOD_MS.0));
     }
 

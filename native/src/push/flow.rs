@@ -6,6 +6,8 @@ use crate::net::ConnectionNumber;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
+const SPARE_GRANTS: u64 = 8;
+
 /// Cursors that wait for the same thing, oldest first. A removed cursor stays listed for a while, so that removing it is cheap.
 #[derive(Default)]
 pub struct WaitList {
@@ -69,6 +71,7 @@ pub struct Credit {
     /// The cursors that wait for the read to end.
     unread: BTreeSet<Turn>,
     turns_count: u64,
+    grants_count: u64,
 }
 
 impl Credit {
@@ -80,7 +83,13 @@ impl Credit {
         self.balance.max(0) as usize
     }
 
+    /// A client has no reason to grant credit much more often than it gets pushes.
+    pub fn expects_grant(&self) -> bool {
+        self.grants_count < self.turns_count + SPARE_GRANTS
+    }
+
     pub fn add(&mut self, size: i64) {
+        self.grants_count += u64::from(self.expects_grant());
         self.balance = self.balance.saturating_add(size).min(self.balance_max);
     }
 

@@ -28,6 +28,8 @@ const OVERLAPS_MAX: usize = 32;
 const OVERLAP_CHECK_EVERY: u64 = 16;
 /// The most bytes of matched records that wait for one thread.
 const PENDING_SIZE_MAX: usize = 16 << 20;
+/// The last quarter of the memory for latest values is kept for audiences that hold at most this much.
+const SMALL_PENDING_SIZE: usize = 16 << 10;
 const RECENT_SIZE_MAX: usize = 256 << 10;
 
 pub struct SharedMatcher(Mutex<Matcher>);
@@ -171,7 +173,8 @@ impl Audience {
         let replaced_size = pending.latest.insert(**key, (record.clone(), size)).map_or(0, |(_, size)| size);
         pending.size -= replaced_size;
         let growth = size.wrapping_sub(replaced_size);
-        if growth == 0 || inbox.latest_size.fetch_add(growth, Relaxed).wrapping_add(growth) <= inbox.latest_size_max {
+        let size_max = inbox.latest_size_max - if pending.size > SMALL_PENDING_SIZE { inbox.latest_size_max / 4 } else { 0 };
+        if growth == 0 || inbox.latest_size.fetch_add(growth, Relaxed).wrapping_add(growth) <= size_max {
             return true;
         }
         // The interval may have a minute to go, so the memory is freed now.

@@ -11,8 +11,6 @@ import { auditRecord } from '../../../ts/gateway/audit/audit-record.js';
 import { Access } from '../../../ts/gateway/authorization/access.js';
 import { AclAuthorizer } from '../../../ts/gateway/authorization/acl-authorizer.js';
 import { keyCheckOf } from '../../../ts/gateway/authorization/key-limited-writes.js';
-import { RequestScheduler, type SchedulerPorts, senderOf } from '../../../ts/gateway/requests/scheduler.js';
-import { defaultSettings } from '../../../ts/gateway/settings.js';
 import { noGrants } from '../../../ts/gateway/sockets/fast-path-grants.js';
 import { noAuditLog } from '../../../ts/model/security/audit.js';
 import { revocationKey, revocationsMax } from '../../../ts/model/security/tables.js';
@@ -178,19 +176,6 @@ test('a token that would outlive its revocation is rejected, as after token.max.
   const { token } = valueIn(await issue(fixture, { subject: 'ann', readTopics: [] }));
   const { authenticator } = fixture.newThread({ tokenLifetimeMsMax: 60_000 });
   expect(errorIn(await authenticator.token(browser, token))).toBe('authentication-failed');
-});
-
-test('a subject cannot use up the request memory of other subjects, and all subjects together cannot use up that of their user', () => {
-  const { subscribed } = new RequestScheduler({ ...defaultSettings.requests, waitingSizeMax: 1600 }, {} as SchedulerPorts);
-  const user = { name: 'User:alice', host: '10.0.0.1' };
-  const reserve = (subject: string, size: number) => subscribed.reserve(senderOf({ ...user, scope: [], subject }), size);
-  const release = reserve('ann', 100);
-  expect(reserve('ann', 1)).toBeUndefined();
-  expect([...'1234567'].filter((subject) => reserve(subject, 100))).toHaveLength(7);
-  expect(reserve('bob', 1)).toBeUndefined();
-  expect(subscribed.reserve(senderOf(user), 800)).toBeDefined();
-  release?.();
-  expect(reserve('bob', 100)).toBeDefined();
 });
 
 test('a session ends even if the change that deferred its end fails with an exception', async () => {

@@ -29,7 +29,11 @@ function newNode(values: QuotaValues) {
       allowances[access] = size;
       return left;
     });
-    return { quota, allowances, isAdmitted: quota.identify({ name: `User:${user}`, host: '192.0.2.1', subject }, 'app') };
+    return {
+      quota,
+      allowances,
+      isAdmitted: quota.identify({ name: `User:${user}`, host: '192.0.2.1', subject, visitor: subject ? {} : undefined }, 'app'),
+    };
   };
   const kafka = (user?: string, subject?: string) => {
     const [connection, socket] = [connect(user, subject), { isMuted: false }];
@@ -41,10 +45,11 @@ function newNode(values: QuotaValues) {
     const events: (number | 'writable')[] = [];
     const ports = {
       start: (bytes: Uint8Array) => events.push(bytes[0] ?? 0),
+      reserve: (size: number) => (budget.tryReserve(size) ? () => budget.release(size) : undefined),
       run: (work: () => void) => work(),
       onWritable: () => events.push('writable'),
     };
-    const throttle = new MessageThrottle(connect().quota, { clock, count, budget, ...ports });
+    const throttle = new MessageThrottle(connect().quota, { clock, count, ...ports });
     return {
       throttle,
       events,

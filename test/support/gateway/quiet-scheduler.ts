@@ -16,7 +16,7 @@ export function quietScheduler(
     authorizer: { isEnforced: false, allows: () => true } as unknown as Authorizer,
     nextTurn: setImmediate,
     log: { debug: noop, info: noop, error: ({ error }: { readonly error?: unknown }) => raise(error) },
-    count: { decoded: noop, yielded: noop, limited: noop },
+    count: { decoded: noop, yielded: noop, budgetFull: noop, limited: noop },
     onFault: raise,
   };
   return new RequestScheduler({ ...defaultSettings.requests, ...settings }, { ...defaults, ...ports });

@@ -53,6 +53,7 @@ export function gatewaySettings(
       elementsMax: config['request.elements.max'],
       elementRate: config['quota.request.element.rate'],
       waitingSizeMax: memory.receiveSizeMax,
+      visitorsSizeMax: memory.visitorsSizeMax,
       elementQuotas: createSharedTable(),
     },
     hasAuditTopic: config['security.enable'] && config['audit.log.enable'],

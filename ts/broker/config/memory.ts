@@ -24,7 +24,7 @@ import { getHeapStatistics } from 'node:v8';
 //
 // Filters and tables also take memory on top, once they are used: 1/16 for latest values, and 12 MiB on each data thread for the
 // batches being decoded. A thread also holds one batch at a time that decompresses to more than 4 MiB.
-// Share groups take up to 1/4 on top, for their share partitions.
+// Share groups take up to 1/4 on top, for their share partitions. The subscriptions of visitors may count for another 1/4.
 //
 // Ring capacities are rounded down to a power of two, so a ring may get as little as half of its share, but never more than
 // its share.
@@ -55,6 +55,8 @@ export interface MemoryPlan {
   readonly replicationSizeMax: number;
   /** The default of `--latest-values-memory`, for all gateways together. */
   readonly latestValuesSize: number;
+  /** Limit on the subscriptions of visitors, per gateway. */
+  readonly visitorsSizeMax: number;
   /** Limit on the state of share partitions, per shard. */
   readonly sharePartitionsSizeMax: number;
 }
@@ -84,6 +86,7 @@ export function planMemory(memory: number, gatewaysCount: number, shardsCount: n
     messagesPoolSize: Math.floor(memory / 32 / gatewaysCount / 65536) * 65536,
     replicationSizeMax: capacity(memory / 16 / shardsCount, replication),
     latestValuesSize: Math.floor(memory / 16),
+    visitorsSizeMax: Math.floor(memory / 4 / gatewaysCount),
     sharePartitionsSizeMax: Math.floor(memory / 4 / shardsCount),
   };
 }

@@ -70,7 +70,10 @@ export function createOperations(
   const operations: Operations = {
     ...createAuthorization(settings.authorization, { security, commands, audit, log, countDenied: metrics.denied }),
     quotas: new Quotas(security, commands, settings.quotas.defaults),
-    quotaEnforcer: new QuotaEnforcer(settings.quotas, { security, clock, count: metrics.quotas }),
+    quotaEnforcer: new QuotaEnforcer(
+      { ...settings.quotas, hasVisitors: settings.authorization !== undefined },
+      { security, clock, count: metrics.quotas },
+    ),
     routing,
     leaders,
     followerReads,

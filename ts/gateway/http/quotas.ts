@@ -27,6 +27,6 @@ export async function withinQuotas(
   if (quota === 'producer_byte_rate') meter.buckets[quota]?.charge(request.body.length);
   const reply = await serve(meter);
   if (quota === 'consumer_byte_rate')
-    meter.buckets[quota]?.charge(Math.max(Buffer.byteLength(reply.body), reply.scannedSize ?? 0));
+    meter.buckets[quota]?.charge(Math.max(Buffer.byteLength(reply.body), meter.visitor ? 0 : (reply.scannedSize ?? 0)));
   return reply;
 }

@@ -9,6 +9,7 @@ import { rejectionKinds } from '../http/admission.js';
 import { closeReasons, rejectCodes } from '../kafka/close-reasons.js';
 import { rateQuotas } from '../quotas/client-meter.js';
 import { requestOutcomes } from '../requests/scheduler.js';
+import { budgetNames } from '../requests/sender-budget.js';
 import { recordEvents } from '../share/window.js';
 import { requestNames } from '../websocket/messages/names.js';
 
@@ -298,6 +299,12 @@ export const gatewayMetricDefinitions = {
     'none',
     "Requests that exceeded request.elements.max, were delayed for their sender's earlier large requests, were rejected because their sender held too much memory, or failed with an exception. The log names the client.",
     valuesOf('reason', requestOutcomes),
+  ),
+  budgetFull: counter(
+    'gateway_budget_full',
+    'none',
+    'Times that a shared memory budget was full, so that its largest holder was closed or a request was refused. The log names the client.',
+    valuesOf('budget', budgetNames),
   ),
   auditEvents: counter('gateway_audit_events', 'none', 'Events stored in the audit topic.', valuesOf('stream', auditStreams)),
   auditEventsDropped: counter(

@@ -15,6 +15,7 @@ import type { FollowerReadCounts } from '../partitions/follower-reads.js';
 import type { ProxyCounts } from '../proxy/channel.js';
 import { type QuotaCounts, rateQuotas } from '../quotas/client-meter.js';
 import { type RequestCounts, requestOutcomes } from '../requests/scheduler.js';
+import { budgetNames } from '../requests/sender-budget.js';
 import { type CountRecords, recordEvents } from '../share/window.js';
 import type { ConnectionCounts } from '../websocket/connection.js';
 import { closeCodes } from '../websocket/frames.js';
@@ -261,6 +262,7 @@ function requestCounts(writer: MetricsWriter): RequestCounts {
   return {
     decoded: (count) => elements.add(count),
     yielded: () => yields.add(),
+    budgetFull: labeledCounter(writer, 'budgetFull', budgetNames),
     limited: labeledCounter(writer, 'requestsLimited', requestOutcomes),
   };
 }

@@ -1,7 +1,7 @@
 import { ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Offset } from '@millrace/protocol/offset';
-import type { HeldRead, LargerBatch, PartitionDescription, PartitionOffsets, Tail } from '../../model/ports.js';
+import type { HeldRead, LargerBatch, PartitionOffsets, Tail } from '../../model/ports.js';
 import { offsetsOf, visibleEndOf } from '../partitions/isolation.js';
 import type { Deadline } from '../requests/deadlines.js';
 import { EntryFollower, type OnArrived } from './entry-follower.js';
@@ -200,10 +200,7 @@ export class DelayedFetch implements Deadline {
   }
 
   #describe(index: number, { routed }: FetchEntry): void {
-    routed.calls.call<PartitionDescription>(
-      (port, done) => port.describe(routed.route.handle, done),
-      (result) => this.#onDescribed(index, result),
-    );
+    routed.calls.describe(routed.route.handle, (result) => this.#onDescribed(index, result));
   }
 
   #onDescribed(index: number, result: Result<PartitionOffsets, Failure>): void {

@@ -88,9 +88,8 @@ function describePartition(
   { calls, route }: RoutedPartition,
   done: (result: Result<PartitionDescription, Failure>) => void,
 ): void {
-  calls.call<PartitionDescription>(
-    (port, callback) => port.describe(route.handle, callback),
-    (result) => done(result.ok && result.value.tiering?.isLogStartKnown === false ? failed(remoteReadPending) : result),
+  calls.describe(route.handle, (result) =>
+    done(result.ok && result.value.tiering?.isLogStartKnown === false ? failed(remoteReadPending) : result),
   );
 }
 
@@ -130,7 +129,7 @@ export function describePartitions(
 ): void {
   mapBounded<RoutedPartition, Result<PartitionDescription, Failure>>(
     partitions,
-    ({ calls, route }, onResult) => calls.call((port, callback) => port.describe(route.handle, callback), onResult),
+    ({ calls, route }, onResult) => calls.describe(route.handle, onResult),
     done,
   );
 }

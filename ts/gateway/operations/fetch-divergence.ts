@@ -2,7 +2,6 @@
 
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
-import type { PartitionDescription } from '../../model/ports.js';
 import { mapBounded } from '../requests/map-bounded.js';
 import { endOfEpoch } from './end-of-epoch.js';
 import type { FetchEntry, FetchedPartition } from './fetch-types.js';
@@ -46,18 +45,15 @@ function findDivergence({ routed, offset, lastEpoch = -1 }: FetchEntry, done: (f
     // The consumer has read from a leader epoch that this log has never had.
     if (divergence === undefined) return done(failed({ error: 'offset-out-of-range' }));
     if (divergence.leaderEpoch >= lastEpoch && divergence.end >= offset) return done(ok(undefined));
-    routed.calls.call<PartitionDescription>(
-      (port, callback) => port.describe(routed.route.handle, callback),
-      (result) => {
-        if (!result.ok) return done(result);
-        const { logStart, highWatermark, lastStable } = result.value;
-        // An offset below the log start is out of range, regardless of the divergence.
-        done(
-          offset < logStart
-            ? failed({ error: 'offset-out-of-range' })
-            : ok({ logStart, highWatermark, lastStable, batches: undefined, divergence }),
-        );
-      },
-    );
+    routed.calls.describe(routed.route.handle, (result) => {
+      if (!result.ok) return done(result);
+      const { logStart, highWatermark, lastStable } = result.value;
+      // An offset below the log start is out of range, regardless of the divergence.
+      done(
+        offset < logStart
+          ? failed({ error: 'offset-out-of-range' })
+          : ok({ logStart, highWatermark, lastStable, batches: undefined, divergence }),
+      );
+    });
   });
 }

@@ -102,14 +102,11 @@ function listInView(leaders: Leaders, request: ListRequest, done: (result: Resul
 
 function listOne(lookup: StartLookup, done: (result: Result<ListedOffset, Failure>) => void): void {
   const { calls, route } = lookup.routed;
-  calls.call<PartitionDescription>(
-    (port, callback) => port.describe(route.handle, callback),
-    (described) => {
-      if (!described.ok) done(described);
-      else if (lookup.start.at === 'timestamp') findByTimestamp(lookup, lookup.start.timestampMs, described.value, done);
-      else findPosition(lookup, described.value, done);
-    },
-  );
+  calls.describe(route.handle, (described) => {
+    if (!described.ok) done(described);
+    else if (lookup.start.at === 'timestamp') findByTimestamp(lookup, lookup.start.timestampMs, described.value, done);
+    else findPosition(lookup, described.value, done);
+  });
 }
 
 function findPosition(

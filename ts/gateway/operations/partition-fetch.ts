@@ -64,10 +64,7 @@ function fetchFrom(
   const { routed } = lookup;
 
   const describe = (then: (log: PartitionDescription) => void) =>
-    routed.calls.call<PartitionDescription>(
-      (port, callback) => port.describe(routed.route.handle, callback),
-      (result) => (result.ok ? then(result.value) : done(result)),
-    );
+    routed.calls.describe(routed.route.handle, (result) => (result.ok ? then(result.value) : done(result)));
 
   const reportDivergence = (kind: Divergence['kind'], common = 0) =>
     describe((log) => {

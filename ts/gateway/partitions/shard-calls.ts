@@ -8,6 +8,7 @@ import type {
   Appended,
   AppendSubmitStatus,
   FoundOffset,
+  PartitionDescription,
   ShardPort,
   SubmitStatus,
 } from '../../model/ports.js';
@@ -19,6 +20,7 @@ const noBatch = new Uint8Array(0);
 const noPartition = -1;
 const closed: Failure = { error: 'shutting-down' };
 
+type Done<T> = (result: Result<T, Failure>) => void;
 type Found = Result<FoundOffset | undefined, Failure>;
 
 /** Sends calls to one shard. Calls that cannot be sent yet wait in bounded FIFO queues. */
@@ -28,6 +30,8 @@ export class ShardCalls {
   readonly #others: CallQueue;
   /** The queued timestamp searches of each partition that has a search in flight. */
   readonly #searches = new Map<number, (() => void)[]>();
+  /** For each shared call in flight, the callers that wait for the next one. */
+  readonly #sharers = new Map<number | string, Done<never>[]>();
   readonly #searchesMax: number;
   readonly #onException: (error: unknown) => void;
   #sentSize = 0;
@@ -117,6 +121,29 @@ export class ShardCalls {
       start();
     } else if (waiting.length < this.#searchesMax) waiting.push(start);
     else done({ ok: false, error: { error: 'overloaded' } });
+  }
+
+  describe(handle: number, done: Done<PartitionDescription>): void {
+    this.share(handle, (port, respond) => port.describe(handle, respond), done);
+  }
+
+  /**
+   * Makes a call that thousands of readers may need at once. One call per key is in flight. Its result could be out of date for a
+   * later caller, so those share the next one.
+   */
+  share<T>(key: number | string, start: (port: ShardPort, done: Done<T>) => SubmitStatus, done: Done<T>): void {
+    const waiting = this.#sharers.get(key);
+    if (waiting !== undefined) return void waiting.push(done);
+    const callFor = (callers: readonly Done<T>[]) => {
+      const next: Done<T>[] = [];
+      this.#sharers.set(key, next);
+      this.call(start, (result) => {
+        if (next.length === 0) this.#sharers.delete(key);
+        else callFor(next);
+        for (const caller of callers) caller(result);
+      });
+    };
+    callFor([done]);
   }
 
   /** Makes a call other than an append. If the call is rejected, `done` receives the failure synchronously. */

@@ -13,7 +13,9 @@ test.for([
   { next: 101, uncleanEpoch: 2, resumed: 101 },
 ])('a reader at $next of a missing epoch resumes at $resumed after an unclean election in epoch $uncleanEpoch', (given) => {
   const route = { partition: 0, leaderEpoch: 3, replicas: [1, 2], uncleanEpoch: given.uncleanEpoch };
-  const calls = { call: (_: unknown, done: (result: unknown) => void) => done(ok({ leaderEpoch: 1, end: 105 })) };
+  const calls = {
+    share: (_key: string, _start: unknown, done: (result: unknown) => void) => done(ok({ leaderEpoch: 1, end: 105 })),
+  };
   const routed = { topic: { partitions: [route] }, route, calls } as unknown as RoutedPartition;
   let epochs: readonly ReadEpoch[] = [];
   for (let at = 0; at < given.next; at++) epochs = withRead(epochs, at, at < 99 ? 1 : 2);

@@ -78,9 +78,8 @@ export function findStart(lookup: StartLookup, ends: PartitionOffsets, done: Don
 
 function findStartAtShard(lookup: StartLookup, done: DoneWithLog): void {
   const { routed } = lookup;
-  routed.calls.call<PartitionDescription>(
-    (port, callback) => port.describe(routed.route.handle, callback),
-    (log) => (log.ok ? findStartWithin(lookup, log.value, (start) => done(start, log.value)) : done(log)),
+  routed.calls.describe(routed.route.handle, (log) =>
+    log.ok ? findStartWithin(lookup, log.value, (start) => done(start, log.value)) : done(log),
   );
 }
 
@@ -226,5 +225,5 @@ function findEpochEnd(
   leaderEpoch: number,
   done: (result: Result<{ readonly leaderEpoch: number; readonly end: Offset }, Failure>) => void,
 ): void {
-  calls.call((port, callback) => port.epochEnd(route.handle, leaderEpoch, callback), done);
+  calls.share(`${route.handle}/${leaderEpoch}`, (port, callback) => port.epochEnd(route.handle, leaderEpoch, callback), done);
 }

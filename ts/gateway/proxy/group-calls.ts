@@ -56,6 +56,7 @@ const heartbeat = typed<GroupOperations['consumerHeartbeat']['request']>({
       scope: optional(refine(unchecked, (value) => parseScope(value).ok)),
       subject: unchecked,
       visitor: unchecked,
+      tokenId: unchecked,
       expiresAtMs: unchecked,
     }),
   ),

@@ -19,13 +19,37 @@ export interface Throttle {
 /** A longer debt is served in several throttles. */
 const delayMsMax = 300_000;
 
+/** A longer step was interrupted by garbage collection or another process. That would cost a visitor seconds of its small quota. */
+const visitorStepMsMax = 2;
+
+export interface VisitorBuckets {
+  /** Time that any visitor of the node may use beyond its own, so that a large table loads quickly unless many ask for more. */
+  readonly spareTime: TokenBucket | undefined;
+  /** Counts the messages that no quota can delay, such as pings and rejected requests. */
+  readonly messages: TokenBucket;
+}
+
 /** The rate quotas of one user and client id, in any protocol. Other clients and threads may use the same buckets. */
 export class ClientMeter {
   /** Bytes, or for `request_percentage` milliseconds on a data thread. */
   readonly buckets: Readonly<Partial<Record<RateQuota, TokenBucket>>>;
 
-  constructor(buckets: ClientMeter['buckets']) {
+  readonly visitor: VisitorBuckets | undefined;
+
+  constructor(buckets: ClientMeter['buckets'], visitor?: VisitorBuckets) {
     this.buckets = buckets;
+    this.visitor = visitor;
+  }
+
+  /** Charges time to `request_percentage`. A visitor keeps half of its own for when there is none to spare. */
+  chargeTime(durationMs: number): void {
+    const [own, spare] = [this.buckets.request_percentage, this.visitor?.spareTime];
+    if (spare === undefined || !(own?.tryTake(durationMs, 0.5) || spare.tryTake(durationMs))) own?.charge(durationMs);
+  }
+
+  /** Like `chargeTime`, for one step of a request, as the clock has measured it. */
+  chargeStep(durationMs: number): void {
+    this.chargeTime(this.visitor === undefined ? durationMs : Math.min(durationMs, visitorStepMsMax));
   }
 
   /** Returns how long the client must wait before another request, which moves the bytes of `bytes` if that is given. */

@@ -18,7 +18,8 @@ const byteQuotas: readonly ByteQuota[] = ['producer_byte_rate', 'consumer_byte_r
 
 export const tooManyConnections = {
   error: 'quota-exceeded',
-  message: 'this user, subject or client id has reached its max_connections quota on this node',
+  message:
+    "this user, subject or client id has reached its max_connections quota on this node; a visitor's is limits.maxConnections of its token",
 } as const satisfies Failure;
 
 /**

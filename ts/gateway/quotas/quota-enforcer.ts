@@ -9,15 +9,18 @@ import {
   quotasOfAddress,
   quotasOfClient,
 } from '@millrace/protocol/security/quotas';
+import { defaultVisitorLimits } from '@millrace/protocol/security/visitor';
 import type { SecurityView } from '../../model/security/tables.js';
 import { createSharedTable, SharedTable, type SharedTableMemory } from '../../rpc/ring/shared-table.js';
-import { ClientMeter, type QuotaCounts, rateQuotas } from './client-meter.js';
+import { ClientMeter, type QuotaCounts, rateQuotas, type VisitorBuckets } from './client-meter.js';
 import { TokenBucket } from './token-bucket.js';
 
 export interface QuotaSettings {
   readonly windowMs: number;
   readonly windowsCount: number;
   readonly defaults?: DefaultQuotas;
+  /** Set if security is on. Visitors always have quotas. */
+  readonly hasVisitors?: boolean;
   /** The super users that the node was started with. `defaults` do not apply to super users. */
   readonly superUsers?: readonly string[] | undefined;
   /** The usage of all threads. If absent, this thread counts alone. */
@@ -49,11 +52,38 @@ export interface ConnectionCount {
 
 export const noLimits: ClientLimits = { signature: '{}', meter: undefined, connections: undefined };
 
-/** Gives a subject quotas of the same sizes as its user's, which it shares with neither that user nor other subjects. */
-function ofSubject(quotas: AppliedQuotas, user: string, subject: string): AppliedQuotas {
-  return Object.fromEntries(
-    Object.entries(quotas).map(([name, each]) => [name, { ...each, group: { ...each.group, user, subject } }]),
-  );
+const visitorQuotas = [
+  ['producer_byte_rate', 'producerByteRate'],
+  ['consumer_byte_rate', 'consumerByteRate'],
+  ['request_percentage', 'requestPercentage'],
+  ['max_connections', 'maxConnections'],
+] as const;
+const spareTimeShape = { perSecond: 250, burstMs: 10_000, debtMsMax: 0 };
+/** Undelayed messages per second, for each percent of a visitor's `request_percentage`. */
+const messagesPerPercent = 100;
+/** A debt of one second, as Kafka allows, would be only 10 ms of a visitor's work. */
+const visitorDebtMsMax = 10_000;
+
+/** Pages may share a token that has no subject, so each address that uses it counts as one visitor. */
+export function visitorNameOf({ subject, tokenId, host }: Principal): string {
+  return subject ?? `${tokenId}\n${networkOf(host)}`;
+}
+
+/**
+ * A visitor has quotas of its own, which are at most as large as its issuer's. Only a token with a subject needs a permission, so
+ * the others share the quotas that were set for their issuer, which could otherwise multiply them.
+ */
+function ofVisitor(ofUser: AppliedQuotas, user: string, principal: Principal): AppliedQuotas {
+  const [quotas, group] = [{ ...ofUser }, { user, subject: visitorNameOf(principal) }];
+  for (const [name, limitName] of visitorQuotas) {
+    const [given, limit] = [ofUser[name], principal.visitor?.[limitName]];
+    const isSet = given !== undefined && given.isNodeDefault !== true;
+    if (principal.subject === undefined && isSet) continue;
+    const isShared = principal.subject === undefined && name === 'max_connections';
+    const value = Math.min(given?.value ?? Infinity, limit ?? (isShared ? Infinity : defaultVisitorLimits[limitName]));
+    quotas[name] = { value, group, ...(!(isSet && value === given.value) && { isNodeDefault: true }) };
+  }
+  return quotas;
 }
 
 /** Finds the quotas of clients on one data thread. As in Kafka, each node enforces them separately. */
@@ -64,6 +94,7 @@ export class QuotaEnforcer {
   readonly #table: ReadonlyMap<string, string>;
   readonly #buckets: SharedTable;
   readonly #connections: SharedTable;
+  readonly #spareTime: TokenBucket;
 
   constructor(settings: QuotaSettings, ports: QuotaEnforcerPorts) {
     this.count = ports.count;
@@ -72,12 +103,13 @@ export class QuotaEnforcer {
     this.#table = ports.security.tables.quotas;
     this.#buckets = new SharedTable(settings.memory?.buckets ?? createSharedTable());
     this.#connections = new SharedTable(settings.memory?.connections ?? createSharedTable());
+    this.#spareTime = new TokenBucket(this.#buckets, 'spare time', spareTimeShape, ports.clock);
   }
 
   /** False while there are no quotas. Nothing is measured then. */
   get isActive(): boolean {
-    const { defaults } = this.#settings;
-    return this.#table.size > 0 || (defaults?.request_percentage ?? defaults?.max_connections) !== undefined;
+    const { defaults, hasVisitors = false } = this.#settings;
+    return hasVisitors || this.#table.size > 0 || (defaults?.request_percentage ?? defaults?.max_connections) !== undefined;
   }
 
   onChange(callback: () => void): void {
@@ -92,13 +124,26 @@ export class QuotaEnforcer {
     if (!this.isActive) return noLimits;
     const user = principal.name.slice(principal.name.indexOf(':') + 1);
     const ofUser = { ...this.#defaultsOf(principal, user), ...quotasOfClient(this.#table, user, clientId) };
-    const applied = principal.subject === undefined ? ofUser : ofSubject(ofUser, user, principal.subject);
+    const isVisitor = principal.visitor !== undefined;
+    const applied = isVisitor ? ofVisitor(ofUser, user, principal) : ofUser;
     const signature = JSON.stringify(applied);
     if (signature === current.signature) return current;
-    const buckets = rateQuotas.flatMap((name) => (applied[name] ? [[name, this.#bucketOf(name, applied[name])]] : []));
-    const meter = buckets.length === 0 ? undefined : new ClientMeter(Object.fromEntries(buckets));
+    const buckets = rateQuotas.flatMap((name) => (applied[name] ? [[name, this.#bucketOf(name, applied[name], isVisitor)]] : []));
     const needsSlowPath = applied.request_percentage !== undefined && !applied.request_percentage.isNodeDefault;
+    const visitor = isVisitor ? this.#visitorBucketsOf(principal, !needsSlowPath) : undefined;
+    const meter = buckets.length === 0 ? undefined : new ClientMeter(Object.fromEntries(buckets), visitor);
     return { signature, meter, connections: applied.max_connections && this.#countOf(applied.max_connections), needsSlowPath };
+  }
+
+  /** A quota that an administrator has set is never exceeded. */
+  #visitorBucketsOf(principal: Principal, mayExceed: boolean): VisitorBuckets {
+    const perSecond = messagesPerPercent * (principal.visitor?.requestPercentage ?? defaultVisitorLimits.requestPercentage);
+    const name = `messages of ${principal.name}\n${visitorNameOf(principal)}`;
+    const shape = { perSecond, burstMs: 2 * visitorDebtMsMax, debtMsMax: visitorDebtMsMax };
+    return {
+      spareTime: mayExceed ? this.#spareTime : undefined,
+      messages: new TokenBucket(this.#buckets, name, shape, this.#ports.clock),
+    };
   }
 
   /**
@@ -114,7 +159,7 @@ export class QuotaEnforcer {
     const group = isStranger ? { user, ip: networkOf(host) } : { user };
     return {
       ...(percentage !== undefined && { request_percentage: { value: percentage, group, isNodeDefault: true } }),
-      ...(countMax !== undefined && { max_connections: { value: countMax, group: { user } } }),
+      ...(countMax !== undefined && { max_connections: { value: countMax, group: { user }, isNodeDefault: true } }),
     };
   }
 
@@ -127,12 +172,12 @@ export class QuotaEnforcer {
   }
 
   /** The value is part of the bucket's name, so a changed quota starts without the debt of the old one. */
-  #bucketOf(name: QuotaName, applied: AppliedQuota): TokenBucket {
+  #bucketOf(name: QuotaName, applied: AppliedQuota, isVisitor = false): TokenBucket {
     const { windowMs, windowsCount } = this.#settings;
     const burstMs = windowMs * (windowsCount - 1);
     const shape =
       name === 'request_percentage'
-        ? { perSecond: applied.value * 10, burstMs, debtMsMax: windowMs }
+        ? { perSecond: applied.value * 10, burstMs, debtMsMax: isVisitor ? visitorDebtMsMax : windowMs }
         : { perSecond: applied.value, burstMs, debtMsMax: Number.POSITIVE_INFINITY };
     return new TokenBucket(this.#buckets, JSON.stringify([name, applied]), shape, this.#ports.clock);
   }

@@ -1,9 +1,11 @@
-import { failed, ok, type Result } from '@millrace/common/result';
+import { failed, type Result } from '@millrace/common/result';
 import { advance, isStepwise, runToEnd, type Stepwise } from '@millrace/common/stepwise';
 import type { Failure } from '@millrace/protocol/errors';
 import { nodePrincipalName, type Principal } from '@millrace/protocol/security/principal';
+import { defaultVisitorLimits } from '@millrace/protocol/security/visitor';
 import type { ClientMeter } from '../quotas/client-meter.js';
 import { type RequestScheduler, type RequestSettings, senderOf, smallElementsMax } from './scheduler.js';
+import type { Holder } from './sender-budget.js';
 
 /** A Kafka or WebSocket connection, or one HTTP request. */
 export interface RequestSource {
@@ -67,6 +69,16 @@ const tooManySubscribed: Failure = {
   message:
     "this client's connections subscribe to too many partitions or keys together; use fewer, or give the node more --memory",
 };
+const tooManyForVisitor: Failure = {
+  error: 'limit-exceeded',
+  message: "this visitor subscribes to too many partitions or keys; use fewer, or raise its token's limits.maxSubscriptions",
+};
+const nodeIsFull: Failure = {
+  error: 'overloaded',
+  message: "other clients are using all of this node's memory for subscriptions; retry later",
+};
+/** A visitor's memory for each subscription that it may have. A table of 24 partitions fits. */
+const sizePerSubscription = 10 << 10;
 /** A sender's operations on more partitions than this run serially, with a pause after each. */
 const concurrentPartitionsMax = 128;
 const serialPauseMsMax = 250;
@@ -83,7 +95,7 @@ let running: RequestQueue | undefined;
 let chargedUntilMs = 0;
 
 /** Starts the requests of one source in order, under the rules of `RequestScheduler`, and catches their exceptions. */
-export class RequestQueue {
+export class RequestQueue implements Holder {
   readonly #scheduler: RequestScheduler;
   readonly #source: RequestSource;
   readonly #queued: QueuedRequest[] = [];
@@ -94,6 +106,7 @@ export class RequestQueue {
   /** Set while a handler waits for its next turn. The following requests wait for it to return. */
   #isPaused = false;
   #cancelTimer: (() => void) | undefined;
+  #named: Pick<Holder, 'principal' | 'sender'> | undefined;
   #onEmpty: (() => void) | undefined;
   /** The functions that end the running serial operations. An exception calls them, so that the sender's next operation can start. */
   #serialEnds: Set<() => void> | undefined;
@@ -103,8 +116,14 @@ export class RequestQueue {
     this.#source = source;
   }
 
-  get #sender(): string {
-    return senderOf(this.#source.principal);
+  get principal(): Principal {
+    return this.#source.principal;
+  }
+
+  get sender(): string {
+    const { principal } = this;
+    if (principal !== this.#named?.principal) this.#named = { principal, sender: senderOf(principal) };
+    return this.#named.sender;
   }
 
   /**
@@ -117,7 +136,7 @@ export class RequestQueue {
     this.#queued.push(request);
     if (this.#state === 'closed') this.close();
     else if (this.#state === 'ready' && !this.#isPaused && this.#queued.length === 1) {
-      if (buffer === undefined || this.#scheduler.mayRunNow(this.#sender)) this.#advance();
+      if (buffer === undefined || this.#scheduler.mayRunNow(this.sender)) this.#advance();
       else this.#awaitTurn('last');
     }
     if (this.#queued.length > 0 && (buffer === undefined || this.#state === 'throttled')) this.#copy(request);
@@ -154,7 +173,7 @@ export class RequestQueue {
 
   #awaitTurn(place: 'first' | 'last'): void {
     this.#state = 'awaiting-turn';
-    this.#scheduler.add(this.#sender, () => this.#advance(), place);
+    this.#scheduler.add(this.sender, () => this.#advance(), place);
   }
 
   #advance(): void {
@@ -191,7 +210,7 @@ export class RequestQueue {
       return;
     }
     const { elementsMax } = scheduler.settings;
-    const throttleMs = scheduler.elementQuotaOf(this.#sender).debtMs;
+    const throttleMs = scheduler.elementQuotaOf(this.sender).debtMs;
     const exemptCount = isExempt === true && throttleMs === 0 ? elementsMax : scheduler.exemptElementsOf(principal);
     const limit = Math.min(exemptCount + (throttleMs > 0 ? 0 : scheduler.chargedElementsMax), elementsMax);
     const decoded = this.#decode(request, limit);
@@ -211,12 +230,12 @@ export class RequestQueue {
 
   /** Charges elements to the sender's `quota.request.element.rate`. */
   chargeElements(count: number): void {
-    if (count > 0) this.#scheduler.elementQuotaOf(this.#sender).charge(count);
+    if (count > 0) this.#scheduler.elementQuotaOf(this.sender).charge(count);
   }
 
   /** Charges the time that another thread has worked for the request to the client's `request_percentage`. */
   chargeTime(durationMs: number): void {
-    this.#source.meter?.buckets.request_percentage?.charge(durationMs);
+    this.#source.meter?.chargeTime(durationMs);
   }
 
   /** The wait can take seconds, so the requests are copied out of the receive buffers, which other clients need. */
@@ -224,7 +243,7 @@ export class RequestQueue {
     const { clock, count, log } = this.#scheduler.ports;
     count.limited('delayed');
     const text = `delaying a large request, because the client has exceeded ${quota}`;
-    log.info({ ...this.#logFields, delayMs: Math.ceil(delayMs) }, text, `large requests of ${this.#sender}`);
+    log.info({ ...this.#logFields, delayMs: Math.ceil(delayMs) }, text, `large requests of ${this.sender}`);
     this.#state = 'throttled';
     this.#cancelTimer = clock.after(delayMs, () => this.#awaitTurn('last'));
     for (const request of [...this.#queued]) this.#copy(request);
@@ -232,7 +251,7 @@ export class RequestQueue {
 
   #copy(request: QueuedRequest): void {
     if (request.isCopy || this.#state === 'closed') return;
-    const release = this.#scheduler.waiting.reserve(this.#sender, request.bytes.length + copyOverhead);
+    const release = this.tryReserveWaiting(request.bytes.length + copyOverhead);
     if (release === undefined) {
       this.#abortOverloaded(overloaded);
       return;
@@ -293,7 +312,7 @@ export class RequestQueue {
     const nowMs = this.#scheduler.ports.clock.monotonicMs();
     if (running !== undefined) {
       running.#scheduler.spend(nowMs - chargedUntilMs);
-      running.#source.meter?.buckets.request_percentage?.charge(nowMs - chargedUntilMs);
+      running.#source.meter?.chargeStep(nowMs - chargedUntilMs);
     }
     running = next;
     chargedUntilMs = nowMs;
@@ -304,7 +323,7 @@ export class RequestQueue {
   }
 
   continueLater(work: () => void): void {
-    this.#scheduler.add(this.#sender, () => this.run(work), 'first');
+    this.#scheduler.add(this.sender, () => this.run(work), 'first');
   }
 
   /** Reserves memory for a part of a response. If there is not enough, it closes the connection and returns `undefined`. */
@@ -316,12 +335,23 @@ export class RequestQueue {
 
   /** Like `reserveResult`, but leaves the connection open. */
   tryReserveResult(size: number): (() => void) | undefined {
-    return this.#scheduler.gathered.reserve(this.#sender, size);
+    const reserved = this.#scheduler.gathered.reserve(this, size);
+    return reserved.ok ? reserved.value : undefined;
+  }
+
+  /** Reserves memory for a request that has to wait. */
+  tryReserveWaiting(size: number): (() => void) | undefined {
+    const reserved = this.#scheduler.waiting.reserve(this, size);
+    return reserved.ok ? reserved.value : undefined;
   }
 
   reserveSubscribed(partitionsCount: number, filterSize = 0): Result<() => void, Failure> {
-    const release = this.#scheduler.subscribed.reserve(this.#sender, partitionsCount * subscribedPartitionSize + filterSize);
-    return release === undefined ? failed(tooManySubscribed) : ok(release);
+    const { visitor } = this.principal;
+    const sizeMax =
+      visitor && Math.max(visitor.maxSubscriptions ?? 0, defaultVisitorLimits.maxSubscriptions) * sizePerSubscription;
+    const reserved = this.#scheduler.subscribed.reserve(this, partitionsCount * subscribedPartitionSize + filterSize, sizeMax);
+    if (reserved.ok) return reserved;
+    return failed(reserved.error === 'pool' ? nodeIsFull : visitor ? tooManyForVisitor : tooManySubscribed);
   }
 
   /**
@@ -346,36 +376,36 @@ export class RequestQueue {
       if (this.#state === 'closed') finish(failed(tooManySerial));
       else this.run(() => operation(finish));
     };
-    const sender = this.#sender;
+    const sender = this.sender;
     if (!serialOperations.add(`${lane} ${sender}`, (next) => this.#scheduler.add(sender, () => start(next), 'last')))
       done(failed(tooManySerial));
   }
 
   /** Like `run`, but waits for a turn with time left, and for the sender's waiting steps, such as those that encode a response. */
   runInTurn(work: () => void): void {
-    if (this.#scheduler.mayRunNow(this.#sender)) this.run(work);
-    else this.#scheduler.add(this.#sender, () => this.run(work), 'last');
+    if (this.#scheduler.mayRunNow(this.sender)) this.run(work);
+    else this.#scheduler.add(this.sender, () => this.run(work), 'last');
   }
 
   #abortOverloaded(failure: Failure): void {
     this.#scheduler.ports.count.limited('overloaded');
-    this.#abort(failure);
+    this.abort(failure);
   }
 
   #onException(error: unknown): void {
     this.#scheduler.onException(error, this.#logFields);
-    this.#abort({ error: 'internal' });
+    this.abort({ error: 'internal' });
     for (const end of this.#serialEnds ?? []) end();
   }
 
-  #abort(failure: Failure): void {
+  abort(failure: Failure): void {
     this.close();
     this.#source.abort(failure);
   }
 
   get #logFields() {
     const { protocol, principal } = this.#source;
-    return { protocol, address: principal.host, principal: principal.name };
+    return { protocol, address: principal.host, principal: principal.name, subject: principal.subject };
   }
 }
 

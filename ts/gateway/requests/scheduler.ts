@@ -12,14 +12,15 @@
 
 import { StorageFault } from '@millrace/common/assert';
 import type { Clock } from '@millrace/common/clock';
-import { addToCount } from '@millrace/common/collections';
 import { actions } from '@millrace/protocol/security/actions';
 import { networkOf } from '@millrace/protocol/security/host';
 import { anonymousName, type Principal } from '@millrace/protocol/security/principal';
 import type { ClusterWatch, DebugLog } from '../../model/ports.js';
 import type { Authorizer } from '../../model/security/authorizer.js';
 import { createSharedTable, SharedTable, type SharedTableMemory } from '../../rpc/ring/shared-table.js';
+import { visitorNameOf } from '../quotas/quota-enforcer.js';
 import { TokenBucket } from '../quotas/token-bucket.js';
+import { type BudgetName, type OnBudgetFull, SenderBudget } from './sender-budget.js';
 import { SerialTasks } from './serial-tasks.js';
 
 export interface RequestSettings {
@@ -28,6 +29,8 @@ export interface RequestSettings {
   readonly elementRate: number;
   /** Memory for requests that are delayed because their client is throttled. One client may use half of it. */
   readonly waitingSizeMax: number;
+  /** Memory for the subscriptions of visitors. */
+  readonly visitorsSizeMax: number;
   /** Shares the throttling of clients among all data threads. If absent, this thread throttles on its own. */
   readonly elementQuotas?: SharedTableMemory;
 }
@@ -37,6 +40,7 @@ export const requestOutcomes = ['too-large', 'delayed', 'overloaded', 'exception
 export interface RequestCounts {
   decoded(elementsCount: number): void;
   yielded(): void;
+  budgetFull(budget: BudgetName): void;
   limited(outcome: (typeof requestOutcomes)[number]): void;
 }
 
@@ -69,16 +73,13 @@ const responseSizePerElement = 512;
 
 /**
  * Returns the sender: the key under which clients are scheduled and throttled together. A user's scoped tokens have another
- * key than the user, so their holders cannot delay that user. Each subject has its own, after a line break, which no name contains.
+ * key than the user, so their holders cannot delay that user. Each visitor has its own, after a line break, which no name contains.
  */
-export function senderOf({ name, host, scope, subject }: Principal): string {
+export function senderOf(principal: Principal): string {
+  const { name, host, scope, visitor } = principal;
   if (name === anonymousName) return networkOf(host);
-  if (subject !== undefined) return `tokens of ${name}\n${subject}`;
+  if (visitor !== undefined) return `tokens of ${name}\n${visitorNameOf(principal)}`;
   return scope === undefined ? name : `tokens of ${name}`;
-}
-
-function withoutSubject(sender: string): string {
-  return sender.split('\n', 1)[0] ?? sender;
 }
 
 /** Shares one data thread among the senders of requests. Each connection uses it through a `RequestQueue`. */
@@ -103,11 +104,21 @@ export class RequestScheduler {
   constructor(settings: RequestSettings, ports: SchedulerPorts) {
     this.settings = settings;
     this.ports = ports;
-    this.waiting = new SenderBudget(settings.waitingSizeMax);
-    this.subscribed = new SenderBudget(settings.waitingSizeMax);
-    this.gathered = new SenderBudget(2 * this.responseSizeMax);
+    this.waiting = new SenderBudget('waiting-requests', this.onBudgetFull, settings.waitingSizeMax);
+    this.subscribed = new SenderBudget('subscriptions', this.onBudgetFull, settings.waitingSizeMax, settings.visitorsSizeMax);
+    this.gathered = new SenderBudget('results', this.onBudgetFull, 2 * this.responseSizeMax);
     this.#elementQuotas = new SharedTable(settings.elementQuotas ?? createSharedTable());
   }
+
+  readonly onBudgetFull: OnBudgetFull = (budget, outcome, { name: principal, subject, host: address }, heldSize) => {
+    this.ports.count.budgetFull(budget);
+    const text =
+      outcome === 'closed'
+        ? 'a shared memory budget is full; closing the connections of its largest holder'
+        : 'a shared memory budget is full; refusing requests until clients leave; add nodes, or give this one more --memory';
+    const onceKey = `${budget} ${outcome === 'closed' ? `${principal} ${subject ?? address}` : ''}`;
+    this.ports.log.info({ budget, principal, subject, address, heldSize }, text, onceKey);
+  };
 
   /** The largest response, apart from its records. */
   get responseSizeMax(): number {
@@ -198,35 +209,9 @@ export class RequestScheduler {
     return (this.settings.elementRate * throttleMsMax) / 1000;
   }
 
-  /** The token bucket that enforces `quota.request.element.rate` for one sender. The subjects of a user share theirs. */
+  /** The token bucket that enforces `quota.request.element.rate` for one sender. */
   elementQuotaOf(sender: string): TokenBucket {
     const shape = { perSecond: this.settings.elementRate, burstMs, debtMsMax: throttleMsMax };
-    return new TokenBucket(this.#elementQuotas, `elements of ${withoutSubject(sender)}`, shape, this.ports.clock);
-  }
-}
-
-/** A memory budget. One sender may use at most half of it. */
-class SenderBudget {
-  readonly #sizeMax: number;
-  readonly #bySender = new Map<string, number>();
-  #size = 0;
-
-  constructor(sizeMax: number) {
-    this.#sizeMax = sizeMax;
-  }
-
-  /** Returns the function that releases the memory, or `undefined` if there is not enough. */
-  reserve(sender: string, size: number): (() => void) | undefined {
-    // A subject may use a sixteenth, within the half that all tokens of its user share.
-    const shared = withoutSubject(sender);
-    const fits = (key: string, share: number) => (this.#bySender.get(key) ?? 0) + size <= this.#sizeMax * share;
-    if (!fits(shared, 1 / 2) || (shared !== sender && !fits(sender, 1 / 16)) || this.#size + size > this.#sizeMax)
-      return undefined;
-    const add = (change: number) => {
-      this.#size += change;
-      for (const key of new Set([shared, sender])) addToCount(this.#bySender, key, change);
-    };
-    add(size);
-    return () => add(-size);
+    return new TokenBucket(this.#elementQuotas, `elements of ${sender}`, shape, this.ports.clock);
   }
 }

@@ -185,7 +185,7 @@ export class DeadLetterWriter {
       const read = yield* scanner.read(source, from, reads.sizeMax, 'read_uncommitted');
       if (!read.ok && read.error.error === 'offset-out-of-range') {
         const log = yield* waitFor<Result<PartitionDescription, Failure>>((done) =>
-          source.calls.call<PartitionDescription>((port, onDescribed) => port.describe(source.route.handle, onDescribed), done),
+          source.calls.describe(source.route.handle, done),
         );
         if (!log.ok || log.value.logStart <= from) return read.error;
         letters.addHeadersOnly(log.value.logStart, 'retention or DeleteRecords has removed the record');

@@ -5,7 +5,6 @@ import type { Offset } from '@millrace/protocol/offset';
 import type { GroupConfig } from '../../model/config/group-config.js';
 import type { GroupRejection } from '../../model/groups/group-requests.js';
 import type { SharePartitionKey, ShareState } from '../../model/groups/share-requests.js';
-import type { PartitionDescription } from '../../model/ports.js';
 import type { GroupRouting } from '../operations/group-routing.js';
 import { isViewCurrent } from '../partitions/leaders.js';
 import type { RoutedPartition } from '../partitions/routing.js';
@@ -116,15 +115,12 @@ function findInitialState(routed: RoutedPartition, config: GroupConfig, wallMs: 
     isolation: config.shareIsolationLevel,
     checkView: isViewCurrent,
   };
-  routed.calls.call<PartitionDescription>(
-    (port, onDescribed) => port.describe(routed.route.handle, onDescribed),
-    (log) => {
-      if (!log.ok) return done(log);
-      findStartWithin(lookup, log.value, (start) =>
-        done(start.ok ? ok({ nextOffset: start.value.offset, unfinished: [] }) : start),
-      );
-    },
-  );
+  routed.calls.describe(routed.route.handle, (log) => {
+    if (!log.ok) return done(log);
+    findStartWithin(lookup, log.value, (start) =>
+      done(start.ok ? ok({ nextOffset: start.value.offset, unfinished: [] }) : start),
+    );
+  });
 }
 
 /** Returns a group's start position in a partition for which it has no state, from `share.auto.offset.reset`. */

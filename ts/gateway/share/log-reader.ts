@@ -3,7 +3,7 @@ import type { Failure } from '@millrace/protocol/errors';
 import type { Isolation, Offset } from '@millrace/protocol/offset';
 import { BatchHeader } from '@millrace/protocol/records/header';
 import type { AcquiredRecords, DeliveredRange } from '../../model/groups/share-records.js';
-import type { CopyInto, PartitionDescription, ReadResult } from '../../model/ports.js';
+import type { CopyInto, ReadResult } from '../../model/ports.js';
 import { withoutAborted } from '../partitions/aborted-batches.js';
 import { visibleEndOf } from '../partitions/isolation.js';
 import type { RoutedPartition } from '../partitions/routing.js';
@@ -76,14 +76,11 @@ export class LogReader {
   /** Continues at the log start offset, after retention or DeleteRecords has passed the group. */
   #skipDeleted({ window, from, guard }: LogRead, done: Done): void {
     const { calls, route } = this.#routed;
-    calls.call<PartitionDescription>(
-      (port, onDescribed) => port.describe(route.handle, onDescribed),
-      (described) => {
-        if (!described.ok) return done(described);
-        if (described.value.logStart <= from) return done(failed({ error: 'offset-not-available' }));
-        done(guard(() => ok(void window.skipDeleted(from, described.value.logStart))));
-      },
-    );
+    calls.describe(route.handle, (described) => {
+      if (!described.ok) return done(described);
+      if (described.value.logStart <= from) return done(failed({ error: 'offset-not-available' }));
+      done(guard(() => ok(void window.skipDeleted(from, described.value.logStart))));
+    });
   }
 
   #copyOf(batches: readonly Batch[]): Uint8Array {

@@ -1,5 +1,6 @@
 import { assert } from '@millrace/common/assert';
 import type { Clock } from '@millrace/common/clock';
+import { appendTo } from '@millrace/common/collections';
 import type { Deadline, Deadlines } from '../requests/deadlines.js';
 import type { Frame } from '../sockets/frame.js';
 
@@ -40,6 +41,10 @@ const remainingBudgetDivisor = 16;
  */
 const progressSizeMin = 64 << 10;
 
+/** When this share of the budget is used, visitors that hold more than `visitorSizeMin` are closed without waiting, largest first. */
+const visitorsShare = 3 / 4;
+const visitorSizeMin = 128 << 10;
+
 /** A connection's quotas of bytes to read, and of time to filter records. */
 export interface PushQuota {
   /** The most bytes for one push. Infinite if the connection has no such quota. */
@@ -49,7 +54,7 @@ export interface PushQuota {
    * time left in `request_percentage`.
    */
   mayPush(isFiltered?: boolean): boolean;
-  chargeSent(size: number): void;
+  chargeSent(size: number, scannedSize?: number): void;
   /** Charges up to this many bytes in advance if the quota can spare them, and returns how many. */
   prepay?(sizeMax: number): number;
   /** Time for matching live records is charged in steps of this size. Absent if it is not limited. */
@@ -58,6 +63,8 @@ export interface PushQuota {
 }
 
 export interface FlowOwner {
+  /** Identifies the client if it is a visitor. */
+  readonly visitor?: string | undefined;
   /** Called when the socket's buffer has drained. */
   onWritable(): void;
   /** Called just before the connection is closed for stalling while others need the budget. */
@@ -134,6 +141,10 @@ export class SendBudget implements Deadline {
 
   get left(): number {
     return Math.max(0, this.#settings.sizeMax - this.#used);
+  }
+
+  get flowsCount(): number {
+    return this.#flows.size;
   }
 
   get stalledCount(): number {
@@ -259,11 +270,27 @@ export class SendBudget implements Deadline {
     this.#tick = undefined;
     const wanted = this.#wanted;
     this.#wanted = 0;
-    for (const flow of [...this.#flows]) if (flow.charged > 0 && !flow.isBlocked) this.refresh(flow);
+    for (const flow of wanted > 0 ? [...this.#flows] : []) if (flow.charged > 0 && !flow.isBlocked) this.refresh(flow);
+    this.#closeLargestVisitors();
     while (this.#used > 0 && this.#used + wanted > this.#settings.sizeMax && this.#terminateLongestStalled());
     // More connections mean smaller rounds, so a round may fit now even though nothing was released.
     if (this.#used + this.#roundSize <= this.#settings.sizeMax) this.#notifyCapacity();
     if (this.#onCapacity !== undefined) this.#scheduleReclaim(this.#roundSize);
+  }
+
+  get #isTight(): boolean {
+    return this.#used > this.#settings.sizeMax * visitorsShare;
+  }
+
+  #closeLargestVisitors(): void {
+    const byVisitor = new Map<string, Flow[]>();
+    for (const flow of this.#stalled) if (flow.owner.visitor !== undefined) appendTo(byVisitor, flow.owner.visitor, flow);
+    const holders = [...byVisitor.values()].map((flows) => ({
+      flows,
+      size: flows.reduce((sum, { charged }) => sum + charged, 0),
+    }));
+    for (const { flows } of holders.filter(({ size }) => size > visitorSizeMin).sort((one, other) => other.size - one.size))
+      if (this.#isTight) for (const flow of flows) this.#terminate(flow);
   }
 
   #notifyCapacity(): void {
@@ -277,11 +304,15 @@ export class SendBudget implements Deadline {
     const [longest] = this.#stalled;
     if (longest === undefined) return false;
     if (this.#clock.monotonicMs() - longest.blockedSinceMs < this.#settings.stallMsMin) return false;
-    this.terminatedCount += 1;
-    longest.owner.onStalled();
-    longest.socket.terminate();
-    assert(longest.isClosed, 'a terminated connection must be closed');
+    this.#terminate(longest);
     return true;
+  }
+
+  #terminate(flow: Flow): void {
+    this.terminatedCount += 1;
+    flow.owner.onStalled();
+    flow.socket.terminate();
+    assert(flow.isClosed, 'a terminated connection must be closed');
   }
 
   #block(flow: Flow, buffered: number): void {
@@ -305,5 +336,6 @@ export class SendBudget implements Deadline {
     this.#used += size - flow.charged;
     flow.charged = size;
     if (isLess) this.#notifyCapacity();
+    else if (flow.isBlocked && this.#isTight && flow.owner.visitor !== undefined) this.#scheduleReclaim(0);
   }
 }

@@ -84,8 +84,8 @@ export class RequestFlow extends Flow {
 
   constructor() {
     super(noSocket, { onWritable: nothing, onStalled: nothing });
-    const chargeSent = (size: number) => {
-      this.scannedSize += size;
+    const chargeSent = (size: number, scannedSize = size) => {
+      this.scannedSize += Math.max(size, scannedSize);
     };
     this.quota = { pushSizeMax: Number.POSITIVE_INFINITY, mayPush: () => true, chargeSent };
   }

@@ -340,7 +340,7 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
       this.#ports.countCaughtUp(size);
       this.#ports.sendBudget.endRead(this.flow);
       [this.#next, this.pushedNext] = [last.next, last.next];
-      this.flow.quota?.chargeSent(Math.max(size, scannedSize));
+      this.flow.quota?.chargeSent(size, scannedSize);
       for (const push of pushes)
         this.subscription.push({ ...push, routed, ends: read, isBehind: push.isBehind === true || last.next < this.startEnd });
       return size;
@@ -395,15 +395,12 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
     const number = this.#readNumber;
     const { routed } = this.#feed;
     const { calls, route } = routed;
-    calls.call<PartitionDescription>(
-      (port, done) => port.describe(route.handle, done),
-      (result) => {
-        if (this.#state !== 'out-of-range' || number !== this.#readNumber) return;
-        if (!result.ok) return this.fail(result.error);
-        this.#state = 'idle';
-        this.#resumeWithin(result.value, readableEndOf(routed, result.value));
-      },
-    );
+    calls.describe(route.handle, (result) => {
+      if (this.#state !== 'out-of-range' || number !== this.#readNumber) return;
+      if (!result.ok) return this.fail(result.error);
+      this.#state = 'idle';
+      this.#resumeWithin(result.value, readableEndOf(routed, result.value));
+    });
   }
 
   #resumeWithin({ logStart, highWatermark }: PartitionOffsets, end: Offset): void {

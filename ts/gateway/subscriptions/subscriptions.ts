@@ -200,6 +200,8 @@ export class Subscriptions implements SubscriptionsPorts {
 
 /** Receives the events of a connection's subscriptions. */
 export interface Subscriber {
+  /** Can lower the node's limit. */
+  readonly subscriptionsMax?: number;
   onEvent(event: SubscriberEvent): void;
 }
 
@@ -319,7 +321,8 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
 
   #validate(request: SubscribeRequest, partitions: number): Failure | undefined {
     const subscriptions = this.#subscriptions;
-    const { subscriptionsMax, partitionsMax } = this.#all.limits;
+    const { partitionsMax } = this.#all.limits;
+    const subscriptionsMax = Math.min(this.#all.limits.subscriptionsMax, this.#subscriber.subscriptionsMax ?? Infinity);
     if (request.id === 0) return { error: 'invalid-request', message: 'the subscription id must be greater than 0' };
     if (this.#find(request.id) !== undefined)
       return { error: 'invalid-request', message: `subscription ${request.id} already exists` };

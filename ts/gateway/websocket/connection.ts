@@ -8,7 +8,7 @@ import {
   fetchReplyFrame,
   longStrings,
 } from '@millrace/protocol/proto/messages';
-import { anonymous, type Principal } from '@millrace/protocol/security/principal';
+import type { Principal } from '@millrace/protocol/security/principal';
 import type { ClientTransport } from '../../model/config/listeners.js';
 import type { Batches, DebugLog } from '../../model/ports.js';
 import { Access } from '../authorization/access.js';
@@ -27,6 +27,7 @@ import {
   watchRequest,
 } from '../requests/queue.js';
 import type { RequestScheduler } from '../requests/scheduler.js';
+import { visitorLimitsOf } from '../settings.js';
 import { type ConnectionGrants, type FastPathGrants, noGrants } from '../sockets/fast-path-grants.js';
 import { type Frame, frameOf } from '../sockets/frame.js';
 import { Flow, type FlowOwner, type SocketWriter } from '../subscriptions/backpressure.js';
@@ -48,6 +49,22 @@ import { closeCodeOf, type Incoming, protocolVersion, Session, type Verdict } fr
 import { MessageThrottle } from './throttle.js';
 
 const supportedFeatures = ['filters', 'services'];
+
+/** Requests that are cheap to start, and then wait or work elsewhere. A visitor's count as this much memory until their response. */
+const waitingRequests = {
+  names: new Set<RequestName>(['fetch', 'listOffsets', 'describeTopic', 'findServer', 'allocateProducer']),
+  size: 16 << 10,
+};
+const tooManyWaiting: Failure = { error: 'overloaded', message: 'too many requests of visitors are in flight; retry later' };
+const flooding: Failure = {
+  error: 'quota-exceeded',
+  message: 'this visitor has sent too many pings, credits or rejected requests; reconnect later',
+};
+/** A login, with its TLS handshake, counts as this many messages. So does a message of this many KiB. */
+const messagesPerLogin = 20;
+
+/** Visitors that pinged every second and reconnected all at once would cost more than their records. */
+const pace = { msPerConnection: 20, msMin: 1500, msMax: 15_000 };
 
 type Request = ClientMessage & { readonly body: RequestName };
 
@@ -125,6 +142,8 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
   #queues: ConnectionQueues | undefined;
   /** Created once the cluster has a quota. */
   #throttle: MessageThrottle | undefined;
+  /** Releases the memory of a visitor's waiting requests, by request id. */
+  #waiting: Map<number, () => void> | undefined;
   #isClosedByNode = false;
   client: string | undefined;
 
@@ -144,6 +163,14 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
 
   get subject(): string | undefined {
     return this.principal.subject;
+  }
+
+  get visitor(): string | undefined {
+    return this.principal.visitor && this.#requests.sender;
+  }
+
+  get subscriptionsMax(): number {
+    return this.#session.limits.subscriptionsMax;
   }
 
   get principalName(): string | undefined {
@@ -182,6 +209,16 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     this.#requests.submit(bytes, buffer);
   }
 
+  /** Counts a frame that no quota could delay, and closes a visitor that sends too many. */
+  onUndelayed(size: number): void {
+    const messages = this.meter?.visitor?.messages;
+    if (messages === undefined || messages.tryTake(1 + (size >> 10))) return;
+    // The debt keeps the visitor from logging in again at once.
+    messages.charge(messages.capacity);
+    this.operations.quotaEnforcer.count.rejected('request_percentage');
+    this.abort(flooding);
+  }
+
   afterMessages(callback: () => void): void {
     this.#requests.whenEmpty(callback);
   }
@@ -193,7 +230,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
   // Implementation of `RequestSource`.
 
   get principal(): Principal {
-    return this.#session.isOpen ? this.identity.caller.principal : anonymous(this.transport.host);
+    return this.identity.caller.principal;
   }
 
   get meter(): ClientMeter | undefined {
@@ -237,12 +274,14 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     else if (verdict.do === 'welcome' && body === 'hello') this.#logIn(requestId, message.hello);
     else if (verdict.do === 'reject') this.#send({ requestId, error: wireError(verdict.failure) });
     else this.#applyVerdict(verdict);
+    if (verdict.do === 'reject') this.onUndelayed(bytes.length);
   }
 
   #admit(message: Request, bytes: Uint8Array): void {
     const verdict = this.#throttle?.admit(message.body, message.requestId, bytes) ?? 'start';
-    if (verdict === 'start') watchRequest(this.#dispatch(message));
+    if (verdict === 'start' || verdict === 'exempt') watchRequest(this.#dispatch(message));
     else if (verdict !== 'held') this.fail(message.requestId, verdict);
+    if (verdict !== 'start' && verdict !== 'held') this.onUndelayed(bytes.length);
   }
 
   #startHeld(bytes: Uint8Array): unknown {
@@ -260,7 +299,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     this.#throttle = new MessageThrottle(quota, {
       clock,
       count: quotaEnforcer.count,
-      budget: this.#ports.heldMessages,
+      reserve: (size) => this.#reserveHeld(size),
       run: (work) => this.#requests.run(work),
       start: (bytes) => this.#startHeld(bytes),
       onWritable: () => this.onWritable(),
@@ -268,7 +307,16 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     this.flow.quota = this.#throttle;
     const isAdmitted = quota.identify(this.identity.caller.principal, this.client ?? '', isOpen);
     this.onWritable();
-    return isAdmitted ? undefined : tooManyConnections;
+    if (!isAdmitted) return tooManyConnections;
+    // Many pages behind one address may share a token that has no subject.
+    const messagesCount = this.identity.caller.principal.subject === undefined ? 0 : messagesPerLogin;
+    return quota.meter?.visitor?.messages.tryTake(messagesCount) === false ? flooding : undefined;
+  }
+
+  #reserveHeld(size: number): (() => void) | undefined {
+    const { heldMessages } = this.#ports;
+    if (this.principal.visitor !== undefined) return this.#requests.tryReserveWaiting(size);
+    return heldMessages.tryReserve(size) ? () => heldMessages.release(size) : undefined;
   }
 
   onQuotasChanged(): void {
@@ -278,6 +326,11 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
 
   #dispatch(message: Request): unknown {
     this.#ports.count.started(message.body);
+    if (this.principal.visitor !== undefined && waitingRequests.names.has(message.body)) {
+      const release = this.#requests.tryReserveResult(waitingRequests.size);
+      if (release === undefined) return this.fail(message.requestId, tooManyWaiting);
+      this.#waiting = (this.#waiting ?? new Map()).set(message.requestId, release);
+    }
     return dispatchRequest(this, message, this.#accessFor(message.body));
   }
 
@@ -290,7 +343,9 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     this.client = clientName(client);
     const shared = supportedFeatures.filter((feature) => features.includes(feature));
     this.identity.logIn(credentials, (failure) => {
-      this.#applyVerdict(this.#session.onLogin(failure ?? this.#applyQuotas(false)));
+      const { visitor } = this.identity.caller.principal;
+      const limits = visitor && visitorLimitsOf(this.operations.limits, visitor);
+      this.#applyVerdict(this.#session.onLogin(failure ?? this.#applyQuotas(false), limits));
       if (!this.#session.isOpen || this.flow.isClosed) return;
       this.#socket.onLogin?.();
       this.#welcome(requestId, shared);
@@ -316,7 +371,8 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     const { operations, server, log } = this.#ports;
     log.debug({ client: this.client }, 'WebSocket client sent hello');
     const { view } = operations.routing;
-    const { limits } = operations;
+    const crowdMs = this.#ports.subscriptions.sendBudget.flowsCount * pace.msPerConnection;
+    const limits = { ...this.#session.limits, paceMs: this.visitor && crowdMs > pace.msMin ? Math.min(crowdMs, pace.msMax) : 0 };
     const node = { clusterId: view.clusterId, nodeId: view.nodeId, ...operations.leaders.reachability };
     const welcome = { version: protocolVersion, server, ...node, features, limits, identity: this.identity.description };
     this.#send({ requestId, welcome: { ...welcome, nowMs: operations.clock.wallMs() } });
@@ -342,7 +398,8 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
   onStalled(): void {
     this.#isClosedByNode = true;
     const text = 'closing WebSocket connection: the client is not reading, and other connections are waiting for send memory';
-    this.#ports.log.info({ address: this.#socket.address }, text);
+    this.#ports.log.info({ address: this.#socket.address, principal: this.principalName, subject: this.subject }, text);
+    this.#ports.scheduler.ports.count.budgetFull('unsent');
   }
 
   onTransportClose(code: number): void {
@@ -396,6 +453,8 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
 
   #onResponded(requestId: number): void {
     this.#session.onResponded(requestId);
+    this.#waiting?.get(requestId)?.();
+    if (this.#waiting?.delete(requestId) && this.#waiting.size === 0) this.#waiting = undefined;
     this.#reportSlowPathState();
   }
 

@@ -48,7 +48,8 @@ export class ConnectionIdentity {
   }
 
   get caller(): Caller {
-    return this.#caller ?? { principal: anonymous(this.#transport.host) };
+    this.#caller ??= { principal: anonymous(this.#transport.host) };
+    return this.#caller;
   }
 
   /** What the client is told about its login. `undefined` if security is off. */

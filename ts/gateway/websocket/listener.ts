@@ -41,6 +41,8 @@ export interface SocketEvents {
   readonly subject?: string | undefined;
   /** `bytes` stays valid until `buffer` is released, or only during this call if there is no `buffer`. */
   onMessage(bytes: Uint8Array, isBinary: boolean, buffer?: ReceiveBuffer): void;
+  /** Called for a control frame or a fragment. */
+  onUndelayed?(size: number): void;
   /** Calls back once the messages so far have been handled. */
   afterMessages(callback: () => void): void;
   /** Called when the socket has accepted some buffered data. */

@@ -69,7 +69,7 @@ export interface Incoming {
 }
 
 export class Session {
-  readonly #limits: SessionLimits;
+  #limits: SessionLimits;
   readonly #openedMs: number;
   #phase: 'handshake' | 'login' | 'open' | 'closing' = 'handshake';
   #isDraining = false;
@@ -85,6 +85,10 @@ export class Session {
     this.#limits = limits;
     this.#openedMs = nowMs;
     this.#lastActivityMs = nowMs;
+  }
+
+  get limits(): SessionLimits {
+    return this.#limits;
   }
 
   get isClosing(): boolean {
@@ -137,11 +141,12 @@ export class Session {
   }
 
   /** Takes the outcome of the login that Hello started. If the session is open afterwards, Welcome must be sent. */
-  onLogin(failure: Failure | undefined): Verdict {
+  onLogin(failure: Failure | undefined, limits = this.#limits): Verdict {
     if (this.#phase !== 'login') return nothing;
     if (failure !== undefined) return this.#close(failure);
     if (this.#isDraining) return this.onShutdown();
     this.#phase = 'open';
+    this.#limits = limits;
     return nothing;
   }
 

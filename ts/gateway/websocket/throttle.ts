@@ -5,14 +5,13 @@ import type { ByteQuota, QuotaCounts, Throttle } from '../quotas/client-meter.js
 import type { ConnectionQuota } from '../quotas/connection-quota.js';
 import { runInSteps, watchRequest } from '../requests/queue.js';
 import type { PushQuota } from '../subscriptions/backpressure.js';
-import type { Budget } from './message-assembler.js';
 import type { RequestName } from './messages/names.js';
 
 export interface MessageThrottlePorts {
   readonly clock: Clock;
   readonly count: QuotaCounts;
-  /** Memory for the held messages of all connections. */
-  readonly budget: Budget;
+  /** Reserves memory for a held message, and returns the function that releases it. */
+  reserve(size: number): (() => void) | undefined;
   /** See `RequestQueue.run`. */
   run(work: () => void): void;
   /** Starts a request that was held, and returns its handler's return value. */
@@ -31,6 +30,9 @@ const messageOverhead = 256;
 /** The time for matching about a thousand small records. */
 const filteringStepMs = 0.25;
 
+/** A visitor's push has the bytes of this much time, so that little is buffered if it stops reading. */
+const visitorPushMs = 125;
+
 const byteQuotas: Readonly<Partial<Record<RequestName, ByteQuota>>> = {
   produce: 'producer_byte_rate',
   fetch: 'consumer_byte_rate',
@@ -44,6 +46,7 @@ interface HeldMessage {
   readonly requestId: number;
   readonly bytes: Uint8Array;
   readonly dueMs: number;
+  release(): void;
 }
 
 /** The held requests that wait for the same quotas. They start in order. */
@@ -74,20 +77,21 @@ export class MessageThrottle implements PushQuota {
    * Decides whether a request starts now, is held, or fails. A produce is charged when it is accepted, which reserves its turn
    * among all connections that share the quota.
    */
-  admit(request: RequestName, requestId: number, bytes: Uint8Array): 'start' | 'held' | Failure {
-    if (neverHeld.has(request) || (request === 'queueHeartbeat' && bytes.length <= heartbeatSizeMax)) return 'start';
+  admit(request: RequestName, requestId: number, bytes: Uint8Array): 'start' | 'exempt' | 'held' | Failure {
+    if (neverHeld.has(request) || (request === 'queueHeartbeat' && bytes.length <= heartbeatSizeMax)) return 'exempt';
     const byteQuota = byteQuotas[request];
     const throttle = this.quota.meter?.throttle(byteQuota);
     const mustWait = throttle !== undefined || this.#lanes.has(byteQuota);
-    const rejection = mustWait ? this.#reserve(bytes.length + messageOverhead, throttle, byteQuota) : undefined;
-    if (rejection !== undefined) return rejection;
+    const release = mustWait ? this.#reserve(bytes.length + messageOverhead, throttle, byteQuota) : undefined;
+    if (typeof release === 'object') return release;
     if (request === 'produce' || request === 'importBatches') this.quota.charge('producer_byte_rate', bytes.length);
-    if (!mustWait) return 'start';
+    if (release === undefined) return 'start';
     if (throttle !== undefined) this.#ports.count.throttled(throttle.quota, throttle.delayMs);
     const lane = this.#lanes.get(byteQuota) ?? { messages: [], cancel: undefined };
     this.#lanes.set(byteQuota, lane);
     lane.messages.push({
       requestId,
+      release,
       bytes: new Uint8Array(bytes),
       dueMs: this.#ports.clock.monotonicMs() + (throttle?.delayMs ?? 0),
     });
@@ -95,11 +99,12 @@ export class MessageThrottle implements PushQuota {
     return 'held';
   }
 
-  #reserve(size: number, throttle: Throttle | undefined, byteQuota: ByteQuota | undefined): Failure | undefined {
+  #reserve(size: number, throttle: Throttle | undefined, byteQuota: ByteQuota | undefined): Failure | (() => void) {
     const fits = (throttle?.delayMs ?? 0) <= holdMsMax && (this.#heldSize === 0 || this.#heldSize + size <= heldSizeMax);
-    if (fits && this.#ports.budget.tryReserve(size)) {
+    const release = fits ? this.#ports.reserve(size) : undefined;
+    if (release !== undefined) {
       this.#heldSize += size;
-      return undefined;
+      return release;
     }
     const quota = throttle?.quota ?? byteQuota ?? 'request_percentage';
     this.#ports.count.rejected(quota);
@@ -145,7 +150,7 @@ export class MessageThrottle implements PushQuota {
     const messages = lane.messages.splice(0, count);
     const size = messages.reduce((sum, { bytes }) => sum + bytes.length + messageOverhead, 0);
     this.#heldSize -= size;
-    this.#ports.budget.release(size);
+    for (const { release } of messages) release();
     return messages;
   }
 
@@ -158,7 +163,9 @@ export class MessageThrottle implements PushQuota {
   }
 
   get pushSizeMax(): number {
-    return this.quota.meter?.buckets.consumer_byte_rate?.capacity ?? Number.POSITIVE_INFINITY;
+    const { meter } = this.quota;
+    const bucket = meter?.buckets.consumer_byte_rate;
+    return (meter?.visitor ? bucket?.tokensOf(visitorPushMs) : bucket?.capacity) ?? Number.POSITIVE_INFINITY;
   }
 
   mayPush(isFiltered = false): boolean {
@@ -180,12 +187,14 @@ export class MessageThrottle implements PushQuota {
     return this.quota.prepay('consumer_byte_rate', sizeMax);
   }
 
-  chargeSent(size: number): void {
-    this.quota.meter?.buckets.consumer_byte_rate?.charge(size);
+  /** A visitor pays for a scan only with time. At its byte rate, it might never reach the end of a busy topic. */
+  chargeSent(size: number, scannedSize = size): void {
+    const { meter } = this.quota;
+    meter?.buckets.consumer_byte_rate?.charge(meter.visitor ? size : Math.max(size, scannedSize));
   }
 
   chargeFiltering(durationMs: number): void {
-    this.quota.meter?.buckets.request_percentage?.charge(durationMs);
+    this.quota.meter?.chargeTime(durationMs);
   }
 
   #resume(): void {

@@ -35,6 +35,8 @@ export interface Principal {
    * this. ACLs never see it.
    */
   readonly subject?: string | undefined;
+  /** Tells visitors without a subject apart. */
+  readonly tokenId?: string | undefined;
   /** Set exactly for a visitor. It has the limits that the token sets; the others are those of `defaultVisitorLimits`. */
   readonly visitor?: Partial<VisitorLimits> | undefined;
 }

@@ -105,7 +105,7 @@ function findByTime(
 }
 
 function describe({ calls, route }: RoutedPartition, done: (result: Result<PartitionDescription, Failure>) => void): void {
-  calls.call<PartitionDescription>((port, respond) => port.describe(route.handle, respond), done);
+  calls.describe(route.handle, done);
 }
 
 /** Finding no record at or after the timestamp is not an error. The offset and timestamp are then reported as unknown. */

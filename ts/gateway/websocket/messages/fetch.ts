@@ -19,11 +19,13 @@ export const fetch: MessageHandler<'fetch'> = (context, requestId, body, access)
   if (body.topicId.length > 0 && topicId === undefined) {
     return context.fail(requestId, { error: 'invalid-request', message: 'a topic id must be 16 bytes long' });
   }
+  const quotaSizeMax =
+    (access.requester.principal.visitor && context.subscriptions.flow.quota?.pushSizeMax) || Number.POSITIVE_INFINITY;
   const request = {
     topic: body.topic,
     partition: body.partition,
     offset: body.offset as Offset,
-    sizeMax: Math.min(body.maxBytes || operations.limits.fetchSizeMax, operations.limits.fetchSizeMax),
+    sizeMax: Math.min(body.maxBytes || operations.limits.fetchSizeMax, operations.limits.fetchSizeMax, quotaSizeMax),
     sizeMin: body.minBytes,
     waitMs: Math.min(body.maxWaitMs, waitMsMax),
     topicId,

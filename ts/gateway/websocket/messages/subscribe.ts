@@ -16,7 +16,7 @@ export const subscribe: MessageHandler<'subscribe'> = (context, requestId, body,
   const request = selection.ok ? requestOf(body, selection.value) : selection;
   if (!request.ok) return context.fail(requestId, request.error);
   const { principal } = access.requester;
-  const subject = principal.subject === undefined ? undefined : senderOf(principal);
+  const subject = principal.visitor === undefined ? undefined : senderOf(principal);
   context.subscriptions.subscribe({ ...request.value, subject }, (result) => {
     if (result.ok) context.respondImmediately(requestId, { subscribe: wireReply(body.subscriptionId, result.value) });
     else context.fail(requestId, result.error);

@@ -342,6 +342,7 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
     else if (action.do === 'fail') socket.closeWithError(action.code, action.reason);
     else if (action.do === 'end')
       socket.events.afterMessages(() => socket.close(action.code === closeCodes.none ? closeCodes.normal : action.code, ''));
+    if (action.do !== 'message') socket.events?.onUndelayed?.(0);
     return action.do === 'message';
   }
 

@@ -103,7 +103,7 @@ const fatalCodes: ReadonlySet<string> = new Set(['unsupported-version', 'unexpec
  * `connection-lost`. This class never resends a request, because only the caller knows whether a retry is safe.
  */
 export class Connection {
-  readonly #settings: ConnectionSettings;
+  #settings: ConnectionSettings;
   readonly #runtime: ConnectionRuntime;
   readonly #pending = new PendingRequests();
   readonly #listeners = new Set<Listener>();
@@ -176,7 +176,7 @@ export class Connection {
 
   /** Makes the connection ping early if nothing more arrives, so that `onStall` reports a dead link within seconds. */
   expectPushes(): void {
-    if (this.welcome !== undefined) this.#stalls.expectPushes();
+    if (this.welcome !== undefined) this.#stalls.expectPushes(this.#settings.paceMs);
   }
 
   /** Converts the node's time in a message that has just arrived to the local monotonic clock. 0, for no time, becomes now. */
@@ -482,7 +482,11 @@ export class Connection {
 
   #sendHello(credentials: Draft<Credentials> | undefined, isNew: boolean): void {
     this.#login = credentials && { credentials, isNew };
-    this.#sendRequest({ hello: { ...this.#hello, credentials } }, 'welcome', this.#settings.connectTimeoutMs).then(
+    this.#sendRequest(
+      { hello: { ...this.#hello, credentials } },
+      'welcome',
+      Math.max(this.#settings.connectTimeoutMs, this.#settings.paceMs ?? 0),
+    ).then(
       (welcome) => this.#open(welcome as Welcome),
       (error: Error & { readonly code?: string }) => {
         // The reason for a lost connection has been recorded already.
@@ -517,6 +521,7 @@ export class Connection {
     this.#session++;
     this.#nodeClock = new NodeClock();
     this.localTimeOf(welcome.nowMs);
+    this.#settings = { ...this.#settings, paceMs: welcome.limits?.paceMs };
     this.#handleEvent({ type: 'handshake-complete', idleMsMax: welcome.limits?.idleMsMax ?? 0 });
     if (all.length > 1) this.#startNodeCheck(welcome);
     this.#startTokenRefresh(welcome);

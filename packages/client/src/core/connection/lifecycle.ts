@@ -18,6 +18,8 @@ export interface LifecycleSettings {
   readonly connectTimeoutMs: number;
   /** The server is considered dead if it sends nothing for this long after a ping. */
   readonly pingTimeoutMs: number;
+  /** From the last node's `Limits`. It slows down pings and reconnects. */
+  readonly paceMs?: number | undefined;
 }
 
 interface Open {
@@ -124,7 +126,8 @@ function hasOthers({ urls }: LifecycleSettings): boolean {
 
 function attemptDeadline(attempt: number, now: number, settings: LifecycleSettings): number {
   const isFirstRound = hasOthers(settings) && attempt < settings.urls.length;
-  return now + Math.min(settings.connectTimeoutMs, isFirstRound ? failover.connectTimeoutMs : Number.POSITIVE_INFINITY);
+  const timeoutMs = Math.min(settings.connectTimeoutMs, isFirstRound ? failover.connectTimeoutMs : Number.POSITIVE_INFINITY);
+  return now + Math.max(timeoutMs, settings.paceMs ?? 0);
 }
 
 function dial(attempt: number, now: number, settings: LifecycleSettings): Decision {
@@ -134,7 +137,7 @@ function dial(attempt: number, now: number, settings: LifecycleSettings): Decisi
 function welcome(phase: Phase, idleMsMax: number, now: number, settings: LifecycleSettings): Decision {
   if (phase.name !== 'handshaking') return { phase, actions: noActions };
   // Ping three times within the server's idle timeout, and at least every 10 s to detect a dead network.
-  const pingEveryMsMax = hasOthers(settings) ? failover.pingEveryMs : 10_000;
+  const pingEveryMsMax = Math.max(hasOthers(settings) ? failover.pingEveryMs : 10_000, settings.paceMs ?? 0);
   const pingEveryMs = Math.min(idleMsMax > 0 ? idleMsMax / 3 : Number.POSITIVE_INFINITY, pingEveryMsMax);
   const timing = { pingEveryMs, pingAt: now + pingEveryMs, responseDeadline: Number.POSITIVE_INFINITY };
   return { phase: { name: 'open', attempt: phase.attempt, since: now, ...timing }, actions: noActions };
@@ -149,10 +152,11 @@ function wait(phase: Phase, now: number, settings: LifecycleSettings, random: Ra
   const wasStable = phase.name === 'open' && (!hasOthers(settings) || now - phase.since >= stableAfterMs);
   const attempt = 'attempt' in phase && !wasStable ? phase.attempt + 1 : 0;
   const round = attempt / settings.urls.length;
+  const start = attempt === 0 && settings.paceMs ? now + (random() * settings.paceMs) / 3 : now;
   if (hasOthers(settings) && (round === 0 || !Number.isInteger(round)))
-    return { phase: { name: 'backoff', attempt, until: now }, actions: noActions };
+    return { phase: { name: 'backoff', attempt, until: start }, actions: noActions };
   const delay = phase.name === 'draining' ? phase.reconnectAfterMs : 0;
-  const until = now + delay + backoffMs(settings.backoff, round, random);
+  const until = start + delay + backoffMs(settings.backoff, round, random);
   return { phase: { name: 'backoff', attempt, until }, actions: noActions };
 }
 

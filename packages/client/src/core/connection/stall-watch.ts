@@ -21,6 +21,7 @@ export class StallWatch {
   /** When the first ping after the last message was sent. */
   #pingMs: number | undefined;
   #needsPing = false;
+  #pingAfterMs = pingAfterMs;
   /** When the first of the consecutive pongs arrived that report the node as isolated. */
   #isolatedSinceMs: number | undefined;
   isIsolated = false;
@@ -39,7 +40,9 @@ export class StallWatch {
     this.#pingMs = undefined;
   }
 
-  expectPushes(): void {
+  /** A crowded node asks for fewer pings with `paceMs`. */
+  expectPushes(paceMs = 0): void {
+    this.#pingAfterMs = Math.max(pingAfterMs, paceMs / 3);
     this.#needsPing = true;
     this.#schedule();
   }
@@ -75,7 +78,7 @@ export class StallWatch {
     if (this.#pingMs !== undefined && nowMs - this.#pingMs >= responseMsMax) {
       this.#pingMs = undefined;
       this.#ports.onStall(this.#lastMessageMs);
-    } else if (this.#needsPing && nowMs - this.#lastMessageMs >= pingAfterMs) this.#ports.ping();
+    } else if (this.#needsPing && nowMs - this.#lastMessageMs >= this.#pingAfterMs) this.#ports.ping();
     this.#schedule();
   }
 }

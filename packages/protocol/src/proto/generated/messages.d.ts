@@ -394,6 +394,8 @@ export interface Limits {
   readonly fetchSizeMax: number;
   /** A connection that sends nothing for this long is closed. A Ping counts as activity. */
   readonly idleMsMax: number;
+  /** Set for a visitor of a node that has many. The client should ping at most this often, wait at least this long for its next connection to open, and start that at a random time within a third of it. */
+  readonly paceMs: number;
 }
 
 export interface Ping {}

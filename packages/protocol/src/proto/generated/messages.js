@@ -1775,6 +1775,7 @@ export const millrace = $root.millrace = (() => {
             Limits.prototype.creditMax = 0;
             Limits.prototype.fetchSizeMax = 0;
             Limits.prototype.idleMsMax = 0;
+            Limits.prototype.paceMs = 0;
 
             Limits.encode = function (message, writer, _depth) {
                 if (!writer)
@@ -1799,6 +1800,8 @@ export const millrace = $root.millrace = (() => {
                     writer.uint32(56).uint32(message.fetchSizeMax);
                 if (message.idleMsMax != null && $Object.hasOwnProperty.call(message, "idleMsMax") && message.idleMsMax !== 0)
                     writer.uint32(64).uint32(message.idleMsMax);
+                if (message.paceMs != null && $Object.hasOwnProperty.call(message, "paceMs") && message.paceMs !== 0)
+                    writer.uint32(72).uint32(message.paceMs);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -1902,6 +1905,15 @@ export const millrace = $root.millrace = (() => {
                                 message.idleMsMax = value;
                             else
                                 delete message.idleMsMax;
+                            continue;
+                        }
+                    case 9: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.uint32())
+                                message.paceMs = value;
+                            else
+                                delete message.paceMs;
                             continue;
                         }
                     }
