@@ -1,5 +1,6 @@
 import type { Logger } from 'pino';
 import type { BrokerConfig } from '../model/config/broker-config.js';
+import { defaultConnectionsMax, defaultConnectionsMin } from '../model/config/connection-config.js';
 import type { LogLevel } from '../model/config/log-level.js';
 import {
   type ClusterNodeConfigs,
@@ -10,6 +11,7 @@ import {
 } from '../model/config/node-configs.js';
 import { setCleanerIoRate } from '../native/cleaning.js';
 import type { BindingConnectionLimiter } from '../native/generated/addon.js';
+import { memoryOf } from './threads/thread-plan.js';
 
 export interface DynamicSettingsPorts {
   readonly log: Logger;
@@ -58,8 +60,11 @@ export class DynamicSettings {
   #applyConnectionLimits(): void {
     const { connectionLimiter, log } = this.#ports;
     const countMax = this.current('connections-max');
-    connectionLimiter.setLimits(countMax, this.current('connections-per-address-max'));
-    if (connectionLimiter.countMax < countMax)
+    connectionLimiter.setLimits(
+      countMax ?? defaultConnectionsMax(memoryOf(this.#config)),
+      this.current('connections-per-address-max'),
+    );
+    if (connectionLimiter.countMax < (countMax ?? defaultConnectionsMin))
       log.warn(
         { connectionsMax: connectionLimiter.countMax },
         'the open file limit is too low for connections-max; raise LimitNOFILE (systemd) or ulimit -n',

@@ -16,7 +16,7 @@ import { defaultSettings } from '../gateway/settings.js';
 import { selectBusiest } from '../gateway/sockets/traffic.js';
 import type { HostResult } from '../model/assignment.js';
 import type { BrokerConfig } from '../model/config/broker-config.js';
-import { adminListenersOf, trustedProxiesOf } from '../model/config/connection-config.js';
+import { adminListenersOf, defaultConnectionsMax, trustedProxiesOf } from '../model/config/connection-config.js';
 import { failureTimeoutsOf } from '../model/config/failure-timeouts.js';
 import { groupConfigSettingsOf } from '../model/config/group-config.js';
 import { nodeSettings } from '../model/config/node-settings.js';
@@ -187,7 +187,8 @@ export class Node {
     const shardsCount = workers.length;
     const plan = planThreads(shardsCount);
     const memory = planMemory(memoryOf(config), plan.length, shardsCount);
-    const connectionLimiter = createConnectionLimiter(config['connections-max'], {
+    const connectionLimiter = createConnectionLimiter(config['connections-max'] ?? defaultConnectionsMax(memoryOf(config)), {
+      threadsCount: plan.length,
       perAddressMax: config['connections-per-address-max'],
       proxies: trustedProxiesOf(config),
       hasAdminListener: config['admin-gateway'] !== undefined,

@@ -263,10 +263,12 @@ export interface RecordProcessor {
 /** The records of a batch, or `undefined` if they are larger than the caller allowed. */
 export type Decompressed = Result<Uint8Array | undefined, { readonly message: string }>;
 
-/** Limits client connections across all gateways. Every successful `enter` must be matched by exactly one `leave`. */
+/** Limits client connections across all gateways. */
 export interface ConnectionLimiter {
-  enter(host: string): boolean;
-  leave(host: string): void;
+  /** Whether another WebSocket could log in now. */
+  hasRoom(): boolean;
+  /** The most HTTP connections that one thread may have now. */
+  httpMax(): number;
   /**
    * Counts a connection against connections-per-address-max. Call it only for connections that the native sockets do not count.
    * Returns false if the address is at its limit.

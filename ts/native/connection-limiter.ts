@@ -5,14 +5,15 @@ interface LimiterOptions {
   readonly perAddressMax?: number | undefined;
   readonly proxies?: readonly BindingSubnet[];
   readonly hasAdminListener?: boolean;
+  readonly threadsCount?: number;
 }
 
 /** Creates the limit on connected clients across all threads, in total and per address. Any thread can open it by `id`. */
 export function createConnectionLimiter(
   countMax: number,
-  { perAddressMax, proxies = [], hasAdminListener = false }: LimiterOptions = {},
+  { perAddressMax, proxies = [], hasAdminListener = false, threadsCount = 1 }: LimiterOptions = {},
 ): BindingConnectionLimiter {
-  return loadAddon().createConnectionLimiter(countMax, perAddressMax, [...proxies], hasAdminListener);
+  return loadAddon().createConnectionLimiter(countMax, perAddressMax, [...proxies], hasAdminListener, threadsCount);
 }
 
 export function openConnectionLimiter(id: number): BindingConnectionLimiter {

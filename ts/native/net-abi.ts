@@ -30,7 +30,14 @@ export interface PartialFrame {
 }
 
 /** Reasons for rejecting an incoming connection. */
-export const rejectCodes = ['too-many-connections', 'too-many-per-address', 'io', 'tls-handshake', 'tls-timeout'] as const;
+export const rejectCodes = [
+  'too-many-connections',
+  'too-many-per-address',
+  'io',
+  'tls-handshake',
+  'tls-timeout',
+  'evicted',
+] as const;
 
 export type RejectCode = (typeof rejectCodes)[number];
 

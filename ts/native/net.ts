@@ -514,9 +514,15 @@ export class Net {
     this.#native.setAdminListener(listener);
   }
 
-  onLogin(connection: number): void {
-    this.#native.onLogin(connection);
+  /** Counts a pending login as a client. Returns false if the node has no room for it, and the caller must then close it. */
+  onLogin(connection: number, isVisitor: boolean): boolean {
     this.#isTickDue = true;
+    return this.#native.onLogin(connection, isVisitor);
+  }
+
+  /** Makes a pending login compete as the address that a trusted proxy has forwarded. */
+  setClientAddress(connection: number, host: string): void {
+    this.#native.setClientAddress(connection, host);
   }
 
   /** Stops or resumes reading from a connection. Frames of the current tick are still delivered. */

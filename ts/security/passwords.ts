@@ -2,7 +2,7 @@ import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { addToCount } from '@millrace/common/collections';
 import { failed, ok } from '@millrace/common/result';
 import type { ScramCredential, ScramMechanism } from '@millrace/protocol/security/credentials';
-import { networkOf } from '@millrace/protocol/security/host';
+import { networkOf, siteOf } from '@millrace/protocol/security/host';
 import type { Login, LoginMechanism } from '../model/security/login.js';
 import type { SecurityView } from '../model/security/tables.js';
 import { findUser, principalNameError, secretNames } from '../model/security/users.js';
@@ -61,8 +61,7 @@ export class Passwords {
    */
   async check(host: string, name: string, password: string): Promise<Attempt<Login>> {
     if (!this.#limiter.admits(host, name)) return this.#throttled(name);
-    const network = networkOf(host);
-    const key = `${network} ${name}`;
+    const key = `${networkOf(host)} ${name}`;
     const isFirst = !this.#queuedCounts.has(key);
     const known = isFirst || !isWellFormed(name, password) ? this.#checkWithoutHashing(host, name, password) : undefined;
     if (known !== undefined) return known;
@@ -70,7 +69,7 @@ export class Passwords {
     // The tasks that run while this one waits may reach the limit, or verify the same password.
     const task = async () => this.#checkWithoutHashing(host, name, password) ?? this.#checkByHashing(host, name, password);
     addToCount(this.#queuedCounts, key, 1);
-    const attempt = await this.#hashing.run(network, task).finally(() => addToCount(this.#queuedCounts, key, -1));
+    const attempt = await this.#hashing.run(siteOf(host), task).finally(() => addToCount(this.#queuedCounts, key, -1));
     if (attempt === undefined && hasMissed) this.#limiter.recordFailure(host, name);
     return attempt ?? queueIsFull;
   }

@@ -12,10 +12,10 @@
 //
 // jose is loaded on first use, so a node without tokens does not pay for it at startup.
 
-import { createHash } from 'node:crypto';
+import { createHash, createHmac, timingSafeEqual } from 'node:crypto';
 import { isObject, tryParseJson } from '@millrace/common/json';
 import { failed, ok, type Result } from '@millrace/common/result';
-import { networkOf } from '@millrace/protocol/security/host';
+import { siteOf } from '@millrace/protocol/security/host';
 import { isKeyLimited } from '@millrace/protocol/security/principal';
 import {
   parseTokenLimits,
@@ -75,7 +75,7 @@ export interface TokensPorts {
 export class Tokens {
   readonly #lifetimeMsMax: number;
   readonly #ports: TokensPorts;
-  readonly #queue = new FairQueue(2, 256);
+  readonly #queue = new FairQueue(2, 1024);
 
   constructor(lifetimeMsMax: number, ports: TokensPorts) {
     this.#lifetimeMsMax = lifetimeMsMax;
@@ -83,8 +83,9 @@ export class Tokens {
   }
 
   async verify(host: string, token: string): Promise<Attempt<Login>> {
-    const header = await headerOf(token);
+    const header = headerOf(token);
     if (header === undefined) return malformed;
+    if (isOwn(header.typ) && header.alg !== own.alg) return invalid(algorithmIsWrong);
     return isOwn(header.typ) ? this.#verifyOwn(host, token) : this.#verifyProvided(host, token, header);
   }
 
@@ -115,10 +116,10 @@ export class Tokens {
       .sign(key);
   }
 
-  async #verifyOwn(host: string, token: string): Promise<Attempt<Login>> {
+  #verifyOwn(host: string, token: string): Attempt<Login> {
     const [key, tokenKeyId] = [this.#key(), tokenKeyIdOf(this.#ports.cluster.view.security.tables)];
     if (key === undefined) return invalid(signatureIsWrong);
-    const claims = await this.#claimsOf(host, token, key, { algorithms: [own.alg], issuer: this.#issuer() });
+    const claims = this.#ownClaimsOf(token, key);
     if (!claims.ok) return claims;
     const { sub: name, uid, limits, holder, visitor, rev, kafka, iat = 0, expiresAtMs } = claims.value;
     if (iat * 1000 > this.#ports.clock.rawWallMs() + issuedAheadMsMax) return issuedAhead;
@@ -183,10 +184,23 @@ export class Tokens {
     return expiresAtMs - iat * 1000 > this.#lifetimeMsMax + 2000;
   }
 
+  /** An HMAC takes microseconds, so the cluster's own tokens never wait in a queue that wrong ones could fill. */
+  #ownClaimsOf(token: string, key: Uint8Array): Attempt<JWTPayload & { expiresAtMs: number }> {
+    const [header, payload = '', signature = ''] = token.split('.');
+    const expected = Buffer.from(createHmac('sha256', key).update(`${header}.${payload}`).digest('base64url'));
+    const given = Buffer.from(signature);
+    if (given.length !== expected.length || !timingSafeEqual(given, expected)) return invalid(signatureIsWrong);
+    const claims: JWTPayload = objectIn(payload) ?? {};
+    if (claims.iss !== this.#issuer()) return wrongClaim('iss');
+    if (typeof claims.exp !== 'number') return wrongClaim('exp');
+    const expiresAtMs = Math.min(Math.floor(claims.exp * 1000), timeMsMax);
+    return expiresAtMs > this.#ports.clock.rawWallMs() ? ok({ ...claims, expiresAtMs }) : expired;
+  }
+
   async #claimsOf(
     host: string,
     token: string,
-    key: CryptoKey | Uint8Array,
+    key: CryptoKey,
     options: JWTVerifyOptions,
   ): Promise<Attempt<JWTPayload & { expiresAtMs: number }>> {
     const { clock } = this.#ports;
@@ -200,7 +214,7 @@ export class Tokens {
       const expiresAtMs = Math.min(Math.floor((payload.exp ?? 0) * 1000), timeMsMax);
       return expiresAtMs > clock.rawWallMs() ? ok({ ...payload, expiresAtMs }) : expired;
     };
-    return (await this.#queue.run(networkOf(host), () => verify().catch(rejectionOf))) ?? queueIsFull;
+    return (await this.#queue.run(siteOf(host), () => verify().catch(rejectionOf))) ?? queueIsFull;
   }
 
   #key(): Uint8Array | undefined {
@@ -229,18 +243,21 @@ function limitsInClaim(claim: unknown): Result<TokenLimits & { readonly allowKaf
   return problem === undefined ? ok({ ...limits.value, allowKafka }) : failed(problem);
 }
 
-async function headerOf(token: string): Promise<JWSHeaderParameters | undefined> {
-  if (token.length > tokenLengthMax) return undefined;
-  const { decodeProtectedHeader } = await import('jose');
-  try {
-    // Only these fields are kept, because a login may wait for the provider's keys.
-    const { typ, alg, kid } = decodeProtectedHeader(token);
-    return { ...(isOwn(typ) && { typ }), ...(typeof alg === 'string' && { alg }), ...(typeof kid === 'string' && { kid }) };
-  } catch {
-    return undefined;
-  }
+function objectIn(base64url: string): Readonly<Record<string, unknown>> | undefined {
+  const value = tryParseJson(Buffer.from(base64url, 'base64url').toString());
+  return isObject(value) ? value : undefined;
 }
 
+function headerOf(token: string): JWSHeaderParameters | undefined {
+  const [first = '', ...others] = token.split('.', 4);
+  const header = token.length <= tokenLengthMax && others.length === 2 ? objectIn(first) : undefined;
+  if (header === undefined) return undefined;
+  // Only these fields are kept, because a login may wait for the provider's keys.
+  const { typ, alg, kid } = header;
+  return { ...(isOwn(typ) && { typ }), ...(typeof alg === 'string' && { alg }), ...(typeof kid === 'string' && { kid }) };
+}
+
+const wrongClaim = (claim: string | undefined) => invalid(`the token's ${claim} claim is missing or not accepted`);
 const signatureIsWrong = "the token's signature is wrong";
 const algorithmIsWrong = "the token's algorithm is not accepted";
 
@@ -250,7 +267,7 @@ function rejectionOf({ code, claim }: { readonly code?: string; readonly claim?:
     case 'ERR_JWT_EXPIRED':
       return expired;
     case 'ERR_JWT_CLAIM_VALIDATION_FAILED':
-      return invalid(`the token's ${claim} claim is missing or not accepted`);
+      return wrongClaim(claim);
     case 'ERR_JWS_SIGNATURE_VERIFICATION_FAILED':
       return invalid(signatureIsWrong);
     case 'ERR_JOSE_ALG_NOT_ALLOWED':

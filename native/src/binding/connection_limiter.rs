@@ -3,7 +3,7 @@
 use super::guarded;
 use super::registry::Registry;
 use crate::io::descriptors_max;
-use crate::net::{ConnectionLimiter, ConnectionLimits, Subnet};
+use crate::net::{ClientKind, ConnectionLimiter, ConnectionLimits, Subnet};
 use napi_derive::napi;
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::{Arc, LazyLock};
@@ -53,15 +53,16 @@ impl BindingConnectionLimiter {
         guarded(|| self.limiter.is_proxy(address_of(&host)))
     }
 
-    /// Counts a client whose socket and address are counted elsewhere. Returns false if the limit is reached.
+    /// Whether another WebSocket could log in now.
     #[napi]
-    pub fn enter(&self, host: String) -> bool {
-        guarded(|| self.limiter.admit(address_of(&host)).is_ok())
+    pub fn has_room(&self) -> bool {
+        guarded(|| self.limiter.has_room(ClientKind::Gateway))
     }
 
+    /// The most HTTP connections that one thread may have now.
     #[napi]
-    pub fn leave(&self, host: String) {
-        guarded(|| self.limiter.release(address_of(&host)));
+    pub fn http_max(&self) -> u32 {
+        guarded(|| self.limiter.http_max() as u32)
     }
 
     /// Counts a connection that the native sockets do not count for this address. Returns false if the address has too many.
@@ -88,7 +89,7 @@ impl BindingConnectionLimiter {
 }
 
 /// Ignores the zone of an IPv6 address. All text that is not an address counts as one address.
-fn address_of(host: &str) -> IpAddr {
+pub(super) fn address_of(host: &str) -> IpAddr {
     host.split('%').next().and_then(|address| address.parse().ok()).unwrap_or(Ipv6Addr::UNSPECIFIED.into())
 }
 
@@ -106,6 +107,7 @@ pub fn create_connection_limiter(
     per_address_max: Option<u32>,
     proxies: Vec<BindingSubnet>,
     has_admin_listener: bool,
+    threads_count: u32,
 ) -> BindingConnectionLimiter {
     guarded(|| {
         let subnet = |each: BindingSubnet| Subnet { address: address_of(&each.address), prefix_length: each.prefix_length };
@@ -115,6 +117,7 @@ pub fn create_connection_limiter(
             sockets_max: descriptors_max() / 4 * 3,
             proxies: proxies.into_iter().map(subnet).collect(),
             has_admin_listener,
+            threads_count: threads_count as usize,
         };
         let limiter = Arc::new(ConnectionLimiter::new(limits));
         BindingConnectionLimiter { id: LIMITERS.add(&limiter), limiter }

@@ -7,7 +7,7 @@
 
 use super::borrowed_array::BorrowedArray;
 use super::clocks::Clocks;
-use super::connection_limiter::BindingConnectionLimiter;
+use super::connection_limiter::{address_of, BindingConnectionLimiter};
 use super::event_abi::exact;
 use super::failure::{BindingFailure, FailureCode};
 use super::fast_path::{BindingFastPath, BindingFastPathOptions, BindingMessageLimits, DriverSlot, FastPathDriver};
@@ -435,10 +435,15 @@ impl BindingNet {
     }
 
     #[napi]
-    pub fn on_login(&mut self, connection: f64) {
+    pub fn on_login(&mut self, connection: f64, is_visitor: bool) -> bool {
+        guarded(|| self.enter().is_none_or(|mut net| net.on_login(connection as u64, is_visitor)))
+    }
+
+    #[napi]
+    pub fn set_client_address(&mut self, connection: f64, host: String) {
         guarded(|| {
             if let Some(mut net) = self.enter() {
-                net.on_login(connection as u64);
+                net.set_client_address(connection as u64, address_of(&host));
             }
         });
     }

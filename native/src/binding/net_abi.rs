@@ -75,7 +75,8 @@ pub const CLOSE_CODES: [&str; 14] = [
     "drained",
 ];
 
-pub const REJECT_CODES: [&str; 5] = ["too-many-connections", "too-many-per-address", "io", "tls-handshake", "tls-timeout"];
+pub const REJECT_CODES: [&str; 6] =
+    ["too-many-connections", "too-many-per-address", "io", "tls-handshake", "tls-timeout", "evicted"];
 
 /// Returns both code lists as JSON, so that tests can compare them with those in ts/native.
 #[napi]
@@ -114,6 +115,7 @@ pub(super) fn encode(event: NetEvent, words: &mut [f64]) {
             let (code, errno) = match reason {
                 RejectReason::TooManyConnections => ("too-many-connections", 0),
                 RejectReason::TooManyFromAddress => ("too-many-per-address", 0),
+                RejectReason::Evicted => ("evicted", 0),
                 RejectReason::TlsHandshake => ("tls-handshake", 0),
                 RejectReason::TlsTimeout => ("tls-timeout", 0),
                 RejectReason::Io(error) => ("io", error.0.unsigned_abs().into()),

@@ -1,29 +1,26 @@
-//! The steps that open a connection: accepting it, checking the limits and running its TLS handshake.
+//! The steps that open a connection: accepting it, checking the limits, running its TLS handshake and counting its login.
 
-use super::connection_limiter::network_of;
-use super::connections::{Connection, Phase};
-use super::handshakes::{EVICTABLE_AFTER_MS, STEPS_MAX};
-use super::listeners::Admitted;
-use super::{CloseReason, ConnectionNumber, Net, NetEvent, RejectReason};
+use super::connections::{Connection, Counted, Phase};
+use super::handshakes::STEPS_PER_TICK;
+use super::{CloseReason, ConnectionNumber, Framing, Net, NetEvent, RejectReason};
 use crate::io::socket::tls::{Handshake, TlsSession};
 use crate::io::socket::{SocketId, Sockets};
-use crate::io::IoError;
+use crate::io::{Instant, IoError};
 use std::net::{IpAddr, SocketAddr};
 
 /// The most connections that one listener accepts per tick.
 const ACCEPTS_MAX: usize = 128;
-const TOO_SLOW: &str = "the handshake was too slow while other connections were waiting";
+/// Accepting pauses while this many events wait for the caller, so that a flood leaves room for the frames of clients.
+const QUEUED_EVENTS_MAX: usize = 512;
 
 impl<S: Sockets> Net<S> {
     pub(super) fn accept_waiting(&mut self) {
-        self.open_postponed();
+        if self.env.events.len() >= QUEUED_EVENTS_MAX {
+            return;
+        }
         for listener in 0..self.listeners.count() {
             let Some(socket) = self.listeners.begin_accepting(listener, self.env.now_ms) else { continue };
             for _ in 0..ACCEPTS_MAX {
-                if self.listeners.waits_for_handshakes(listener) && !self.handshakes.has_room(self.env.now_ms) {
-                    self.listeners.pause_for_handshakes(listener, self.env.now_ms);
-                    break;
-                }
                 match self.sockets.accept(socket) {
                     Ok((connection, peer)) => self.admit(listener, connection, peer),
                     Err(error) => {
@@ -38,72 +35,87 @@ impl<S: Sockets> Net<S> {
     fn admit(&mut self, listener: u32, socket: SocketId, peer: SocketAddr) {
         if let Err(reason) = self.listeners.acquire_slot(listener, peer) {
             self.sockets.close(socket);
-            self.env.diagnostics.last_rejected = Some(peer.ip());
-            return self.env.reject(listener, reason);
+            return self.report_rejected(listener, peer.ip(), reason);
         }
-        let (admitted, network) = (Admitted { listener, socket, peer }, network_of(peer.ip()));
-        let may_wait = self.listeners.waits_for_handshakes(listener);
-        if may_wait && (self.listeners.has_postponed(network) || !self.make_room_for_handshake(network)) {
-            self.listeners.postpone(network, admitted, self.env.now_ms);
-        } else {
-            self.open(admitted);
+        let number = self.connections.insert(Connection::new(socket, peer, listener, &self.env.settings, self.env.now_ms));
+        if let Err(reason) = self.open(number, listener) {
+            self.listeners.release_slot(&mut self.connections.remove(number).expect("the connection was just added"));
+            self.sockets.close(socket);
+            self.report_rejected(listener, peer.ip(), reason);
+        }
+        for number in self.listeners.surplus(listener, &self.connections, self.env.now_ms) {
+            let client = self.connections.live(number).client;
+            self.report_rejected(listener, client, RejectReason::Evicted);
+            self.finish(number, CloseReason::Requested);
         }
     }
 
-    fn open_postponed(&mut self) {
-        let Some(mut postponed) = self.listeners.take_postponed(self.env.now_ms) else { return };
-        postponed.retain(|network, queue| {
-            while !queue.is_empty() && self.handshakes.has_room(self.env.now_ms) && self.make_room_for_handshake(*network) {
-                self.open(queue.pop_front().expect("the queue is not empty"));
-            }
-            !queue.is_empty()
-        });
-        self.listeners.put_back_postponed(postponed, self.env.now_ms);
+    fn report_rejected(&mut self, listener: u32, address: IpAddr, reason: RejectReason) {
+        self.env.diagnostics.last_rejected = Some(address);
+        self.env.reject(listener, reason);
     }
 
-    fn open(&mut self, admitted: Admitted) {
-        let Admitted { listener, socket, peer } = admitted;
-        let Ok(session) = self.listeners.new_session(listener) else {
-            self.listeners.close_admitted(&mut self.sockets, admitted);
-            return self.env.reject(listener, RejectReason::Io(IoError::INVALID));
-        };
-        let mut connection = Connection::new(socket, peer, listener, &self.env.settings, self.env.now_ms);
+    fn open(&mut self, number: ConnectionNumber, listener: u32) -> Result<(), RejectReason> {
+        let session = self.listeners.new_session(listener).map_err(|_| RejectReason::Io(IoError::INVALID))?;
+        let connection = self.connections.live(number);
         connection.frames.login_frame_size_max = self.login.frame_size_max(listener);
-        let number = self.connections.insert(connection);
-        if let Err(error) = self.sockets.watch(socket, number) {
-            self.connections.remove(number);
-            self.listeners.close_admitted(&mut self.sockets, admitted);
-            return self.env.reject(listener, RejectReason::Io(error));
+        if self.env.settings.framing == Framing::Kafka && session.is_none() && connection.frames.login_frame_size_max.is_none() {
+            self.listeners.count_as_client(connection, false)?;
+        } else {
+            self.listeners.count_as_pending(connection, self.env.now_ms);
         }
+        self.sockets.watch(connection.socket, number).map_err(RejectReason::Io)?;
         self.env.counters.accepted += 1;
         match session {
-            Some(session) => self.start_handshake(number, listener, session),
+            Some(session) => self.start_handshake(number, session),
             None => self.env.events.push_back(NetEvent::Accepted { connection: number, listener }),
         }
         self.env.schedule_deadline(self.env.now_ms + self.env.settings.idle_ms);
+        Ok(())
     }
 
-    fn start_handshake(&mut self, number: ConnectionNumber, listener: u32, session: TlsSession) {
-        if self.handshakes.is_full() {
-            self.end_handshake(0, EVICTABLE_AFTER_MS, TOO_SLOW);
+    /// Makes a pending login compete as the address that a trusted proxy has forwarded.
+    pub fn set_client_address(&mut self, number: ConnectionNumber, address: IpAddr) {
+        if let Some(connection) = self.connections.get_mut(number).filter(|connection| connection.counted != Counted::Client) {
+            connection.client = address;
         }
+    }
+
+    /// Counts a pending login as a client, and lifts the limits of `require_login`. Returns false if the node has no room for it.
+    /// The caller must then close it.
+    pub fn on_login(&mut self, number: ConnectionNumber, is_visitor: bool) -> bool {
+        let Some(connection) = self.connections.get_mut(number) else { return true };
+        if let Err(reason) = self.listeners.count_as_client(connection, is_visitor) {
+            let (listener, client) = (connection.listener, connection.client);
+            self.report_rejected(listener, client, reason);
+            return false;
+        }
+        if connection.frames.login_frame_size_max.take().is_some() {
+            self.receiver.enqueue(connection);
+        }
+        true
+    }
+
+    fn start_handshake(&mut self, number: ConnectionNumber, session: TlsSession) {
         let connection = self.connections.live(number);
         connection.phase = Phase::Handshaking;
         self.sockets.tls().expect("a TLS listener has a TLS layer").start(connection.socket, number, session);
-        self.handshakes.add(number, listener, network_of(connection.peer.ip()), self.env.now_ms);
+        self.handshakes.add(number, self.env.now_ms);
     }
 
     pub(super) fn advance_handshakes(&mut self) {
-        for _ in 0..STEPS_MAX {
-            let Some(number) = self.handshakes.pop_readable() else { break };
+        let budget = self.handshakes.time_budget(self.env.now_ms);
+        let started = (!budget.is_zero()).then(Instant::now);
+        for _ in (0..).take_while(|step| *step < STEPS_PER_TICK || started.is_some_and(|started| started.elapsed() < budget)) {
+            let Some(number) = self.handshakes.pop_readable(&self.connections, self.listeners.limiter()) else { break };
             let connection = self.connections.get_mut(number).expect("closing a connection forgets its handshake");
             match self.sockets.tls().expect("a TLS listener has a TLS layer").handshake(connection.socket) {
                 Handshake::Pending => {}
                 Handshake::Complete => {
                     connection.phase = Phase::Open;
                     connection.input.is_readable = true;
-                    let listener = self.handshakes.remove(number).expect("the handshake is pending");
-                    self.env.events.push_back(NetEvent::Accepted { connection: number, listener });
+                    self.handshakes.remove(number);
+                    self.env.events.push_back(NetEvent::Accepted { connection: number, listener: connection.listener });
                     self.receiver.enqueue(connection);
                 }
                 Handshake::Abandoned => self.finish(number, CloseReason::PeerClosed),
@@ -113,28 +125,18 @@ impl<S: Sockets> Net<S> {
                 }
             }
         }
-        while self.end_handshake(0, self.env.settings.handshake_ms, "the handshake timed out") {}
-    }
-
-    /// Whether the address may start another handshake. If it is at `PENDING_PER_ADDRESS_MAX`, this evicts its oldest handshake,
-    /// provided that has lasted `EVICTABLE_AFTER_MS`.
-    fn make_room_for_handshake(&mut self, network: IpAddr) -> bool {
-        self.handshakes.oldest_at_limit(network).is_none_or(|oldest| self.end_handshake(oldest, EVICTABLE_AFTER_MS, TOO_SLOW))
-    }
-
-    /// Closes the pending connection at this index if its handshake has lasted `age_ms`. Returns whether it was closed.
-    fn end_handshake(&mut self, index: usize, age_ms: u64, reason: &str) -> bool {
-        let Some(number) = self.handshakes.overdue(index, age_ms, self.env.now_ms) else { return false };
-        if self.connections.get(number).is_some_and(|connection| connection.phase == Phase::Handshaking) {
-            self.report_failed_handshake(number, RejectReason::TlsTimeout, reason.to_owned());
+        self.handshakes.end_tick(self.env.now_ms);
+        while let Some(number) = self.handshakes.overdue(self.env.settings.handshake_ms, self.env.now_ms) {
+            if self.connections.live(number).phase == Phase::Handshaking {
+                self.report_failed_handshake(number, RejectReason::TlsTimeout, "the handshake timed out".to_owned());
+            }
+            self.finish(number, CloseReason::Requested);
         }
-        self.finish(number, CloseReason::Requested);
-        true
     }
 
     fn report_failed_handshake(&mut self, number: ConnectionNumber, code: RejectReason, reason: String) {
-        let peer = self.connections.live(number).peer;
+        let Connection { peer, listener, .. } = *self.connections.live(number);
         self.env.diagnostics.add_handshake_failure(peer.ip(), reason);
-        self.env.reject(self.handshakes.listener_of(number), code);
+        self.env.reject(listener, code);
     }
 }

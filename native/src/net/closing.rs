@@ -19,6 +19,9 @@ impl<S: Sockets> Net<S> {
         let Some(connection) = self.connections.get_mut(number) else { return };
         if matches!(connection.phase, Phase::Open | Phase::Draining) {
             connection.phase = Phase::Closing(CloseReason::Requested);
+            if self.env.settings.framing == Framing::WebSocket {
+                self.listeners.count_as_pending(connection, self.env.now_ms);
+            }
             // Chunks that JavaScript still holds will not be sent. Only output already buffered here will.
             connection.output.is_blocked = false;
             connection.output.has_unflushed = false;
@@ -96,7 +99,7 @@ impl<S: Sockets> Net<S> {
         let partial = self.receiver.partial_of(&self.env, self.connections.live(number));
         self.sockets.close(self.connections.live(number).socket);
         self.forget(number);
-        if self.handshakes.remove(number).is_none() {
+        if !self.handshakes.remove(number) {
             self.env.events.push_back(NetEvent::Closed { connection: number, reason, partial });
         }
     }
@@ -105,7 +108,7 @@ impl<S: Sockets> Net<S> {
         let mut connection = self.connections.remove(number).expect("a live connection");
         self.receiver.stop_input(&mut connection);
         self.send_buffers.forget(&connection);
-        self.listeners.release_slot(connection.listener, connection.peer);
+        self.listeners.release_slot(&mut connection);
         self.env.counters.closed += 1;
     }
 

@@ -1,20 +1,37 @@
 //! Node-wide connection limits, shared by all threads that accept clients.
 //!
-//! A socket counts from the moment it is accepted, even before it is known to be a client. The total is capped so that the
-//! log always has file descriptors left. One share of the total is reserved for clients. The other is for HTTP, including
-//! liveness probes, and for connections that have not sent anything yet.
+//! A socket counts from the moment it is accepted. The total is capped, so that the log and the peers always have file descriptors
+//! left. Clients, which are the Kafka and WebSocket connections that have logged in, may take seven eighths of the sockets. The
+//! sockets that clients do not use at present are divided among three pools, and each pool equally among the threads:
+//!
+//! ```text
+//!   1/2   pending logins on the gateway (login.rs)
+//!   3/8   HTTP connections, at three sockets each (relay.ts)
+//!   1/8   pending logins on the Kafka port (login.rs)
+//! ```
 //!
 //! The connections of one address count together, whatever their protocol. An admin listener has a limiter of its own, so that
 //! it stays reachable when the other listeners are full.
 
 use super::connections::COUNT_MAX;
 use super::event::RejectReason;
+use super::frame::Framing;
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The most sockets of an admin listener. A quarter of them may be clients.
 const ADMIN_SOCKETS_MAX: usize = 2048;
+/// The weight of a trusted proxy, and the highest of any address.
+pub(super) const WEIGHT_MAX: usize = 256;
+
+/// Decides how much of `count_max` a new client must leave free for the kinds after it.
+#[derive(Clone, Copy, Debug)]
+pub enum ClientKind {
+    Visitor,
+    Gateway,
+    Kafka,
+}
 
 /// The addresses that start with the same `prefix_length` bits as `address`.
 #[derive(Clone, Copy, Debug)]
@@ -34,17 +51,21 @@ impl Subnet {
 }
 
 /// What counts as one address: an IPv4 address, or an IPv6 /64, because one host can use all addresses of its prefix.
-pub(super) fn network_of(address: IpAddr) -> IpAddr {
+fn network_of(address: IpAddr) -> IpAddr {
+    prefix_of(address, 64)
+}
+
+/// The first `length` bits of an IPv6 address, or a whole IPv4 address.
+pub(super) fn prefix_of(address: IpAddr, length: u32) -> IpAddr {
     match address.to_canonical() {
-        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
+        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() & !(u128::MAX >> length)).into(),
         address @ IpAddr::V4(_) => address,
     }
 }
 
 #[derive(Clone, Debug)]
 pub struct ConnectionLimits {
-    /// The most client connections. Capped by the number space and by three quarters of `sockets_max`, which leaves a
-    /// quarter for other sockets.
+    /// The most client connections. Capped by seven eighths of `sockets_max`.
     pub count_max: usize,
     /// The most connections from one address, whether clients or not. Capped by three quarters of `count_max`.
     pub per_address_max: Option<usize>,
@@ -54,6 +75,8 @@ pub struct ConnectionLimits {
     pub proxies: Vec<Subnet>,
     /// Sets up to an eighth of `sockets_max` aside for an admin listener.
     pub has_admin_listener: bool,
+    /// The number of threads that accept connections.
+    pub threads_count: usize,
 }
 
 impl Default for ConnectionLimits {
@@ -64,6 +87,7 @@ impl Default for ConnectionLimits {
             sockets_max: COUNT_MAX,
             proxies: Vec::new(),
             has_admin_listener: false,
+            threads_count: 1,
         }
     }
 }
@@ -84,9 +108,21 @@ struct Counts {
     per_address: HashMap<IpAddr, AddressCounts>,
 }
 
+impl Counts {
+    fn has_room(&self, kind: ClientKind) -> bool {
+        let reserve = match kind {
+            ClientKind::Visitor => self.count_max.div_ceil(20),
+            ClientKind::Gateway => self.count_max / 40,
+            ClientKind::Kafka => 0,
+        };
+        self.count + reserve < self.count_max
+    }
+}
+
 /// Counts connections against the limits. The lock is held briefly on each connect and disconnect.
 pub struct ConnectionLimiter {
     sockets_max: usize,
+    threads_count: usize,
     proxies: Vec<Subnet>,
     counts: Mutex<Counts>,
     admin: Option<Arc<ConnectionLimiter>>,
@@ -103,12 +139,13 @@ impl ConnectionLimiter {
     pub fn new(mut limits: ConnectionLimits) -> Self {
         limits.sockets_max = limits.sockets_max.min(COUNT_MAX);
         let admin = limits.has_admin_listener.then(|| {
-            let sockets_max = ADMIN_SOCKETS_MAX.min(limits.sockets_max / 8);
+            let sockets_max = (limits.sockets_max / 32).clamp(256, ADMIN_SOCKETS_MAX).min(limits.sockets_max / 8);
             limits.sockets_max -= sockets_max;
             let count_max = sockets_max / 4;
             Arc::new(Self::new(ConnectionLimits { count_max, sockets_max, has_admin_listener: false, ..limits.clone() }))
         });
-        let limiter = Self { sockets_max: limits.sockets_max, proxies: limits.proxies, counts: Mutex::default(), admin };
+        let ConnectionLimits { sockets_max, threads_count, proxies, .. } = limits;
+        let limiter = Self { sockets_max, threads_count, proxies, counts: Mutex::default(), admin };
         limiter.set_limits(limits.count_max, limits.per_address_max);
         limiter
     }
@@ -116,7 +153,7 @@ impl ConnectionLimiter {
     /// Changes the limits, which are capped as in `ConnectionLimits`. Connections that exceed a lower limit stay open.
     pub fn set_limits(&self, count_max: usize, per_address_max: Option<usize>) {
         self.admin.iter().for_each(|admin| admin.set_limits(admin.count_max(), per_address_max));
-        let count_max = count_max.min(self.sockets_max - self.sockets_max / 4);
+        let count_max = count_max.min(self.sockets_max - self.sockets_max / 8);
         let mut counts = self.lock();
         counts.count_max = count_max;
         counts.per_address_max = per_address_max.map(|count| count.min((count_max * 3 / 4).max(1)));
@@ -138,21 +175,30 @@ impl ConnectionLimiter {
         self.lock().count_max
     }
 
-    /// Acquires sockets for connections that are not clients, or not yet. Acquires all or none.
+    /// The most pending logins of one thread. Each can hold tens of KiB, so they also follow `count_max`, which follows the memory.
+    pub(super) fn pending_max(&self, framing: Framing) -> usize {
+        let counts = self.lock();
+        let divisor = self.threads_count * if framing == Framing::Kafka { 8 } else { 2 };
+        let by_memory = ((2 * counts.count_max).min(16_384) / divisor).max(1024);
+        (self.sockets_max.saturating_sub(counts.count) / divisor).clamp(4, by_memory)
+    }
+
+    /// The most HTTP connections of one thread. Each can buffer about 100 KiB.
+    #[must_use]
+    pub fn http_max(&self) -> usize {
+        (self.sockets_max.saturating_sub(self.lock().count) / 8 / self.threads_count).clamp(16, 1024)
+    }
+
+    /// How many unknown addresses each address counts as when they compete. Its clients show that many people share it.
+    pub(super) fn weights(&self, addresses: impl Iterator<Item = IpAddr>) -> Vec<usize> {
+        let counts = self.lock();
+        let clients = |address| counts.per_address.get(&network_of(address)).map_or(0, |own| own.clients);
+        addresses.map(|address| if self.is_proxy(address) { WEIGHT_MAX } else { WEIGHT_MAX.min(1 + clients(address)) }).collect()
+    }
+
+    /// Acquires all or none.
     pub fn acquire_sockets(&self, count: usize) -> Result<(), RejectReason> {
         let mut counts = self.lock();
-        // This underestimates the number of other sockets if some clients' sockets are not counted.
-        if counts.sockets_count.saturating_sub(counts.count) + count > self.others_max(&counts) {
-            return Err(RejectReason::TooManyConnections);
-        }
-        self.take(&mut counts, count)
-    }
-
-    fn others_max(&self, counts: &Counts) -> usize {
-        self.sockets_max - counts.count_max
-    }
-
-    fn take(&self, counts: &mut Counts, count: usize) -> Result<(), RejectReason> {
         if counts.sockets_count + count > self.sockets_max {
             return Err(RejectReason::TooManyConnections);
         }
@@ -164,13 +210,11 @@ impl ConnectionLimiter {
         self.lock().sockets_count -= count;
     }
 
-    /// Counts an HTTP connection, or one whose protocol is not known yet, against its address. One address may have as many of
-    /// these as a quarter of the sockets that are not reserved for clients, because a relayed connection takes up to three
-    /// sockets.
+    /// Counts a connection against its address.
     pub fn acquire_address(&self, address: IpAddr) -> Result<(), RejectReason> {
         let mut counts = self.lock();
-        let own = self.check_address(&counts, address)?;
-        if own.connections.saturating_sub(own.clients) >= (self.others_max(&counts) / 4).max(1) {
+        let own = counts.per_address.get(&network_of(address)).filter(|_| !self.is_proxy(address));
+        if own.zip(counts.per_address_max).is_some_and(|(own, count_max)| own.connections >= count_max) {
             return Err(RejectReason::TooManyFromAddress);
         }
         self.change_address(&mut counts, address, |own| own.connections += 1);
@@ -181,10 +225,17 @@ impl ConnectionLimiter {
         self.change_address(&mut self.lock(), address, |own| own.connections -= 1);
     }
 
-    /// Admits a client whose socket and address are already acquired or are not counted.
-    pub fn admit(&self, address: IpAddr) -> Result<(), RejectReason> {
+    #[must_use]
+    pub fn has_room(&self, kind: ClientKind) -> bool {
+        self.lock().has_room(kind)
+    }
+
+    /// Admits a client whose socket and address are already acquired.
+    pub fn admit(&self, address: IpAddr, kind: ClientKind) -> Result<(), RejectReason> {
         let mut counts = self.lock();
-        self.check_capacity(&counts)?;
+        if !counts.has_room(kind) {
+            return Err(RejectReason::TooManyConnections);
+        }
         counts.count += 1;
         self.change_address(&mut counts, address, |own| own.clients += 1);
         Ok(())
@@ -194,37 +245,6 @@ impl ConnectionLimiter {
         let mut counts = self.lock();
         counts.count -= 1;
         self.change_address(&mut counts, address, |own| own.clients -= 1);
-    }
-
-    /// Admits a client, and acquires its socket and its address.
-    pub fn admit_from(&self, address: IpAddr) -> Result<(), RejectReason> {
-        let mut counts = self.lock();
-        self.check_capacity(&counts)?;
-        self.check_address(&counts, address)?;
-        self.take(&mut counts, 1)?;
-        counts.count += 1;
-        self.change_address(&mut counts, address, |own| {
-            own.connections += 1;
-            own.clients += 1;
-        });
-        Ok(())
-    }
-
-    /// Undoes `admit_from`.
-    pub fn release_from(&self, address: IpAddr) {
-        self.release_sockets(1);
-        self.release_address(address);
-        self.release(address);
-    }
-
-    /// Returns the counts of the address if it may open another connection. They are zero if it is not limited.
-    fn check_address(&self, counts: &Counts, address: IpAddr) -> Result<AddressCounts, RejectReason> {
-        let is_limited = counts.per_address_max.is_some() && !self.is_proxy(address);
-        let own = counts.per_address.get(&network_of(address)).filter(|_| is_limited).copied().unwrap_or_default();
-        if counts.per_address_max.is_some_and(|count_max| own.connections >= count_max) {
-            return Err(RejectReason::TooManyFromAddress);
-        }
-        Ok(own)
     }
 
     /// Addresses are counted even without a limit, because one may be set later.
@@ -237,14 +257,6 @@ impl ConnectionLimiter {
         change(own);
         if *own == AddressCounts::default() {
             counts.per_address.remove(&network);
-        }
-    }
-
-    fn check_capacity(&self, counts: &Counts) -> Result<(), RejectReason> {
-        if counts.count < counts.count_max {
-            Ok(())
-        } else {
-            Err(RejectReason::TooManyConnections)
         }
     }
 
@@ -269,29 +281,30 @@ mod tests {
     fn an_ipv6_prefix_and_both_spellings_of_an_ipv4_address_count_as_one_address() {
         let limiter = one_per_address(Vec::new());
         for (first, second) in [("2001:db8::1", "2001:db8::ffff:2"), ("10.0.0.1", "::ffff:10.0.0.1")] {
-            limiter.admit_from(ip(first)).unwrap();
+            limiter.acquire_address(ip(first)).unwrap();
             assert_eq!(limiter.acquire_address(ip(second)), Err(RejectReason::TooManyFromAddress));
         }
-        limiter.admit_from(ip("2001:db8:0:1::1")).unwrap();
-        limiter.admit_from(ip("::ffff:10.0.0.2")).unwrap();
+        limiter.acquire_address(ip("2001:db8:0:1::1")).unwrap();
+        limiter.acquire_address(ip("::ffff:10.0.0.2")).unwrap();
     }
 
     #[test]
     fn limits_that_are_set_later_count_the_existing_connections() {
         let (limiter, first, second) = (ConnectionLimiter::default(), ip("10.0.0.1"), ip("10.0.0.2"));
-        limiter.admit_from(first).unwrap();
+        limiter.acquire_address(first).unwrap();
         limiter.set_limits(2, Some(1));
-        assert_eq!(limiter.admit_from(first), Err(RejectReason::TooManyFromAddress));
-        limiter.release_from(first);
-        limiter.admit_from(first).unwrap();
+        assert_eq!(limiter.acquire_address(first), Err(RejectReason::TooManyFromAddress));
+        limiter.release_address(first);
+        limiter.acquire_address(first).unwrap();
+        limiter.admit(first, ClientKind::Kafka).unwrap();
         limiter.set_limits(1, None);
-        assert_eq!(limiter.admit_from(second), Err(RejectReason::TooManyConnections));
+        assert_eq!(limiter.admit(second, ClientKind::Kafka), Err(RejectReason::TooManyConnections));
     }
 
     #[test]
     fn a_proxy_has_no_limit_of_its_own() {
         let limiter = one_per_address(vec![Subnet { address: ip("10.1.0.0"), prefix_length: 16 }]);
-        let admitted = |from| (0..3).filter(|_| limiter.admit_from(ip(from)).is_ok()).count();
+        let admitted = |from| (0..3).filter(|_| limiter.acquire_address(ip(from)).is_ok()).count();
         assert_eq!(["10.1.255.1", "::ffff:10.1.0.9", "10.2.0.1", "::1"].map(admitted), [3, 3, 1, 1]);
     }
 
@@ -299,9 +312,17 @@ mod tests {
     fn a_limit_per_address_leaves_room_for_others_when_descriptors_are_few() {
         let limits = ConnectionLimits { per_address_max: Some(2000), sockets_max: 64, ..ConnectionLimits::default() };
         let limiter = ConnectionLimiter::new(limits);
-        assert_eq!((0..64).filter(|_| limiter.admit_from(ip("10.0.0.1")).is_ok()).count(), 36);
-        assert_eq!((0..64).filter(|_| limiter.acquire_address(ip("10.0.0.2")).is_ok()).count(), 4);
-        limiter.admit(ip("10.0.0.2")).unwrap();
-        limiter.acquire_address(ip("10.0.0.2")).expect("one of its connections has become a client");
+        assert_eq!((0..64).filter(|_| limiter.acquire_address(ip("10.0.0.1")).is_ok()).count(), 42);
+    }
+
+    #[test]
+    fn with_20_000_descriptors_12_000_visitors_fit_and_leave_room_for_every_other_pool() {
+        let limits = ConnectionLimits { sockets_max: 15_000, has_admin_listener: true, ..ConnectionLimits::default() };
+        let limiter = ConnectionLimiter::new(limits);
+        assert!(limiter.pending_max(Framing::WebSocket) > 7000);
+        let fill = |kind| (0..15_000).filter(|_| limiter.admit(ip("10.0.0.1"), kind).is_ok()).count();
+        assert_eq!([ClientKind::Visitor, ClientKind::Gateway, ClientKind::Kafka].map(fill), [12_080, 319, 317]);
+        let others = limiter.pending_max(Framing::WebSocket) + limiter.pending_max(Framing::Kafka) + 3 * limiter.http_max();
+        assert_eq!(limiter.count_max() + others, limiter.sockets_max);
     }
 }

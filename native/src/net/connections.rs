@@ -11,7 +11,7 @@ use super::traffic::Traffic;
 use super::unsent_buffer::UnsentBuffer;
 use crate::io::socket::{is_reset, SocketId};
 use crate::io::IoError;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 const INDEX_BITS: u32 = 20;
 pub const COUNT_MAX: usize = 1 << INDEX_BITS;
@@ -62,11 +62,25 @@ pub enum Phase {
     },
 }
 
+/// The pool that a connection counts in (`connection_limiter.rs`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Counted {
+    Pending {
+        ticket: u64,
+    },
+    Client,
+    /// JavaScript counts it among the HTTP connections, or it is about to enter a pool.
+    Elsewhere,
+}
+
 pub struct Connection {
     /// Assigned by `Connections::insert`.
     pub number: ConnectionNumber,
     pub socket: SocketId,
     pub peer: SocketAddr,
+    /// The peer's address, or the one that a trusted proxy has forwarded.
+    pub client: IpAddr,
+    pub counted: Counted,
     /// The index of the listener that accepted it.
     pub listener: u32,
     pub phase: Phase,
@@ -180,6 +194,8 @@ impl Connection {
             number: 0,
             socket,
             peer,
+            client: peer.ip(),
+            counted: Counted::Elsewhere,
             listener,
             phase: Phase::Open,
             last_active_ms: now_ms,

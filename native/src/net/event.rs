@@ -78,6 +78,8 @@ pub enum CloseReason {
 pub enum RejectReason {
     TooManyConnections,
     TooManyFromAddress,
+    /// A pending login was closed to make room for a newer one.
+    Evicted,
     /// The TLS handshake failed. `Net::take_handshake_failure` says why.
     TlsHandshake,
     /// The TLS handshake took too long.

@@ -1,24 +1,22 @@
 //! The TLS handshakes of accepted connections. A connection is reported as `Accepted` only when its handshake is complete,
 //! so the caller knows its certificate from the start and never hears of one that fails.
 //!
-//! Anyone who can reach the port can start a handshake, so everything about them is bounded: their number, their duration,
-//! their size (`HANDSHAKE_SIZE_MAX`) and how many of their signatures one tick computes.
+//! Anyone who can reach the port can start a handshake, so everything about them is bounded: their number (`login.rs`), their
+//! duration, their size (`HANDSHAKE_SIZE_MAX`) and their share of a busy thread. Addresses take turns.
 
+use super::connection_limiter::ConnectionLimiter;
+use super::connections::Connections;
 use super::event::ConnectionNumber;
+use super::fair_order::fair_order;
 use crate::io::socket::tls::{ClientAuth, TlsCredentials};
-use std::collections::VecDeque;
-use std::net::IpAddr;
+use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 
-/// The most connections in a handshake, including failed ones that linger. Further ones wait in the kernel's backlog.
-pub(super) const PENDING_MAX: usize = 1024;
-/// The most handshakes in progress from one address, so that one address cannot make the others wait.
-pub(super) const PENDING_PER_ADDRESS_MAX: usize = PENDING_MAX / 2;
-/// While connections wait for its place, a handshake that has lasted this long is evicted. Otherwise `PENDING_MAX` silent
-/// connections would lock out all clients for a whole timeout.
-pub(super) const EVICTABLE_AFTER_MS: u64 = 1000;
-/// The most handshake steps in one tick. A step can include a key exchange and a signature, about a millisecond of CPU.
-pub(super) const STEPS_MAX: usize = 4;
+/// The handshake steps that any tick may take. A step can include a key exchange and a signature, up to a millisecond of CPU.
+pub(super) const STEPS_PER_TICK: usize = 4;
+/// The most time that one tick spends on further steps.
+const TICK_MS_MAX: u64 = 50;
 
 /// How a listener secures its connections.
 #[derive(Clone)]
@@ -28,72 +26,74 @@ pub struct TlsListener {
 }
 
 struct Pending {
-    number: ConnectionNumber,
-    listener: u32,
-    network: IpAddr,
     since_ms: u64,
+    is_readable: bool,
 }
 
 #[derive(Default)]
 pub(super) struct Handshakes {
-    /// The connections that have not been reported as accepted, oldest first.
-    pending: VecDeque<Pending>,
-    /// Those of them that have new input, each once.
-    readable: VecDeque<ConnectionNumber>,
+    /// The connections that have not been reported as accepted.
+    pending: HashMap<ConnectionNumber, Pending>,
+    by_age: BTreeSet<(u64, ConnectionNumber)>,
+    /// Those that have new input are in one of these two lists, which may also name closed connections.
+    this_round: VecDeque<ConnectionNumber>,
+    later: Vec<ConnectionNumber>,
+    /// The time of the previous tick, if it left steps undone.
+    behind_at_ms: Option<u64>,
 }
 
 impl Handshakes {
     pub fn on_readable(&mut self, number: ConnectionNumber) {
-        if !self.readable.contains(&number) {
-            self.readable.push_back(number);
+        if self.pending.get_mut(&number).is_some_and(|pending| !std::mem::replace(&mut pending.is_readable, true)) {
+            self.later.push(number);
         }
     }
 
     pub fn has_readable(&self) -> bool {
-        !self.readable.is_empty()
+        !self.this_round.is_empty() || !self.later.is_empty()
     }
 
-    pub fn pop_readable(&mut self) -> Option<ConnectionNumber> {
-        self.readable.pop_front()
+    pub fn pop_readable(&mut self, connections: &Connections, limiter: &ConnectionLimiter) -> Option<ConnectionNumber> {
+        loop {
+            if self.this_round.is_empty() && !self.later.is_empty() {
+                let (mut order, length) = fair_order(self.later.iter().filter_map(|number| connections.get(*number)), limiter);
+                // A round is long enough to pay for the sorting.
+                self.later = order.split_off(length.max(order.len() / 32));
+                self.this_round = order.into();
+            }
+            let number = self.this_round.pop_front()?;
+            if let Some(pending) = self.pending.get_mut(&number) {
+                pending.is_readable = false;
+                return Some(number);
+            }
+        }
     }
 
-    pub fn add(&mut self, number: ConnectionNumber, listener: u32, network: IpAddr, since_ms: u64) {
-        self.pending.push_back(Pending { number, listener, network, since_ms });
+    /// A third of the time since the previous tick. With only `STEPS_PER_TICK`, a thread with long ticks would admit few clients.
+    pub fn time_budget(&self, now_ms: u64) -> Duration {
+        Duration::from_millis(self.behind_at_ms.map_or(0, |at_ms| TICK_MS_MAX.min((now_ms - at_ms) / 3)))
     }
 
-    pub fn is_full(&self) -> bool {
-        self.pending.len() >= PENDING_MAX
+    pub fn end_tick(&mut self, now_ms: u64) {
+        self.behind_at_ms = self.has_readable().then_some(now_ms);
     }
 
-    /// Whether another handshake may start, if necessary by evicting the oldest.
-    pub fn has_room(&self, now_ms: u64) -> bool {
-        !self.is_full() || self.overdue(0, EVICTABLE_AFTER_MS, now_ms).is_some()
+    pub fn add(&mut self, number: ConnectionNumber, since_ms: u64) {
+        self.pending.insert(number, Pending { since_ms, is_readable: false });
+        self.by_age.insert((since_ms, number));
     }
 
-    /// The index of the address's oldest handshake, if it has reached `PENDING_PER_ADDRESS_MAX`.
-    pub fn oldest_at_limit(&self, network: IpAddr) -> Option<usize> {
-        let mut own = self.pending.iter().enumerate().filter(|(_, pending)| pending.network == network);
-        let (oldest, _) = own.next()?;
-        (1 + own.count() >= PENDING_PER_ADDRESS_MAX).then_some(oldest)
-    }
-
-    /// The pending connection at this index, if its handshake has lasted `age_ms`.
-    pub fn overdue(&self, index: usize, age_ms: u64, now_ms: u64) -> Option<ConnectionNumber> {
-        self.pending.get(index).filter(|pending| pending.since_ms + age_ms <= now_ms).map(|pending| pending.number)
+    /// The oldest connection, if its handshake has lasted `timeout_ms`.
+    pub fn overdue(&self, timeout_ms: u64, now_ms: u64) -> Option<ConnectionNumber> {
+        self.by_age.first().filter(|(since_ms, _)| since_ms + timeout_ms <= now_ms).map(|(_, number)| *number)
     }
 
     pub fn deadline_ms(&self, timeout_ms: u64) -> Option<u64> {
-        self.pending.front().map(|oldest| oldest.since_ms + timeout_ms)
+        self.by_age.first().map(|(since_ms, _)| since_ms + timeout_ms)
     }
 
-    /// Forgets the connection. Returns its listener, or `None` if it was not pending.
-    pub fn remove(&mut self, number: ConnectionNumber) -> Option<u32> {
-        let index = self.pending.iter().position(|pending| pending.number == number)?;
-        self.readable.retain(|other| *other != number);
-        self.pending.remove(index).map(|pending| pending.listener)
-    }
-
-    pub fn listener_of(&self, number: ConnectionNumber) -> u32 {
-        self.pending.iter().find(|pending| pending.number == number).expect("the handshake is pending").listener
+    /// Forgets the connection, and returns whether it was pending.
+    pub fn remove(&mut self, number: ConnectionNumber) -> bool {
+        self.pending.remove(&number).is_some_and(|pending| self.by_age.remove(&(pending.since_ms, number)))
     }
 }

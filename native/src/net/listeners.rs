@@ -1,14 +1,15 @@
 //! Listening sockets: accepts connections and rejects those over the limits.
 
-use super::connection_limiter::ConnectionLimiter;
-use super::event::RejectReason;
+use super::connection_limiter::{ClientKind, ConnectionLimiter};
+use super::connections::{Connection, Connections, Counted};
+use super::event::{ConnectionNumber, RejectReason};
 use super::frame::Framing;
+use super::login::PendingLogins;
 use super::{Environment, TlsListener};
 use crate::io::socket::tls::TlsSession;
 use crate::io::socket::{SocketId, SocketNumber, Sockets};
 use crate::io::{IoError, IoResult};
-use std::collections::{BTreeMap, VecDeque};
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 /// Marks listener numbers. It is above all connection numbers.
@@ -16,8 +17,6 @@ const LISTENER: SocketNumber = 1 << 53;
 
 /// Pause after a failed accept, for example when out of descriptors.
 const PAUSE_MS: u64 = 100;
-/// Pause while too many TLS handshakes are in progress.
-const HANDSHAKES_PAUSE_MS: u64 = 10;
 /// Minimum interval between error events of a failing listener, because each one becomes a log line.
 const QUIET_MS: u64 = 10_000;
 
@@ -30,17 +29,6 @@ struct Listener {
     quiet_until_ms: u64,
 }
 
-/// A connection that has passed the connection limits, and is not read yet.
-#[derive(Clone, Copy)]
-pub(super) struct Admitted {
-    pub listener: u32,
-    pub socket: SocketId,
-    pub peer: SocketAddr,
-}
-
-/// Admitted connections that wait, by address.
-type Postponed = BTreeMap<IpAddr, VecDeque<Admitted>>;
-
 /// The listeners in creation order. Events identify them by this index.
 pub(super) struct Listeners {
     limiter: Arc<ConnectionLimiter>,
@@ -48,15 +36,13 @@ pub(super) struct Listeners {
     listeners: Vec<Listener>,
     /// The index of the admin listener, which need not exist yet.
     admin: Option<u32>,
-    /// Accepted connections whose address is at its limit of TLS handshakes in progress, oldest first. They wait here, because in
-    /// the kernel's backlog they would delay the connections of other addresses.
-    postponed: Postponed,
-    postponed_until_ms: Option<u64>,
+    /// The pool of the public listeners, and that of the admin listener.
+    pending: [PendingLogins; 2],
 }
 
 impl Listeners {
     pub fn new(limiter: Arc<ConnectionLimiter>, framing: Framing) -> Self {
-        Self { limiter, framing, listeners: Vec::new(), admin: None, postponed: BTreeMap::new(), postponed_until_ms: None }
+        Self { limiter, framing, listeners: Vec::new(), admin: None, pending: Default::default() }
     }
 
     /// Records readiness if the number belongs to a listener, and returns whether it does.
@@ -81,7 +67,7 @@ impl Listeners {
 
     pub fn retry_at_ms(&self) -> Option<u64> {
         let open = self.listeners.iter().filter(|listener| listener.socket.is_some());
-        open.filter_map(|listener| listener.retry_at_ms).chain(self.postponed_until_ms).min()
+        open.filter_map(|listener| listener.retry_at_ms).min()
     }
 
     pub fn add(
@@ -116,43 +102,11 @@ impl Listeners {
         Self::may_accept(listener, now_ms).inspect(|_| listener.retry_at_ms = None)
     }
 
-    /// Whether the listener's connections have to wait while too many TLS handshakes are in progress.
-    pub fn waits_for_handshakes(&self, listener: u32) -> bool {
-        self.listeners[listener as usize].tls.is_some() && self.admin != Some(listener)
-    }
-
-    pub fn pause_for_handshakes(&mut self, listener: u32, now_ms: u64) {
-        self.listeners[listener as usize].retry_at_ms = Some(now_ms + HANDSHAKES_PAUSE_MS);
-    }
-
-    pub fn has_postponed(&self, network: IpAddr) -> bool {
-        self.postponed.contains_key(&network)
-    }
-
-    pub fn postpone(&mut self, network: IpAddr, admitted: Admitted, now_ms: u64) {
-        self.postponed.entry(network).or_default().push_back(admitted);
-        self.postponed_until_ms.get_or_insert(now_ms + HANDSHAKES_PAUSE_MS);
-    }
-
-    /// Takes the postponed connections if it is time to try them again. `put_back_postponed` must follow.
-    pub fn take_postponed(&mut self, now_ms: u64) -> Option<Postponed> {
-        self.postponed_until_ms.take_if(|until_ms| *until_ms <= now_ms).map(|_| std::mem::take(&mut self.postponed))
-    }
-
-    pub fn put_back_postponed(&mut self, postponed: Postponed, now_ms: u64) {
-        self.postponed_until_ms = (!postponed.is_empty()).then_some(now_ms + HANDSHAKES_PAUSE_MS);
-        self.postponed = postponed;
-    }
-
     pub fn close(&mut self, sockets: &mut impl Sockets) {
         for listener in &mut self.listeners {
             if let Some(socket) = listener.socket.take() {
                 sockets.close(socket);
             }
-        }
-        self.postponed_until_ms = None;
-        for admitted in std::mem::take(&mut self.postponed).into_values().flatten() {
-            self.close_admitted(sockets, admitted);
         }
     }
 
@@ -170,11 +124,6 @@ impl Listeners {
         }
     }
 
-    pub fn close_admitted(&self, sockets: &mut impl Sockets, admitted: Admitted) {
-        self.release_slot(admitted.listener, admitted.peer);
-        sockets.close(admitted.socket);
-    }
-
     /// The TLS session for a new connection, or `None` on a plain listener.
     pub fn new_session(&self, listener: u32) -> Result<Option<TlsSession>, String> {
         let tls = self.listeners[listener as usize].tls.as_ref();
@@ -185,27 +134,62 @@ impl Listeners {
         self.limiter.admin().filter(|_| self.admin == Some(listener)).unwrap_or(&self.limiter)
     }
 
-    /// Checks the connection limits. On the WebSocket listener only some connections become clients, so only the socket and
-    /// the address are counted here, and the handshake counts the client.
+    fn pool_of(&self, listener: u32) -> usize {
+        usize::from(self.admin == Some(listener))
+    }
+
+    pub fn limiter(&self) -> &ConnectionLimiter {
+        &self.limiter
+    }
+
+    /// Counts a new connection's socket and address. A full node still accepts on the gateway, for HTTP.
     pub fn acquire_slot(&self, listener: u32, peer: SocketAddr) -> Result<(), RejectReason> {
         let limiter = self.limiter_of(listener);
-        match self.framing {
-            Framing::WebSocket => {
-                limiter.acquire_address(peer.ip())?;
-                limiter.acquire_sockets(1).inspect_err(|_| limiter.release_address(peer.ip()))
-            }
-            Framing::Kafka => limiter.admit_from(peer.ip()),
+        if self.framing == Framing::Kafka && !limiter.has_room(ClientKind::Kafka) {
+            return Err(RejectReason::TooManyConnections);
+        }
+        limiter.acquire_address(peer.ip())?;
+        limiter.acquire_sockets(1).inspect_err(|_| limiter.release_address(peer.ip()))
+    }
+
+    pub fn release_slot(&mut self, connection: &mut Connection) {
+        self.leave_pool(connection);
+        let limiter = self.limiter_of(connection.listener);
+        limiter.release_sockets(1);
+        limiter.release_address(connection.peer.ip());
+    }
+
+    pub fn count_as_pending(&mut self, connection: &mut Connection, now_ms: u64) {
+        if !matches!(connection.counted, Counted::Pending { .. }) {
+            self.leave_pool(connection);
+            let ticket = self.pending[self.pool_of(connection.listener)].add(connection.number, now_ms);
+            connection.counted = Counted::Pending { ticket };
         }
     }
 
-    pub(super) fn release_slot(&self, listener: u32, peer: SocketAddr) {
-        let limiter = self.limiter_of(listener);
-        match self.framing {
-            Framing::WebSocket => {
-                limiter.release_sockets(1);
-                limiter.release_address(peer.ip());
-            }
-            Framing::Kafka => limiter.release_from(peer.ip()),
+    pub fn count_as_client(&mut self, connection: &mut Connection, is_visitor: bool) -> Result<(), RejectReason> {
+        let kind = match self.framing {
+            _ if is_visitor => ClientKind::Visitor,
+            Framing::WebSocket => ClientKind::Gateway,
+            Framing::Kafka => ClientKind::Kafka,
+        };
+        self.limiter_of(connection.listener).admit(connection.client, kind)?;
+        self.leave_pool(connection);
+        connection.counted = Counted::Client;
+        Ok(())
+    }
+
+    pub fn leave_pool(&mut self, connection: &mut Connection) {
+        match std::mem::replace(&mut connection.counted, Counted::Elsewhere) {
+            Counted::Pending { ticket } => self.pending[self.pool_of(connection.listener)].remove(ticket),
+            Counted::Client => self.limiter_of(connection.listener).release(connection.client),
+            Counted::Elsewhere => {}
         }
+    }
+
+    /// The pending logins for which the listener's pool has no room.
+    pub fn surplus(&self, listener: u32, connections: &Connections, now_ms: u64) -> Vec<ConnectionNumber> {
+        let limiter = self.limiter_of(listener);
+        self.pending[self.pool_of(listener)].surplus(limiter.pending_max(self.framing), connections, limiter, now_ms)
     }
 }

@@ -1,20 +1,67 @@
 //! Limits on connections that have not logged in. JavaScript authenticates them and enforces the login timeout. Until it calls
 //! [`Net::on_login`], a connection may send only small frames, one at a time.
 //!
+//! The number of these pending logins is limited too (`ConnectionLimiter::pending_max`). A new connection is always accepted,
+//! because in the kernel's backlog an attacker's connections would delay all others. It replaces the oldest connection of the
+//! address that has the most. If that were the whole rule, a storm of honest clients could replace each one before it has logged in.
+//! So up to half of the pool is passed over for `GRACE_MS`, in favour of newer connections of the same address.
+//!
 //! A connection keeps its receive buffer while the buffer has undelivered bytes, so a few hundred connections that each send one
 //! byte would take the whole pool from authenticated clients. Those that have not logged in may keep a quarter of it. Beyond
 //! that, the oldest such connection of the address that has the most is closed. A connection that has not sent its HTTP request
 //! head counts among them even if its listener requires no login.
 
-use super::connection_limiter::network_of;
+use super::connection_limiter::ConnectionLimiter;
 use super::connections::{Connection, Connections};
 use super::event::ConnectionNumber;
+use super::fair_order::fair_order;
 use super::pool::Pool;
-use std::collections::{HashMap, VecDeque};
-use std::net::IpAddr;
+use std::collections::{BTreeMap, HashMap, VecDeque};
 
 /// Bounds the time that scanning the holders takes, however large the pool is.
 const HOLDERS_MAX: usize = 256;
+pub(super) const GRACE_MS: u64 = 5000;
+
+/// One pool of pending logins. WebSockets and HTTP connections that are closing return to it, because their peers can delay that.
+#[derive(Default)]
+pub(super) struct PendingLogins {
+    /// Each connection and the time at which it was added, by ticket. Tickets ascend.
+    entries: BTreeMap<u64, (ConnectionNumber, u64)>,
+    last_ticket: u64,
+}
+
+impl PendingLogins {
+    /// Returns the connection's ticket.
+    pub fn add(&mut self, number: ConnectionNumber, now_ms: u64) -> u64 {
+        self.last_ticket += 1;
+        self.entries.insert(self.last_ticket, (number, now_ms));
+        self.last_ticket
+    }
+
+    pub fn remove(&mut self, ticket: u64) {
+        self.entries.remove(&ticket);
+    }
+
+    /// The connections to close if there are more than `count_max`. This sorts the pool, so it frees a 32nd of it at once.
+    pub fn surplus(
+        &self,
+        count_max: usize,
+        connections: &Connections,
+        limiter: &ConnectionLimiter,
+        now_ms: u64,
+    ) -> Vec<ConnectionNumber> {
+        if self.entries.len() <= count_max {
+            return Vec::new();
+        }
+        let entries: Vec<_> = self.entries.values().collect();
+        let (old, young) = entries.split_at(entries.partition_point(|(_, since_ms)| since_ms + GRACE_MS <= now_ms));
+        let (spared, newest) = young.split_at(young.len().min(count_max) / 2);
+        // The two alternate, so that an address with only a few places still has one for its newest connection.
+        let young = newest.iter().rev().enumerate().flat_map(|(index, entry)| [Some(entry), spared.get(index)]).flatten();
+        let best_first = young.chain(old.iter().rev()).filter_map(|(number, _)| connections.get(*number));
+        fair_order(best_first, limiter).0.split_off(count_max - count_max / 32)
+    }
+}
 
 #[derive(Default)]
 pub(super) struct LoginLimits {
@@ -46,7 +93,7 @@ impl LoginLimits {
     }
 
     /// The holders that must be closed, because together they keep too much of the pool.
-    pub fn take_evicted(&mut self, connections: &Connections, pool: &Pool) -> Vec<ConnectionNumber> {
+    pub fn take_evicted(&mut self, connections: &Connections, pool: &Pool, limiter: &ConnectionLimiter) -> Vec<ConnectionNumber> {
         let mut evicted = Vec::new();
         if !std::mem::take(&mut self.has_new_holders) {
             return evicted;
@@ -59,22 +106,13 @@ impl LoginLimits {
         let held_size_max = pool.memory().size() / 4;
         // One may always stay, so that the largest frame can arrive in a small pool.
         while self.holders.len() > 1 && (held_size > held_size_max || self.holders.len() > HOLDERS_MAX) {
-            let oldest = self.holders.remove(self.holder_to_evict(connections)).expect("there are several holders");
+            let newest_first = self.holders.iter().rev().filter_map(|number| connections.get(*number));
+            let oldest = fair_order(newest_first, limiter).0.pop().expect("there are several holders");
+            self.holders.retain(|number| *number != oldest);
             held_size -= size_of(oldest);
             evicted.push(oldest);
         }
         evicted
-    }
-
-    /// Finds the addresses with the most holders, and returns the index of their oldest holder.
-    fn holder_to_evict(&self, connections: &Connections) -> usize {
-        let network = |number: &ConnectionNumber| connections.get(*number).map(|holder| network_of(holder.peer.ip()));
-        let mut counts: HashMap<Option<IpAddr>, usize> = HashMap::new();
-        for number in &self.holders {
-            *counts.entry(network(number)).or_default() += 1;
-        }
-        let most = counts.values().max();
-        self.holders.iter().position(|number| counts.get(&network(number)) == most).expect("there are holders")
     }
 }
 

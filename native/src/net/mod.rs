@@ -21,6 +21,7 @@ mod connection_limiter;
 mod connections;
 mod diagnostics;
 pub mod event;
+mod fair_order;
 pub mod frame;
 mod handshakes;
 mod input;
@@ -41,7 +42,7 @@ mod traffic;
 mod unsent_buffer;
 mod wait_queue;
 
-pub use connection_limiter::{ConnectionLimiter, ConnectionLimits, Subnet};
+pub use connection_limiter::{ClientKind, ConnectionLimiter, ConnectionLimits, Subnet};
 pub use event::{CloseReason, ConnectionNumber, NetEvent, PartialFrame, RejectReason};
 pub use frame::Framing;
 pub use handshakes::TlsListener;
@@ -238,7 +239,7 @@ impl<S: Sockets> Net<S> {
             }
             (self.scratch.receivers, self.scratch.receives) = (receivers, receives);
             // Closing frees buffers, so it has to wait until no receive is prepared.
-            for number in self.login.take_evicted(&self.connections, self.receiver.pool()) {
+            for number in self.login.take_evicted(&self.connections, self.receiver.pool(), self.listeners.limiter()) {
                 self.finish(number, CloseReason::SlowFrame);
             }
             // A connection that joined the wait queue may find the reserve free, and closed connections may have freed memory.
@@ -337,8 +338,7 @@ impl<S: Sockets> Net<S> {
         self.receiver.grant_oversize(&mut self.env, &mut self.connections, oversize_id, memory)
     }
 
-    /// Counts the listener's connections with the admin limiter, and lets its handshakes start while others have to wait.
-    /// Call it before the listener exists.
+    /// Counts the listener's connections with the admin limiter. Call it before the listener exists.
     pub fn set_admin_listener(&mut self, listener: u32) {
         self.listeners.set_admin(listener);
     }
@@ -380,14 +380,6 @@ impl<S: Sockets> Net<S> {
     pub fn peer_certificate(&mut self, number: ConnectionNumber) -> Option<&[u8]> {
         let socket = self.connections.get(number)?.socket;
         self.sockets.tls()?.peer_certificate(socket)
-    }
-
-    /// Lifts the limits of `require_login`.
-    pub fn on_login(&mut self, number: ConnectionNumber) {
-        let Some(connection) = self.connections.get_mut(number) else { return };
-        if connection.frames.login_frame_size_max.take().is_some() {
-            self.receiver.enqueue(connection);
-        }
     }
 
     pub fn set_slow_path_state(&mut self, number: ConnectionNumber, state: SlowPathState) {
@@ -512,10 +504,12 @@ impl<S: Sockets> Net<S> {
 
     /// Stops looking for frames in the connection's input, for a caller that relays its bytes to another server. Each
     /// `Frame` event then holds whatever has arrived, and only one is in flight at a time. EOF is reported as `PeerShutdown`,
-    /// and the caller must close the connection.
+    /// and the caller must count and close the connection.
     pub fn pass_through(&mut self, number: ConnectionNumber) {
         if let Some(connection) = self.connections.get_mut(number) {
             connection.frames.is_passthrough = true;
+            connection.frames.login_frame_size_max = None;
+            self.listeners.leave_pool(connection);
         }
     }
 

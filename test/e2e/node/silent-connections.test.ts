@@ -25,7 +25,7 @@ async function floodConnections(port: number, pid: number): Promise<void> {
   const more = Array.from({ length: filesMax }, () => createConnection(port, '127.0.0.1').on('error', () => undefined));
   silent.push(...more);
   let [previous, count] = [0, openCount()];
-  while (count < before + filesMax / 8 || count !== previous) {
+  while (count < before + filesMax / 32 || count !== previous) {
     await sleep(200);
     [previous, count] = [count, openCount()];
   }

@@ -146,8 +146,7 @@ test('quota list shows the default quotas that init has set', async () => {
 });
 
 test('the admin listener is reachable while many addresses fill the public port', async () => {
-  let index = 0;
-  const replies = await times(totalMax + 4, () => getFrom(`127.0.6.${++index}`, `${node.url}/v1`, upgradeHeaders));
-  expect(countOf(503, replies)).toBeGreaterThanOrEqual(4);
+  for (let index = 1; index <= totalMax; index++) await kafkaLogin(`127.0.6.${index}`).catch(() => undefined);
+  expect((await getFrom('127.0.6.99', `${node.url}/v1`, upgradeHeaders)).status).toBe(503);
   expect(await (await sdkOn(adminUrl)).admin.listUsers()).toHaveLength(1);
 });

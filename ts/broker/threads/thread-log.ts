@@ -19,6 +19,8 @@ export class ThreadLog implements DebugLog {
   #level: LogLevel = 'info';
   #second = 0;
   readonly #counts = { debug: 0, info: 0, error: 0 };
+  /** The texts of this second. The first line of each may exceed the limit, so that a flood of one event does not hide others. */
+  readonly #texts = new Set<string>();
 
   constructor(clock: Clock, send: (line: LogLine) => void) {
     this.#clock = clock;
@@ -45,12 +47,15 @@ export class ThreadLog implements DebugLog {
     if (!isLevelEnabled(this.#level, level)) return;
     const second = Math.floor(this.#clock.monotonicMs() / 1000);
     if (second !== this.#second) this.#startSecond(second);
-    this.#counts[level] += 1;
-    if (this.#counts[level] <= linesMax[level]) this.#send({ level, fields, text, onceKey });
+    const isFirst = !this.#texts.has(text) && this.#texts.size < linesMax.info;
+    if (isFirst) this.#texts.add(text);
+    const isExtra = isFirst && this.#counts[level] >= linesMax[level];
+    if (isExtra || ++this.#counts[level] <= linesMax[level]) this.#send({ level, fields, text, onceKey });
   }
 
   #startSecond(second: number): void {
     this.#second = second;
+    this.#texts.clear();
     for (const level of ['debug', 'info', 'error'] as const) {
       const omitted = this.#counts[level] - linesMax[level];
       this.#counts[level] = 0;

@@ -56,7 +56,7 @@ export class WebClients {
       log,
       onClosed: (connection) => {
         const { transport } = connection;
-        if (this.#connections.delete(connection) && !transport.isInProcess) this.#leave(transport);
+        if (this.#connections.delete(connection) && !transport.isInProcess) this.#addresses.leaveForwarded(transport);
       },
     };
     const admission = new Admission(settings, () => operations.routing.view.nodes);
@@ -133,6 +133,7 @@ export class WebClients {
       helloSizeMax: operations.limits.helloSizeMax,
       bodySizeMax,
       bodiesSizeMax,
+      isSecured: operations.authorizer.isEnforced,
       idleMsMax: limits.idleMsMax * 2,
       admit: (name, origin, listener) => admission.check(name, origin, listener),
       open: (socket) => this.#open(socket),
@@ -144,7 +145,8 @@ export class WebClients {
       rejected: ({ by, reason, address }) => {
         metrics.rejected(by);
         // A page retries, and is also rejected for each file that it loads. An address at its limit retries too.
-        const onceKey = by === 'origin' ? reason : by === 'too-many-per-address' ? `${by} ${address}` : undefined;
+        const onceKey =
+          by === 'origin' || by === 'evicted' ? reason : by === 'too-many-per-address' ? `${by} ${address}` : undefined;
         ports.log.info({ address, reason }, 'connection or request rejected', onceKey);
       },
       countRejection: (by) => metrics.rejected(by),
@@ -156,19 +158,14 @@ export class WebClients {
   #enter(client: ClientTransport): UpgradeRejection | undefined {
     const status = '503 Service Unavailable';
     if (!this.#addresses.enterForwarded(client)) return { status, ...tooManyFromAddress };
-    if (this.#isAccepting && this.#addresses.limiterOf(client).enter(client.host)) return undefined;
+    if (this.#isAccepting && this.#addresses.limiterOf(client).hasRoom()) return undefined;
     this.#addresses.leaveForwarded(client);
     return { status, by: 'too-many-connections', reason: 'the node is not accepting more connections' };
   }
 
-  #leave(client: ClientTransport): void {
-    this.#addresses.limiterOf(client).leave(client.host);
-    this.#addresses.leaveForwarded(client);
-  }
-
   #open(socket: Socket): Connection | undefined {
     if (this.#context.operations.quotaEnforcer.admitsAddress(socket.transport.host)) return this.#addConnection(socket);
-    this.#leave(socket.transport);
+    this.#addresses.leaveForwarded(socket.transport);
     return undefined;
   }
 

@@ -9,7 +9,7 @@
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { aclOperations, resourceTypes } from '@millrace/protocol/security/acl';
-import { anonymous, nodePrincipalName, type Principal } from '@millrace/protocol/security/principal';
+import { anonymous, anonymousName, nodePrincipalName, type Principal } from '@millrace/protocol/security/principal';
 import type { ClientTransport } from '../../model/config/listeners.js';
 import type { Authorizer } from '../../model/security/authorizer.js';
 import type { Authenticator, Login, LoginClient, LoginResult } from '../../model/security/login.js';
@@ -58,6 +58,11 @@ export function callerWithoutCredentials(
   if (isInProcess) return ok({ principal: { ...principal, name: nodePrincipalName } });
   if (certificate !== undefined) return callerFromLogin(authenticator.certificate(client, certificate));
   return hasAnyPermission(authorizer, principal) ? ok({ principal }) : failed(loginRequired);
+}
+
+/** Whether anyone on the internet could be this principal: it is a visitor, or anonymous on a secured node. */
+export function isStranger({ authorizer }: Pick<CallerPorts, 'authorizer'>, { name, visitor }: Principal): boolean {
+  return authorizer.isEnforced && (visitor !== undefined || name === anonymousName);
 }
 
 function callerFromLogin(result: LoginResult): CallerResult {

@@ -142,6 +142,7 @@ export const rejectionKinds = [
   'io',
   'tls-handshake',
   'tls-timeout',
+  'evicted',
 ] as const;
 
 export interface Rejection {

@@ -6,7 +6,7 @@ import { anonymous } from '@millrace/protocol/security/principal';
 import type { NodeView } from '../../model/ports.js';
 import { unsecuredStartError } from '../../model/security/node-policies.js';
 import { Access } from '../authorization/access.js';
-import type { Caller } from '../authorization/caller.js';
+import { type Caller, type CallerResult, isStranger } from '../authorization/caller.js';
 import type { Operations } from '../operations/operations.js';
 import type { RequestScheduler } from '../requests/scheduler.js';
 import type { GatewaySettings } from '../settings.js';
@@ -106,8 +106,15 @@ export class HttpHandler {
   /** Returns the response for a client that is not identified. `serve` checks again, because a body can take long to arrive. */
   async screen(head: Omit<HttpRequest, 'body'>): Promise<HttpResponse | undefined> {
     const outage = this.#outageFor(head);
-    const caller = outage === undefined ? await authenticate(this.#ports.operations, head) : failed(outage);
+    const caller = outage === undefined ? await this.#identify(head) : failed(outage);
     return caller.ok ? undefined : this.#withHeaders(head, failureAt(head.path, caller.error));
+  }
+
+  async #identify(head: Omit<HttpRequest, 'body'>): Promise<CallerResult> {
+    const { operations } = this.#ports;
+    const caller = await authenticate(operations, head);
+    if (caller.ok && !isStranger(operations, caller.value.principal)) head.onUser?.();
+    return caller;
   }
 
   /**
@@ -165,7 +172,7 @@ export class HttpHandler {
     const { operations } = this.#ports;
     const outage = this.#outageFor(request, route);
     if (outage !== undefined) return failureAt(route.path, outage);
-    const identified = await authenticate(operations, request);
+    const identified = await this.#identify(request);
     // A node that is starting with an empty directory has no users yet. It reports that it is unavailable instead of a wrong
     // password.
     const knowsUsers = operations.routing.view.security.tables.users.size > 0;

@@ -103,7 +103,11 @@ function parseInSlices(socket: Socket): void {
   });
 }
 
-function exchangeOf(request: IncomingMessage, response: ServerResponse, { transport, stopReading }: RelayedClient): HttpExchange {
+function exchangeOf(
+  request: IncomingMessage,
+  response: ServerResponse,
+  { transport, stopReading, onSender }: RelayedClient,
+): HttpExchange {
   const { method = '', url = '', socket } = request;
   const [path = ''] = url.split('?', 1);
   // `request.headers` keeps only the first Host header. Joining all of them makes the dispatcher reject a request with several.
@@ -111,6 +115,7 @@ function exchangeOf(request: IncomingMessage, response: ServerResponse, { transp
   return {
     head: { method, path, query: new URLSearchParams(url.slice(path.length + 1)), header, transport },
     stopReading,
+    onSender,
     onFinished: (callback) => void response.once('close', callback),
     onBody: (callback) => {
       request.on('data', (chunk: Buffer) => callback(chunk, false));

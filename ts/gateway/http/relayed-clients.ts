@@ -22,6 +22,8 @@ export interface RelayedClient {
   readonly transport: ClientTransport;
   /** Stops relaying the client's input for good. Responses are still relayed. */
   readonly stopReading: () => void;
+  /** With security on, called when a request starts, and again if its sender turns out to be a user. */
+  readonly onSender?: (sender: ClientTransport, isUser: boolean) => void;
 }
 
 /** The clients of one thread's relayed connections. */

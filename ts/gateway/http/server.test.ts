@@ -9,14 +9,18 @@ const addresses = {
   limiterOf: () => expect.unreachable(),
 };
 
+const userHost = '192.0.2.1';
+
 afterEach(() => vi.unstubAllGlobals());
 
 /** Returns a function that starts a chunked POST. The server echoes each body. */
-function serverWith(bodySizeMax: number, bodiesSizeMax: number) {
+function serverWith(bodySizeMax: number, bodiesSizeMax: number, isSecured = false) {
   const dispatcher = new HttpDispatcher({
     bodySizeMax,
     bodiesSizeMax,
     addresses,
+    isSecured,
+    screen: async ({ transport, onUser }) => void (transport.host === userHost && onUser?.()),
     admit: () => ({ isAdmitted: true }),
     serve: async ({ body }) => ({ status: 200, headers: {}, body }),
     elementQuotaOf: () => ({ charge: () => undefined, debtMs: 0 }),
@@ -44,9 +48,10 @@ function serverWith(bodySizeMax: number, bodiesSizeMax: number) {
       },
       send: (encoded) => send(encoded),
       stopReading: () => undefined,
-      abort: () => undefined,
+      abort: () => send({ status: 0, headers: {}, body: Buffer.alloc(0), contentLength: 0, closesConnection: true }),
     });
     return {
+      write: (size: number) => receive(Buffer.alloc(size), false),
       writeByteByByte(bytes: Buffer) {
         for (let at = 0; at < bytes.length; at++) receive(bytes.subarray(at, at + 1), false);
       },
@@ -85,4 +90,16 @@ test('the unfinished bodies of one address, or of one IPv6 prefix, leave memory 
   for (let index = 0; index < 100; index++) post(`2001:db8::${index}`).writeByteByByte(Buffer.alloc(64));
   expect((await post('2001:db8::ffff').end(Buffer.alloc(64))).status).toBe(503);
   expect((await post().end(Buffer.alloc(400))).status).toBe(200);
+});
+
+test("strangers' unfinished bodies replace each other, and neither a user's nor a small one of another site", async () => {
+  const post = serverWith(100_000, 200_000, true);
+  const [user, visitor] = [post(userHost), post()];
+  user.write(90_000);
+  visitor.write(20_000);
+  const flood = Array.from({ length: 256 }, (_, index) => post(`2001:db8:0:${index.toString(16)}::1`));
+  for (const request of flood) request.write(10_000);
+  expect((await post('192.0.2.8').end(Buffer.alloc(50_000))).status).toBe(200);
+  const replies = await Promise.all([user, visitor, flood[0], flood[255]].map((request) => request?.end()));
+  expect(replies.map((reply) => reply?.status)).toEqual([200, 200, 0, 200]);
 });

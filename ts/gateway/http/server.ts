@@ -1,9 +1,11 @@
 import type { ClientTransport, ListenerKind } from '../../model/config/listeners.js';
 import type { TokenBucket } from '../quotas/token-bucket.js';
-import { AddressBudget, type ClientAddresses, tooManyFromAddress } from '../sockets/client-addresses.js';
+import { type ClientAddresses, tooManyFromAddress } from '../sockets/client-addresses.js';
 import type { AdmissionResult, Rejection } from './admission.js';
+import { type ClientPool, type Holder, type PoolOf, poolsByListener } from './client-pool.js';
 import type { HttpRequest, HttpResponse } from './message.js';
 import { isHandshake } from './message.js';
+import type { RelayedClient } from './relayed-clients.js';
 import { failure, forbidden, text } from './responses.js';
 
 // The rules and limits of the HTTP server. The two implementations, uWebSockets.js (uws-server.ts) and node:http
@@ -14,6 +16,7 @@ export interface HttpExchange {
   readonly head: Omit<HttpRequest, 'body'>;
   /** Leaves all further input of the connection unread. */
   stopReading(): void;
+  readonly onSender?: RelayedClient['onSender'];
   /** Registers the callback that runs once, when the response has been fully sent or the connection has closed. */
   onFinished(callback: () => void): void;
   /** Receives the body. A chunk is valid only during the call. */
@@ -37,6 +40,8 @@ export interface HttpServerPorts {
   readonly bodySizeMax: number;
   /** Memory budget for all HTTP request bodies being received. Responses being sent have a separate budget of the same size. */
   readonly bodiesSizeMax: number;
+  /** If set, clients are strangers until they are identified. Strangers have a second pair of budgets. */
+  readonly isSecured?: boolean;
   admit(host: string, origin: string, listener: ListenerKind): AdmissionResult;
   readonly addresses: Pick<ClientAddresses, 'clientOf' | 'enterForwarded' | 'leaveForwarded' | 'limiterOf'>;
   serve(request: HttpRequest): HttpResponse | Promise<HttpResponse>;
@@ -62,6 +67,7 @@ const tooManyRejected = 'too many request bodies from this address were rejected
 const tooManyBodies = text(503, 'too many request bodies are being received; retry later\n');
 const tooManyUnread = text(503, 'too many responses are waiting to be read; retry later\n');
 const tooManyRequests = text(503, `${tooManyFromAddress.reason}\n`);
+const evicted = 'anonymous clients and visitors hold too much memory in HTTP bodies, so this one was closed to make room';
 const empty = new Uint8Array(0);
 
 /**
@@ -80,7 +86,7 @@ const chunkSizeMin = 256;
 /** A rejected body counts as one element for each chunk, and one for every this many bytes that it has announced. */
 const rejectedSizePerElement = 16 * 1024;
 
-interface InFlightRequest {
+interface InFlightRequest extends Holder {
   readonly exchange: HttpExchange;
   /** The request head. If the request came through a trusted proxy, it has the client's address instead of the proxy's. */
   readonly head: HttpExchange['head'];
@@ -96,24 +102,24 @@ interface InFlightRequest {
   chunksCount: number;
   /** The response, if the request was rejected before the end of its body. */
   rejection?: HttpResponse;
-  /** Bytes held in the response budget. */
-  reservedSize: number;
+  isUser: boolean;
 }
 
 /** Admits requests, receives their bodies and sends their responses, within the memory limits. */
 export class HttpDispatcher {
   readonly #ports: HttpServerPorts;
   /** Memory budget for responses that sockets do not accept at once. */
-  readonly #responseBudget: AddressBudget;
-  readonly #bodyBudget: AddressBudget;
+  readonly #responseBudget: PoolOf;
+  readonly #bodyBudget: PoolOf;
   #requestsInFlight = 0;
   /** The response to all new requests while the server is draining. */
   #shutdownResponse: HttpResponse | undefined;
 
   constructor(ports: HttpServerPorts) {
     this.#ports = ports;
-    this.#responseBudget = new AddressBudget(ports.bodiesSizeMax);
-    this.#bodyBudget = new AddressBudget(ports.bodiesSizeMax);
+    const limits = { usersSizeMax: () => ports.bodiesSizeMax, strangersSizeMax: () => ports.bodiesSizeMax };
+    this.#responseBudget = poolsByListener(() => limits);
+    this.#bodyBudget = poolsByListener(() => limits);
   }
 
   get hasRequests(): boolean {
@@ -166,10 +172,11 @@ export class HttpDispatcher {
   }
 
   #track(exchange: HttpExchange): InFlightRequest {
-    const { addresses } = this.#ports;
+    const { addresses, isSecured } = this.#ports;
     const transport = addresses.clientOf(exchange.head.transport, exchange.head.header);
     const isWithinLimit = addresses.enterForwarded(transport);
-    const head = { ...exchange.head, transport };
+    const head = { ...exchange.head, transport, onUser: () => this.#onUser(request) };
+    if (isSecured) exchange.onSender?.(transport, false);
     const request: InFlightRequest = {
       exchange,
       head,
@@ -179,17 +186,30 @@ export class HttpDispatcher {
       receivedSize: 0,
       isChunked: head.header('transfer-encoding') !== '',
       chunksCount: 0,
-      reservedSize: 0,
+      isUser: !isSecured,
+      evict: () => {
+        this.#ports.rejected({ by: 'evicted', reason: evicted, address: transport.host });
+        request.hasResponded = true;
+        exchange.abort();
+      },
     };
     this.#requestsInFlight += 1;
     exchange.onFinished(() => {
       request.hasResponded = true;
       this.#releaseBody(request);
-      this.#responseBudget.release(transport, request.reservedSize);
+      this.#responseBudget(transport).release(request);
       if (isWithinLimit) addresses.leaveForwarded(transport);
       this.#requestsInFlight -= 1;
     });
     return request;
+  }
+
+  #onUser(request: InFlightRequest): void {
+    if (request.isUser || request.hasResponded) return;
+    const { transport } = request.head;
+    request.isUser = true;
+    request.exchange.onSender?.(transport, true);
+    if (request.buffer.length > 0) reserve(this.#bodyBudget(transport), request, request.buffer.length);
   }
 
   #receive(request: InFlightRequest, chunk: Uint8Array, isLast: boolean): void {
@@ -263,14 +283,14 @@ export class HttpDispatcher {
     if (size > bodySizeMax) return tooLarge;
     const previous = request.buffer;
     const capacity = Math.min(bodySizeMax, Math.max(size, 2 * previous.length));
-    if (!this.#bodyBudget.tryReserve(request.head.transport, capacity - previous.length)) return tooManyBodies;
+    if (!reserve(this.#bodyBudget(request.head.transport), request, capacity)) return tooManyBodies;
     request.buffer = new Uint8Array(capacity);
     request.buffer.set(previous);
     return undefined;
   }
 
   #releaseBody(request: InFlightRequest): void {
-    this.#bodyBudget.release(request.head.transport, request.buffer.length);
+    this.#bodyBudget(request.head.transport).release(request);
     request.buffer = empty;
     request.receivedSize = 0;
   }
@@ -289,12 +309,9 @@ export class HttpDispatcher {
     const size = typeof body === 'string' ? Buffer.byteLength(body) : body.length;
     const contentLength = status === 204 || status === 304 ? undefined : size;
     const hasBody = request.head.method !== 'HEAD' && contentLength !== undefined;
-    if (hasBody && size > smallSize) {
-      if (!this.#responseBudget.tryReserve(request.head.transport, size)) {
-        this.#respond(request, tooManyUnread);
-        return;
-      }
-      request.reservedSize = size;
+    if (hasBody && size > smallSize && !reserve(this.#responseBudget(request.head.transport), request, size)) {
+      this.#respond(request, tooManyUnread);
+      return;
     }
     request.hasResponded = true;
     const bytes = !hasBody ? empty : typeof body === 'string' ? Buffer.from(body) : body;
@@ -306,6 +323,13 @@ export class HttpDispatcher {
       closesConnection: this.#shutdownResponse !== undefined || response.closesConnection === true,
     });
   }
+}
+
+function reserve(pool: ClientPool, request: InFlightRequest, size: number): boolean {
+  const { host } = request.head.transport;
+  if (request.isUser) return pool.reserveForUser(request, host, size);
+  pool.reserveForStranger(request, host, size);
+  return true;
 }
 
 /** The request's `Content-Length`, or 0 if it has no valid one. */

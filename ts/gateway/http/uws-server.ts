@@ -76,10 +76,11 @@ function headersOf(request: uws.HttpRequest): (name: string) => string {
 class UwsExchange implements HttpExchange {
   readonly head: HttpExchange['head'];
   readonly stopReading: () => void;
+  readonly onSender: RelayedClient['onSender'];
   readonly #response: uws.HttpResponse;
   #onFinished: (() => void) | undefined;
 
-  constructor(response: uws.HttpResponse, request: uws.HttpRequest, { transport, stopReading }: RelayedClient) {
+  constructor(response: uws.HttpResponse, request: uws.HttpRequest, { transport, stopReading, onSender }: RelayedClient) {
     this.head = {
       method: request.getCaseSensitiveMethod(),
       path: request.getUrl(),
@@ -88,6 +89,7 @@ class UwsExchange implements HttpExchange {
       transport,
     };
     this.stopReading = stopReading;
+    this.onSender = onSender;
     this.#response = response;
     response.onAborted(() => this.#finish());
   }

@@ -13,7 +13,7 @@ export interface LoginPorts {
 
 export interface IdentityEvents {
   /** The connection has a principal. Not called again after a re-authentication, which changes only the expiry. */
-  onPrincipal(): void;
+  onPrincipal(principal: Principal): void;
   /** The connection must close at once, without the responses that it is still owed. */
   onEnd(cause: 'rejected' | 'login-timeout' | 'session-ended', reason: string): void;
 }
@@ -94,7 +94,7 @@ export class SecuredIdentity implements Identity {
   #setPrincipal(principal: Principal): void {
     const isFirst = this.principal === undefined;
     this.principal = principal;
-    if (isFirst) this.#events.onPrincipal();
+    if (isFirst) this.#events.onPrincipal(principal);
   }
 
   #end(...event: Parameters<IdentityEvents['onEnd']>): void {

@@ -6,11 +6,13 @@ import type { Net, NetCounters, NetEvents } from '../../native/net.js';
 import type { RejectCode } from '../../native/net-abi.js';
 import type { MemoryBudget } from '../../rpc/ring/memory-budget.js';
 import type { LoginSettings } from '../../security/settings.js';
+import { isStranger } from '../authorization/caller.js';
 import { VisibleAssignment } from '../authorization/visible-assignment.js';
 import type { Operations } from '../operations/operations.js';
 import { ProducerSequenceGuard } from '../partitions/sequence-guard.js';
 import { ConnectionQuota, tooManyConnections } from '../quotas/connection-quota.js';
 import type { RequestScheduler } from '../requests/scheduler.js';
+import { rejectionReasons } from '../sockets/client-addresses.js';
 import { logHandshakeFailure, transportOf } from '../sockets/client-transport.js';
 import { noGrants } from '../sockets/fast-path-grants.js';
 import type { FastPathSockets } from '../sockets/fast-path-results.js';
@@ -319,8 +321,9 @@ export class KafkaServer implements NetEvents, TrafficSource {
       transport,
       { authenticator: operations.authenticator, settings, clock },
       {
-        onPrincipal: () => {
-          net.onLogin(number);
+        onPrincipal: (principal) => {
+          if (!net.onLogin(number, isStranger(operations, principal)))
+            return this.#abort(number, 'rejected', rejectionReasons['too-many-connections']);
           this.fastPath?.admit(number);
           this.#countLogin(number);
         },
@@ -413,7 +416,8 @@ export class KafkaServer implements NetEvents, TrafficSource {
     else if (code === 'tls-handshake' || code === 'tls-timeout') logHandshakeFailure(net, log, 'Kafka');
     else {
       const address = net.lastRejected;
-      const onceKey = code === 'too-many-per-address' ? `Kafka ${code} ${address}` : undefined;
+      const onceKey =
+        code === 'too-many-per-address' ? `Kafka ${code} ${address}` : code === 'evicted' ? 'Kafka evicted' : undefined;
       log.info({ address }, `Kafka connection rejected: ${rejectionReasons[code]}`, onceKey);
     }
   }
@@ -513,8 +517,3 @@ export class KafkaServer implements NetEvents, TrafficSource {
     this.#ports.net.shut();
   }
 }
-
-const rejectionReasons = {
-  'too-many-connections': 'connections-max or the open file limit has been reached',
-  'too-many-per-address': 'connections-per-address-max has been reached for its address',
-} as const;

@@ -68,7 +68,7 @@ export const gatewayMetricDefinitions = {
   connectionsRejected: counter(
     'gateway_websocket_connections_rejected',
     'none',
-    'WebSocket connections and HTTP requests rejected, by reason: Host or Origin not allowed, unsupported protocol, connection limit reached in total or for one address, system out of resources, or TLS handshake failed or timed out. Rejections are logged.',
+    'WebSocket connections and HTTP requests rejected, by reason: Host or Origin not allowed, unsupported protocol, connection limit reached in total or for one address, system out of resources, TLS handshake failed or timed out, or evicted from a full pool of pending logins or of HTTP clients. Rejections are logged.',
     valuesOf('reason', rejectionKinds),
   ),
   connectionsClosed: counter(
@@ -269,7 +269,7 @@ export const gatewayMetricDefinitions = {
   kafkaRejected: counter(
     'gateway_kafka_connections_rejected',
     'none',
-    'Kafka connections rejected, by reason: connections-max, connections-per-address-max or the open file limit was reached, the system was out of resources, or the TLS handshake failed or timed out. Rejections are logged.',
+    'Kafka connections rejected, by reason: connections-max, connections-per-address-max or the open file limit was reached, the system was out of resources, the TLS handshake failed or timed out, or a newer connection evicted it before its login. Rejections are logged.',
     valuesOf('reason', rejectCodes),
   ),
   kafkaClosed: counter(

@@ -1,6 +1,6 @@
 // Limits per client address, and finding a client's address behind a proxy (decision 0085).
 
-import { canonicalHost, networkOf } from '@millrace/protocol/security/host';
+import { canonicalHost } from '@millrace/protocol/security/host';
 import type { ClientTransport } from '../../model/config/listeners.js';
 import type { ConnectionLimiter } from '../../model/ports.js';
 
@@ -10,6 +10,13 @@ const hopsMax = 16;
 export const tooManyFromAddress = {
   by: 'too-many-per-address',
   reason: 'this address has too many connections; see connections-per-address-max',
+} as const;
+
+/** Why the native sockets have closed a connection. */
+export const rejectionReasons = {
+  'too-many-connections': 'connections-max or the open file limit has been reached',
+  'too-many-per-address': 'connections-per-address-max has been reached for its address',
+  evicted: 'too many connections have not logged in, so this one was closed to make room; a higher open file limit allows more',
 } as const;
 
 /** One thread's view of the node's connection limits. */
@@ -22,7 +29,7 @@ export class ClientAddresses {
     this.#adminLimiter = limiter.admin() ?? limiter;
   }
 
-  limiterOf({ isAdmin }: ClientTransport): ConnectionLimiter {
+  limiterOf({ isAdmin }: Pick<ClientTransport, 'isAdmin'>): ConnectionLimiter {
     return isAdmin ? this.#adminLimiter : this.#limiter;
   }
 
@@ -60,57 +67,4 @@ export class ClientAddresses {
 function withoutPort(hop: string): string {
   const colon = hop.lastIndexOf(':');
   return colon > 0 && (hop[colon - 1] === ']' || hop.indexOf(':') === colon) ? hop.slice(0, colon) : hop;
-}
-
-/**
- * One address may hold up to this multiple of the space that remains free. A single address can therefore take three quarters.
- */
-const shareFactor = 3;
-
-interface Pool {
-  size: number;
-  readonly sizes: Map<string, number>;
-}
-
-/**
- * A budget that no address can use up: the more is in use, the less each may hold. An address that holds nothing may take all that
- * is free, and any size while nothing is in use. The admin listener has a budget of the same size to itself.
- */
-export class AddressBudget {
-  readonly #sizeMax: number;
-  readonly #public: Pool = { size: 0, sizes: new Map() };
-  readonly #admin: Pool = { size: 0, sizes: new Map() };
-
-  constructor(sizeMax: number) {
-    this.#sizeMax = sizeMax;
-  }
-
-  /**
-   * Returns false if the size does not fit. With `hasNoShare`, as for a proxy, only the total limit applies and not the one per
-   * address.
-   */
-  tryReserve(client: ClientTransport, size: number, hasNoShare = false): boolean {
-    const pool = this.#poolOf(client);
-    const own = pool.sizes.get(networkOf(client.host)) ?? 0;
-    const left = this.#sizeMax - pool.size - size;
-    const fits = own === 0 || hasNoShare ? left >= 0 || pool.size === 0 : own + size <= shareFactor * left;
-    if (fits) this.#add(client, size);
-    return fits;
-  }
-
-  release(client: ClientTransport, size: number): void {
-    if (size > 0) this.#add(client, -size);
-  }
-
-  #poolOf({ isAdmin }: ClientTransport): Pool {
-    return isAdmin ? this.#admin : this.#public;
-  }
-
-  #add(client: ClientTransport, size: number): void {
-    const [pool, network] = [this.#poolOf(client), networkOf(client.host)];
-    const own = (pool.sizes.get(network) ?? 0) + size;
-    pool.size += size;
-    if (own === 0) pool.sizes.delete(network);
-    else pool.sizes.set(network, own);
-  }
 }

@@ -12,6 +12,7 @@ import { anonymous, type Principal } from '@millrace/protocol/security/principal
 import type { ClientTransport } from '../../model/config/listeners.js';
 import type { Batches, DebugLog } from '../../model/ports.js';
 import { Access } from '../authorization/access.js';
+import { isStranger } from '../authorization/caller.js';
 import { ConnectionMembers, type Members } from '../members/members.js';
 import type { Operations } from '../operations/operations.js';
 import { ConnectionQueues } from '../queues/connection-queues.js';
@@ -62,8 +63,8 @@ export interface Socket extends SocketWriter {
   readonly transport: ClientTransport;
   /** Monotonic time at which the last byte was received. Absent if all input reaches `onMessage`. */
   lastReceivedMs?(): number;
-  /** Lifts the transport's limits on connections that have not logged in. */
-  onLogin?(): void;
+  /** Lifts the transport's limits on connections that have not logged in. Returns false if the node has no room for it. */
+  onLogin?(isVisitor: boolean): boolean;
   /** Absent if there is no fast path, in which case every message reaches `onMessage`. */
   readonly fastPath?: ConnectionFastPath | undefined;
 }
@@ -290,12 +291,17 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     this.client = clientName(client);
     const shared = supportedFeatures.filter((feature) => features.includes(feature));
     this.identity.logIn(credentials, (failure) => {
-      this.#applyVerdict(this.#session.onLogin(failure ?? this.#applyQuotas(false)));
+      this.#applyVerdict(this.#session.onLogin(failure ?? this.#applyQuotas(false) ?? this.#countAsClient()));
       if (!this.#session.isOpen || this.flow.isClosed) return;
-      this.#socket.onLogin?.();
       this.#welcome(requestId, shared);
       this.#reportSlowPathState();
     });
+  }
+
+  #countAsClient(): Failure | undefined {
+    if (this.flow.isClosed || this.#socket.onLogin?.(isStranger(this.operations, this.identity.caller.principal)) !== false)
+      return undefined;
+    return { error: 'overloaded', message: 'the node has reached connections-max; retry later, or use another node' };
   }
 
   onAclsChanged(): void {

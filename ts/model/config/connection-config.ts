@@ -7,10 +7,9 @@ export const connectionSettings = {
   'connections-max': {
     kind: 'count',
     value: 'N',
-    default: 10_000,
     min: 1,
     max: 1_000_000,
-    help: 'Maximum number of client connections across all listeners.',
+    help: 'Maximum number of Kafka and WebSocket connections that have logged in. Visitors cannot take the last 5 %. Defaults to one for each 16KiB of --memory, and at least 10,000. It is cut to about 65 % of the open file limit.',
   },
   'connections-per-address-max': {
     kind: 'count',
@@ -30,6 +29,13 @@ export const connectionSettings = {
     help: 'A separate address for metrics, the console and administration, with connections of its own; https:// means TLS. The --gateway addresses then serve only applications and health checks.',
   },
 } as const;
+
+/** A node warns if its open file limit allows fewer connections than this, unless connections-max is set. */
+export const defaultConnectionsMin = 10_000;
+
+export function defaultConnectionsMax(memory: number): number {
+  return Math.max(defaultConnectionsMin, Math.floor(memory / 2 ** 14));
+}
 
 export interface Subnet {
   readonly address: string;

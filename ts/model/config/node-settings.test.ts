@@ -85,7 +85,6 @@ test('a dynamic config lists the value of every source, in order of precedence, 
       'node 101',
       'cluster 100',
       'static 50',
-      'default 10000',
     ]);
   }
 });

@@ -29,7 +29,7 @@ export interface Addon {
    * Creates a limiter that also caps sockets at three quarters of the file descriptor limit. The rest is reserved for files,
    * which the log cannot work without.
    */
-  createConnectionLimiter(countMax: number, perAddressMax: number | undefined | null, proxies: ReadonlyArray<BindingSubnet>, hasAdminListener: boolean): BindingConnectionLimiter
+  createConnectionLimiter(countMax: number, perAddressMax: number | undefined | null, proxies: ReadonlyArray<BindingSubnet>, hasAdminListener: boolean, threadsCount: number): BindingConnectionLimiter
   /** Creates a doorbell, or returns an error message. */
   createDoorbell(): BindingDoorbell | string
   /** Returns an error message if the files are unusable. */
@@ -188,9 +188,10 @@ export interface BindingConnectionLimiter {
   /** The limiter of the admin listener, if there is one. It cannot be opened by its id. */
   admin(): BindingConnectionLimiter | null
   isProxy(host: string): boolean
-  /** Counts a client whose socket and address are counted elsewhere. Returns false if the limit is reached. */
-  enter(host: string): boolean
-  leave(host: string): void
+  /** Whether another WebSocket could log in now. */
+  hasRoom(): boolean
+  /** The most HTTP connections that one thread may have now. */
+  httpMax(): number
   /** Counts a connection that the native sockets do not count for this address. Returns false if the address has too many. */
   enterAddress(host: string): boolean
   leaveAddress(host: string): void
@@ -534,7 +535,8 @@ export interface BindingNet {
   setAdminListener(listener: number): void
   requireLogin(listener: number, frameSizeMax: number): void
   setMuted(connection: number, isMuted: boolean): void
-  onLogin(connection: number): void
+  onLogin(connection: number, isVisitor: boolean): boolean
+  setClientAddress(connection: number, host: string): void
   markTraffic(): void
   /** Returns up to `count_max` connections with the most traffic since the last `mark_traffic`. */
   heaviest(countMax: number): ReadonlyArray<ConnectionTraffic>

@@ -1,7 +1,9 @@
 use super::harness::{body, buffer_of, frame, settings, Harness};
 use crate::io::socket::sim::SimPeer;
 use crate::io::IoError;
-use crate::net::{CloseReason, ConnectionLimiter, ConnectionLimits, Framing, NetEvent, NetSettings, PartialFrame, RejectReason};
+use crate::net::{
+    ClientKind, CloseReason, ConnectionLimiter, ConnectionLimits, Framing, NetEvent, NetSettings, PartialFrame, RejectReason,
+};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 
@@ -242,9 +244,9 @@ fn limits_count_the_connections_of_all_threads() {
     let rejected = harnesses[1].connect();
     harnesses[1].tick_until(|_| rejected.has_ended());
     assert!(harnesses[1].events.contains(&NetEvent::Rejected { listener: 0, reason: RejectReason::TooManyFromAddress }));
-    // A client admitted by JavaScript.
-    limiter.admit(Ipv4Addr::new(10, 0, 0, 1).into()).expect("capacity for a second client");
-    assert!(limiter.admit(Ipv4Addr::new(10, 0, 0, 2).into()).is_err());
+    // A client of a third thread.
+    limiter.admit(Ipv4Addr::new(10, 0, 0, 1).into(), ClientKind::Gateway).expect("capacity for a second client");
+    assert!(limiter.admit(Ipv4Addr::new(10, 0, 0, 2).into(), ClientKind::Gateway).is_err());
     harnesses[0].net.abort(number);
     harnesses[0].tick_until(|harness| harness.reason_of(number).is_some());
     harnesses[1].connected();
@@ -267,36 +269,26 @@ fn rejects(harness: &mut Harness) -> bool {
 /// Otherwise silent connections to one listener could use up the descriptors needed for files or for the other listener's
 /// clients.
 #[test]
-fn non_client_sockets_are_limited_to_a_quarter() {
-    let (limiter, [mut kafka, mut web]) = both_protocols(8);
-    let (_silent, number) = web.connected();
-    limiter.acquire_sockets(1).expect("capacity for a socket held by JavaScript");
-    assert!(rejects(&mut web));
-    assert!(web.events.contains(&NetEvent::Rejected { listener: 0, reason: RejectReason::TooManyConnections }));
-    for _ in 0..6 {
-        assert!(!rejects(&mut kafka));
-    }
-    assert!(rejects(&mut kafka));
-    web.net.abort(number);
-    web.connected();
+fn pending_logins_are_limited_to_half_of_the_sockets() {
+    let (_, [mut kafka, mut web]) = both_protocols(16);
+    let _silent: Vec<_> = (0..20).map(|_| web.connected()).collect();
+    assert_eq!(web.net.connections_count(), 8);
+    assert!(web.events.contains(&NetEvent::Rejected { listener: 0, reason: RejectReason::Evicted }));
+    assert_eq!((0..20).filter(|_| !rejects(&mut kafka)).count(), 8);
 }
 
 /// Otherwise a full node could not respond to its liveness probes.
 #[test]
 fn clients_cannot_use_the_sockets_reserved_for_others() {
-    let (limiter, [mut kafka, mut web]) = both_protocols(8);
-    // One client connects over WebSocket. Its socket counts as a client's from then on.
-    web.connected();
-    limiter.admit(Ipv4Addr::LOCALHOST.into()).expect("capacity for the first client");
-    for _ in 0..5 {
-        assert!(!rejects(&mut kafka));
-    }
-    assert!(rejects(&mut kafka) && limiter.admit(Ipv4Addr::new(10, 0, 0, 2).into()).is_err());
+    let (limiter, [mut kafka, mut web]) = both_protocols(16);
+    let (_peer, number) = web.connected();
+    assert!(web.net.on_login(number, false));
+    assert_eq!((0..20).filter(|_| !rejects(&mut kafka)).count(), 13);
     assert!(!rejects(&mut web) && !rejects(&mut web));
-    assert!(rejects(&mut web));
+    assert!(rejects(&mut web) && !web.net.on_login(web.accepted[1], false));
     // The socket is no longer a client's, but still counts until it is closed.
-    limiter.release(Ipv4Addr::LOCALHOST.into());
-    assert!(rejects(&mut kafka) && rejects(&mut web));
+    web.net.close(number);
+    assert!(limiter.has_room(ClientKind::Kafka) && rejects(&mut kafka) && rejects(&mut web));
 }
 
 /// Without a retry, connections in the backlog would be reported only when the next one arrives.

@@ -5,7 +5,7 @@ use crate::io::socket::sim::{SimPeer, SimSockets};
 use crate::io::socket::tls::test_client::{credentials, TlsClient};
 use crate::io::socket::tls::{ClientAuth, TlsSockets};
 use crate::io::AlignedBuffer;
-use crate::net::handshakes::{EVICTABLE_AFTER_MS, PENDING_MAX, PENDING_PER_ADDRESS_MAX, STEPS_MAX};
+use crate::net::handshakes::STEPS_PER_TICK;
 use crate::net::{Framing, Net, NetEvent, NetSettings, RejectReason, TlsListener};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -20,7 +20,6 @@ struct Fixture {
     address: SocketAddr,
     now_ms: u64,
     events: Vec<NetEvent>,
-    settling_ticks: usize,
 }
 
 impl Fixture {
@@ -31,7 +30,7 @@ impl Fixture {
         let mut net = Net::new(sockets, settings, pool.io_slice(0, POOL_SIZE), Arc::default()).unwrap();
         let tls = TlsListener { credentials: credentials(), client_auth };
         let (_, address) = net.listen_tls(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)), false, tls).unwrap();
-        Self { sim, net, pool, address, now_ms: 0, events: Vec::new(), settling_ticks: 64 }
+        Self { sim, net, pool, address, now_ms: 0, events: Vec::new() }
     }
 
     fn kafka() -> Self {
@@ -44,7 +43,7 @@ impl Fixture {
 
     /// Runs enough ticks for everything written to arrive, and takes the events.
     fn settle(&mut self) -> Vec<NetEvent> {
-        (0..self.settling_ticks).for_each(|_| self.tick());
+        (0..64).for_each(|_| self.tick());
         std::mem::take(&mut self.events)
     }
 
@@ -127,48 +126,28 @@ fn a_handshake_times_out_even_if_bytes_keep_arriving() {
 }
 
 #[test]
-fn silent_connections_are_bounded_and_give_way_to_a_waiting_client() {
+fn the_handshakes_of_one_address_do_not_delay_that_of_another() {
     let mut fixture = Fixture::kafka();
-    let silent: Vec<_> =
-        (0..PENDING_MAX).map(|at| fixture.sim.connect(fixture.address, Ipv4Addr::from_bits(at as u32))).collect();
-    let _waiting = fixture.connect();
-    assert_eq!(fixture.settle(), []);
-    assert_eq!(fixture.net.connections_count(), PENDING_MAX);
-    fixture.now_ms = EVICTABLE_AFTER_MS;
-    assert_eq!(fixture.settle(), [rejected(RejectReason::TlsTimeout)]);
-    assert_eq!(fixture.net.connections_count(), PENDING_MAX);
-    assert!(silent[0].has_ended() && !silent[1].has_ended());
-}
-
-#[test]
-fn silent_connections_of_one_address_delay_only_that_address() {
-    let mut fixture = Fixture::kafka();
-    let silent: Vec<_> = (0..2 * PENDING_MAX).map(|_| fixture.connect()).collect();
+    let flood: Vec<_> = (0..200).map(|_| fixture.connect()).collect();
     let other = fixture.sim.connect(fixture.address, Ipv4Addr::new(10, 0, 0, 1));
-    // The simulated sockets also report silent connections as readable, and each of those takes a step.
-    fixture.settling_ticks = 4 * PENDING_PER_ADDRESS_MAX;
-    assert_eq!(fixture.settle(), []);
-    assert_eq!(fixture.net.connections_count(), PENDING_PER_ADDRESS_MAX + 1);
-    let mut client = fixture.greet(&other);
-    other.write(&client.records());
-    assert!(matches!(fixture.settle()[..], [NetEvent::Accepted { .. }]));
-    fixture.now_ms = EVICTABLE_AFTER_MS;
-    assert_eq!(fixture.settle().len(), PENDING_PER_ADDRESS_MAX);
-    assert_eq!(silent.iter().position(|peer| !peer.has_ended()), Some(PENDING_PER_ADDRESS_MAX));
-    fixture.net.drain();
-    assert!(silent.iter().all(SimPeer::has_ended));
+    let hello = TlsClient::new().records();
+    flood.iter().chain([&other]).for_each(|peer| peer.write(&hello));
+    while other.read(usize::MAX).is_empty() {
+        fixture.tick();
+    }
+    assert!(flood.iter().filter(|peer| !peer.read(usize::MAX).is_empty()).count() < 100);
 }
 
 #[test]
 fn one_tick_signs_only_a_few_handshakes() {
     let mut fixture = Fixture::kafka();
-    let mut peers: Vec<_> = (0..10 * STEPS_MAX).map(|_| fixture.connect()).collect();
+    let mut peers: Vec<_> = (0..10 * STEPS_PER_TICK).map(|_| fixture.connect()).collect();
     peers.iter().for_each(|peer| peer.write(&TlsClient::new().records()));
     for _ in 0..1000 {
         let count = peers.len();
         fixture.tick();
         peers.retain(|peer| peer.read(usize::MAX).is_empty());
-        assert!(count - peers.len() <= STEPS_MAX);
+        assert!(count - peers.len() <= STEPS_PER_TICK);
     }
     assert!(peers.is_empty());
 }

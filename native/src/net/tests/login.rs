@@ -3,8 +3,10 @@
 use super::harness::{body, frame, settings, Harness, UNIT};
 use crate::io::socket::sim::SimPeer;
 use crate::net::frame::FrameError;
-use crate::net::CloseReason;
+use crate::net::login::GRACE_MS;
+use crate::net::{CloseReason, ConnectionLimiter, ConnectionLimits, ConnectionNumber};
 use std::net::Ipv4Addr;
+use std::sync::Arc;
 
 const UNITS: usize = 64;
 const FRAME_SIZE_MAX: usize = 100;
@@ -40,7 +42,7 @@ fn pipelined_frames_arrive_one_at_a_time_until_the_login_and_may_then_be_large()
             harness.ticks(50);
             assert_eq!(harness.frames_of(number), count);
         }
-        harness.net.on_login(number);
+        harness.net.on_login(number, false);
         harness.tick_until(|harness| harness.frames_of(number) == bodies.len());
         assert_eq!(harness.frames[&number], bodies);
     }
@@ -51,7 +53,7 @@ fn partial_frames_before_the_login_keep_a_quarter_of_the_pool_and_the_oldest_are
     for seed in 0..10 {
         let mut harness = requiring_login(seed);
         let (member, member_number) = harness.connected();
-        harness.net.on_login(member_number);
+        harness.net.on_login(member_number, false);
         let large = frame(&body(0, 4 * UNIT));
         member.write(&large[..10]);
         let mut strangers = Vec::new();
@@ -93,4 +95,52 @@ fn many_clients_that_send_whole_frames_at_once_are_all_served() {
         harness.finish_all();
     }
     assert!(clients.iter().all(|(_, number)| harness.frames_of(*number) == 1 && harness.reason_of(*number).is_none()));
+}
+
+/// Its pool holds 16 pending logins.
+fn with_small_pool() -> Harness {
+    let limiter = ConnectionLimiter::new(ConnectionLimits { sockets_max: 135, ..ConnectionLimits::default() });
+    let mut harness = Harness::with_limiter(1, settings(), UNITS, Arc::new(limiter));
+    harness.net.require_login(0, FRAME_SIZE_MAX as u32);
+    harness
+}
+
+fn pending_from(harness: &mut Harness, address: &str) -> ConnectionNumber {
+    let (_, number) = harness.connected();
+    harness.net.set_client_address(number, address.parse().unwrap());
+    number
+}
+
+#[test]
+fn churn_from_the_prefixes_of_one_home_does_not_evict_a_slow_neighbour() {
+    let mut harness = with_small_pool();
+    let slow = ["2001:db8:0:100::1", "10.0.0.1"].map(|address| pending_from(&mut harness, address));
+    harness.now_ms += GRACE_MS;
+    for prefix in 0..256 {
+        pending_from(&mut harness, &format!("2001:db8:0:{prefix:x}::1"));
+    }
+    assert_eq!(harness.net.connections_count(), 16);
+    assert!(slow.iter().all(|number| harness.net.peer(*number).is_some()));
+}
+
+#[test]
+fn a_storm_keeps_its_first_and_its_newest_connections_until_the_first_are_old() {
+    let mut harness = with_small_pool();
+    let storm: Vec<_> = (0..100).map(|_| harness.connected().1).collect();
+    let open = |harness: &Harness| (0..100).filter(|at| harness.net.peer(storm[*at]).is_some()).collect::<Vec<_>>();
+    assert_eq!(open(&harness), (0..8).chain(92..100).collect::<Vec<_>>());
+    harness.now_ms += GRACE_MS;
+    harness.connected();
+    assert_eq!(open(&harness)[0], 1);
+}
+
+#[test]
+fn an_address_with_clients_keeps_more_pending_logins_than_unknown_addresses() {
+    let mut harness = with_small_pool();
+    let office: Vec<_> = (0..14).map(|_| pending_from(&mut harness, "10.0.0.1")).collect();
+    assert!(office[..7].iter().all(|number| harness.net.on_login(*number, true)));
+    for index in 0..100 {
+        pending_from(&mut harness, &format!("10.0.1.{}", index % 7));
+    }
+    assert!(office.iter().all(|number| harness.net.peer(*number).is_some()));
 }

@@ -4,16 +4,15 @@ import type { Duplex } from 'node:stream';
 import type { Clock } from '@millrace/common/clock';
 import type { ClientTransport } from '../../../model/config/listeners.js';
 import type { Rejection } from '../../http/admission.js';
+import { type Holder, type PoolOf, poolsByListener } from '../../http/client-pool.js';
 import type { RelayedClients } from '../../http/relayed-clients.js';
-import { AddressBudget } from '../../sockets/client-addresses.js';
 import type { WebSocketListenerPorts } from '../listener.js';
 import { type HandshakeRejection, tooManyHttpConnections, tooManyHttpFromAddress } from './handshake.js';
 
 /** Linux's O_PATH, which Node does not export. It opens a file only as a reference, without read or write access. */
 const pathOnly = 0o10000000;
 
-/** Maximum number of relayed connections. Each can buffer about 100 KiB that one side has sent and the other has not read. */
-const pairsMax = 1024;
+const evicted = 'anonymous clients and visitors have too many HTTP connections, so this one was closed to make room';
 
 interface Pair {
   readonly client: Duplex;
@@ -27,6 +26,7 @@ export interface RelayPorts {
   readonly clients: RelayedClients;
   readonly clock: Clock;
   readonly addresses: WebSocketListenerPorts['addresses'];
+  readonly isSecured: boolean;
   rejected(rejection: Rejection): void;
   /** How long a connection may go without traffic in either direction. */
   readonly idleMsMax: number;
@@ -44,12 +44,20 @@ export class Relay {
   /** An O_PATH descriptor for the server's Unix socket, which has been unlinked. */
   #socketFd = -1;
   readonly #pairs = new Set<Pair>();
-  readonly #budget = new AddressBudget(pairsMax);
+  readonly #poolOf: PoolOf;
   #onEmpty: (() => void) | undefined;
 
   constructor(socketPath: string, ports: RelayPorts) {
     this.#socketPath = socketPath;
     this.#ports = ports;
+    this.#poolOf = poolsByListener((listener) => {
+      const limiter = ports.addresses.limiterOf(listener);
+      // Every connection to a secured node starts as a stranger's, so strangers keep a quarter.
+      return {
+        usersSizeMax: () => limiter.httpMax() * (ports.isSecured ? 3 / 4 : 1),
+        strangersSizeMax: (usersSize) => Math.max(limiter.httpMax() - usersSize, limiter.httpMax() / 4),
+      };
+    });
   }
 
   /**
@@ -63,7 +71,13 @@ export class Relay {
 
   /** Starts relaying a connection. `received` is what has already been read from it. */
   add(client: Duplex, transport: ClientTransport, received: readonly Uint8Array[]): void {
-    const release = this.#reserve(transport);
+    const holder = {
+      evict: () => {
+        this.#ports.rejected({ by: 'evicted', reason: evicted, address: transport.host });
+        destroyBoth();
+      },
+    };
+    const release = this.#reserve(holder, transport);
     if (typeof release !== 'function') {
       this.#reject(client, transport, release);
       return;
@@ -71,10 +85,18 @@ export class Relay {
     const server = connect({ path: `/proc/self/fd/${this.#socketFd}`, allowHalfOpen: true });
     const pair: Pair = { client, server, transferred: 0, sinceMs: undefined };
     this.#pairs.add(pair);
-    const header = this.#ports.clients.add({ transport, stopReading: () => client.unpipe(server) });
+    const onSender = ({ host }: ClientTransport, isUser: boolean) => {
+      if (client.destroyed) return;
+      const pool = this.#poolOf(transport);
+      // A proxy's connection has another sender for each request. A user's that does not fit stays among the strangers'.
+      if (isUser) pool.reserveForUser(holder, host, 1);
+      else pool.reserveForStranger(holder, host, 1);
+    };
+    const header = this.#ports.clients.add({ transport, onSender, stopReading: () => client.unpipe(server) });
     const destroyBoth = () => {
       client.destroy();
       server.destroy();
+      release();
     };
     client.once('close', () => {
       server.destroy();
@@ -93,18 +115,23 @@ export class Relay {
   }
 
   /** Counts a connection against every limit. Returns the function that undoes this, or the rejection. */
-  #reserve(transport: ClientTransport): (() => void) | HandshakeRejection {
+  #reserve(holder: Holder, transport: ClientTransport): (() => void) | HandshakeRejection {
     const { host, isTls } = transport;
     const limiter = this.#ports.addresses.limiterOf(transport);
     // A relayed connection uses both ends of a Unix socket to the HTTP server, and the client's socket. With TLS, the native
     // sockets keep the client's socket and already count it.
     const socketsCount = isTls ? 2 : 3;
     if (!isTls && !limiter.enterAddress(host)) return tooManyHttpFromAddress;
-    const hasPair = this.#budget.tryReserve(transport, 1, limiter.isProxy(host));
+    const pool = this.#poolOf(transport);
+    if (this.#ports.isSecured) pool.reserveForStranger(holder, host, 1);
+    const hasPair = this.#ports.isSecured || pool.reserveForUser(holder, host, 1, limiter.isProxy(host));
     const hasSockets = hasPair && limiter.takeSockets(socketsCount);
+    let isReleased = false;
     const release = () => {
+      if (isReleased) return;
+      isReleased = true;
       if (!isTls) limiter.leaveAddress(host);
-      if (hasPair) this.#budget.release(transport, 1);
+      pool.release(holder);
       if (hasSockets) limiter.returnSockets(socketsCount);
     };
     if (hasSockets) return release;
@@ -121,6 +148,8 @@ export class Relay {
   /** Called periodically. Closes connections without traffic, using the shorter timeout once the server has closed its side. */
   sweep(nowMs: number): void {
     const { idleMsMax, lingerMsMax } = this.#ports;
+    // The pool shrinks as clients log in.
+    this.#poolOf({}).makeRoom(0);
     for (const pair of this.#pairs) {
       const { client, server, transferred, sinceMs = nowMs } = pair;
       const now = server.bytesRead + server.bytesWritten;

@@ -15,7 +15,7 @@ import { type HttpLibrary, UwsHttpServer } from '../../http/uws-server.js';
 import { requireSynced } from '../../operations/produce.js';
 import type { ReceiveBuffer } from '../../requests/queue.js';
 import type { SocketBuffers } from '../../settings.js';
-import { tooManyFromAddress } from '../../sockets/client-addresses.js';
+import { rejectionReasons, tooManyFromAddress } from '../../sockets/client-addresses.js';
 import { logHandshakeFailure, transportOf } from '../../sockets/client-transport.js';
 import { type FastPathSockets, resultsOf } from '../../sockets/fast-path-results.js';
 import { OversizeBuffers } from '../../sockets/oversize-buffers.js';
@@ -105,8 +105,8 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
     this.#http = library
       ? new UwsHttpServer(ports, socketPath, clients, library)
       : new NodeHttpServer(ports, socketPath, clients);
-    const { addresses, idleMsMax, rejected } = ports;
-    this.#relay = new Relay(socketPath, { clients, clock, addresses, idleMsMax, lingerMsMax, rejected });
+    const { addresses, idleMsMax, rejected, isSecured = false } = ports;
+    this.#relay = new Relay(socketPath, { clients, clock, addresses, idleMsMax, lingerMsMax, rejected, isSecured });
     this.#sender = new Sender({
       net: options.net,
       onBuffered: (number, bufferedSize) => this.#onBuffered(number, bufferedSize),
@@ -118,9 +118,10 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
       closingBudget: new Budget(options.oversizeMemoryMax),
       allowsZeroCopy: options.allowsZeroCopy,
       fastPath: this.#fastPath(),
-      onLogin: ({ number, assembler }) => {
+      onLogin: ({ number, assembler }, isVisitor) => {
         assembler.messageSizeMax = ports.messageSizeMax;
-        this.#liftLoginLimits(number);
+        this.#scheduleTick();
+        return options.net.onLogin(number, isVisitor);
       },
       addressOf: (number) => options.net.peer(number),
       lastReceivedMs: (number) => options.net.lastReceivedMs(number),
@@ -129,12 +130,6 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
     const frameSizeMax = ports.helloSizeMax && Math.max(ports.helloSizeMax, headSizeMax);
     if (frameSizeMax !== undefined)
       for (const listener of ports.listeners.keys()) options.net.requireLogin(listener, frameSizeMax);
-  }
-
-  #liftLoginLimits(number: number): void {
-    if (this.#ports.helloSizeMax === undefined) return;
-    this.#net.onLogin(number);
-    this.#scheduleTick();
   }
 
   #fastPath(): SocketFastPathPorts | undefined {
@@ -303,7 +298,6 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
       const passthrough = new PassthroughStream(number, this.#sender);
       this.#passthroughs.set(number, passthrough);
       this.#net.passThrough(number);
-      this.#liftLoginLimits(number);
       this.#relay.add(passthrough, transport, [head]);
       return;
     }
@@ -327,6 +321,7 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
       this.#sender.abort(number);
       return;
     }
+    if (transport.isForwarded) this.#net.setClientAddress(number, transport.host);
     socket.events = events;
     this.#sockets.set(number, socket);
     this.#sender.send(number, [response]);
@@ -404,7 +399,7 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
     if (code === 'io')
       this.#ports.rejected({ by: code, reason: `the system is out of resources (errno ${errno})`, address: undefined });
     else {
-      const reason = code === tooManyFromAddress.by ? tooManyFromAddress.reason : 'the open file limit has been reached';
+      const reason = code === tooManyFromAddress.by ? tooManyFromAddress.reason : rejectionReasons[code];
       this.#ports.rejected({ by: code, reason, address: this.#net.lastRejected });
     }
   }

@@ -19,7 +19,7 @@ export interface SocketPorts {
   readonly allowsZeroCopy: boolean;
   /** Set if the fast path handles some messages without JavaScript. */
   readonly fastPath: SocketFastPathPorts | undefined;
-  onLogin(socket: NativeSocket): void;
+  onLogin(socket: NativeSocket, isVisitor: boolean): boolean;
   addressOf(connection: number): string | undefined;
   lastReceivedMs(connection: number): number;
 }
@@ -92,8 +92,8 @@ export class NativeSocket implements Socket, ConnectionFastPath {
     return this.#ports.addressOf(this.number);
   }
 
-  onLogin(): void {
-    this.#ports.onLogin(this);
+  onLogin(isVisitor: boolean): boolean {
+    return this.#ports.onLogin(this, isVisitor);
   }
 
   inFlight(requestId: number): Incoming['fastPath'] {

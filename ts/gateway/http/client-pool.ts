@@ -1,0 +1,115 @@
+// Shares HTTP connections, or memory for bodies, among the clients of one thread (decision 0180).
+//
+// Users are refused when their part is full. Strangers, which are visitors and clients that are not identified yet, are never
+// refused, because the next one may turn out to be a user. They replace each other instead.
+
+import { addToCount } from '@millrace/common/collections';
+import { networkOf, siteOf } from '@millrace/protocol/security/host';
+import type { ClientTransport } from '../../model/config/listeners.js';
+
+/** A user's address may hold up to this multiple of the space that remains free, and so three quarters if it is alone. */
+const shareFactor = 3;
+
+export interface PoolLimits {
+  usersSizeMax(): number;
+  strangersSizeMax(usersSize: number): number;
+}
+
+/** A connection or a request. */
+export interface Holder {
+  /** Closes the connection. The pool has already released what it held. */
+  evict(): void;
+}
+
+/** What the holders of one kind hold, in total and by address. */
+class Holdings {
+  size = 0;
+  readonly sizes = new Map<string, number>();
+  /** Least recently reserved first. */
+  readonly entries = new Map<Holder, { readonly address: string; readonly size: number }>();
+
+  add(holder: Holder, address: string, size: number): void {
+    this.entries.set(holder, { address, size });
+    this.size += size;
+    addToCount(this.sizes, address, size);
+  }
+
+  remove(holder: Holder): void {
+    const entry = this.entries.get(holder);
+    if (entry === undefined) return;
+    this.entries.delete(holder);
+    this.size -= entry.size;
+    addToCount(this.sizes, entry.address, -entry.size);
+  }
+}
+
+export class ClientPool {
+  readonly #limits: PoolLimits;
+  readonly #users = new Holdings();
+  readonly #strangers = new Holdings();
+
+  constructor(limits: PoolLimits) {
+    this.#limits = limits;
+  }
+
+  /**
+   * Replaces what the holder has with `size`, or returns false and changes nothing. An address that holds nothing else, or that
+   * `isProxy`, may take all that is free, and any size while nothing is in use.
+   */
+  reserveForUser(holder: Holder, host: string, size: number, isProxy = false): boolean {
+    const [users, network] = [this.#users, networkOf(host)];
+    const held = users.entries.get(holder)?.size ?? 0;
+    const own = (users.sizes.get(network) ?? 0) - held;
+    const left = this.#limits.usersSizeMax() - (users.size - held) - size;
+    const fits = own <= 0 || isProxy ? left >= 0 || users.size === held : own + size <= shareFactor * left;
+    if (!fits) return false;
+    this.release(holder);
+    users.add(holder, network, size);
+    return true;
+  }
+
+  /** Replaces what the holder has with `size`, and evicts other strangers if necessary. */
+  reserveForStranger(holder: Holder, host: string, size: number): void {
+    this.release(holder);
+    this.makeRoom(size);
+    this.#strangers.add(holder, siteOf(host), size);
+  }
+
+  release(holder: Holder): void {
+    this.#users.remove(holder);
+    this.#strangers.remove(holder);
+  }
+
+  /** Evicts strangers until `size` more fits, or none is left. */
+  makeRoom(size: number): void {
+    const sizeMax = this.#limits.strangersSizeMax(this.#users.size);
+    while (this.#strangers.size + size > sizeMax) {
+      const victim = this.#victim();
+      if (victim === undefined) return;
+      this.release(victim);
+      victim.evict();
+    }
+  }
+
+  /** The oldest holder of the site that holds most. The newer half is spared, so that a user's burst has time to be identified. */
+  #victim(): Holder | undefined {
+    const { entries, sizes, size: total } = this.#strangers;
+    let victim: Holder | undefined;
+    let [largest, passed] = [0, 0];
+    for (const [holder, { address, size }] of entries) {
+      const own = sizes.get(address) ?? 0;
+      if (own > largest) [victim, largest] = [holder, own];
+      passed += size;
+      if (passed > total / 2) break;
+    }
+    return victim;
+  }
+}
+
+export type PoolOf = (listener: Pick<ClientTransport, 'isAdmin'>) => ClientPool;
+
+/** The admin listener has a pool to itself. */
+export function poolsByListener(limitsOf: (listener: Pick<ClientTransport, 'isAdmin'>) => PoolLimits): PoolOf {
+  const [admin, others] = [new ClientPool(limitsOf({ isAdmin: true })), new ClientPool(limitsOf({}))];
+  return ({ isAdmin }) => (isAdmin ? admin : others);
+}
