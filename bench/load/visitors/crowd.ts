@@ -19,7 +19,7 @@ interface Table {
   staleSinceMs?: number | undefined;
 }
 
-const connectingMax = 50;
+const connectingMax = 200;
 const tables: Table[] = [];
 const problems: string[] = [];
 let [lastLiveMs, longestStaleMs, dialsCount] = [0, 0, 0];

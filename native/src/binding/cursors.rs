@@ -354,6 +354,16 @@ impl BindingCursors {
     }
 
     #[napi]
+    pub fn keep_recent(&mut self, feed: i64, is_kept: bool) {
+        self.with(|cursors| cursors.keep_recent(FeedId(feed as u64), is_kept));
+    }
+
+    #[napi]
+    pub fn add_earlier(&mut self, feed: i64, from: i64, next: i64, bytes: &[u8], has_gaps: bool) -> bool {
+        self.with(|cursors| cursors.add_earlier(FeedId(feed as u64), at(from)..at(next), bytes, has_gaps))
+    }
+
+    #[napi]
     pub fn end_feed_read(&mut self, feed: i64, has_failed: bool) {
         self.with(|cursors| cursors.end_feed_read(FeedId(feed as u64), has_failed));
     }

@@ -21,6 +21,8 @@ const FRAME_OVERHEAD: usize = 112;
 const PUSH_COST: usize = 8;
 /// The most selections that wait for one outlet's allowance or turn.
 const QUEUED_MAX: usize = 16;
+/// Beyond this many records, the key index is faster than a scan of memory. filtered-feed.ts has the same limit.
+const NEAR_RECORDS_MAX: u64 = 2048;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
@@ -302,11 +304,14 @@ impl Attached<'_> {
                 return Err(Refusal::Wait(self.wait_for_feed(Pace::Behind)));
             }
             if from < progress.next {
+                let is_near = selection.is_latest && from >= self.feed.ends.log_start && progress.next - from <= NEAR_RECORDS_MAX;
+                let recent = recent.or_else(|| self.feed.membership().recent.clone().filter(|_| is_near));
                 let recent = recent.filter(|_| progress.next >= self.cursor.start_end).ok_or(Refusal::NeedsRead)?;
                 let (catch_up, mut budget) =
                     (CatchUp::new(Arc::clone(&selection), from..progress.next, push_size_max, None), 4 * step_cost);
                 let records = catch_up.close_gap(&lock(&recent), &mut budget, &self.env.hub);
                 run.spend(4 * step_cost - budget);
+                self.charge_matching((4 * step_cost - budget) as f64);
                 self.cursor.queued.push_back(Encoded::of(&records.ok_or(Refusal::NeedsRead)?, from, progress));
             }
             run.spend(selection.filter.keys.as_ref().map_or(0, |keys| keys.keys().len() + keys.prefixes().len()));

@@ -19,6 +19,7 @@ use crate::storage::types::Offset;
 use crate::storage::Now;
 use rustc_hash::FxHashMap;
 use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::ops::Range;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::Arc;
 
@@ -280,6 +281,17 @@ impl Cursors {
     fn scan(&mut self, feed: FeedId, purpose: impl FnOnce(&mut Matcher) -> Purpose) -> Scan {
         let matcher = Arc::clone(&self.feed(feed).membership().matcher);
         Scan::new(&self.env.hub, &matcher, matcher.with(purpose), self.env.settings.step_cost)
+    }
+
+    /// Starts or stops keeping the end of the feed's log in memory for its tables.
+    pub fn keep_recent(&mut self, feed: FeedId, is_kept: bool) {
+        let membership = self.feed(feed).membership();
+        membership.recent = is_kept.then(|| membership.matcher.with(Matcher::keep_recent));
+    }
+
+    /// See `Matcher::add_earlier`.
+    pub fn add_earlier(&mut self, feed: FeedId, range: Range<Offset>, batches: &[u8], has_gaps: bool) -> bool {
+        self.feed(feed).membership().matcher.with(|matcher| matcher.add_earlier(range, batches, has_gaps))
     }
 
     /// Answers `Event::FeedRead`.

@@ -3,7 +3,7 @@
 use super::filter::Selection;
 use super::flow::WaitList;
 use super::hub::{lock, Hub, Inbox};
-use super::matcher::{Matcher, Progress, SharedMatcher};
+use super::matcher::{Matcher, Progress, Recent, SharedMatcher};
 use super::payload::Payload;
 use super::walk::{has_gaps, Input, Step, Walk};
 use super::{CursorId, Ends, FeedId, FeedSpec};
@@ -11,7 +11,7 @@ use crate::storage::types::{Offset, PartitionId};
 use rustc_hash::{FxHashMap, FxHashSet};
 use std::collections::VecDeque;
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 const WINDOW_SIZE_MAX: usize = 4 << 20;
 const WINDOW_ENTRY_OVERHEAD: usize = 256;
@@ -40,7 +40,7 @@ impl Feed {
             let create = || SharedMatcher::new(hub, &spec.topic_name, ends, end, leader_epoch);
             let matcher = lock(&hub.matchers).get_or_create(&spec.name, create);
             let member = matcher.with(|matcher| matcher.add_member(Arc::clone(inbox), id, spec.has_partition));
-            Membership { matcher, member, name: spec.name, audiences: FxHashMap::default(), walk: None }
+            Membership { matcher, member, name: spec.name, audiences: FxHashMap::default(), walk: None, recent: None }
         });
         let waiting = WaitList::default();
         Self { partition, is_committed, ends, waiting, read_from: None, is_queued: false, published_end: end, membership }
@@ -95,6 +95,8 @@ pub struct Membership {
     pub audiences: FxHashMap<u64, Audience>,
     /// The batches that this thread has begun to match. They are a copy, because no ring memory stays leased between runs.
     walk: Option<(Walk, Arc<Vec<u8>>)>,
+    /// Set while many tables start on this feed. Those that are not far behind then need no read of their own.
+    pub recent: Option<Arc<Mutex<Recent>>>,
 }
 
 impl Membership {

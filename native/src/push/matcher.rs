@@ -19,6 +19,7 @@ use crate::storage::types::Offset;
 use rustc_hash::FxHashMap;
 use std::cell::LazyCell;
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockWriteGuard, Weak};
 
@@ -224,7 +225,7 @@ pub struct Matches {
     pub cost: usize,
 }
 
-/// The newest batches that were matched, each with the offset that it was read from. They are kept only while a cursor reads the
+/// The newest batches that were matched, each with the offset that it was read from. They are kept only while cursors read the
 /// log. The matcher moves on during that read, and without them the cursor might never reach it.
 #[derive(Default)]
 pub struct Recent {
@@ -412,6 +413,29 @@ impl Matcher {
         let recent = self.recent.upgrade().unwrap_or_default();
         self.recent = Arc::downgrade(&recent);
         recent
+    }
+
+    /// Extends the recent batches backwards, with a read of the log. Returns false if it does not reach them, or does not fit.
+    pub fn add_earlier(&mut self, range: Range<Offset>, batches: &[u8], has_gaps: bool) -> bool {
+        let Some(recent) = self.recent.upgrade() else { return false };
+        let mut recent = lock(&recent);
+        let first = recent.batches.front().map_or(self.progress.next, |(from, _)| *from);
+        if range.start >= first || range.end < first {
+            return range.start >= first;
+        }
+        // The read usually covers what is there already.
+        let covered_count = if range.end >= self.progress.next { recent.batches.len().saturating_sub(1) } else { 0 };
+        let size = batches.len() + recent.batches.range(covered_count..).map(|(_, kept)| kept.len()).sum::<usize>();
+        if size > RECENT_SIZE_MAX {
+            return false;
+        }
+        recent.batches.drain(..covered_count);
+        recent.batches.push_front((range.start, Arc::new(batches.to_vec())));
+        recent.size = size;
+        if has_gaps {
+            self.note_compacted(range.end);
+        }
+        true
     }
 
     /// The batches were read at `next`, and are about to be walked.

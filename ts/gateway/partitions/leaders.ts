@@ -6,7 +6,7 @@ import { noNode } from '../../model/cluster.js';
 import { isIsolated } from '../../model/cluster-health.js';
 import type { PartitionRoute, TopicRoute } from '../../model/ports.js';
 import type { Deadlines } from '../requests/deadlines.js';
-import { inRequest } from '../requests/queue.js';
+import { inRequest, runningQueue } from '../requests/queue.js';
 import { isAtFollower } from './follower-reads.js';
 import { isLeaderFailure, LeaderWaits, leaderWaitMs } from './leader-waits.js';
 import type { RoutedPartition, Routing } from './routing.js';
@@ -62,6 +62,8 @@ const unconfirmed: Failure = {
 };
 /** How long `syncView` waits. A metadata sync normally takes two round trips. */
 const syncWaitMs = 1000;
+/** On average, visitors ask the leaders at most once per interval on each thread. */
+const round = { intervalMs: 50, burstMs: 5000 };
 
 /**
  * Finds the leader of any partition, on this node or another, and lets requests wait while there is none. WebSocket and REST
@@ -82,6 +84,9 @@ export class Leaders {
   /** The sequence number of the latest `syncMetadata` call that has succeeded. */
   #completedSync = 0;
   #isSyncing = false;
+  /** The time at which the rounds so far would have ended at the average rate. */
+  #roundsEndMs = 0;
+  #nextRound: (() => void)[] | undefined;
 
   constructor({ routing, remotes, commands, deadlines, clock, waitingSizeMax }: LeadersOptions) {
     this.routing = routing;
@@ -144,11 +149,26 @@ export class Leaders {
    * is synced first. All reads that arrive during one sync share the next.
    */
   readCurrent<T>(read: () => void, done: Done<T>, size = 0): void {
-    this.#awaitSync(
-      leaderWaitMs,
-      inRequest((isSynced) => (isSynced ? read() : done(failed(unconfirmed)))),
-      size,
-    );
+    const onSynced = inRequest((isSynced: boolean) => (isSynced ? read() : done(failed(unconfirmed))));
+    this.inRound(() => this.#awaitSync(leaderWaitMs, onSynced, size));
+  }
+
+  /**
+   * Starts a request that asks leaders for their offsets. While visitors send many, theirs start together in rounds, and then share
+   * their calls (`ShardCalls.share`). One by one, each table of 24 partitions would cost 32 calls to other nodes.
+   */
+  inRound(start: () => void): void {
+    if (runningQueue()?.principal.visitor === undefined) return void start();
+    if (this.#nextRound !== undefined) return void this.#nextRound.push(inRequest(start));
+    const nowMs = this.clock.monotonicMs();
+    this.#roundsEndMs = Math.max(this.#roundsEndMs, nowMs) + round.intervalMs;
+    if (this.#roundsEndMs <= nowMs + round.burstMs) return void start();
+    const starts = [inRequest(start)];
+    this.#nextRound = starts;
+    this.clock.after(this.#roundsEndMs - nowMs - round.burstMs, () => {
+      this.#nextRound = undefined;
+      for (const each of starts) each();
+    });
   }
 
   #awaitSync(waitMs: number, done: (isSynced: boolean) => void, size = 0): void {

@@ -79,6 +79,8 @@ const nodeIsFull: Failure = {
 };
 /** A visitor's memory for each subscription that it may have. A table of 24 partitions fits. */
 const sizePerSubscription = 10 << 10;
+/** A visitor pays this in advance for what a start costs on shards and other nodes. */
+const startMsPerPartition = 0.05;
 /** A sender's operations on more partitions than this run serially, with a pause after each. */
 const concurrentPartitionsMax = 128;
 const serialPauseMsMax = 250;
@@ -350,6 +352,7 @@ export class RequestQueue implements Holder {
     const sizeMax =
       visitor && Math.max(visitor.maxSubscriptions ?? 0, defaultVisitorLimits.maxSubscriptions) * sizePerSubscription;
     const reserved = this.#scheduler.subscribed.reserve(this, partitionsCount * subscribedPartitionSize + filterSize, sizeMax);
+    if (reserved.ok && visitor) this.chargeTime(partitionsCount * startMsPerPartition);
     if (reserved.ok) return reserved;
     return failed(reserved.error === 'pool' ? nodeIsFull : visitor ? tooManyForVisitor : tooManySubscribed);
   }

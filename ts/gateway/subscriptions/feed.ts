@@ -15,7 +15,7 @@ import type { Flow } from './backpressure.js';
 import type { CursorEventTarget, Cursors } from './cursors.js';
 import type { Scanner } from './scanner.js';
 import type { Selection } from './selection.js';
-import type { Turns } from './steps.js';
+import type { Semaphore, Turns } from './steps.js';
 
 /** The interface through which a feed calls its readers. */
 export interface FeedMember {
@@ -59,6 +59,8 @@ export interface FeedPorts {
   readonly cursors: Cursors;
   readonly tails: Tails;
   readonly scanner: Scanner;
+  /** Limits the feeds that keep the end of their partition in memory. */
+  readonly keptFeeds: Semaphore;
   readonly keyReads: Pick<KeyReads, 'select'>;
   readonly turns: Turns;
   readonly clock: Clock;
@@ -98,6 +100,8 @@ export class Feed implements TailFollower, CursorEventTarget {
   #rewatchAtMs = Number.NEGATIVE_INFINITY;
   /** Why the feed failed to open, or ended. Kept for readers that attach after the others were notified. */
   failure: Failure | undefined;
+  /** Rises when earlier batches have been brought into memory. A reader that was queued before may no longer need its read. */
+  loadsCount = 0;
 
   constructor(name: string, routed: RoutedPartition, isolation: Isolation, ports: FeedPorts) {
     this.id = ports.cursors.newId(this);

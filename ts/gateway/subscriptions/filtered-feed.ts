@@ -1,5 +1,6 @@
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
+import type { Offset } from '@millrace/protocol/offset';
 import { filterLimits } from '@millrace/protocol/record-filter';
 import type { KeyRead, PartitionOffsets } from '../../model/ports.js';
 import type { NativeScan } from '../../native/cursors.js';
@@ -10,8 +11,52 @@ import { runSteps, type Steps, waitFor } from './steps.js';
 
 const internal: Failure = { error: 'internal' };
 
+/**
+ * When many tables start at once, as after a failover, the end of their partition is read once and stays in memory for a while.
+ * An attempt follows `readsCount` reads of tables, and many more if the last one has failed.
+ */
+const recent = { readsCount: 8, retryReadsCount: 256, recordsMax: 2048, sizeMax: 256 << 10, keptMs: 10_000 };
+
 /** A feed for the readers that have a filter or want latest values. Its reads go through native scans (native/src/push/scan.rs). */
 export class FilteredFeed extends Feed {
+  #readsUntilAttempt = recent.readsCount;
+  /** Set while the end of the partition is kept. */
+  #dropRecent: (() => void) | undefined;
+
+  override close(): void {
+    this.#dropRecent?.();
+    super.close();
+  }
+
+  #keepRecent(): boolean {
+    const { cursors, clock, keptFeeds } = this.ports;
+    if (this.#dropRecent !== undefined) return true;
+    if (!keptFeeds.tryAcquire(1)) return false;
+    cursors.native.keepRecent(this.id, true);
+    this.#dropRecent = () => {
+      this.#dropRecent = undefined;
+      cancel();
+      keptFeeds.release(1);
+      cursors.native.keepRecent(this.id, false);
+    };
+    const cancel = clock.after(recent.keptMs, this.#dropRecent);
+    return true;
+  }
+
+  *#loadRecent(from: Offset): Steps {
+    const isNear = (this.ends?.lastStable ?? Number.POSITIVE_INFINITY) - from <= recent.recordsMax;
+    this.#readsUntilAttempt = isNear ? recent.retryReadsCount : recent.readsCount;
+    if (!isNear || !this.#keepRecent()) return;
+    const read = yield* this.ports.scanner.read(this.routed, from, recent.sizeMax, this.isolation);
+    if (!read.ok || read.value.chunk === undefined) return;
+    const { next, bytes, hasGaps, release } = read.value.chunk;
+    release();
+    if (!this.isOpen || read.value.logStart > from) return;
+    if (!this.ports.cursors.native.addEarlier(this.id, from, next, bytes, hasGaps)) return;
+    this.#readsUntilAttempt = recent.readsCount;
+    this.loadsCount += 1;
+  }
+
   protected override openNative(ends: PartitionOffsets): void {
     const [{ cursors, shard }, { topic, route }] = [this.ports, this.routed];
     cursors
@@ -49,6 +94,8 @@ export class FilteredFeed extends Feed {
       first?.(result);
     };
     const { cursor, selection, history } = reader;
+    if (selection?.isLatest && --this.#readsUntilAttempt <= 0)
+      runSteps(this.ports.turns, this.#loadRecent(reader.next), () => this.fail(internal));
     const scan = this.ports.cursors.native.scanForCursor(cursor, sizeMax, selection?.sampleMs ?? 0, history.until);
     const steps = this.#scan(
       scan,

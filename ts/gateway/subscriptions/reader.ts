@@ -7,7 +7,7 @@ import type { PartitionDescription, PartitionOffsets, TopicRoute } from '../../m
 import type { CursorEvent, CursorPosition } from '../../native/cursors.js';
 import type { CancelHandle } from '../partitions/call-queue.js';
 import { isAtFollower } from '../partitions/follower-reads.js';
-import { hasAdvanced, offsetsOf, visibleEndOf } from '../partitions/isolation.js';
+import { hasAdvanced, visibleEndOf } from '../partitions/isolation.js';
 import { isLeaderFailure, leaderWaitMs } from '../partitions/leader-waits.js';
 import { mustWait, remoteShard, waitKeyOf } from '../partitions/leaders.js';
 import type { RoutedPartition } from '../partitions/routing.js';
@@ -115,6 +115,8 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
   history = noHistory;
   /** The size that the cursor has asked to read. */
   #readSize = 0;
+  /** `Feed.loadsCount` at that time. It is -1 if the cursor has looked in memory again since its last read. */
+  #loadsCount = 0;
   sizeMin = 0;
   #readNumber = 0;
   #refreshes = 0;
@@ -223,7 +225,7 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
   }
 
   #onStart(start: Start, { offset, divergence }: ResolvedStart, log: PartitionDescription | undefined): void {
-    const ends = log === undefined ? this.#feed.ends : offsetsOf(log);
+    const ends = log ?? this.#feed.ends;
     // The shard may be ahead of the view, and the start may then lie beyond the end of the view's epoch.
     const current = Math.max(this.#feed.routed.route.leaderEpoch, log?.leaderEpoch ?? -1);
     // An offset that the client gave may be above this leader's high watermark, and is then not known to be in its log.
@@ -234,6 +236,7 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
     const suspendedAt = this.#next;
     this.#start = undefined;
     this.#startEnds = ends;
+    this.#loadsCount = 0;
     this.#next = offset;
     if (!this.subscription.isStarted && this.selection?.sampleMs) this.history = { from: offset, until: this.startEnd };
     if (!this.subscription.isStarted || offset !== suspendedAt) this.pushedNext = offset;
@@ -268,6 +271,7 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
     this.#onStopped(position);
     this.#state = 'queued';
     this.#readSize = value;
+    if (this.#loadsCount >= 0) this.#loadsCount = this.#feed.loadsCount;
     this.#ports.readScheduler.request(this.flow, this);
   }
 
@@ -283,7 +287,8 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
   }
 
   sizeWanted(): number {
-    return this.#mayPush() ? this.#sizeAllowed + frameOverhead : 0;
+    const mayBeInMemory = this.#loadsCount >= 0 && this.#loadsCount < this.#feed.loadsCount;
+    return this.#mayPush() && !mayBeInMemory ? this.#sizeAllowed + frameOverhead : 0;
   }
 
   get #sizeAllowed(): number {
@@ -291,6 +296,7 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
   }
 
   read(granted: number): void {
+    this.#loadsCount = granted === 0 ? -1 : 0;
     if (granted === 0) {
       this.#endRead(0);
       this.advance();

@@ -199,10 +199,12 @@ export class Subscription implements ReaderOwner, Deadline {
     this.#starting = new Set(this.#readers);
     if (this.#readers.length === 0) this.#start();
     else
-      mapInSteps(
-        [...this.#readers],
-        (reader) => reader.open(),
-        () => undefined,
+      this.#owner.ports.leaders.inRound(() =>
+        mapInSteps(
+          [...this.#readers],
+          (reader) => reader.open(),
+          () => undefined,
+        ),
       );
   }
 

@@ -20,6 +20,7 @@ import type { Push, SubscriberEvent, SubscriptionsPorts } from './ports.js';
 import { ReadScheduler } from './read-scheduler.js';
 import { Scanner } from './scanner.js';
 import { filterSize } from './selection.js';
+import { Semaphore } from './steps.js';
 import {
   coversAllPartitions,
   isTagged,
@@ -58,6 +59,8 @@ export interface SubscriptionsOptions extends CursorsOptions {
 
 /** The memory that a selection adds for each partition. */
 const audienceSize = 256;
+/** Each takes up to 256 KiB. */
+const keptFeedsMax = 64;
 
 const moved: Failure = { error: 'not-leader' };
 
@@ -87,7 +90,15 @@ export class Subscriptions implements SubscriptionsPorts {
     const { clock } = options.leaders;
     this.cursors = new Cursors(options, clock);
     const [scanner, { pushSizeMax }] = [new Scanner(options.records), options.settings];
-    this.feedPorts = { ...options, clock, scanner, pushSizeMax, cursors: this.cursors, release: (feed) => this.release(feed) };
+    this.feedPorts = {
+      ...options,
+      clock,
+      scanner,
+      keptFeeds: new Semaphore(keptFeedsMax),
+      pushSizeMax,
+      cursors: this.cursors,
+      release: (feed) => this.release(feed),
+    };
   }
 
   get count(): number {

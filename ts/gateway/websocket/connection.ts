@@ -12,6 +12,7 @@ import type { Principal } from '@millrace/protocol/security/principal';
 import type { ClientTransport } from '../../model/config/listeners.js';
 import type { Batches, DebugLog } from '../../model/ports.js';
 import { Access } from '../authorization/access.js';
+import { isStranger } from '../authorization/caller.js';
 import { ConnectionMembers, type Members } from '../members/members.js';
 import type { Operations } from '../operations/operations.js';
 import { ConnectionQueues } from '../queues/connection-queues.js';
@@ -50,10 +51,11 @@ import { MessageThrottle } from './throttle.js';
 
 const supportedFeatures = ['filters', 'services'];
 
-/** Requests that are cheap to start, and then wait or work elsewhere. A visitor's count as this much memory until their response. */
+/** Requests that are cheap to start, and then wait or work elsewhere. A visitor's count as this much memory and time. */
 const waitingRequests = {
-  names: new Set<RequestName>(['fetch', 'listOffsets', 'describeTopic', 'findServer', 'allocateProducer']),
+  names: new Set<RequestName>(['fetch', 'getRecord', 'listOffsets', 'describeTopic', 'findServer', 'allocateProducer']),
   size: 16 << 10,
+  costMs: 0.5,
 };
 const tooManyWaiting: Failure = { error: 'overloaded', message: 'too many requests of visitors are in flight; retry later' };
 const flooding: Failure = {
@@ -79,8 +81,9 @@ export interface Socket extends SocketWriter {
   readonly transport: ClientTransport;
   /** Monotonic time at which the last byte was received. Absent if all input reaches `onMessage`. */
   lastReceivedMs?(): number;
-  /** Lifts the transport's limits on connections that have not logged in. */
-  onLogin?(): void;
+  /** Lifts the transport's limits on connections that have not logged in. Returns false if the node has no room for it. */
+  onLogin?(isVisitor: boolean): boolean;
+  limitVisitor?(messageSizeMax: number): void;
   /** Absent if there is no fast path, in which case every message reaches `onMessage`. */
   readonly fastPath?: ConnectionFastPath | undefined;
 }
@@ -329,6 +332,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     if (this.principal.visitor !== undefined && waitingRequests.names.has(message.body)) {
       const release = this.#requests.tryReserveResult(waitingRequests.size);
       if (release === undefined) return this.fail(message.requestId, tooManyWaiting);
+      this.#requests.chargeTime(waitingRequests.costMs);
       this.#waiting = (this.#waiting ?? new Map()).set(message.requestId, release);
     }
     return dispatchRequest(this, message, this.#accessFor(message.body));
@@ -345,12 +349,19 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     this.identity.logIn(credentials, (failure) => {
       const { visitor } = this.identity.caller.principal;
       const limits = visitor && visitorLimitsOf(this.operations.limits, visitor);
-      this.#applyVerdict(this.#session.onLogin(failure ?? this.#applyQuotas(false), limits));
+      this.#applyVerdict(this.#session.onLogin(failure ?? this.#applyQuotas(false) ?? this.#countAsClient(), limits));
       if (!this.#session.isOpen || this.flow.isClosed) return;
-      this.#socket.onLogin?.();
+      // A message that is slightly too large still arrives, and gets an error that names the limit.
+      if (limits !== undefined) this.#socket.limitVisitor?.(2 * limits.messageSizeMax);
       this.#welcome(requestId, shared);
       this.#reportSlowPathState();
     });
+  }
+
+  #countAsClient(): Failure | undefined {
+    if (this.flow.isClosed || this.#socket.onLogin?.(isStranger(this.operations, this.identity.caller.principal)) !== false)
+      return undefined;
+    return { error: 'overloaded', message: 'the node has reached connections-max; retry later, or use another node' };
   }
 
   onAclsChanged(): void {

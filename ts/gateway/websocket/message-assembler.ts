@@ -56,7 +56,8 @@ export class Budget {
 
 interface PartialMessage {
   readonly isBinary: boolean;
-  readonly sinceMs: number;
+  /** The time until which it cannot be evicted. */
+  readonly keptUntilMs: number;
   readonly parts: Uint8Array[];
   size: number;
   /** Closes the message's connection. */
@@ -98,7 +99,8 @@ export class FragmentMemory {
     let freed = 0;
     for (const one of this.#messages) {
       if (this.#budget.hasCapacity(size - freed, partial.size + freed)) return slow;
-      if (one === partial || nowMs - one.sinceMs <= slowFrameMs) break;
+      if (one === partial) break;
+      if (nowMs <= one.keptUntilMs) continue;
       slow.push(one);
       freed += one.size;
     }
@@ -112,6 +114,8 @@ export class FragmentMemory {
 
 export class MessageAssembler {
   messageSizeMax: number;
+  /** Set for a visitor, and before a login. Its incomplete message gives way to any newer one. */
+  isStranger = false;
   readonly #memory: FragmentMemory;
   readonly #evict: () => void;
   /** The fragmented message being assembled. Usually `undefined`, because most connections never fragment. */
@@ -158,7 +162,7 @@ export class MessageAssembler {
   #onMessage(isBinary: boolean, isLast: boolean, bytes: Uint8Array, nowMs: number): FrameAction {
     if (this.#partial !== undefined) return protocolError('new message inside a fragmented message');
     if (isLast) return { do: 'message', bytes, isBinary };
-    this.#partial = { isBinary, sinceMs: nowMs, parts: [], size: 0, evict: this.#evict };
+    this.#partial = { isBinary, keptUntilMs: this.isStranger ? -1 : nowMs + slowFrameMs, parts: [], size: 0, evict: this.#evict };
     return this.#storeFragment(this.#partial, bytes, nowMs);
   }
 
