@@ -3,7 +3,7 @@
 
 import { randomUUID } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
-import { connect as connectTls } from 'node:tls';
+import { connect as connectTls, createSecureContext } from 'node:tls';
 import type { ClientMessage } from '@millrace/protocol/proto/generated/messages';
 import { type Draft, encodeClientMessage } from '@millrace/protocol/proto/messages';
 import { WebSocket } from 'ws';
@@ -29,6 +29,7 @@ const roundMs = 2000;
 /** Together, 300 addresses then want more connections than a node with 20,000 open files keeps for logins. */
 const connectionsPerAddress = 30;
 const host = '127.0.0.1';
+const shared = { secureContext: createSecureContext() };
 const ignore = () => undefined;
 
 const subscribe = (subscriptionId: number, topic: string, more: object = {}) => ({
@@ -59,7 +60,7 @@ const attacks: readonly (readonly [number, (victim: Victim) => unknown])[] = [
 const anonymousAttacks: readonly ((options: { host: string; port: number; localAddress: string }) => Socket)[] = [
   connect,
   (options) => writing(connect(options), Buffer.from([0x16, 3, 1, 0x10, 0])),
-  (options) => writing(connectTls(options), Buffer.from('GET /healthz HTTP/1.1\r\n')),
+  (options) => writing(connectTls({ ...options, ...shared }), Buffer.from('GET /healthz HTTP/1.1\r\n')),
 ];
 
 function writing(socket: Socket, bytes: Buffer): Socket {
@@ -73,7 +74,7 @@ async function reconnecting(open: () => NodeJS.EventEmitter): Promise<never> {
 }
 
 function attackAsVisitor(port: number, localAddress: string, token: string, attack: (victim: Victim) => unknown): WebSocket {
-  const socket = new WebSocket(`wss://${host}:${port}/v1`, 'millrace.v1', { localAddress });
+  const socket = new WebSocket(`wss://${host}:${port}/v1`, 'millrace.v1', { localAddress, ...shared });
   let requestId = 0;
   const send: Victim['send'] = (count, messageOf) => {
     for (let left = count; left > 0; left--) socket.send(encodeClientMessage({ ...messageOf(++requestId), requestId }));

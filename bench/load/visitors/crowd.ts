@@ -1,6 +1,6 @@
 // Honest visitors. Each has its own connection and token, the table `prices`, and its own rows of `orders`.
 
-import { Socket } from 'node:net';
+import tls from 'node:tls';
 import * as sdk from '@millrace/client';
 import { Centrifuge } from 'centrifuge/build/protobuf';
 import { WebSocket } from 'ws';
@@ -19,19 +19,19 @@ interface Table {
   staleSinceMs?: number | undefined;
 }
 
-const connectingMax = 200;
+const connectingMax = 100;
 const tables: Table[] = [];
 const problems: string[] = [];
 let [lastLiveMs, longestStaleMs, dialsCount] = [0, 0, 0];
 
-// Visitors come from many addresses, and neither client has an option for that.
-const connectSocket = Socket.prototype.connect;
-Socket.prototype.connect = function (this: Socket, options: unknown, ...rest: unknown[]) {
-  return Reflect.apply(connectSocket, this, [
-    { ...(options as object), localAddress: `127.1.0.${1 + (dialsCount++ % 250)}` },
-    ...rest,
-  ]);
-};
+// Visitors come from many addresses, and neither client has an option for that. The curve is the one that browsers use.
+const [connectTls, secureContext] = [tls.connect, tls.createSecureContext({ ecdhCurve: 'X25519' })];
+tls.connect = (options: unknown) =>
+  connectTls({
+    ...(options as object),
+    secureContext,
+    localAddress: `127.1.0.${1 + (dialsCount++ % 250)}`,
+  } as tls.ConnectionOptions);
 
 async function openTables({ name, token, addresses }: Visitor): Promise<unknown> {
   const client = await sdk.connect(addresses, { auth: { token: () => token }, directConnections: false });

@@ -45,6 +45,8 @@ impl Feeds {
     pub fn watch_local(&mut self, env: &mut Environment, id: FeedId, key: PartitionKey, fetch: Fetch) -> bool {
         let Some(reader) = TailReader::open(&env.links, key, &fetch) else { return false };
         count_feed(&mut env.links, &reader, 1);
+        self.unwatch(env, id);
+        self.cursors.raise_epoch(id, fetch.leader_epoch);
         self.by_partition.entry(key).or_default().push(id);
         self.add_source(id, Source::Local(reader));
         true

@@ -220,6 +220,14 @@ impl Cursors {
         self.env.events.push(Event::FeedBroken(id));
     }
 
+    /// The feed continues in a later leader epoch, whose log has everything that it has passed.
+    pub fn raise_epoch(&mut self, id: FeedId, leader_epoch: i32) {
+        self.feeds[&id]
+            .membership
+            .iter()
+            .for_each(|membership| membership.matcher.with(|matcher| matcher.raise_epoch(leader_epoch)));
+    }
+
     pub fn on_unwatched(&mut self, id: FeedId) {
         self.env.events.push(Event::FeedUnwatched(id));
     }
@@ -406,7 +414,10 @@ impl Cursors {
         };
         let feed = self.feeds.get_mut(&id).expect("the feed is open");
         match driving {
-            Err(Broken) => return self.break_feed(id),
+            Err(Broken) if matcher.is_some_and(|matcher| matcher.with(|matcher| matcher.progress().is_broken)) => {
+                return self.break_feed(id)
+            }
+            Err(Broken) => return self.on_unwatched(id),
             Ok(Driving::Read) => self.env.events.push(Event::FeedRead { feed: id, from: *feed.read_from.insert(feed.end()) }),
             Ok(Driving::Continue | Driving::Wait) => {}
         }

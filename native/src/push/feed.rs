@@ -39,6 +39,7 @@ impl Feed {
         let membership = matcher.map(|spec| {
             let create = || SharedMatcher::new(hub, &spec.topic_name, ends, end, leader_epoch);
             let matcher = lock(&hub.matchers).get_or_create(&spec.name, create);
+            matcher.with(|matcher| matcher.raise_epoch(leader_epoch));
             let member = matcher.with(|matcher| matcher.add_member(Arc::clone(inbox), id, spec.has_partition));
             Membership { matcher, member, name: spec.name, audiences: FxHashMap::default(), walk: None, recent: None }
         });

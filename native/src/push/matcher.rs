@@ -104,7 +104,7 @@ pub struct Progress {
     /// Below this offset, latest values may come from a log that was already compacted when it was read.
     pub compacted_below: Offset,
     lag: Option<Lag>,
-    /// The log was truncated, or the replica has another role.
+    /// The log was truncated.
     pub is_broken: bool,
 }
 
@@ -349,6 +349,10 @@ impl Matcher {
         };
     }
 
+    pub fn raise_epoch(&mut self, leader_epoch: i32) {
+        self.progress.leader_epoch = self.progress.leader_epoch.max(leader_epoch);
+    }
+
     pub fn note_compacted(&mut self, until: Offset) {
         self.progress.compacted_below = self.progress.compacted_below.max(until);
     }
@@ -356,7 +360,7 @@ impl Matcher {
     /// Starts a walk of batches that were read at or below `next`, and end at `until`.
     pub fn start_walk(&mut self, until: Offset, leader_epoch: i32, has_gaps: bool) -> Walk {
         let next = self.progress.next;
-        self.progress.leader_epoch = self.progress.leader_epoch.max(leader_epoch);
+        self.raise_epoch(leader_epoch);
         if has_gaps {
             self.note_compacted(until);
         }

@@ -106,7 +106,7 @@ pub struct FeedSpec {
 }
 
 pub struct MatcherSpec {
-    /// Threads share a matcher by this name if they read the same replica, in the same leader epoch and at the same isolation level.
+    /// Threads share a matcher by this name if they read the same log at the same isolation level.
     pub name: String,
     pub topic_name: String,
     /// Whether the replica is in this thread's shard.
@@ -158,9 +158,9 @@ pub enum Event {
     CursorRead { cursor: CursorId, position: Position, size_max: usize },
     /// Read once for all live cursors of the feed, then call `end_feed_read`.
     FeedRead { feed: FeedId, from: Offset },
-    /// The feed's log was truncated, or its replica has another role. Start its cursors again on a new feed.
+    /// The feed's log was truncated. Start its cursors again on a new feed.
     FeedBroken(FeedId),
-    /// The host no longer follows the feed's log. Supply its tails.
+    /// The host no longer follows the feed's log: its link has closed, or its replica has another role or was truncated.
     FeedUnwatched(FeedId),
     /// Charge at least this many bytes to the client's quota, then call `add_allowance`.
     Allowance { outlet: OutletId, size: usize },
@@ -188,7 +188,7 @@ pub struct Counters {
     pub evicted_size: u64,
 }
 
-/// The log cannot be followed any further. See `Event::FeedBroken`.
+/// The log cannot be followed any further. See `Event::FeedUnwatched`.
 pub struct Broken;
 
 /// The logs and sockets of a thread. The defaults describe one that has none: TypeScript then supplies all tails with `on_tail`.

@@ -65,6 +65,7 @@ export interface FeedPorts {
   readonly turns: Turns;
   readonly clock: Clock;
   readonly pushSizeMax: number;
+  findReplica(topic: string, partition: number): Result<RoutedPartition, Failure>;
   /** Closes the feed unless it is in use. */
   release(feed: Feed): void;
 }
@@ -73,15 +74,26 @@ export interface FeedPorts {
 const rewatchMs = 1000;
 const retryMs = { min: 100, max: 10_000 };
 
-/** Equal on all threads for feeds that read the same replica, in the same leader epoch and in the same way. */
-export function feedName({ route }: RoutedPartition, isolation: Isolation, isFiltered: boolean): string {
+/**
+ * How long a feed waits for its replica to serve consumers again. A replica that has left the ISR is usually back after a second, so
+ * a crowd of readers waits for that too: moving each to the leader and back could keep the node too busy to stay in sync.
+ */
+const roleWait = { pollMs: 10, msMax: 1000, crowdCount: 256, crowdMsMax: 3000 };
+
+/** Whether the replica is this node's, and only an unclean election can change its committed records. */
+const outlastsEpoch = ({ route }: RoutedPartition) => route.shard !== remoteShard && route.replicas.length > 1;
+
+/** Equal on all threads for feeds that read the same log in the same way. */
+export function feedName(routed: RoutedPartition, isolation: Isolation, isFiltered: boolean): string {
+  const { route } = routed;
   const replica = route.shard === remoteShard ? 'remote' : `${route.shard}/${route.handle}`;
-  return `${route.topicId}/${route.partition}/${route.leaderEpoch}/${replica}/${isolation}/${isFiltered}`;
+  const epoch = outlastsEpoch(routed) ? `since ${route.uncleanEpoch}` : route.leaderEpoch;
+  return `${route.topicId}/${route.partition}/${epoch}/${replica}/${isolation}/${isFiltered}`;
 }
 
 /**
- * One partition at one isolation level, as the cursors of this thread follow it. A feed reads from one replica in one leader epoch.
- * When that ends, it fails, and its readers continue on a new feed.
+ * One partition at one isolation level, as the cursors of this thread follow it. A feed reads from one replica. If that is this
+ * node's, it carries on through clean elections, and its readers do nothing. Otherwise it fails, and each continues on a new feed.
  *
  * It opens by watching the partition, which checks the replica's role, and then lets the fast path follow the log. Until that is
  * possible, as with a leader of an earlier release, it passes each tail on. It also makes the reads that the cursors ask for.
@@ -89,11 +101,11 @@ export function feedName({ route }: RoutedPartition, isolation: Isolation, isFil
 export class Feed implements TailFollower, CursorEventTarget {
   readonly id: number;
   readonly name: string;
-  readonly routed: RoutedPartition;
+  routed: RoutedPartition;
   readonly isolation: Isolation;
   protected readonly ports: FeedPorts;
   protected readonly members = new Set<FeedMember>();
-  #state: 'opening' | 'passing-tails' | 'native' | 'closed' = 'opening';
+  #state: 'opening' | 'passing-tails' | 'native' | 'awaiting-role' | 'closed' = 'opening';
   /** The high watermark that the watch last reported. */
   #tailEnd = 0;
   #cancelRetry: (() => void) | undefined;
@@ -117,12 +129,17 @@ export class Feed implements TailFollower, CursorEventTarget {
   }
 
   protected get isOpen(): boolean {
-    return this.#state === 'passing-tails' || this.#state === 'native';
+    return this.#state !== 'opening' && this.#state !== 'closed';
   }
 
   /** Whether the fast path follows the log. `Tails` then does not end the feed. */
   get isNative(): boolean {
     return this.#state === 'native';
+  }
+
+  /** Its offsets and its route may be out of date meanwhile, so no reader may start. */
+  get isAwaitingRole(): boolean {
+    return this.#state === 'awaiting-role';
   }
 
   get isClosed(): boolean {
@@ -154,6 +171,30 @@ export class Feed implements TailFollower, CursorEventTarget {
     this.failure = failure;
     for (const reader of [...this.members]) reader.fail(failure);
     this.ports.release(this);
+  }
+
+  /** Called when the partition's leader, or this replica's role, has changed. */
+  onMoved(): void {
+    if (this.isNative && outlastsEpoch(this.routed)) this.#awaitRole(this.ports.clock.monotonicMs());
+    else if (!this.isAwaitingRole) this.fail({ error: 'not-leader' });
+  }
+
+  #awaitRole(sinceMs: number): void {
+    const [{ clock, findReplica }, { topic, route }] = [this.ports, this.routed];
+    const found = findReplica(topic.name, route.partition);
+    const logOf = (routed: RoutedPartition) => feedName(routed, this.isolation, false);
+    const isSameLog = found.ok && logOf(found.value) === logOf(this.routed);
+    this.#state = 'awaiting-role';
+    if (isSameLog) {
+      this.routed = found.value;
+      this.#tryFastPath();
+    }
+    const isCrowded =
+      this.members.size >= roleWait.crowdCount && (!found.ok || isSameLog || found.value.route.shard === remoteShard);
+    const waitMs = isCrowded ? roleWait.crowdMsMax : isSameLog ? roleWait.msMax : 0;
+    if (this.isNative) for (const reader of [...this.members]) reader.onOpened();
+    else if (clock.monotonicMs() >= sinceMs + waitMs) this.fail({ error: 'not-leader' });
+    else this.#cancelRetry = clock.after(roleWait.pollMs, () => this.#awaitRole(sinceMs));
   }
 
   onOpened(result: Result<PartitionOffsets, Failure>): void {
@@ -226,6 +267,8 @@ export class Feed implements TailFollower, CursorEventTarget {
   onEvent({ kind, value }: CursorEvent): void {
     if (kind === 'feed-read') this.readForAll(value as Offset);
     else if (kind === 'feed-broken') this.fail({ error: 'not-leader' });
+    else if (outlastsEpoch(this.routed)) this.onMoved();
+    else if (this.routed.route.shard !== remoteShard) this.ports.cursors.change().breakFeed(this.id);
     else {
       this.#state = 'passing-tails';
       this.#rewatchAtMs = this.ports.clock.monotonicMs() + rewatchMs;

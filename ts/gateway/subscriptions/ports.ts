@@ -1,3 +1,4 @@
+import type { Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Isolation, Offset } from '@millrace/protocol/offset';
@@ -20,6 +21,8 @@ export interface SubscriptionsPorts {
   readonly readScheduler: ReadScheduler;
   readonly deadlines: Deadlines;
   readonly cursors: Cursors;
+  /** This node's replica if it is in sync, and otherwise the leader. */
+  findReplica(topic: string, partition: number): Result<RoutedPartition, Failure>;
   /** Returns a feed of the partition, opening it if necessary. A reader that attaches to the feed must `release` it. */
   acquire(routed: RoutedPartition, isolation: Isolation, isFiltered: boolean): Feed;
   release(feed: Feed): void;

@@ -1,5 +1,5 @@
 import { assert } from '@millrace/common/assert';
-import { ok, type Result } from '@millrace/common/result';
+import type { Result } from '@millrace/common/result';
 import { errorRow, type Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
 import { type Isolation, type Offset, type ReadEpoch, withRead } from '@millrace/protocol/offset';
@@ -83,7 +83,7 @@ export interface ReaderOwner {
  * Makes the decisions for one native cursor, which delivers one partition of one subscription: where it starts, which replica it
  * follows, and what happens after an error. When the cursor finds no batches in memory, the reader reads the log for it.
  *
- * It reads from this node's replica if that is in sync, and otherwise from the leader. When that or the leader changes, it
+ * It reads from this node's replica if that is in sync, and otherwise from the leader. When its feed ends, it
  * starts again from its position, as a client would with a resume token.
  */
 export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Deadline {
@@ -182,8 +182,7 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
   }
 
   #findReplica(): Result<RoutedPartition, Failure> {
-    const follower = this.#ports.followerReads.findForSubscribers(this.#topic.name, this.partition);
-    return follower === undefined ? this.#ports.leaders.find(this.#topic.name, this.partition) : ok(follower);
+    return this.#ports.findReplica(this.#topic.name, this.partition);
   }
 
   #attach(feed: Feed): void {
@@ -202,7 +201,7 @@ export class Reader implements FeedMember, CatchUpReader, CursorEventTarget, Dea
       return;
     }
     const start = this.#start;
-    if (start === undefined || this.#isResolvingStart || ends === undefined) return;
+    if (start === undefined || this.#isResolvingStart || ends === undefined || this.#feed.isAwaitingRole) return;
     this.#isResolvingStart = true;
     const number = this.#readNumber;
     const checkView = this.#ports.leaders.viewCheck(this.#syncMark);

@@ -1,4 +1,4 @@
-import { failed, type Result } from '@millrace/common/result';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { Isolation } from '@millrace/protocol/offset';
 import { matchAll, type RecordFilter } from '@millrace/protocol/record-filter';
@@ -97,6 +97,7 @@ export class Subscriptions implements SubscriptionsPorts {
       keptFeeds: new Semaphore(keptFeedsMax),
       pushSizeMax,
       cursors: this.cursors,
+      findReplica: (topic, partition) => this.findReplica(topic, partition),
       release: (feed) => this.release(feed),
     };
   }
@@ -127,6 +128,11 @@ export class Subscriptions implements SubscriptionsPorts {
     this.#options.countScanned(size);
   }
 
+  findReplica(topic: string, partition: number): Result<RoutedPartition, Failure> {
+    const follower = this.followerReads.findForSubscribers(topic, partition);
+    return follower === undefined ? this.leaders.find(topic, partition) : ok(follower);
+  }
+
   acquire(routed: RoutedPartition, isolation: Isolation, isFiltered: boolean): Feed {
     const name = feedName(routed, isolation, isFiltered);
     const existing = this.#feeds.get(name);
@@ -154,16 +160,13 @@ export class Subscriptions implements SubscriptionsPorts {
     }
   }
 
-  /**
-   * Ends the feeds that no longer read the nearest replica in its current epoch: of these topics, or of all. Their readers continue on a new
-   * feed, as after a change of leader.
-   */
+  /** Moves the feeds that no longer read the nearest replica in its current epoch: of these topics, or of all. */
   moveFeeds(names?: ReadonlySet<string>): void {
     for (const feed of [...this.#feeds.values()]) {
       const { topic, route } = feed.routed;
       if (feed.isClosed || names?.has(topic.name) === false) continue;
       const hasFollower = this.followerReads.findForSubscribers(topic.name, route.partition) !== undefined;
-      if (hasFollower !== isAtFollower(feed.routed) || (feed.isNative && !this.leaders.isCurrent(feed.routed))) feed.fail(moved);
+      if (hasFollower !== isAtFollower(feed.routed) || (feed.isNative && !this.leaders.isCurrent(feed.routed))) feed.onMoved();
     }
   }
 

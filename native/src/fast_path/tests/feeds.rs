@@ -150,7 +150,7 @@ fn a_follower_pushes_committed_batches_until_its_leader_epoch_ends() {
     assert!(subscribed.cursors().take_events().is_empty());
     elect(&mut subscribed.server.fixture, 2, 3);
     subscribed.server.fixture.store().on_leader_offsets(handle, 3, Offset(2), Offset(0));
-    assert!(subscribed.pushes().is_empty() && matches!(subscribed.cursors().take_events()[..], [Event::FeedBroken(FEED)]));
+    assert!(subscribed.pushes().is_empty() && matches!(subscribed.cursors().take_events()[..], [Event::FeedUnwatched(FEED)]));
 }
 
 #[test]

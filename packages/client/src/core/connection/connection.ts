@@ -555,6 +555,7 @@ export class Connection {
       currentUrl,
       clusterId: welcome.clusterId,
       silentCountMax,
+      isCrowded: Boolean(this.#settings.paceMs),
       leave,
     });
     this.#nodeCheck.onStatus(welcome);

@@ -27,6 +27,8 @@ export interface NodeCheckPorts {
   readonly clusterId: string;
   /** How many reports of silence pass before other nodes are probed. */
   readonly silentCountMax: number;
+  /** A crowd must not probe at the first sign of isolation, which every failover shows. */
+  readonly isCrowded?: boolean;
   leave(toUrl: string, reason: string, nextSilentCountMax: number): void;
 }
 
@@ -65,6 +67,7 @@ export class NodeCheck {
   onStatus(status: NodeStatus): void {
     const isIsolated = isCutOff(status);
     this.#isolatedCount = isIsolated ? this.#isolatedCount + 1 : 0;
+    if (this.#ports.isCrowded && this.#isolatedCount === 1) return;
     if (isIsolated && (this.#isolatedCount < probeEvery || this.#isolatedCount % probeEvery === 0)) this.#probeOthers();
   }
 

@@ -75,7 +75,7 @@ export class StallWatch {
   #check(): void {
     const nowMs = this.#ports.clock.monotonicMs();
     this.#cancelTimer = undefined;
-    if (this.#pingMs !== undefined && nowMs - this.#pingMs >= responseMsMax) {
+    if (this.#pingMs !== undefined && nowMs - this.#pingMs >= Math.max(responseMsMax, this.#pingAfterMs)) {
       this.#pingMs = undefined;
       this.#ports.onStall(this.#lastMessageMs);
     } else if (this.#needsPing && nowMs - this.#lastMessageMs >= this.#pingAfterMs) this.#ports.ping();

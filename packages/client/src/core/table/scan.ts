@@ -291,7 +291,9 @@ export class TopicScan {
     // An isolated node may report an old end of the partition.
     if (connection.isNodeIsolated) this.lag.handleStall(startedMonotonicMs);
     else this.lag.handleCaughtUp(startedMonotonicMs);
-    const nextCheckMs = this.lag.isBehind ? retryMs : Math.min(connectedMs / 3, checkIntervalMsMax);
+    const nextCheckMs = this.lag.isBehind
+      ? Math.max(retryMs, (connection.limits?.paceMs ?? 0) / 10)
+      : Math.min(connectedMs / 3, checkIntervalMsMax);
     this.#cancelTimer = clock.after(nextCheckMs, () => this.check());
     if (this.#needsAnotherCheck) this.check();
     if (this.#secondPass === undefined) this.#listener.onCaughtUp();
