@@ -138,7 +138,7 @@ export class RequestQueue implements Holder {
     this.#queued.push(request);
     if (this.#state === 'closed') this.close();
     else if (this.#state === 'ready' && !this.#isPaused && this.#queued.length === 1) {
-      if (buffer === undefined || this.#scheduler.mayRunNow(this.sender)) this.#advance();
+      if (buffer === undefined || this.#scheduler.mayRunNow(this)) this.#advance();
       else this.#awaitTurn('last');
     }
     if (this.#queued.length > 0 && (buffer === undefined || this.#state === 'throttled')) this.#copy(request);
@@ -175,7 +175,7 @@ export class RequestQueue implements Holder {
 
   #awaitTurn(place: 'first' | 'last'): void {
     this.#state = 'awaiting-turn';
-    this.#scheduler.add(this.sender, () => this.#advance(), place);
+    this.#scheduler.add(this, () => this.#advance(), place);
   }
 
   #advance(): void {
@@ -325,7 +325,7 @@ export class RequestQueue implements Holder {
   }
 
   continueLater(work: () => void): void {
-    this.#scheduler.add(this.sender, () => this.run(work), 'first');
+    this.#scheduler.add(this, () => this.run(work), 'first');
   }
 
   /** Reserves memory for a part of a response. If there is not enough, it closes the connection and returns `undefined`. */
@@ -379,15 +379,14 @@ export class RequestQueue implements Holder {
       if (this.#state === 'closed') finish(failed(tooManySerial));
       else this.run(() => operation(finish));
     };
-    const sender = this.sender;
-    if (!serialOperations.add(`${lane} ${sender}`, (next) => this.#scheduler.add(sender, () => start(next), 'last')))
+    if (!serialOperations.add(`${lane} ${this.sender}`, (next) => this.#scheduler.add(this, () => start(next), 'last')))
       done(failed(tooManySerial));
   }
 
   /** Like `run`, but waits for a turn with time left, and for the sender's waiting steps, such as those that encode a response. */
   runInTurn(work: () => void): void {
-    if (this.#scheduler.mayRunNow(this.sender)) this.run(work);
-    else this.#scheduler.add(this.sender, () => this.run(work), 'last');
+    if (this.#scheduler.mayRunNow(this)) this.run(work);
+    else this.#scheduler.add(this, () => this.run(work), 'last');
   }
 
   #abortOverloaded(failure: Failure): void {

@@ -20,7 +20,7 @@ import type { Authorizer } from '../../model/security/authorizer.js';
 import { createSharedTable, SharedTable, type SharedTableMemory } from '../../rpc/ring/shared-table.js';
 import { visitorNameOf } from '../quotas/quota-enforcer.js';
 import { TokenBucket } from '../quotas/token-bucket.js';
-import { type BudgetName, type OnBudgetFull, SenderBudget } from './sender-budget.js';
+import { type BudgetName, type Holder, type OnBudgetFull, SenderBudget } from './sender-budget.js';
 import { SerialTasks } from './serial-tasks.js';
 
 export interface RequestSettings {
@@ -60,6 +60,8 @@ export interface SchedulerPorts {
 export const smallElementsMax = 1000;
 const elementsPerPartition = 8;
 const turnMs = 1;
+/** While this many senders wait, as after a failover, turns are longer. The rest of the event loop would otherwise take most of the time. */
+const crowd = { sendersCount: 128, turnMs: 10 };
 /**
  * How long a large request runs before other requests get the thread. It is short, because a produce request takes several turns of
  * the event loop and can wait this long in each.
@@ -82,6 +84,9 @@ export function senderOf(principal: Principal): string {
   return scope === undefined ? name : `tokens of ${name}`;
 }
 
+type Steps = Map<string, (() => void)[]>;
+type Client = Pick<Holder, 'principal' | 'sender'>;
+
 /** Shares one data thread among the senders of requests. Each connection uses it through a `RequestQueue`. */
 export class RequestScheduler {
   readonly settings: RequestSettings;
@@ -93,8 +98,13 @@ export class RequestScheduler {
   /** Memory for the state of subscribed partitions. */
   readonly subscribed: SenderBudget;
   readonly serialOperations = new SerialTasks(1024);
-  /** The steps that wait for a turn, by sender. The first sender is next. */
-  readonly #steps = new Map<string, (() => void)[]>();
+  /**
+   * The steps that wait for a turn, by sender. The first sender is next. Users, clients before their login and visitors have a map
+   * each. The maps take turns too, so thousands of visitors delay a user no more than one does.
+   */
+  readonly #steps: readonly [Steps, Steps, Steps] = [new Map(), new Map(), new Map()];
+  #nextMap = 0;
+  #turnMs = turnMs;
   readonly #elementQuotas: SharedTable;
   #usedMs = 0;
   #isTurnScheduled = false;
@@ -127,11 +137,19 @@ export class RequestScheduler {
 
   /** Whether a step that has run for `runningMs` may go on in this turn. */
   hasTime(runningMs = 0): boolean {
-    return runningMs < sliceMs && this.#usedMs + runningMs < turnMs;
+    return runningMs < sliceMs * (this.#turnMs / turnMs) && this.#usedMs + runningMs < this.#turnMs;
   }
 
-  mayRunNow(sender: string): boolean {
-    return this.hasTime() && !this.#steps.has(sender);
+  mayRunNow(client: Client): boolean {
+    return this.hasTime() && !this.#stepsOf(client).has(client.sender);
+  }
+
+  #stepsOf({ principal }: Client): Steps {
+    return this.#steps[principal.visitor !== undefined ? 2 : principal.name === anonymousName ? 1 : 0];
+  }
+
+  get #sendersCount(): number {
+    return this.#steps[0].size + this.#steps[1].size + this.#steps[2].size;
   }
 
   /** Records the time that a request has used. Only a new turn resets it, and none is scheduled until half of the time is used. */
@@ -141,12 +159,12 @@ export class RequestScheduler {
   }
 
   /** A step that continues a request goes first, so that a sender builds one large response at a time. */
-  add(sender: string, step: () => void, place: 'first' | 'last'): void {
-    const steps = this.#steps.get(sender) ?? [];
+  add(client: Client, step: () => void, place: 'first' | 'last'): void {
+    const steps = this.#stepsOf(client).get(client.sender) ?? [];
     this.#hasYielded ||= place === 'first';
     if (place === 'first') steps.unshift(step);
     else steps.push(step);
-    this.#steps.set(sender, steps);
+    this.#stepsOf(client).set(client.sender, steps);
     this.ports.count.yielded();
     this.#scheduleTurn();
   }
@@ -154,27 +172,33 @@ export class RequestScheduler {
   #scheduleTurn(): void {
     if (this.#isTurnScheduled) return;
     this.#isTurnScheduled = true;
-    this.ports.nextTurn(() => this.#takeTurn(), this.#steps.size > 0);
+    this.ports.nextTurn(() => this.#takeTurn(), this.#sendersCount > 0);
   }
 
   #takeTurn(): void {
     // The sockets may not have been polled since a request overran the turn in which it arrived. The steps then wait once more.
-    const hasOverrun = this.#usedMs > turnMs;
+    const isCrowded = this.#sendersCount >= crowd.sendersCount;
+    const hasOverrun = this.#usedMs > turnMs && !isCrowded;
+    this.#turnMs = isCrowded ? crowd.turnMs : turnMs;
     this.#usedMs = 0;
-    if (!hasOverrun) this.#runSteps();
+    if (!hasOverrun) this.#runSteps(isCrowded);
     // A new request of a sender without a backlog starts at once.
     this.#usedMs = 0;
     this.#isTurnScheduled = false;
-    if (this.#steps.size > 0) this.#scheduleTurn();
+    if (this.#sendersCount > 0) this.#scheduleTurn();
   }
 
-  #runSteps(): void {
+  #runSteps(isCrowded: boolean): void {
     this.#hasYielded = false;
-    for (const [sender, steps] of this.#steps) {
+    while (this.#sendersCount > 0 && this.hasTime() && (isCrowded || !this.#hasYielded)) {
+      this.#nextMap = (this.#nextMap + 1) % this.#steps.length;
+      const map = this.#steps[this.#nextMap] as Steps;
+      const [next] = map;
+      if (next === undefined) continue;
+      const [sender, steps] = next;
       steps.shift()?.();
-      this.#steps.delete(sender);
-      if (steps.length > 0) this.#steps.set(sender, steps);
-      if (this.#hasYielded || !this.hasTime()) break;
+      map.delete(sender);
+      if (steps.length > 0) map.set(sender, steps);
     }
   }
 

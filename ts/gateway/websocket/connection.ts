@@ -66,7 +66,7 @@ const flooding: Failure = {
 const messagesPerLogin = 20;
 
 /** Visitors that pinged every second and reconnected all at once would cost more than their records. */
-const pace = { msPerConnection: 20, msMin: 1500, msMax: 15_000 };
+const pace = { msPerConnection: 10, msMin: 1500, msMax: 15_000 };
 
 type Request = ClientMessage & { readonly body: RequestName };
 
@@ -170,6 +170,13 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
 
   get visitor(): string | undefined {
     return this.principal.visitor && this.#requests.sender;
+  }
+
+  get paceMs(): number {
+    const crowdMs = this.#ports.subscriptions.sendBudget.flowsCount * pace.msPerConnection;
+    return this.principal.visitor && crowdMs > pace.msMin
+      ? Math.min(crowdMs, pace.msMax, Math.floor(this.#session.limits.idleMsMax / 3))
+      : 0;
   }
 
   get subscriptionsMax(): number {
@@ -382,8 +389,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
     const { operations, server, log } = this.#ports;
     log.debug({ client: this.client }, 'WebSocket client sent hello');
     const { view } = operations.routing;
-    const crowdMs = this.#ports.subscriptions.sendBudget.flowsCount * pace.msPerConnection;
-    const limits = { ...this.#session.limits, paceMs: this.visitor && crowdMs > pace.msMin ? Math.min(crowdMs, pace.msMax) : 0 };
+    const limits = { ...this.#session.limits, paceMs: this.paceMs };
     const node = { clusterId: view.clusterId, nodeId: view.nodeId, ...operations.leaders.reachability };
     const welcome = { version: protocolVersion, server, ...node, features, limits, identity: this.identity.description };
     this.#send({ requestId, welcome: { ...welcome, nowMs: operations.clock.wallMs() } });

@@ -15,7 +15,7 @@ import { wirePartition, wireTopic } from './topics.js';
 
 export const ping: MessageHandler<'ping'> = (context, requestId) => {
   const { clock, leaders } = context.operations;
-  context.respond(requestId, { pong: { nowMs: clock.wallMs(), ...leaders.reachability } });
+  context.respond(requestId, { pong: { nowMs: clock.wallMs(), paceMs: context.paceMs, ...leaders.reachability } });
 };
 
 /** Maximum number of topics that one request may create. */

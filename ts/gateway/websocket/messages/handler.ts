@@ -42,6 +42,8 @@ export interface MessageContext {
   readonly queues: ConnectionQueues;
   /** The client's name from Hello. */
   readonly client: string | undefined;
+  /** See `Limits` in the protocol. */
+  readonly paceMs: number;
   readonly transport: ClientTransport;
   readonly identity: ConnectionIdentity;
   readonly grants: ConnectionGrants;

@@ -439,6 +439,7 @@ export class Connection {
     const onPong = (pong: unknown) => {
       this.#nodeClock.noteResponse((pong as Pong).nowMs, requestedMs, this.#now());
       this.#stalls.onPong((pong as Pong).isIsolated);
+      this.#settings = { ...this.#settings, paceMs: (pong as Pong).paceMs };
       this.#nodeCheck?.onStatus(pong as Pong);
     };
     this.#sendRequest({ ping: {} }, 'pong', this.#settings.pingTimeoutMs, onPong).catch(() => undefined);
@@ -555,10 +556,9 @@ export class Connection {
       currentUrl,
       clusterId: welcome.clusterId,
       silentCountMax,
-      isCrowded: Boolean(this.#settings.paceMs),
       leave,
     });
-    this.#nodeCheck.onStatus(welcome);
+    this.#nodeCheck.onStatus({ ...welcome.limits, ...welcome });
   }
 
   /** When the last message arrived, on the monotonic clock. */

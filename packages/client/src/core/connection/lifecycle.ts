@@ -137,14 +137,18 @@ function dial(attempt: number, now: number, settings: LifecycleSettings): Decisi
 function welcome(phase: Phase, idleMsMax: number, now: number, settings: LifecycleSettings): Decision {
   if (phase.name !== 'handshaking') return { phase, actions: noActions };
   // Ping three times within the server's idle timeout, and at least every 10 s to detect a dead network.
-  const pingEveryMsMax = Math.max(hasOthers(settings) ? failover.pingEveryMs : 10_000, settings.paceMs ?? 0);
+  const pingEveryMsMax = hasOthers(settings) ? failover.pingEveryMs : 10_000;
   const pingEveryMs = Math.min(idleMsMax > 0 ? idleMsMax / 3 : Number.POSITIVE_INFINITY, pingEveryMsMax);
-  const timing = { pingEveryMs, pingAt: now + pingEveryMs, responseDeadline: Number.POSITIVE_INFINITY };
+  const timing = {
+    pingEveryMs,
+    pingAt: now + Math.max(pingEveryMs, settings.paceMs ?? 0),
+    responseDeadline: Number.POSITIVE_INFINITY,
+  };
   return { phase: { name: 'open', attempt: phase.attempt, since: now, ...timing }, actions: noActions };
 }
 
-function ping(phase: Open, now: number, responseDeadline: number): Decision {
-  return { phase: { ...phase, pingAt: now + phase.pingEveryMs, responseDeadline }, actions: ['ping'] };
+function ping(phase: Open, now: number, responseDeadline: number, paceMs = 0): Decision {
+  return { phase: { ...phase, pingAt: now + Math.max(phase.pingEveryMs, paceMs), responseDeadline }, actions: ['ping'] };
 }
 
 function wait(phase: Phase, now: number, settings: LifecycleSettings, random: Random): Decision {
@@ -179,5 +183,5 @@ function tick(phase: Phase, now: number, settings: LifecycleSettings, random: Ra
   if (phase.name !== 'open' || now >= phase.responseDeadline) return dropAndWait(phase, now, settings, random);
   if (hasOthers(settings) && phase.responseDeadline < Number.POSITIVE_INFINITY)
     return { phase: { ...phase, pingAt: now + phase.pingEveryMs }, actions: ['suspect'] };
-  return ping(phase, now, Math.min(phase.responseDeadline, now + settings.pingTimeoutMs));
+  return ping(phase, now, Math.min(phase.responseDeadline, now + settings.pingTimeoutMs), settings.paceMs);
 }

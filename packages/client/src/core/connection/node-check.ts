@@ -13,7 +13,7 @@ import { closedNormally, type Dial } from './transport.js';
 //
 // An isolated node is left only for one that is not isolated. When the whole cluster has no controller, clients stay where they are.
 
-type NodeStatus = Pick<Welcome, 'isIsolated' | 'hasUnreachableLeader'>;
+type NodeStatus = Pick<Welcome, 'isIsolated' | 'hasUnreachableLeader'> & { readonly paceMs?: number };
 
 /** A node that cannot reach one leader is treated like one that cannot reach the controller. */
 const isCutOff = ({ isIsolated, hasUnreachableLeader }: NodeStatus) => isIsolated || hasUnreachableLeader;
@@ -27,8 +27,6 @@ export interface NodeCheckPorts {
   readonly clusterId: string;
   /** How many reports of silence pass before other nodes are probed. */
   readonly silentCountMax: number;
-  /** A crowd must not probe at the first sign of isolation, which every failover shows. */
-  readonly isCrowded?: boolean;
   leave(toUrl: string, reason: string, nextSilentCountMax: number): void;
 }
 
@@ -67,7 +65,8 @@ export class NodeCheck {
   onStatus(status: NodeStatus): void {
     const isIsolated = isCutOff(status);
     this.#isolatedCount = isIsolated ? this.#isolatedCount + 1 : 0;
-    if (this.#ports.isCrowded && this.#isolatedCount === 1) return;
+    // A crowd must not probe at the first sign of isolation, which many failovers show.
+    if (status.paceMs && this.#isolatedCount === 1) return;
     if (isIsolated && (this.#isolatedCount < probeEvery || this.#isolatedCount % probeEvery === 0)) this.#probeOthers();
   }
 

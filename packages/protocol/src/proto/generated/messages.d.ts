@@ -406,6 +406,8 @@ export interface Pong {
   readonly isIsolated: boolean;
   /** The node has failed for 5 s to connect to a leader that the controller can reach. A client should move as from an isolated node. */
   readonly hasUnreachableLeader: boolean;
+  /** Replaces that of `Limits`. */
+  readonly paceMs: number;
 }
 
 export interface Goodbye {

@@ -2014,6 +2014,7 @@ export const millrace = $root.millrace = (() => {
             Pong.prototype.nowMs = 0;
             Pong.prototype.isIsolated = false;
             Pong.prototype.hasUnreachableLeader = false;
+            Pong.prototype.paceMs = 0;
 
             Pong.encode = function (message, writer, _depth) {
                 if (!writer)
@@ -2028,6 +2029,8 @@ export const millrace = $root.millrace = (() => {
                     writer.uint32(16).bool(message.isIsolated);
                 if (message.hasUnreachableLeader != null && $Object.hasOwnProperty.call(message, "hasUnreachableLeader") && message.hasUnreachableLeader !== false)
                     writer.uint32(24).bool(message.hasUnreachableLeader);
+                if (message.paceMs != null && $Object.hasOwnProperty.call(message, "paceMs") && message.paceMs !== 0)
+                    writer.uint32(32).uint32(message.paceMs);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -2086,6 +2089,15 @@ export const millrace = $root.millrace = (() => {
                                 message.hasUnreachableLeader = value;
                             else
                                 delete message.hasUnreachableLeader;
+                            continue;
+                        }
+                    case 4: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.uint32())
+                                message.paceMs = value;
+                            else
+                                delete message.paceMs;
                             continue;
                         }
                     }
