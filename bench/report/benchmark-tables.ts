@@ -353,6 +353,26 @@ export const sdkTables: readonly Table[] = [
     columns: { 'All live': 'ours_resume_ms', 'Half live': 'ours_p50_ms', 'CPU µs per table': 'ours_cpu_us' },
     rows: { 'live-data/reconnect': '2000 tables' },
   },
+  {
+    title: 'Visitors under attack',
+    description:
+      'Three secured nodes, and visitors with two tables each. CPU and memory are per visitor, for its arrival and 20 changes. The p99 ratio compares a visitor with and without 100 hostile tokens. Then 300 anonymous addresses join in, and a node restarts. All clients share the two cores with the nodes. One run.',
+    columns: {
+      ...{
+        'All live, ms': 'ours_resume_ms',
+        'p99 ratio': 'p99_ratio',
+        'CPU µs': 'ours_cpu_us',
+        'Centrifugo: CPU µs': 'centrifugo_cpu_us',
+      },
+      ...{ KiB: 'ours_kib', 'Centrifugo: KiB': 'centrifugo_kib' },
+    },
+    rows: Object.fromEntries(
+      ['20000 visitors, 3 partitions', '5000 visitors, 3 partitions', '2000 visitors, 24 partitions'].map((name) => [
+        `visitors/${name}`,
+        name,
+      ]),
+    ),
+  },
   ...serviceTables,
   {
     title: 'An honest producer while a hostile client sends its worst requests',

@@ -63,4 +63,17 @@ export const liveDataScenarios: readonly Scenario[] = [
     goals: [atMost('ours_resume_ms', 3000)],
     remarks: [remark('ours_p50_ms', 'ms until half are live')],
   },
+  {
+    ...common,
+    name: 'visitors',
+    program: 'visitors.js',
+    secondsMax: 1200,
+    cases: cases('20000 visitors, 3 partitions', '5000 visitors, 3 partitions', '2000 visitors, 24 partitions'),
+    headline: { ours: 'ours_resume_ms', unit: 'ms until all are live' },
+    goals: [atMost('ours_resume_ms', 15_000), atMost('cpu_ratio', 1), atMost('memory_ratio', 1), atMost('p99_ratio', 2)],
+    remarks: [
+      remark('ours_restart_client_cpu_s', 'CPU-s of the clients meanwhile'),
+      remark('ours_kafka_login_max_ms', 'ms for the slowest Kafka login'),
+    ],
+  },
 ];

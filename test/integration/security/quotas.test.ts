@@ -222,3 +222,13 @@ test("a node's default quotas skip super users, keep the fast path, and give str
   security.apply([{ table: 'quotas', key: quotaKey({ user: 'ann' }), value: '{"request_percentage":400}' }]);
   expect(limitsOf('ann', '192.0.2.1').meter?.throttle()).toBeUndefined();
 });
+
+test('a visitor uses spare time while there is some, and keeps its own when another has taken that', () => {
+  const { connect } = newNode({});
+  const [greedy, honest] = ['bob', 'eve'].map((subject) => connect('ann', subject).quota.meter);
+  greedy?.chargeTime(2500);
+  expect(greedy?.throttle()).toBeUndefined();
+  greedy?.chargeTime(20);
+  honest?.chargeTime(9);
+  expect([greedy?.throttle()?.quota, honest?.throttle()]).toEqual(['request_percentage', undefined]);
+});

@@ -6,6 +6,7 @@ import { ReadScheduler } from '../../../ts/gateway/subscriptions/read-scheduler.
 import { ManualClock } from '../../support/gateway/memory-cluster.js';
 
 class Pipe implements SocketWriter {
+  visitor: string | undefined;
   buffered = 0;
   isStalled = false;
   readonly canSendFile = false;
@@ -243,4 +244,21 @@ test('schedules reads round-robin across connections and across the readers of o
   expect(order.slice(0, 5).filter((name) => name.startsWith('a'))).toEqual([
     ...new Set(order.slice(0, 5).filter((name) => name.startsWith('a'))),
   ]);
+});
+
+test('before the budget is full, closes the visitor that holds the most, and no user', () => {
+  const { clock, sendBudget, pipe } = harness(2_000_000);
+  const held = [
+    [undefined, 800_000],
+    ['ann', 300_000],
+    ['bob', 250_000],
+    ['bob', 250_000],
+  ] as const;
+  const pipes = held.map(([visitor, size]) => {
+    const each = Object.assign(pipe(), { visitor, isStalled: true });
+    sendBudget.send(each.flow, frameOf(new Uint8Array(size)));
+    return each;
+  });
+  clock.advance(100);
+  expect(pipes.map(({ isTerminated }) => isTerminated)).toEqual([false, false, true, true]);
 });

@@ -119,3 +119,11 @@ test('for any event sequence, has at most one transport, always has a next tick,
   });
   fc.assert(property, { numRuns: 500 });
 });
+
+test('a visitor of a crowded node pings less often, reconnects at a random time, and waits longer for the next node', () => {
+  const paced = { ...settings, urls: ['a', 'b'], paceMs: 9000 };
+  const open = decide({ name: 'handshaking', attempt: 0, until: 1 }, welcomed[1], 0, paced, half).phase;
+  const waiting = decide(open, lost[1], 2000, paced, half).phase;
+  const dialing = decide(waiting, { type: 'tick' }, 3500, paced, half).phase;
+  expect([open, waiting, dialing].map(tickAt)).toEqual([9000, 3500, 12_500]);
+});
