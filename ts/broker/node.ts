@@ -198,7 +198,7 @@ export class Node {
       connectionLimiter,
       setLogLevel: (level) => this.#health.setLogLevel(level),
     });
-    const settings = nodeSettings(config);
+    const settings = nodeSettings(config, memoryOf(config));
     const nodeId = config['node-id'];
     this.#nodeId = nodeId;
     const facts = { nodeId, autoCreateTopics: config['auto.create.topics.enable'], groupSettings: groupConfigSettingsOf(config) };

@@ -63,7 +63,9 @@ test("the console shows another node's settings with their sources, and sets and
   await submit('700');
   await row('connections-max').filter({ hasText: '700set for this node' }).getByRole('button').click();
   await submit('');
-  await row('connections-max').filter({ hasText: '10000default' }).waitFor();
+  await row('connections-max')
+    .filter({ hasText: /\d{5}default/ })
+    .waitFor();
   expect(problems).toEqual([]);
   await page.close();
 });

@@ -41,13 +41,17 @@ test('the command sets a value for all nodes and for one, and deleting each rest
   await alter('--node 1 --config connections-max=1 --dry-run');
   expect(await valuesOf('connections-max')).toEqual(['cluster 400', 'node 300', 'cluster 400']);
   expect(await out(['cluster', 'settings', '--node', '2'])).toMatch(
-    /^connections-max +300 +node +one node or all +400 \(cluster\), 500 \(static\), 10000 \(default\)$/m,
+    /^connections-max +300 +node +one node or all +400 \(cluster\), 500 \(static\), \d{5,} \(default\)$/m,
   );
   expect(await (await fetch(`${cluster.node(2).url}/metrics`)).text()).toMatch(/^millrace_dynamic_settings 1$/m);
   await alter('--node 2 --delete-config connections-max');
   expect(await valuesOf('connections-max')).toEqual(['cluster 400', 'cluster 400', 'cluster 400']);
   await alter('--delete-config connections-max');
-  expect(await valuesOf('connections-max')).toEqual(['default 10000', 'static 500', 'default 10000']);
+  expect(await valuesOf('connections-max')).toEqual([
+    expect.stringMatching(/^default \d{5,}$/),
+    'static 500',
+    expect.stringMatching(/^default \d{5,}$/),
+  ]);
   expect((await run(['cluster', 'alter', '--config', 'shards=4'])).stderr).toContain('restart the node');
 });
 

@@ -11,7 +11,7 @@ import { KafkaSocket } from '../../support/kafka/socket.js';
 import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';
 import { getFrom, socketFrom, tlsFrom, upgradeHeaders } from '../../support/security/from-address.js';
 import { adminOf, initSecure } from '../../support/security/init.js';
-import { authorization } from '../../support/security/web-clients.js';
+import { authorization, errorNamesIn, logIn } from '../../support/security/web-clients.js';
 
 removeDirectoriesAfterwards();
 afterAll(killAll);
@@ -37,10 +37,11 @@ beforeAll(async () => {
 
 const tokenOf = async (subject: string) => (await backend.admin.issueToken({ subject, readTopics: ['news'] })).token;
 
-async function visit(subject: string): Promise<void> {
-  const options = { auth: { token: await tokenOf(subject) }, ssl: { ca: adminOf(directory).ca } } as const;
-  const client = await connect(node.url, options);
+/** Logs a visitor in, and returns its errors. */
+async function visit(localAddress: string): Promise<readonly string[]> {
+  const client = await logIn(node.url, { token: await tokenOf(localAddress) }, { ca: adminOf(directory).ca, localAddress });
   onTestFinished(() => client.close());
+  return client.closed === undefined ? [] : ['closed', ...errorNamesIn(client.messages)];
 }
 
 async function evictedCount(): Promise<number> {
@@ -73,16 +74,14 @@ test.each(Object.entries(floods))('%s replace each other, and lock out no client
   for (let index = 0; index < count; index++) await open(`127.0.8.${1 + (index % 20)}`).catch(() => undefined);
   await expectUsersToConnect(slowClient);
   await expectUsersToConnect(await tlsFrom(honest, node.kafka));
-  await visit('ann');
+  expect(await visit(honest)).toEqual([]);
   expect(await evictedCount()).toBeGreaterThan(before);
   await expect.poll(() => node.log.join('\n')).toContain('to make room');
 });
 
 test('visitors leave a reserve for Kafka clients and backends', async () => {
-  const fill = async () => {
-    for (let index = 0; index < clientsMax; index++) await visit(`visitor-${index}`);
-  };
-  await expect(fill()).rejects.toThrow('connections-max');
+  for (let index = 1; index < clientsMax; index++) await visit(`127.0.6.${index}`);
+  expect(await visit(honest)).toEqual(['closed', 'overloaded']);
   const second = await connectAsAdmin();
   onTestFinished(() => second.close());
   const kafka = new KafkaSocket(await tlsFrom(honest, node.kafka));

@@ -47,3 +47,10 @@ test('sends info lines at the default level, with a lower rate limit', () => {
   for (let n = 0; n < 30; n++) log.info({ n }, 'closed');
   expect(lines.map(({ level, fields }) => [level, fields['n']])).toEqual(Array.from({ length: 20 }, (_, n) => ['info', n]));
 });
+
+test('a flood of one event does not hide another, whose repeats with a onceKey are skipped', () => {
+  const { log, lines } = setUp();
+  for (let index = 0; index < 100; index++) log.info({}, 'login failed');
+  for (let index = 0; index < 100; index++) log.info({}, 'evicted', 'pool');
+  expect(lines.slice(19).map(({ text }) => text)).toEqual(['login failed', 'evicted']);
+});

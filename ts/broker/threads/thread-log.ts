@@ -18,6 +18,8 @@ export class ThreadLog implements DebugLog {
   readonly #send: (line: LogLine) => void;
   #level: LogLevel = 'info';
   #second = 0;
+  /** The lines with a `onceKey` that were sent in this second. Their repeats do not count against the limit. */
+  readonly #sentOnce = new Map<string, string>();
   readonly #counts = { debug: 0, info: 0, error: 0 };
   /** The texts of this second. The first line of each may exceed the limit, so that a flood of one event does not hide others. */
   readonly #texts = new Set<string>();
@@ -47,15 +49,19 @@ export class ThreadLog implements DebugLog {
     if (!isLevelEnabled(this.#level, level)) return;
     const second = Math.floor(this.#clock.monotonicMs() / 1000);
     if (second !== this.#second) this.#startSecond(second);
+    if (onceKey !== undefined && this.#sentOnce.get(onceKey) === text) return;
     const isFirst = !this.#texts.has(text) && this.#texts.size < linesMax.info;
     if (isFirst) this.#texts.add(text);
     const isExtra = isFirst && this.#counts[level] >= linesMax[level];
-    if (isExtra || ++this.#counts[level] <= linesMax[level]) this.#send({ level, fields, text, onceKey });
+    if (!isExtra && ++this.#counts[level] > linesMax[level]) return;
+    if (onceKey !== undefined) this.#sentOnce.set(onceKey, text);
+    this.#send({ level, fields, text, onceKey });
   }
 
   #startSecond(second: number): void {
     this.#second = second;
     this.#texts.clear();
+    this.#sentOnce.clear();
     for (const level of ['debug', 'info', 'error'] as const) {
       const omitted = this.#counts[level] - linesMax[level];
       this.#counts[level] = 0;

@@ -85,6 +85,7 @@ test('a dynamic config lists the value of every source, in order of precedence, 
       'node 101',
       'cluster 100',
       'static 50',
+      'default 10000',
     ]);
   }
 });

@@ -8,6 +8,7 @@ import { automaticReplicationFactor } from '../cluster.js';
 import type { ClusterView, NodeSetting } from '../ports.js';
 import { type BrokerConfig, type BrokerSettingName, brokerSettings, type SettingRow, type Voter } from './broker-config.js';
 import { defaultBrokerConfig } from './broker-config-reader.js';
+import { defaultConnectionsMax } from './connection-config.js';
 import { formatListener } from './listeners.js';
 import type { LogLevel } from './log-level.js';
 import { allNodes, dynamicConfigs, nodeConfigNameOf, nodeConfigNames } from './node-configs.js';
@@ -76,8 +77,8 @@ const typeOfKind = {
   directories: 'string',
 } as const;
 
-/** Lists all settings under their Millrace names and their Kafka aliases, sorted by name. */
-export function nodeSettings(config: BrokerConfig): readonly NodeSetting[] {
+/** Lists all settings under their Millrace names and their Kafka aliases, sorted by name. `memory` is the node's, in bytes. */
+export function nodeSettings(config: BrokerConfig, memory = 0): readonly NodeSetting[] {
   const defaults = defaultBrokerConfig();
   const own = Object.entries<SettingRow>(brokerSettings).flatMap(([key, row]): readonly NodeSetting[] => {
     const name = key as BrokerSettingName;
@@ -87,7 +88,8 @@ export function nodeSettings(config: BrokerConfig): readonly NodeSetting[] {
     const setting = (shownName: string, textIn: (from: BrokerConfig) => string | undefined): NodeSetting => ({
       name: shownName,
       given: textIn(config) === textIn(defaults) ? undefined : textIn(config),
-      builtIn: textIn(defaults) ?? noLimit ?? unsetValues[name],
+      builtIn:
+        name === 'connections-max' ? String(defaultConnectionsMax(memory)) : (textIn(defaults) ?? noLimit ?? unsetValues[name]),
       type: typeOfKind[row.kind],
       documentation: row.help,
       ...(shownName !== name && { aliasOf: name }),
