@@ -4,19 +4,20 @@
 //! The number of these pending logins is limited too (`ConnectionLimiter::pending_max`). A new connection is always accepted,
 //! because in the kernel's backlog an attacker's connections would delay all others. It replaces the oldest connection of the
 //! address that has the most. If that were the whole rule, a storm of honest clients could replace each one before it has logged in.
-//! So up to half of the pool is passed over for `GRACE_MS`, in favour of newer connections of the same address.
+//! So half of an address's places stay with its first connections for `GRACE_MS`, and only the other half go to its newest.
 //!
 //! A connection keeps its receive buffer while the buffer has undelivered bytes, so a few hundred connections that each send one
 //! byte would take the whole pool from authenticated clients. Those that have not logged in may keep a quarter of it. Beyond
 //! that, the oldest such connection of the address that has the most is closed. A connection that has not sent its HTTP request
 //! head counts among them even if its listener requires no login.
 
-use super::connection_limiter::ConnectionLimiter;
+use super::connection_limiter::{prefix_of, ConnectionLimiter};
 use super::connections::{Connection, Connections};
 use super::event::ConnectionNumber;
 use super::fair_order::fair_order;
 use super::pool::Pool;
 use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::net::IpAddr;
 
 /// Bounds the time that scanning the holders takes, however large the pool is.
 const HOLDERS_MAX: usize = 256;
@@ -53,14 +54,29 @@ impl PendingLogins {
         if self.entries.len() <= count_max {
             return Vec::new();
         }
-        let entries: Vec<_> = self.entries.values().collect();
-        let (old, young) = entries.split_at(entries.partition_point(|(_, since_ms)| since_ms + GRACE_MS <= now_ms));
-        let (spared, newest) = young.split_at(young.len().min(count_max) / 2);
-        // The two alternate, so that an address with only a few places still has one for its newest connection.
-        let young = newest.iter().rev().enumerate().flat_map(|(index, entry)| [Some(entry), spared.get(index)]).flatten();
-        let best_first = young.chain(old.iter().rev()).filter_map(|(number, _)| connections.get(*number));
+        let old_count = self.entries.values().take_while(|(_, since_ms)| since_ms + GRACE_MS <= now_ms).count();
+        let all: Vec<_> = self.entries.values().map(|(number, _)| connections.get(*number).expect("it is open")).collect();
+        let (old, young) = all.split_at(old_count);
+        let mut by_address: HashMap<IpAddr, Vec<usize>> = HashMap::new();
+        for (index, connection) in young.iter().enumerate() {
+            by_address.entry(prefix_of(connection.client, 64)).or_default().push(index);
+        }
+        // The second rank applies the same rule to a storm in which every address has one connection.
+        let mut ranked = Vec::new();
+        for own in by_address.values() {
+            ranked.extend(
+                own.iter().enumerate().map(|(at, &index)| (ends_first(at, own.len()), ends_first(index, young.len()), index)),
+            );
+        }
+        ranked.sort_unstable();
+        let best_first = ranked.iter().map(|(_, _, index)| young[*index]).chain(old.iter().rev().copied());
         fair_order(best_first, limiter).0.split_off(count_max - count_max / 32)
     }
+}
+
+/// The rank of an index in the order: last, first, second to last, second, and so on.
+fn ends_first(index: usize, count: usize) -> usize {
+    (2 * (count - 1 - index)).min(2 * index + 1)
 }
 
 #[derive(Default)]

@@ -144,3 +144,13 @@ fn an_address_with_clients_keeps_more_pending_logins_than_unknown_addresses() {
     }
     assert!(office.iter().all(|number| harness.net.peer(*number).is_some()));
 }
+
+#[test]
+fn a_storm_keeps_its_first_connections_in_a_pool_that_others_have_filled() {
+    let mut harness = with_small_pool();
+    for _ in 0..16 {
+        pending_from(&mut harness, "10.0.0.1");
+    }
+    let storm: Vec<_> = (0..100).map(|_| harness.connected().1).collect();
+    assert!(storm[..4].iter().all(|number| harness.net.peer(*number).is_some()));
+}
