@@ -223,15 +223,25 @@ type FoundRecords<T> = Result<readonly T[], { readonly message: string }>;
 /** A record that breaks a rule of its topic or of the client's token. */
 export interface InvalidRecord {
   readonly index: number;
-  readonly violation: 'missing-key' | 'timestamp' | 'key-not-allowed' | 'too-large';
+  readonly violation: 'missing-key' | 'timestamp';
   readonly timestamp: number;
-  /** The start of a key that is not allowed, with one character per byte. Absent if the key is null. */
-  readonly key?: string;
 }
 
-/** What a key-limited token may write to one topic. */
-export interface KeyLimit extends KeySet {
+/** What a visitor may write to one topic. Without `keys`, any key is allowed. */
+export interface VisitorRules extends Partial<KeySet> {
+  readonly batchSizeMax: number;
   readonly recordSizeMax: number;
+  readonly headersMax: number;
+}
+
+/** Why a visitor's batch is not stored. */
+export interface VisitorRefusal {
+  readonly reason: 'compressed' | 'corrupt' | 'malformed' | 'too-large' | 'key' | 'headers' | 'partition';
+  readonly detail?: string;
+  /** The record that breaks a rule, if it is not the batch as a whole. */
+  readonly index?: number;
+  /** The start of that record's key, with one character per byte. Absent if the key is null. */
+  readonly key?: string;
 }
 
 /** Operations that decode the records of a whole batch. */
@@ -243,8 +253,14 @@ export interface RecordProcessor {
   scanCost(batch: Uint8Array, sizeMax: number, elementsMax: number): number | undefined;
   /** Returns the header's largest timestamp if that is too far ahead, and otherwise whether `findInvalid` must follow. */
   checkHeader(batch: Uint8Array, rules: ProduceRules, nowMs: number): number | boolean;
-  /** Lists the first record that the limit does not allow, if there is one. */
-  findForbidden(batch: Uint8Array, limit: KeyLimit): FoundRecords<InvalidRecord>;
+  /** Returns the batch to store in place of a visitor's. All of its records have the timestamp `nowMs`. */
+  rebuildForVisitor(
+    batch: Uint8Array,
+    rules: VisitorRules,
+    partition: number,
+    partitionsCount: number,
+    nowMs: number,
+  ): Result<Uint8Array, VisitorRefusal>;
   /** Lists the records that break a rule. This search and the next two stop once they have more than `countMax` results. */
   findInvalid(batch: Uint8Array, rules: ProduceRules, nowMs: number, countMax: number): FoundRecords<InvalidRecord>;
   /** Lists the first use of each schema ID, skipping null keys and values. */

@@ -1,4 +1,4 @@
-import { ok, type Result } from '@millrace/common/result';
+import { failed, ok, type Result } from '@millrace/common/result';
 import type { RecordProcessor } from '../model/ports.js';
 import { type Failure, resultOf } from './failure.js';
 import { loadAddon } from './load.js';
@@ -14,7 +14,10 @@ export const recordWork: RecordProcessor = {
     return cost < 0 ? undefined : cost;
   },
   checkHeader: (batch, rules, nowMs) => loadAddon().checkBatchHeader(batch, rules, nowMs),
-  findForbidden: (batch, limit) => resultOf(loadAddon().findForbiddenRecord(batch, limit)),
+  rebuildForVisitor: (...args) => {
+    const result = loadAddon().rebuildVisitorBatch(...args);
+    return 'reason' in result ? failed(result) : ok(result);
+  },
   findInvalid: (batch, rules, nowMs, countMax) => resultOf(loadAddon().findInvalidRecords(batch, rules, nowMs, countMax)),
   findSchemaUses: (batch, { ofKeys, ofValues }, countMax) =>
     resultOf(loadAddon().findSchemaUses(batch, ofKeys, ofValues, countMax)),

@@ -8,9 +8,9 @@ import type {
   BindingWakeup,
   CursorSettings,
   FastPathCounters,
-  KeyLimit,
   SessionFetch,
   TopicPolicy,
+  VisitorRules,
 } from './generated/addon.js';
 import { wakeupOrThrow } from './wakeup.js';
 
@@ -113,9 +113,14 @@ export class FastPath {
     this.#native.grant(protocol === 'websocket', number, access === 'write', topicIds);
   }
 
-  /** Allows writes within the limit: without a producer ID, with this one, or with one from an earlier call. */
-  grantKeys({ protocol, number }: FastPathConnection, topicId: string, limit: KeyLimit, producerId: number | undefined): void {
-    this.#native.grantKeys(protocol === 'websocket', number, topicId, limit, producerId);
+  /** Allows writes within the rules: without a producer ID, with this one, or with one from an earlier call. */
+  grantVisitor(
+    { protocol, number }: FastPathConnection,
+    topicId: string,
+    rules: VisitorRules,
+    producerId: number | undefined,
+  ): void {
+    this.#native.grantVisitor(protocol === 'websocket', number, topicId, rules, producerId);
   }
 
   /** The next tick of the Kafka sockets ends the connection's fetches, without records. */

@@ -3,15 +3,16 @@
 use super::failure::{BindingFailure, FailureCode};
 use super::guarded;
 use super::shared_memory::SharedMemory;
-use crate::protocol::records::batch::BatchHeader;
+use crate::protocol::records::batch::{BatchError, BatchHeader};
 use crate::protocol::records::compression::{decompress, Compression, Decompressor};
 use crate::protocol::records::decode::{split_payload, RecordError};
 use crate::protocol::records::key_set::{KeySet, KEY_SIZE_MAX};
 use crate::protocol::records::prefilter::Prefilter;
 use crate::protocol::records::recompress::recompress;
-use crate::protocol::records::rules::{KeyLimit, TopicRules, Violation};
+use crate::protocol::records::rules::{TopicRules, Violation};
 use crate::protocol::records::scan::{RecordScanner, RecordSummary, DECOMPRESSED_SIZE_MAX};
 use crate::protocol::records::schema_ids::{records_with_ids, schema_uses, SchemaId, SchemaUse};
+use crate::protocol::records::visitor::{Placement, Refusal, VisitorRules};
 use napi::bindgen_prelude::{AsyncTask, Either, Uint8Array};
 use napi::{Env, Task};
 use napi_derive::napi;
@@ -125,15 +126,57 @@ pub fn scan_cost(batch: &[u8], size_max: u32, elements_max: u32) -> f64 {
     })
 }
 
-/// A record that breaks a rule of its topic or of the client's token.
+/// A record that breaks a rule of its topic.
 #[napi(object)]
 pub struct InvalidRecord {
     pub index: i32,
-    #[napi(ts_type = "'missing-key' | 'timestamp' | 'key-not-allowed' | 'too-large'")]
+    #[napi(ts_type = "'missing-key' | 'timestamp'")]
     pub violation: String,
     pub timestamp: i64,
-    /// The start of a key that is not allowed, with one character per byte. Absent if the key is null.
+}
+
+/// Why a visitor's batch is not stored.
+#[napi(object, js_name = "VisitorRefusal")]
+#[derive(Default)]
+pub struct BindingRefusal {
+    #[napi(ts_type = "'compressed' | 'corrupt' | 'malformed' | 'too-large' | 'key' | 'headers' | 'partition'")]
+    pub reason: String,
+    /// What is wrong with a corrupt or malformed batch.
+    pub detail: Option<String>,
+    /// The record that breaks a rule, if it is not the batch as a whole.
+    pub index: Option<i32>,
+    /// The start of that record's key, with one character per byte. Absent if the key is null.
     pub key: Option<String>,
+}
+
+impl From<Refusal> for BindingRefusal {
+    fn from(refusal: Refusal) -> Self {
+        let reason = match &refusal {
+            Refusal::Compressed => "compressed",
+            Refusal::Unreadable(RecordError::Batch(BatchError::TooLarge { .. })) => "too-large",
+            Refusal::Unreadable(RecordError::Batch(BatchError::CorruptBatch { .. })) => "corrupt",
+            Refusal::Unreadable(_) => "malformed",
+            Refusal::Record { violation, .. } => name_of(*violation),
+        };
+        let plain = Self { reason: reason.to_owned(), ..Self::default() };
+        let text = |key: Vec<u8>| key.into_iter().take(KEY_SIZE_MAX).map(char::from).collect();
+        match refusal {
+            Refusal::Compressed => plain,
+            Refusal::Unreadable(error) => Self { detail: Some(error.to_string()), ..plain },
+            Refusal::Record { index, key, .. } => Self { index: Some(index), key: key.map(text), ..plain },
+        }
+    }
+}
+
+fn name_of(violation: Violation) -> &'static str {
+    match violation {
+        Violation::MissingKey => "missing-key",
+        Violation::TimestampOutOfRange => "timestamp",
+        Violation::KeyNotAllowed => "key",
+        Violation::RecordTooLarge => "too-large",
+        Violation::InvalidHeaders => "headers",
+        Violation::WrongPartition => "partition",
+    }
 }
 
 /// Infinity means no limit.
@@ -155,17 +198,24 @@ impl From<BindingTopicRules> for TopicRules {
     }
 }
 
-/// The keys and prefixes have one character per byte.
-#[napi(object, js_name = "KeyLimit")]
-pub struct BindingKeyLimit {
-    pub keys: Vec<String>,
-    pub prefixes: Vec<String>,
+/// The keys and prefixes have one character per byte. Without `keys`, any key is allowed.
+#[napi(object, js_name = "VisitorRules")]
+pub struct BindingVisitorRules {
+    pub keys: Option<Vec<String>>,
+    pub prefixes: Option<Vec<String>>,
+    pub batch_size_max: f64,
     pub record_size_max: u32,
+    pub headers_max: u32,
 }
 
-impl From<BindingKeyLimit> for KeyLimit {
-    fn from(BindingKeyLimit { keys, prefixes, record_size_max }: BindingKeyLimit) -> Self {
-        Self { keys: KeySet::new(latin1(&keys), latin1(&prefixes)), record_size_max: record_size_max as usize }
+impl From<BindingVisitorRules> for VisitorRules {
+    fn from(rules: BindingVisitorRules) -> Self {
+        Self {
+            keys: rules.keys.map(|keys| KeySet::new(latin1(&keys), latin1(&rules.prefixes.unwrap_or_default()))),
+            batch_size_max: rules.batch_size_max as u32,
+            record_size_max: rules.record_size_max as usize,
+            headers_max: rules.headers_max as usize,
+        }
     }
 }
 
@@ -194,38 +244,33 @@ pub fn find_invalid_records(
     count_max: u32,
 ) -> Either<Vec<InvalidRecord>, BindingFailure> {
     let rules = TopicRules::from(rules);
-    guarded(|| find_violations(batch, count_max as usize, |record, _| rules.check(record, now_ms)))
-}
-
-/// Lists the first record that the limit does not allow, if there is one.
-#[napi]
-pub fn find_forbidden_record(batch: &[u8], limit: BindingKeyLimit) -> Either<Vec<InvalidRecord>, BindingFailure> {
-    let limit = KeyLimit::from(limit);
-    guarded(|| find_violations(batch, 0, |record, key| limit.check(record, key)))
-}
-
-fn find_violations(
-    batch: &[u8],
-    count_max: usize,
-    check: impl Fn(&RecordSummary, &[u8]) -> Option<Violation>,
-) -> Either<Vec<InvalidRecord>, BindingFailure> {
-    let mut invalid = Vec::new();
-    let collect_until_full = |record: &RecordSummary, key: &[u8]| {
-        let text = || key.iter().take(KEY_SIZE_MAX).copied().map(char::from).collect();
-        let (violation, key) = match check(record, key) {
-            None => return false,
-            Some(Violation::MissingKey) => ("missing-key", None),
-            Some(Violation::TimestampOutOfRange) => ("timestamp", None),
-            Some(Violation::KeyNotAllowed) => ("key-not-allowed", record.has_key.then(text)),
-            Some(Violation::RecordTooLarge) => ("too-large", None),
+    guarded(|| {
+        let mut invalid = Vec::new();
+        let collect_until_full = |record: &RecordSummary| {
+            let Some(violation) = rules.check(record, now_ms).map(name_of) else { return false };
+            invalid.push(InvalidRecord { index: record.index, violation: violation.to_owned(), timestamp: record.timestamp });
+            invalid.len() > count_max as usize
         };
-        invalid.push(InvalidRecord { index: record.index, violation: violation.to_owned(), timestamp: record.timestamp, key });
-        invalid.len() > count_max
-    };
-    match RecordScanner::new(batch, DECOMPRESSED_SIZE_MAX).and_then(|mut scanner| scanner.find_with_key(collect_until_full)) {
-        Ok(_) => Either::A(invalid),
-        Err(error) => Either::B(unreadable(error)),
-    }
+        match RecordScanner::new(batch, DECOMPRESSED_SIZE_MAX).and_then(|mut scanner| scanner.find(collect_until_full)) {
+            Ok(_) => Either::A(invalid),
+            Err(error) => Either::B(unreadable(error)),
+        }
+    })
+}
+
+/// Returns the batch to store in place of a visitor's.
+#[napi]
+pub fn rebuild_visitor_batch(
+    batch: &[u8],
+    rules: BindingVisitorRules,
+    partition: u32,
+    partitions_count: u32,
+    now_ms: i64,
+) -> Either<Uint8Array, BindingRefusal> {
+    guarded(|| match VisitorRules::from(rules).rebuild(batch, Placement { partition, partitions_count }, now_ms) {
+        Ok(rebuilt) => Either::A(rebuilt.into()),
+        Err(refusal) => Either::B(refusal.into()),
+    })
 }
 
 /// A record whose key, or value, has a schema ID.

@@ -9,7 +9,7 @@
 //! None of this runs while JavaScript is inside a call into the network layer or the store.
 
 use super::clocks::Clocks;
-use super::codec::{BindingKeyLimit, BindingTopicRules};
+use super::codec::{BindingTopicRules, BindingVisitorRules};
 use super::event_abi::{exact, index_of, rejection, REJECTION_CODES};
 use super::forwarding::{BindingAppended, BindingWindow};
 use super::guarded;
@@ -217,6 +217,7 @@ pub struct BindingTopicPolicy {
 #[napi(object, js_name = "ProducePolicy")]
 pub struct BindingProducePolicy {
     pub batch_size_max: f64,
+    pub partitions_count: u32,
     pub rules: BindingTopicRules,
     pub is_log_append_time: bool,
     pub is_replicated: bool,
@@ -413,20 +414,20 @@ impl BindingFastPath {
         });
     }
 
-    /// Lets a connection write records within the limit, and adds the producer ID to those that it may use for the topic.
+    /// Lets a visitor write records within the rules, and adds the producer ID to those that it may use for the topic.
     #[napi]
-    pub fn grant_keys(
+    pub fn grant_visitor(
         &mut self,
         is_web_socket: bool,
         connection: f64,
         topic: String,
-        limit: BindingKeyLimit,
+        rules: BindingVisitorRules,
         producer_id: Option<i64>,
     ) {
         guarded(|| {
             let Some(topic) = TopicId::from_hex(&topic) else { return };
             let mut fast_path = self.driver.fast_path.borrow_mut();
-            fast_path.grant_keys(protocol_of(is_web_socket), connection as u64, topic, limit.into(), producer_id);
+            fast_path.grant_visitor(protocol_of(is_web_socket), connection as u64, topic, rules.into(), producer_id);
         });
     }
 
@@ -617,6 +618,7 @@ fn link_to(rings: &[SharedMemory], own: usize, doorbell: u32) -> Result<Link, St
 fn policy_of(id: TopicId, policy: BindingTopicPolicy) -> TopicPolicy {
     let produce = policy.produce.map(|produce| ProducePolicy {
         batch_size_max: produce.batch_size_max as usize,
+        partitions_count: produce.partitions_count,
         rules: produce.rules.into(),
         is_log_append_time: produce.is_log_append_time,
         is_replicated: produce.is_replicated,

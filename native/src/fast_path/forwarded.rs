@@ -223,5 +223,12 @@ fn entry_for(env: &Environment, Append { partition, leader_epoch, batch, .. }: &
     let policy = env.routing.topic(&[], &TopicName::Id(partition.topic.0))?;
     let route = policy.partition(i32::try_from(partition.index).ok()?)?;
     let is_served = route.leader_epoch == *leader_epoch && env.routing.accepts_writes && !env.is_stopping;
-    entry_of(is_served.then_some(route)?.into(), policy.produce?, &Grant::WholeTopic, Masked::unmasked(batch), env.now)
+    entry_of(
+        is_served.then_some(route)?.into(),
+        partition.index,
+        policy.produce?,
+        &Grant::WholeTopic,
+        Masked::unmasked(batch),
+        env.now,
+    )
 }

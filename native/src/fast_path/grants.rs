@@ -12,7 +12,8 @@
 //! ts/gateway/websocket/connection.ts).
 
 use crate::net::{ConnectionNumber, NetEvent};
-use crate::protocol::records::rules::KeyLimit;
+use crate::protocol::records::key_set::KeySet;
+use crate::protocol::records::visitor::VisitorRules;
 use crate::storage::types::TopicId;
 use rustc_hash::FxHashMap;
 use std::rc::Rc;
@@ -21,9 +22,9 @@ use std::rc::Rc;
 const PER_CONNECTION_MAX: usize = 8192;
 /// Beyond this many grants in one table, which take about 10 MiB, further ones are not stored.
 const TOTAL_MAX: usize = 1 << 18;
-/// A key-limited grant counts as one more grant for each so many bytes of its memory.
+/// A visitor's grant counts as one more grant for each so many bytes of its memory.
 const GRANT_SIZE: usize = 40;
-/// A key-limited grant keeps this many of the latest producer IDs.
+/// A visitor's grant keeps this many of the latest producer IDs.
 const PRODUCERS_MAX: usize = 8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -42,12 +43,12 @@ pub enum Protocol {
 #[derive(Clone)]
 pub enum Grant {
     WholeTopic,
-    Keys(Rc<KeyGrant>),
+    Visitor(Rc<VisitorGrant>),
 }
 
-/// The write access of a key-limited token.
-pub struct KeyGrant {
-    pub limit: KeyLimit,
+/// The write access of a visitor.
+pub struct VisitorGrant {
+    pub rules: VisitorRules,
     /// The producer IDs that TypeScript has verified as the token's own. With any other, a batch could fence another client.
     pub producer_ids: Vec<i64>,
 }
@@ -57,8 +58,9 @@ impl Grant {
     fn weight(&self) -> usize {
         match self {
             Self::WholeTopic => 1,
-            Self::Keys(grant) => {
-                1 + (size_of::<(KeyGrant, [i64; PRODUCERS_MAX])>() + grant.limit.keys.memory_size()) / GRANT_SIZE
+            Self::Visitor(grant) => {
+                let keys_size = grant.rules.keys.as_ref().map_or(0, KeySet::memory_size);
+                1 + (size_of::<(VisitorGrant, [i64; PRODUCERS_MAX])>() + keys_size) / GRANT_SIZE
             }
         }
     }
@@ -125,21 +127,21 @@ impl Grants {
         self.replace(connection, (topic, access), Grant::WholeTopic);
     }
 
-    /// Allows writes within the limit: without a producer ID, with this one, or with one from an earlier call.
-    pub(super) fn insert_keys(
+    /// Allows writes within the rules: without a producer ID, with this one, or with one from an earlier call.
+    pub(super) fn insert_visitor(
         &mut self,
         connection: ConnectionNumber,
         topic: TopicId,
-        limit: KeyLimit,
+        rules: VisitorRules,
         producer_id: Option<i64>,
     ) {
         let earlier = match self.get(connection, topic, Access::Write) {
-            Some(Grant::Keys(grant)) => &grant.producer_ids[..],
+            Some(Grant::Visitor(grant)) => &grant.producer_ids[..],
             _ => &[],
         };
         let others = earlier.iter().copied().filter(|other| Some(*other) != producer_id);
         let producer_ids = producer_id.into_iter().chain(others).take(PRODUCERS_MAX).collect();
-        self.replace(connection, (topic, Access::Write), Grant::Keys(Rc::new(KeyGrant { limit, producer_ids })));
+        self.replace(connection, (topic, Access::Write), Grant::Visitor(Rc::new(VisitorGrant { rules, producer_ids })));
     }
 
     /// Ignores a connection that has closed, which TypeScript may not know yet.

@@ -424,7 +424,7 @@ impl Messages {
             };
             let grant = self.permissions.grants.get(connection, policy.id, Access::Write)?;
             let policy = policy.produce.filter(|policy| policy.is_synced || message.durability_min < DURABILITY_FSYNC)?;
-            entry_of(destination, policy, grant, bytes.slice(entry.batch.clone()), env.now)
+            entry_of(destination, entry.partition, policy, grant, bytes.slice(entry.batch.clone()), env.now)
         });
         let entries: Vec<Entry> = entries.collect::<Option<_>>()?;
         are_distinct(entries.iter().map(|entry| entry.destination)).then_some(entries)

@@ -64,7 +64,7 @@ pub use tails::PartitionKey;
 use crate::io::socket::Sockets;
 use crate::latency_histogram::LatencyHistogram;
 use crate::net::{ConnectionNumber, Net};
-use crate::protocol::records::rules::KeyLimit;
+use crate::protocol::records::visitor::VisitorRules;
 use crate::push::FeedId;
 use crate::replication::{ForwardedFrames, LinkEvent};
 use crate::storage::types::TopicId;
@@ -330,16 +330,16 @@ impl FastPath {
         self.permissions(protocol).grants.insert(connection, topic, access);
     }
 
-    /// See `Grants::insert_keys`.
-    pub fn grant_keys(
+    /// See `Grants::insert_visitor`.
+    pub fn grant_visitor(
         &mut self,
         protocol: Protocol,
         connection: ConnectionNumber,
         topic: TopicId,
-        limit: KeyLimit,
+        rules: VisitorRules,
         producer_id: Option<i64>,
     ) {
-        self.permissions(protocol).grants.insert_keys(connection, topic, limit, producer_id);
+        self.permissions(protocol).grants.insert_visitor(connection, topic, rules, producer_id);
     }
 
     /// Revokes one connection's grants. The next `FastPath::run` responds to its waiting Kafka fetches.

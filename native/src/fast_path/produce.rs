@@ -14,7 +14,10 @@ use super::tails::PartitionKey;
 use super::{Environment, FastPathSettings, Permissions};
 use crate::net::ConnectionNumber;
 use crate::protocol::kafka::{write_produce_response, ProducePartitionResult, ProduceRequest};
+use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::masked::Masked;
+use crate::protocol::records::rules::TopicRules;
+use crate::protocol::records::visitor::Placement;
 use crate::replication::frame::Append;
 use crate::ring::Claim;
 use crate::storage::log::partition::Ack;
@@ -65,6 +68,7 @@ impl From<PartitionRoute> for Destination {
 #[derive(Clone)]
 pub struct Entry {
     pub destination: Destination,
+    partition: u32,
     policy: ProducePolicy,
     grant: Grant,
     pub outcome: Option<Outcome>,
@@ -76,9 +80,23 @@ impl Entry {
         matches!(self.destination, Destination::Local(_))
     }
 
-    /// A leader on another node applies the topic's rules itself, but knows nothing of the client's token.
+    /// A leader on another node applies the topic's rules itself.
     fn must_read_records(&self) -> bool {
-        (self.is_local() && self.policy.rules.must_read_records()) || matches!(self.grant, Grant::Keys(_))
+        self.is_local() && self.policy.rules.must_read_records()
+    }
+
+    fn is_from_visitor(&self) -> bool {
+        matches!(self.grant, Grant::Visitor(_))
+    }
+
+    /// Returns the batch to store in place of a visitor's, or `None` if its grant does not cover the batch.
+    fn rebuild(&self, batch: &[u8], now: Now) -> Option<Vec<u8>> {
+        let Grant::Visitor(grant) = &self.grant else { return None };
+        BatchHeader::parse(batch)
+            .ok()
+            .filter(|header| !header.has_producer() || grant.producer_ids.contains(&header.producer_id))?;
+        let placement = Placement { partition: self.partition, partitions_count: self.policy.partitions_count };
+        grant.rules.rebuild(batch, placement, now.wall_ms).ok()
     }
 
     /// Records the batch's append result. Returns false if the batch had already timed out.
@@ -99,9 +117,9 @@ impl Entry {
         (outcome, self.log_start)
     }
 
-    /// The log append time to report, or -1 if the topic keeps the producer's timestamps.
+    /// The log append time to report, or -1 if the batch keeps the producer's timestamps.
     pub fn reported_timestamp(&self, ack: &Ack) -> i64 {
-        if self.policy.is_log_append_time {
+        if self.policy.is_log_append_time || self.is_from_visitor() {
             ack.timestamp
         } else {
             -1
@@ -138,8 +156,19 @@ impl Environment {
         is_pipelined: bool,
         mut register: impl FnMut(usize) -> u64,
     ) -> Option<()> {
+        // All grants of a connection are of one kind, so this has either every batch or none.
+        let rebuilt: Vec<Vec<u8>> = if entries.iter().any(Entry::is_from_visitor) {
+            batches
+                .clone()
+                .zip(entries)
+                .map(|(batch, entry)| entry.rebuild(&batch.to_bytes(), self.now))
+                .collect::<Option<_>>()?
+        } else {
+            Vec::new()
+        };
+        let batches = batches.enumerate().map(|(index, batch)| rebuilt.get(index).map_or(batch, |bytes| Masked::unmasked(bytes)));
         for (batch, entry) in batches.clone().zip(entries).filter(|(_, entry)| entry.must_read_records()) {
-            self.record_checks.accepts(&batch.to_bytes(), entry.policy.rules, &entry.grant, self.now.wall_ms).then_some(())?;
+            self.record_checks.accepts(&batch.to_bytes(), entry.policy.rules, self.now.wall_ms).then_some(())?;
         }
         let sizes = entries.iter().zip(batches.clone().map(Masked::size));
         self.fit_in_windows(sizes.clone()).then_some(())?;
@@ -151,7 +180,7 @@ impl Environment {
                     let may_wait = is_pipelined && entry.policy.is_synced && !entry.policy.is_replicated;
                     let wakeup = if may_wait { Wakeup::AfterJournalWrite } else { Wakeup::Now };
                     let flags = u32::from(acks == Acks::Leader) * FLAG_ACKS_LEADER
-                        + u32::from(entry.must_read_records()) * FLAG_VALID_RECORDS;
+                        + u32::from(entry.must_read_records() || entry.is_from_visitor()) * FLAG_VALID_RECORDS;
                     let (_, claim) = claims.next().expect("every local batch has a claim");
                     self.links.publish(key, claim, batch, flags, register(index), wakeup);
                     self.counters.copied_size += batch.size() as u64;
@@ -306,6 +335,7 @@ impl Produces {
                 let route = policy.partition(partition.index)?;
                 entries.push(entry_of(
                     route.into(),
+                    partition.index as u32,
                     policy.produce?,
                     grant,
                     Masked::unmasked(&frame[partition.records.clone()?]),
@@ -375,8 +405,19 @@ fn outline_size(frame: &[u8], request: &ProduceRequest) -> usize {
 }
 
 /// Returns `None` if the batch needs slow-path validation.
-pub(super) fn entry_of(destination: Destination, policy: ProducePolicy, grant: &Grant, batch: Masked, now: Now) -> Option<Entry> {
-    let entry = Entry { destination, policy, grant: grant.clone(), outcome: None, log_start: 0 };
+pub(super) fn entry_of(
+    destination: Destination,
+    partition: u32,
+    mut policy: ProducePolicy,
+    grant: &Grant,
+    batch: Masked,
+    now: Now,
+) -> Option<Entry> {
+    if matches!(grant, Grant::Visitor(_)) {
+        // The batch's timestamps will be replaced, so their limits do not apply.
+        policy.rules = TopicRules { needs_keys: policy.rules.needs_keys, ..TopicRules::NONE };
+    }
+    let entry = Entry { destination, partition, policy, grant: grant.clone(), outcome: None, log_start: 0 };
     policy.accepts(batch, now).then_some(entry)
 }
 

@@ -1,9 +1,8 @@
-//! Applies a topic's rules and a token's key limit to the records of a batch, on the thread that has received it.
+//! Applies a topic's rules to the records of a batch, on the thread that has received it.
 //!
 //! This decodes all records, so the store does not decode them again. A batch that breaks a rule goes to TypeScript, which
 //! words the error. So does one that is expensive to decompress, because TypeScript charges its time to the client.
 
-use super::grants::Grant;
 use crate::protocol::records::compression::{check_java_compatible, Compression};
 use crate::protocol::records::decode::split_payload;
 use crate::protocol::records::rules::TopicRules;
@@ -25,13 +24,8 @@ impl RecordChecks {
     }
 
     /// Whether all records are known to be well-formed and allowed. The store checks the header and the CRC.
-    pub fn accepts(&mut self, batch: &[u8], rules: TopicRules, grant: &Grant, now_ms: i64) -> bool {
-        let Ok((header, compression, payload)) = split_payload(batch) else { return false };
-        let limit = match grant {
-            Grant::WholeTopic => None,
-            Grant::Keys(grant) if header.has_producer() && !grant.producer_ids.contains(&header.producer_id) => return false,
-            Grant::Keys(grant) => Some(&grant.limit),
-        };
+    pub fn accepts(&mut self, batch: &[u8], rules: TopicRules, now_ms: i64) -> bool {
+        let Ok((_, compression, payload)) = split_payload(batch) else { return false };
         let scanner = match compression {
             Compression::None => RecordScanner::new(batch, 0),
             _ if self.cost >= COST_PER_RUN || batch.len() > INLINE_SIZE_MAX => return false,
@@ -39,8 +33,7 @@ impl RecordChecks {
             _ => RecordScanner::inline(batch, (batch.len() * FREE_RATIO).clamp(FREE_SIZE, INLINE_SIZE_MAX)),
         };
         let Ok(mut scanner) = scanner else { return false };
-        let invalid =
-            scanner.find_with_key(|record, key| rules.check(record, now_ms).or_else(|| limit?.check(record, key)).is_some());
+        let invalid = scanner.find(|record| rules.check(record, now_ms).is_some());
         if compression != Compression::None {
             self.cost += batch.len() + scanner.cost();
         }

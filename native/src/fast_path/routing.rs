@@ -25,6 +25,7 @@ pub struct TopicPolicy {
 #[derive(Clone, Copy, Debug)]
 pub struct ProducePolicy {
     pub batch_size_max: usize,
+    pub partitions_count: u32,
     pub rules: TopicRules,
     pub is_log_append_time: bool,
     /// Whether the topic has more than one replica, so that acks=all waits for other nodes.
@@ -151,6 +152,7 @@ mod tests {
         let policy = |after| ProducePolicy {
             batch_size_max,
             rules: TopicRules { timestamp_after_max_ms: after, ..TopicRules::NONE },
+            partitions_count: 1,
             is_log_append_time: false,
             is_replicated: false,
             is_synced: true,
@@ -170,6 +172,7 @@ mod tests {
         let policy = ProducePolicy {
             batch_size_max: usize::MAX,
             rules: TopicRules::NONE,
+            partitions_count: 1,
             is_log_append_time: false,
             is_replicated: false,
             is_synced: true,

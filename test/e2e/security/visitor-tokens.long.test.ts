@@ -121,15 +121,15 @@ test('a batch with another key is rejected over WebSocket, Kafka and REST, also 
   stampBatch(undercounted, crc32c);
   const rejected = [
     [batchOf(['ann/1', 'bob/1']), /^topic.authorization.failed$/i],
-    [batchOf(['ann/1', 'ann'], { gzip: true }), /^topic.authorization.failed$/i],
+    [batchOf(['ann/1', 'ann']), /^topic.authorization.failed$/i],
     [batchOf([null]), /^topic.authorization.failed$/i],
     [Buffer.concat([batchOf(['ann/1']), batchOf(['bob/1'])]), /^invalid.(batch|record)$/i],
     [undercounted, /^invalid.(batch|record)$/i],
-    [batchOf(['ann/1'], { gzip: true, size: 8 << 20 }), /too.large$/i],
+    [batchOf(['ann/1'], { gzip: true, size: 8 << 20 }), /^unsupported.compression/i],
   ] as const;
   for (const send of senders) {
     // The client has the fast path after the first of these.
-    for (const batch of [batchOf(['ann/1']), batchOf(['ann/1'], { gzip: true })]) expect(await send(batch)).toEqual([]);
+    for (const batch of [batchOf(['ann/1']), batchOf(['ann/1'])]) expect(await send(batch)).toEqual([]);
     for (const [batch, error] of rejected) expect(await send(batch)).toEqual([expect.stringMatching(error)]);
   }
   const post = (query: string, json: object) => rest(urlOf(2), auth, `POST /api/v1/topics/raw/records${query}`, json);

@@ -33,7 +33,7 @@ function produceResponses(append: Append, rejection?: Failure, partitionRoute = 
   const deadlines = new Deadlines(clock);
   const produce = newProduce({ routing, missing, node, deadlines, clock });
   const sequenceGuard = new ProducerSequenceGuard(clock, () => undefined);
-  const access = { isEnforced: false, check: () => undefined, writableKeys: () => undefined };
+  const access = { isEnforced: false, check: () => undefined, requester: { principal: {} } };
   const context = { operations: { produce, routing }, sequenceGuard, access } as unknown as RequestContext;
   const partitionData = [{ index: 0, records: new Uint8Array(61) }];
   const request = {

@@ -2,7 +2,6 @@ import { setImmediate } from 'node:timers/promises';
 import { filterLimits, type KeyList, matchAll, parseFilter } from '@millrace/protocol/record-filter';
 import { BatchWriter, stampBatch } from '@millrace/protocol/records/batch-writer';
 import { crc32c } from '@millrace/protocol/records/crc32c';
-import { BatchHeader } from '@millrace/protocol/records/header';
 import { actions } from '@millrace/protocol/security/actions';
 import { parseTokenLimits } from '@millrace/protocol/security/token-limits';
 import { decodeProtectedHeader } from 'jose';
@@ -10,7 +9,7 @@ import { expect, test, vi } from 'vitest';
 import { auditRecord } from '../../../ts/gateway/audit/audit-record.js';
 import { Access } from '../../../ts/gateway/authorization/access.js';
 import { AclAuthorizer } from '../../../ts/gateway/authorization/acl-authorizer.js';
-import { keyCheckOf } from '../../../ts/gateway/authorization/key-limited-writes.js';
+import { visitorCheckOf } from '../../../ts/gateway/authorization/visitor-writes.js';
 import { RequestScheduler, type SchedulerPorts, senderOf } from '../../../ts/gateway/requests/scheduler.js';
 import { defaultSettings } from '../../../ts/gateway/settings.js';
 import { noGrants } from '../../../ts/gateway/sockets/fast-path-grants.js';
@@ -207,15 +206,15 @@ test('a session ends even if the change that deferred its end fails with an exce
 });
 
 test("a key-limited token cannot write a record that is too large for the backend's tables", async () => {
-  const access = await accessWith({ writeTopics: [{ topic: 'carts', keys: ['ann'] }] });
+  const access = await accessWith({ writeTopics: [{ topic: 'carts', keys: ['ann'] }], limits: { maxBatchSize: 16 << 20 } });
   const check = (size: number) => {
     const writer = new BatchWriter();
     writer.append(0, Buffer.from('ann'), Buffer.alloc(size));
     const batch = writer.finish();
     stampBatch(batch, crc32c);
-    const header = BatchHeader.parse(batch);
-    const ports = { produce: { recordWork }, routing: { view: { topic: () => undefined } } };
-    return header.ok ? keyCheckOf(ports as never, access, 'carts', noGrants)?.(header.value, batch)?.error : expect.fail();
+    const ports = { produce: { recordWork, clock: { rawWallMs: Date.now } } };
+    const result = visitorCheckOf(ports as never, access, noGrants)?.(batch, { name: 'carts', partitions: [{}] } as never, 0);
+    return result?.ok ? undefined : result?.error.error;
   };
   expect([filterLimits.recordSizeMax - 20, filterLimits.recordSizeMax].map(check)).toEqual([undefined, 'batch-too-large']);
 });

@@ -118,7 +118,7 @@ test('does not read records for topics that need no validation', () => {
   const work = {
     checkHeader: recordWork.checkHeader,
     scanCost: mustNotBeCalled,
-    findForbidden: mustNotBeCalled,
+    rebuildForVisitor: mustNotBeCalled,
     findInvalid: mustNotBeCalled,
     findWithSchemaIds: mustNotBeCalled,
     findSchemaUses: mustNotBeCalled,

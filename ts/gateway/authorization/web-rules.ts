@@ -17,7 +17,7 @@ export function checkAutoCreation(access: Access, view: ClusterView, topic: stri
   return view.autoCreateTopics && view.topic(topic) === undefined ? access.check(actions.createTopic(topic)) : undefined;
 }
 
-/** Checks a write that creates its topic if that is missing. The caller must also apply `keyCheckOf`. */
+/** Checks a write that creates its topic if that is missing. The caller must also apply `visitorCheckOf`. */
 export function checkProduce(access: Access, view: ClusterView, topic: string): Failure | undefined {
   return access.check({ ...actions.produceKeys(topic), isNamedByClient: true }) ?? checkAutoCreation(access, view, topic);
 }

@@ -4,6 +4,8 @@ import { batchOf } from '@millrace/protocol/records/build';
 import { attributeBits } from '@millrace/protocol/records/header';
 import type { StoredBatch } from '../../model/ports.js';
 import type { TransactionalProducer } from '../../model/transactions.js';
+import type { Access } from '../authorization/access.js';
+import { visitorCheckOf } from '../authorization/visitor-writes.js';
 import type { Operations } from '../operations/operations.js';
 import type { Acks, ProduceEntry, ProduceResult } from '../operations/produce.js';
 import { leaderWaitMs } from '../partitions/leader-waits.js';
@@ -19,6 +21,7 @@ export interface RestWrite {
   /** The transaction that the batches belong to. They must be its first in their partitions. */
   readonly transaction?: TransactionalProducer;
   readonly requests: RequestQueue;
+  readonly access: Access;
 }
 
 const timeoutMs = 30_000;
@@ -58,12 +61,13 @@ export class RestProducer {
   }
 
   #start(
-    { acks, transaction, requests }: RestWrite,
+    { acks, transaction, requests, access }: RestWrite,
     entries: readonly ProduceEntry[],
     done: (results: readonly ProduceResult[]) => void,
   ): void {
+    const visitorCheck = visitorCheckOf(this.#operations, access, 'rest');
     // The route has created the topic, if the client may do that.
-    const request = { acks, timeoutMs, minDurability: undefined, createsTopics: false, forwards: true, entries };
+    const request = { acks, timeoutMs, minDurability: undefined, createsTopics: false, forwards: true, entries, visitorCheck };
     const context = transaction && ({ transactionalId: transaction.transactionalId, transactionVersion: 2 } as const);
     requests.run(() => runInSteps(this.#operations.produce.startStepwise({ ...request, transaction: context }, done)));
   }

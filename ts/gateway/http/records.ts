@@ -7,7 +7,7 @@ import type { Isolation, Offset } from '@millrace/protocol/offset';
 import { parseFilter, type RecordFilter } from '@millrace/protocol/record-filter';
 import { actions } from '@millrace/protocol/security/actions';
 import type { PartitionOffsets } from '../../model/ports.js';
-import { checkRecordKeys } from '../authorization/key-limited-writes.js';
+import { checkRecordKeys } from '../authorization/visitor-writes.js';
 import { checkAutoCreation } from '../authorization/web-rules.js';
 import { type ListedOffsets, listOffsets } from '../operations/list-offsets.js';
 import { fetchPartition } from '../operations/partition-fetch.js';
@@ -138,7 +138,7 @@ interface StoreRequest {
 async function store(context: RouteContext, { topic, acks, records, partitions }: StoreRequest): Promise<HttpResponse> {
   const byPartition = [...assignPartitions(records, partitions, context.rotation())];
   const batches = byPartition.map(([partition, { records: group }]) => ({ partition, records: group }));
-  const results = await context.producer.produce({ topic, acks, batches, requests: context.requests });
+  const results = await context.producer.produce({ topic, acks, batches, requests: context.requests, access: context.access });
   const recordResults = new Array<object>(records.length);
   for (const [at, [partition, { indexes }]] of byPartition.entries()) {
     for (const [delta, index] of indexes.entries())

@@ -3,7 +3,7 @@ import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { actions } from '@millrace/protocol/security/actions';
 import type { TransactionalProducer } from '../../model/transactions.js';
-import { checkRecordKeys } from '../authorization/key-limited-writes.js';
+import { checkRecordKeys } from '../authorization/visitor-writes.js';
 import { askCoordinator } from '../operations/transaction-admin.js';
 import { jsonBody, unknownField } from './body.js';
 import type { HttpRequest } from './message.js';
@@ -121,7 +121,8 @@ async function store(
   const batches = [...assignPartitions(records, partitions.value, context.rotation())].map(([partition, group]) => {
     return { partition, ...group };
   });
-  const stored = await context.producer.produce({ topic, acks: 'all', batches, transaction, requests: context.requests });
+  const { requests, access } = context;
+  const stored = await context.producer.produce({ topic, acks: 'all', batches, transaction, requests, access });
   for (const [at, result] of stored.entries()) {
     if (!result.ok) return result.error;
     const { partition, indexes: inTopic } = batches[at] as (typeof batches)[number];

@@ -28,6 +28,13 @@ function producePolicyOf(topic: TopicRoute, nodeMax: number): ProducePolicy | un
   if (schemaIds !== undefined || isInternalTopic(name)) return undefined;
   const isReplicated = partitions.some(({ replicas }) => replicas.length > 1);
   const isSynced = topic.durability === 'fsync';
-  const policy = { batchSizeMax: Math.min(batchSizeMax, nodeMax), rules, isLogAppendTime, isReplicated, isSynced };
+  const policy = {
+    batchSizeMax: Math.min(batchSizeMax, nodeMax),
+    partitionsCount: partitions.length,
+    rules,
+    isLogAppendTime,
+    isReplicated,
+    isSynced,
+  };
   return compression === undefined ? policy : { ...policy, compression: compression.id };
 }

@@ -6,7 +6,7 @@ import type { TopicCompression } from '@millrace/protocol/produce-rules';
 import { attributeBits, isTransactionalBatch, layout } from '@millrace/protocol/records/header';
 import type { Durability } from '../../model/config/topic-settings.js';
 import type { Appended, NodeView, RecordProcessor, StoredBatch, SystemClock, TransactionContext } from '../../model/ports.js';
-import type { KeyCheck } from '../authorization/key-limited-writes.js';
+import type { VisitorCheck } from '../authorization/visitor-writes.js';
 import type { CancelHandle } from '../partitions/call-queue.js';
 import { leaderWaitMs } from '../partitions/leader-waits.js';
 import { type Leaders, mustWait, remoteShard, waitKeyOf } from '../partitions/leaders.js';
@@ -39,8 +39,6 @@ export interface ProduceEntry {
    * sending more.
    */
   readonly sequenceCheck?: SequenceCheck | undefined;
-  /** Set if the client may write only some keys of the topic. */
-  readonly keyCheck?: KeyCheck | undefined;
 }
 
 export interface ProduceRequest {
@@ -64,6 +62,8 @@ export interface ProduceRequest {
    * of one producer do.
    */
   readonly connection?: object;
+  /** Set if the client is a visitor. */
+  readonly visitorCheck?: VisitorCheck | undefined;
   /** Allows writing to the audit topic. Never set for a client's request. */
   readonly isFromNode?: boolean;
   /** Makes the only entry an import. Its `batch` then holds several batches, to which the topic's rules do not apply. */
@@ -291,13 +291,10 @@ class PendingProduce implements Deadline {
       this.#complete(index, found);
       return;
     }
-    const rejection = this.#validate(found.value, batch, this.#request.entries[index]?.keyCheck);
-    if (rejection !== undefined) {
-      this.#complete(index, failed(rejection));
-      return;
-    }
-    if (this.#needsSchemaCheck(found.value)) this.#checkSchemas(index, found.value, batch);
-    else this.#store(index, found.value, batch);
+    const valid = this.#validate(found.value, batch);
+    if (!valid.ok) this.#complete(index, valid);
+    else if (this.#needsSchemaCheck(found.value)) this.#checkSchemas(index, found.value, valid.value);
+    else this.#store(index, found.value, valid.value);
   }
 
   /** A leader on another node checks for itself. */
@@ -376,7 +373,19 @@ class PendingProduce implements Deadline {
     return batch.length > topic.batchSizeMax ? tooLarge(batch, topic.name, topic.batchSizeMax) : undefined;
   }
 
-  #validate(routed: RoutedPartition, batch: Uint8Array, keyCheck: KeyCheck | undefined): Failure | undefined {
+  /** Returns the batch to store. */
+  #validate(routed: RoutedPartition, batch: Uint8Array): Result<Uint8Array, Failure> {
+    const { asImport, visitorCheck } = this.#request;
+    const rejection = this.#checkPartition(routed, batch);
+    if (rejection !== undefined) return failed(rejection);
+    const stored = visitorCheck?.(batch, routed.topic, routed.route.partition) ?? ok(batch);
+    if (!stored.ok || asImport !== undefined) return stored;
+    const invalid = validateRecords(stored.value, routed.topic, this.#operation, this.#expansion, this.#recordErrors);
+    return invalid === undefined ? stored : failed(invalid);
+  }
+
+  /** Returns an error unless the partition takes a batch of this size now. */
+  #checkPartition(routed: RoutedPartition, batch: Uint8Array): Failure | undefined {
     const { topic, route } = routed;
     const { asImport } = this.#request;
     const modeError = asImport === undefined ? checkWritable(routed) : checkImportable(routed, asImport);
@@ -387,18 +396,15 @@ class PendingProduce implements Deadline {
     // Only the leader's disk matters, and a remote leader checks its own.
     const blocked = route.shard === remoteShard ? undefined : (this.#operation.node.produceRejection() ?? route.produceRejection);
     if (blocked !== undefined || asImport !== undefined) return blocked;
-    if (this.#request.minDurability === 'fsync' && topic.durability !== 'fsync') return durabilityUnavailable;
-    return (
-      (keyCheck && this.#expansion.checkKeys(batch, topic, this.#operation.recordWork, keyCheck)) ??
-      validateRecords(batch, topic, this.#operation, this.#expansion, this.#recordErrors)
-    );
+    return this.#request.minDurability === 'fsync' && topic.durability !== 'fsync' ? durabilityUnavailable : undefined;
   }
 
   #send(index: number, { topic, route, calls }: RoutedPartition, batch: Uint8Array): void {
-    const { acks, minDurability, entries, forwards, transaction, asImport } = this.#request;
+    const { acks, minDurability, entries, forwards, transaction, asImport, visitorCheck } = this.#request;
+    const hasNodeTime = topic.isLogAppendTime || visitorCheck !== undefined;
     const done = (result: Result<Appended, Failure>) => {
       if (acks === 'none') this.#onAcksNoneResult(index, result);
-      else this.#complete(index, resultOf(minDurability === 'fsync' ? requireSynced(result) : result, topic.isLogAppendTime));
+      else this.#complete(index, resultOf(minDurability === 'fsync' ? requireSynced(result) : result, hasNodeTime));
     };
     const storeAcks = acks === 'all' || forwards === true || transaction !== undefined ? 'all' : 'leader';
     const submitted = calls.append(route.handle, batch, done, entries[index]?.sequenceCheck, storeAcks, asImport ?? transaction);

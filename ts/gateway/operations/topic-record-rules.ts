@@ -1,10 +1,9 @@
 import type { Failure, RecordError } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { ProduceRules } from '@millrace/protocol/produce-rules';
-import { BatchHeader, compressionIdOf } from '@millrace/protocol/records/header';
+import { compressionIdOf } from '@millrace/protocol/records/header';
 import type { ImportContext, InvalidRecord, RecordProcessor, SystemClock, TopicRoute } from '../../model/ports.js';
 import { isReadOnlyEpoch } from '../../model/read-only.js';
-import type { KeyCheck } from '../authorization/key-limited-writes.js';
 import type { RoutedPartition } from '../partitions/routing.js';
 import { isIntact } from './intact-batch.js';
 
@@ -50,37 +49,20 @@ export class ExpansionBudget {
   #spent = 0;
 
   /** Returns an error if the batch's records must not be read. */
-  admit(batch: Uint8Array, topic: TopicRoute, work: RecordProcessor): Failure | undefined {
+  admit(batch: Uint8Array, { name, batchSizeMax }: TopicRoute, work: RecordProcessor): Failure | undefined {
     if (compressionIdOf(batch) === 0) return undefined;
-    return this.#charge(batch, topic, work, batch.length * freeRatio);
-  }
-
-  /**
-   * Applies a key check. The client is not trusted, so all of the cost counts against the budget. Unlike the other rules,
-   * this rejects an unreadable batch itself, because the log might accept it.
-   */
-  checkKeys(batch: Uint8Array, topic: TopicRoute, work: RecordProcessor, check: KeyCheck): Failure | undefined {
-    const header = BatchHeader.parse(batch);
-    if (!header.ok || header.value.size !== batch.length) return unreadableBatch;
-    return this.#charge(batch, topic, work, 0) ?? check(header.value, batch);
-  }
-
-  /** Charges the cost of reading the batch's records, as far as it exceeds `freeCost`. */
-  #charge(batch: Uint8Array, { name, batchSizeMax }: TopicRoute, work: RecordProcessor, freeCost: number): Failure | undefined {
     if (this.#spent >= requestExpansionMax) return requestExpandsTooMuch;
     const uncompressedSizeMax = Math.max(batchSizeMax, batchExpansionMin);
     const sizeMax = Math.min(batch.length * freeRatio + uncompressedSizeMax, 64 << 20);
     // Allow as many records and headers as would fit in an uncompressed batch, where a header takes at least two bytes.
     const elementsMax = Math.floor(uncompressedSizeMax / 2);
     const cost = work.scanCost(batch, sizeMax, elementsMax);
-    this.#spent += cost === undefined ? requestExpansionMax : Math.max(0, cost - freeCost);
+    this.#spent += cost === undefined ? requestExpansionMax : Math.max(0, cost - batch.length * freeRatio);
     if (cost !== undefined) return undefined;
     const message = `a batch of ${batch.length} bytes for ${name} may decompress to at most ${sizeMax} bytes, and hold at most ${elementsMax} records and headers; send smaller batches, or raise max.message.bytes`;
     return { error: 'batch-too-large', message };
   }
 }
-
-const unreadableBatch: Failure = { error: 'invalid-batch', message: 'the batch is malformed, so its keys cannot be checked' };
 
 const requestExpandsTooMuch: Failure = {
   error: 'overloaded',

@@ -1,6 +1,6 @@
 import { actions } from '@millrace/protocol/security/actions';
 import type { Principal } from '@millrace/protocol/security/principal';
-import type { KeyLimit, TopicRoute } from '../../model/ports.js';
+import type { TopicRoute, VisitorRules } from '../../model/ports.js';
 import type { Authorizer } from '../../model/security/authorizer.js';
 import type { FastPath, FastPathConnection } from '../../native/fast-path.js';
 
@@ -9,16 +9,16 @@ export type GrantedTopic = Pick<TopicRoute, 'name' | 'topicId'>;
 
 /** One connection's grants. They end with the connection. */
 export interface ConnectionGrants {
-  /** Call after a produce or fetch on the slow path. Grants those of the topics that the current principal may use. */
+  /** Call after a produce or fetch on the slow path. Grants those of the topics that the current principal may use unchecked. */
   offer(access: TopicAccess, topics: Iterable<GrantedTopic>): void;
-  /** Call after a batch of a key-limited token has passed its checks. `producerId` must belong to `principal`. */
-  offerKeys(principal: Principal, topic: GrantedTopic, limit: KeyLimit, producerId: number | undefined): void;
+  /** Call after a batch of a visitor has passed its checks. `producerId` must belong to `principal`. */
+  offerVisitor(principal: Principal, topic: GrantedTopic, rules: VisitorRules, producerId: number | undefined): void;
   /** Call whenever the connection's principal changes or its session ends. */
   revoke(): void;
 }
 
 /** For a connection without a fast path, or with security off. */
-export const noGrants: ConnectionGrants = { offer: () => undefined, offerKeys: () => undefined, revoke: () => undefined };
+export const noGrants: ConnectionGrants = { offer: () => undefined, offerVisitor: () => undefined, revoke: () => undefined };
 
 /**
  * Issues the grants that the fast path spends (native/src/fast_path/grants.rs), for both protocols of one thread. A change of
@@ -47,9 +47,9 @@ export class FastPathGrants {
     if (!this.#authorizer.isEnforced) return noGrants;
     return {
       offer: (access, topics) => this.#offer(connection, principalOf(), access, topics),
-      offerKeys: (principal, { name, topicId }, limit, producerId) => {
+      offerVisitor: (principal, { name, topicId }, rules, producerId) => {
         if (principal === principalOf() && this.#authorizer.allows(principal, actions.produceKeys(name)))
-          this.#fastPath.grantKeys(connection, topicId, limit, producerId);
+          this.#fastPath.grantVisitor(connection, topicId, rules, producerId);
       },
       revoke: () => {
         this.#fastPath.revokeGrants(connection);
@@ -64,7 +64,7 @@ export class FastPathGrants {
     access: TopicAccess,
     topics: Iterable<GrantedTopic>,
   ): void {
-    if (principal === undefined) return;
+    if (principal === undefined || (access === 'write' && principal.visitor !== undefined)) return;
     const actionOn = access === 'write' ? actions.produce : actions.consume;
     const allowed = [...new Set(topics)].filter(({ name }) => this.#authorizer.allows(principal, actionOn(name)));
     if (allowed.length > 0)

@@ -54,11 +54,16 @@ export class ConnectionIdentity {
   /** What the client is told about its login. `undefined` if security is off. */
   get description(): Draft<Identity> | undefined {
     if (!this.#ports.authorizer.isEnforced) return undefined;
-    const { name, expiresAtMs, scope } = this.caller.principal;
+    const { name, expiresAtMs, scope, visitor } = this.caller.principal;
     const expiresInMs = expiresAtMs && Math.max(0, Math.floor(expiresAtMs - this.#ports.clock.wallMs()));
     // Entries without keys are part of the hash, because one can lift the limit of another.
     const keyLimitsId = scope?.some(isKeyLimited) ? hash('sha256', JSON.stringify(scope), 'base64') : '';
-    return { principal: name, expiresInMs: expiresInMs && Math.min(expiresInMs, Number.MAX_SAFE_INTEGER), keyLimitsId };
+    return {
+      principal: name,
+      expiresInMs: expiresInMs && Math.min(expiresInMs, Number.MAX_SAFE_INTEGER),
+      keyLimitsId,
+      isVisitor: visitor !== undefined,
+    };
   }
 
   /** Handles Hello. `done` is called before this returns, unless there are credentials to check. */

@@ -62,8 +62,6 @@ export interface Addon {
   duplicateDescriptor(descriptor: number): number | null
   /** Exits immediately, without flushing or waiting for threads. Acknowledged data is safe at any moment. */
   endProcess(code: number): void
-  /** Lists the first record that the limit does not allow, if there is one. */
-  findForbiddenRecord(batch: Uint8Array, limit: KeyLimit): ReadonlyArray<InvalidRecord> | Failure
   /** Lists the records that break a rule of the topic. Stops once it has more than `count_max`. */
   findInvalidRecords(batch: Uint8Array, rules: TopicRules, nowMs: number, countMax: number): ReadonlyArray<InvalidRecord> | Failure
   /** Lists each record that has the same schema ID as one of `wanted`, once. Stops once it has more than `count_max`. */
@@ -120,6 +118,8 @@ export interface Addon {
   /** Opens the socket backend that the Kafka listener would use. */
   probeSockets(): BindingSockets
   probeUring(): BindingUring
+  /** Returns the batch to store in place of a visitor's. */
+  rebuildVisitorBatch(batch: Uint8Array, rules: VisitorRules, partition: number, partitionsCount: number, nowMs: number): Uint8Array | VisitorRefusal
   /**
    * Re-encodes a whole batch with another compression codec, or returns null if it already uses that codec. `level` applies
    * to gzip and zstd.
@@ -362,8 +362,8 @@ export interface BindingFastPath {
   requireGrants(): void
   /** Lets a connection read or write the topics with these ids. */
   grant(isWebSocket: boolean, connection: number, isWrite: boolean, topics: ReadonlyArray<string>): void
-  /** Lets a connection write records within the limit, and adds the producer ID to those that it may use for the topic. */
-  grantKeys(isWebSocket: boolean, connection: number, topic: string, limit: KeyLimit, producerId?: number | undefined | null): void
+  /** Lets a visitor write records within the rules, and adds the producer ID to those that it may use for the topic. */
+  grantVisitor(isWebSocket: boolean, connection: number, topic: string, rules: VisitorRules, producerId?: number | undefined | null): void
   /** Revokes one connection's grants. The next tick responds to its fetches. */
   revokeGrants(isWebSocket: boolean, connection: number): void
   /** Revokes the grants of all connections. The next tick responds to their fetches. */
@@ -1263,13 +1263,11 @@ export interface HandshakeFailure {
   readonly reason: string
 }
 
-/** A record that breaks a rule of its topic or of the client's token. */
+/** A record that breaks a rule of its topic. */
 export interface InvalidRecord {
   readonly index: number
-  readonly violation: 'missing-key' | 'timestamp' | 'key-not-allowed' | 'too-large'
+  readonly violation: 'missing-key' | 'timestamp'
   readonly timestamp: number
-  /** The start of a key that is not allowed, with one character per byte. Absent if the key is null. */
-  readonly key?: string
 }
 
 export interface KeyIndexCounters {
@@ -1283,13 +1281,6 @@ export interface KeyIndexStatus {
   readonly id: number
   readonly size: number
   readonly unindexedSize: number
-}
-
-/** The keys and prefixes have one character per byte. */
-export interface KeyLimit {
-  readonly keys: ReadonlyArray<string>
-  readonly prefixes: ReadonlyArray<string>
-  readonly recordSizeMax: number
 }
 
 /** See `KeyQuery` in ts/model/ports.ts. The strings have one character for each byte. */
@@ -1515,6 +1506,7 @@ export interface PemFiles {
 
 export interface ProducePolicy {
   readonly batchSizeMax: number
+  readonly partitionsCount: number
   readonly rules: TopicRules
   readonly isLogAppendTime: boolean
   readonly isReplicated: boolean
@@ -1810,4 +1802,24 @@ export interface TopicUsage {
   readonly openTransactions: number
   /** The most offsets by which the last stable offset of a partition led here is behind its high watermark. */
   readonly lastStableLagMax: number
+}
+
+/** Why a visitor's batch is not stored. */
+export interface VisitorRefusal {
+  readonly reason: 'compressed' | 'corrupt' | 'malformed' | 'too-large' | 'key' | 'headers' | 'partition'
+  /** What is wrong with a corrupt or malformed batch. */
+  readonly detail?: string
+  /** The record that breaks a rule, if it is not the batch as a whole. */
+  readonly index?: number
+  /** The start of that record's key, with one character per byte. Absent if the key is null. */
+  readonly key?: string
+}
+
+/** The keys and prefixes have one character per byte. Without `keys`, any key is allowed. */
+export interface VisitorRules {
+  readonly keys?: ReadonlyArray<string>
+  readonly prefixes?: ReadonlyArray<string>
+  readonly batchSizeMax: number
+  readonly recordSizeMax: number
+  readonly headersMax: number
 }

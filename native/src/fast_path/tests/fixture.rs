@@ -156,6 +156,7 @@ impl Fixture {
         let partitions = self.handles.iter().map(|handle| Some(PartitionRoute { shard: 0, handle: *handle, leader_epoch }));
         let produce = ProducePolicy {
             batch_size_max: 1 << 20,
+            partitions_count: self.handles.len() as u32,
             rules: TopicRules::NONE,
             is_log_append_time: false,
             is_replicated: false,

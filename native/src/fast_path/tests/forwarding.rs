@@ -2,7 +2,7 @@
 
 use super::fixture::{Fixture, TOPIC};
 use super::messages::{batch, message, WebSocketClient, WebSocketFixture};
-use super::record_checks::{keyed, limit};
+use super::record_checks::{keyed, visitor_rules};
 use crate::fast_path::forwarded::{ForwardedBatch, ForwardedEvent};
 use crate::fast_path::forwarder::{ForwarderEvent, RemoteRoute, Window};
 use crate::fast_path::{Access, Outcome, Protocol};
@@ -128,11 +128,14 @@ fn batch_for_a_former_leader_gets_one_result_even_if_the_response_comes_late() {
 }
 
 #[test]
-fn key_limit_applies_before_a_batch_is_forwarded() {
+fn keys_and_partition_of_a_visitor_are_checked_before_its_batch_is_forwarded() {
     let mut origin = Origin::new();
-    origin.server.fixture.fast_path.grant_keys(Protocol::WebSocket, origin.client.number, TOPIC, limit(), None);
-    assert!(!origin.is_served(1, &[(5, keyed(&[Some("bob")]).finish())]) && origin.sent().is_empty());
-    assert!(origin.is_served(1, &[(5, keyed(&[Some("ann")]).finish())]));
+    origin.server.fixture.set_policy(|policy| policy.produce.as_mut().unwrap().partitions_count = 6);
+    origin.server.fixture.fast_path.grant_visitor(Protocol::WebSocket, origin.client.number, TOPIC, visitor_rules(), None);
+    // Of these three keys, the first and the last belong in partition 5.
+    assert!(!origin.is_served(1, &[(5, keyed(&[Some("bob/7")]).finish())]));
+    assert!(!origin.is_served(1, &[(5, keyed(&[Some("ann/1")]).finish())]) && origin.sent().is_empty());
+    assert!(origin.is_served(1, &[(5, keyed(&[Some("ann/0")]).finish())]));
 }
 
 /// A node that leads partitions 0 to 2.

@@ -1,4 +1,4 @@
-//! Tests which batches the fast path stores when a topic's rules or a token's key limit apply to their records.
+//! Tests which batches the fast path stores when a topic's rules or a visitor's apply to their records.
 
 use super::fixture::TOPIC;
 use super::messages::{message, WebSocketClient, WebSocketFixture};
@@ -8,7 +8,8 @@ use crate::protocol::records::batch::HEADER_SIZE;
 use crate::protocol::records::build::{BatchBuilder, NewRecord};
 use crate::protocol::records::compression::Compression;
 use crate::protocol::records::key_set::KeySet;
-use crate::protocol::records::rules::{KeyLimit, TopicRules};
+use crate::protocol::records::rules::TopicRules;
+use crate::protocol::records::visitor::VisitorRules;
 
 pub fn keyed(keys: &[Option<&str>]) -> BatchBuilder {
     keys.iter().fold(BatchBuilder::new(), |builder, key| {
@@ -20,8 +21,9 @@ fn with_value(size: usize) -> BatchBuilder {
     BatchBuilder::new().record(&NewRecord { key: Some(b"ann"), value: Some(&vec![0; size]), ..NewRecord::default() })
 }
 
-pub fn limit() -> KeyLimit {
-    KeyLimit { keys: KeySet::new(vec![b"ann"[..].into(), [].into()], vec![b"ann/"[..].into()]), record_size_max: 1000 }
+pub fn visitor_rules() -> VisitorRules {
+    let keys = Some(KeySet::new(vec![b"ann"[..].into(), [].into()], vec![b"ann/"[..].into()]));
+    VisitorRules { keys, batch_size_max: 2000, record_size_max: 1000, headers_max: 1 }
 }
 
 fn with_rules(rules: TopicRules) -> (WebSocketFixture, WebSocketClient) {
@@ -97,20 +99,24 @@ fn store_still_checks_the_crc_of_a_batch_whose_records_were_checked() {
 }
 
 #[test]
-fn key_limited_grant_covers_only_its_keys_its_record_size_and_its_producers() {
+fn visitor_grant_covers_only_plain_batches_with_its_keys_and_producers_at_any_time() {
     let mut server = WebSocketFixture::seeded(1);
+    server.fixture.set_policy(|policy| {
+        let produce = policy.produce.as_mut().unwrap();
+        (produce.partitions_count, produce.rules.timestamp_after_max_ms) = (1, 1000);
+    });
     server.fixture.fast_path.require_grants();
     let client = server.connect();
     for producer_id in [Some(7), Some(8), None] {
-        server.fixture.fast_path.grant_keys(Protocol::WebSocket, client.number, TOPIC, limit(), producer_id);
+        server.fixture.fast_path.grant_visitor(Protocol::WebSocket, client.number, TOPIC, visitor_rules(), producer_id);
     }
     let own = || keyed(&[Some("ann"), Some("ann/1"), Some("")]);
-    for compression in Compression::ALL {
-        let mut stores = |batch: BatchBuilder| is_stored(&mut server, &client, batch.compression(compression).finish());
-        assert!([own(), own().producer(7, 0, 0), own().producer(8, 0, 0), with_value(900)].into_iter().all(&mut stores));
-        let others = [Some("anna"), Some("bob/1"), None].map(|key| keyed(&[Some("ann"), key]));
-        assert!(!others.into_iter().chain([own().producer(9, 0, 0), with_value(1000)]).any(&mut stores));
-    }
+    let mut stores = |batch: BatchBuilder| is_stored(&mut server, &client, batch.finish());
+    assert!([own(), own().producer(7, 0, 0), own().producer(8, 0, 0), with_value(900)].into_iter().all(&mut stores));
+    assert!(stores(own().record(&NewRecord { key: Some(b"ann"), timestamp: 1 << 50, ..NewRecord::default() })));
+    let others = [Some("anna"), Some("bob/1"), None].map(|key| keyed(&[Some("ann"), key]));
+    assert!(!others.into_iter().chain([own().producer(9, 0, 0), with_value(1000)]).any(&mut stores));
+    assert!(!Compression::ALL[1..].iter().any(|compression| stores(own().compression(*compression))));
     server.fixture.fast_path.revoke_grants(Protocol::WebSocket, client.number);
     assert!(!is_stored(&mut server, &client, own().finish()));
 }

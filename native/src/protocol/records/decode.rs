@@ -1,5 +1,5 @@
 //! Decodes the records inside a batch. `RecordParser` holds the rules of the format. `Records` applies them to a batch that
-//! is decompressed as a whole, which suits trusted data only; `scan.rs` applies them to a stream, in bounded memory.
+//! is decompressed as a whole, which suits trusted or uncompressed data; `scan.rs` applies them to a stream, in bounded memory.
 //!
 //! ```text
 //! record   length of the rest: varint
@@ -219,11 +219,6 @@ pub(super) trait Input {
     fn varlong(&mut self) -> Option<i64>;
     fn bytes(&mut self, size: usize) -> Option<Self::Bytes>;
     fn remaining(&self) -> usize;
-
-    #[inline]
-    fn key(&mut self, size: usize) -> Option<Self::Bytes> {
-        self.bytes(size)
-    }
 }
 
 impl<'bytes> Input for &'bytes [u8] {
@@ -289,7 +284,7 @@ impl RecordParser {
         self.complete(body.bytes(1))?;
         let (timestamp_delta, delta) = (self.complete(body.varlong())?, self.complete(body.varint())?);
         let timestamp = self.timestamp(timestamp_delta)?;
-        let (key, value) = (self.nullable(body, I::key)?, self.nullable(body, I::bytes)?);
+        let (key, value) = (self.nullable(body)?, self.nullable(body)?);
         let headers_count = self.length(body)?;
         if headers_count >= self.elements_max - self.elements_count {
             return Err(RecordError::TooManyElements);
@@ -298,7 +293,7 @@ impl RecordParser {
         for _ in 0..headers_count {
             self.elements_count += 1;
             let name_size = self.length(body)?;
-            on_header(self.complete(body.bytes(name_size))?, self.nullable(body, I::bytes)?);
+            on_header(self.complete(body.bytes(name_size))?, self.nullable(body)?);
         }
         let count = body.remaining();
         if count > 0 {
@@ -322,14 +317,10 @@ impl RecordParser {
     }
 
     #[inline]
-    fn nullable<I: Input>(
-        &self,
-        input: &mut I,
-        read: impl FnOnce(&mut I, usize) -> Option<I::Bytes>,
-    ) -> Result<Option<I::Bytes>, RecordError> {
+    fn nullable<I: Input>(&self, input: &mut I) -> Result<Option<I::Bytes>, RecordError> {
         match self.complete(input.varint())? {
             -1 => Ok(None),
-            size => self.complete(read(input, self.non_negative(size)?)).map(Some),
+            size => self.complete(input.bytes(self.non_negative(size)?)).map(Some),
         }
     }
 

@@ -19,3 +19,4 @@ pub mod scan;
 pub mod schema_ids;
 pub mod sealed;
 pub mod varint;
+pub mod visitor;

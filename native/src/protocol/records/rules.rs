@@ -1,11 +1,9 @@
-//! The rules that a producer's records must meet beyond being well-formed: those of the topic, and those of a token that is
-//! limited to some keys.
+//! The rules of a topic that a producer's records must meet beyond being well-formed. `visitor.rs` adds those for visitors.
 //!
 //! The fast path applies them to each batch that it receives. It leaves a batch that breaks one to TypeScript, which calls this
 //! code again to learn which records to name in the error.
 
 use super::batch::{BatchHeader, NO_TIMESTAMP};
-use super::key_set::KeySet;
 use super::scan::RecordSummary;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -14,6 +12,8 @@ pub enum Violation {
     TimestampOutOfRange,
     KeyNotAllowed,
     RecordTooLarge,
+    InvalidHeaders,
+    WrongPartition,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -53,23 +53,5 @@ impl TopicRules {
 
     fn is_too_new(&self, timestamp: i64, now_ms: i64) -> bool {
         timestamp.saturating_sub(now_ms) > self.timestamp_after_max_ms
-    }
-}
-
-/// What a key-limited token may write to one topic.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct KeyLimit {
-    pub keys: KeySet,
-    /// Applies to a record's uncompressed size.
-    pub record_size_max: usize,
-}
-
-impl KeyLimit {
-    #[must_use]
-    pub fn check(&self, record: &RecordSummary, key: &[u8]) -> Option<Violation> {
-        if !record.has_key || !self.keys.contains(key) {
-            return Some(Violation::KeyNotAllowed);
-        }
-        (record.size > self.record_size_max).then_some(Violation::RecordTooLarge)
     }
 }

@@ -4,7 +4,6 @@
 
 use super::compression::{Compression, CompressionError, Decompressor};
 use super::decode::{split_payload, Fields, Input, RecordError, RecordParser};
-use super::key_set::KEY_SIZE_MAX;
 use super::varint::{take_varint, take_varlong};
 
 /// The broker does not decompress a batch's records beyond this size. It bounds the time that one batch can take.
@@ -24,8 +23,6 @@ pub struct RecordSummary {
     pub offset: i64,
     pub timestamp: i64,
     pub has_key: bool,
-    /// The record's uncompressed size, without its length field.
-    pub size: usize,
 }
 
 pub struct RecordScanner<'batch> {
@@ -41,13 +38,7 @@ impl<'batch> RecordScanner<'batch> {
     pub fn new(batch: &'batch [u8], size_max: usize) -> Result<Self, RecordError> {
         let (header, compression, payload) = split_payload(batch)?;
         let size_max = if compression == Compression::None { payload.len() } else { size_max };
-        let stream = Stream {
-            chunks: Decompressor::new(compression, payload, size_max),
-            at: 0,
-            remaining: 0,
-            key: Vec::new(),
-            error: None,
-        };
+        let stream = Stream { chunks: Decompressor::new(compression, payload, size_max), at: 0, remaining: 0, error: None };
         Ok(Self { parser: RecordParser::new(header), stream })
     }
 
@@ -79,19 +70,7 @@ impl<'batch> RecordScanner<'batch> {
     ///
     /// # Errors
     /// The first defect found before a match.
-    pub fn find(&mut self, mut is_match: impl FnMut(&RecordSummary) -> bool) -> Result<Option<RecordSummary>, RecordError> {
-        self.find_with_key(|record, _| is_match(record))
-    }
-
-    /// Like `find`, but also passes each record's key. A null key is passed as empty, and a long one may be cut off after
-    /// `KEY_SIZE_MAX + 1` bytes.
-    ///
-    /// # Errors
-    /// As for `find`.
-    pub fn find_with_key(
-        &mut self,
-        is_match: impl FnMut(&RecordSummary, &[u8]) -> bool,
-    ) -> Result<Option<RecordSummary>, RecordError> {
+    pub fn find(&mut self, is_match: impl FnMut(&RecordSummary) -> bool) -> Result<Option<RecordSummary>, RecordError> {
         let found = self.find_in_stream(is_match);
         // To the parser, a stream that failed looks as if it had ended.
         self.stream.error.take().map_or(found, |error| Err(error.into()))
@@ -112,10 +91,7 @@ impl<'batch> RecordScanner<'batch> {
         self.stream.chunks.size() + self.stream.chunks.discarded_size() + self.parser.elements_count * ELEMENT_COST
     }
 
-    fn find_in_stream(
-        &mut self,
-        mut is_match: impl FnMut(&RecordSummary, &[u8]) -> bool,
-    ) -> Result<Option<RecordSummary>, RecordError> {
+    fn find_in_stream(&mut self, mut is_match: impl FnMut(&RecordSummary) -> bool) -> Result<Option<RecordSummary>, RecordError> {
         let Self { parser, stream } = self;
         while parser.expects_more() {
             if !stream.fill() {
@@ -126,17 +102,14 @@ impl<'batch> RecordScanner<'batch> {
             let mut found = None;
             while found.is_none() && parser.expects_more() {
                 let Some(mut body) = take_whole_record(&mut unread) else { break };
-                let (record, key) = summarize(parser, &mut body)?;
-                found = is_match(&record, key.unwrap_or_default()).then_some(record);
+                found = Some(summarize(parser, &mut body)?).filter(&mut is_match);
             }
             let is_chunk_used_up = unread.is_empty();
             stream.at = stream.chunks.chunk().len() - unread.len();
             if found.is_none() && parser.expects_more() && !is_chunk_used_up {
                 stream.remaining = usize::MAX;
                 stream.remaining = parser.length(stream)?;
-                stream.key.clear();
-                let (record, _) = summarize(parser, stream)?;
-                found = is_match(&record, &stream.key).then_some(record);
+                found = Some(summarize(parser, stream)?).filter(&mut is_match);
             }
             if found.is_some() {
                 return Ok(found);
@@ -160,10 +133,10 @@ fn take_whole_record<'bytes>(bytes: &mut &'bytes [u8]) -> Option<&'bytes [u8]> {
 }
 
 #[inline]
-fn summarize<I: Input>(parser: &mut RecordParser, body: &mut I) -> Result<(RecordSummary, Option<I::Bytes>), RecordError> {
-    let (index, size) = (parser.index, body.remaining());
+fn summarize<I: Input>(parser: &mut RecordParser, body: &mut I) -> Result<RecordSummary, RecordError> {
+    let index = parser.index;
     let Fields { offset, timestamp, key, .. } = parser.parse(body, |_, _| {})?;
-    Ok((RecordSummary { index, offset, timestamp, has_key: key.is_some(), size }, key))
+    Ok(RecordSummary { index, offset, timestamp, has_key: key.is_some() })
 }
 
 /// Reads a record that spans chunks.
@@ -173,8 +146,6 @@ struct Stream<'batch> {
     at: usize,
     /// Unread bytes of the current record.
     remaining: usize,
-    /// A copy of the current record's key, cut off after `KEY_SIZE_MAX + 1` bytes.
-    key: Vec<u8>,
     error: Option<CompressionError>,
 }
 
@@ -257,17 +228,6 @@ impl Input for Stream<'_> {
     fn remaining(&self) -> usize {
         self.remaining
     }
-
-    fn key(&mut self, size: usize) -> Option<()> {
-        let kept_size = size.min(KEY_SIZE_MAX + 1);
-        while self.key.len() < kept_size {
-            self.fill().then_some(())?;
-            let count = self.unread().len().min(kept_size - self.key.len());
-            self.key.extend_from_slice(&self.chunks.chunk()[self.at..][..count]);
-            self.bytes(count)?;
-        }
-        self.bytes(size - kept_size)
-    }
 }
 
 #[cfg(test)]
@@ -328,23 +288,6 @@ mod tests {
         let batch = records(3, 70).finish();
         for chunk_size in 1..100 {
             assert_eq!(RecordScanner::new(&in_chunks(&batch, chunk_size), 1000).unwrap().validate(), Ok(()), "{chunk_size}");
-        }
-    }
-
-    #[test]
-    fn passes_keys_that_span_chunks() {
-        let long: Vec<u8> = (0..=255).cycle().take(3000).collect();
-        let keys = [Some(&long[..30]), None, Some(&long[..]), Some(&[][..]), Some(&long[..KEY_SIZE_MAX])];
-        let batch =
-            keys.map(|key| NewRecord { key, ..NewRecord::default() }).iter().fold(BatchBuilder::new(), BatchBuilder::record);
-        let start_of = |key: &[u8]| key[..key.len().min(KEY_SIZE_MAX + 1)].to_vec();
-        for chunk_size in [1, 7, 1000] {
-            let (batch, mut seen) = (in_chunks(&batch.finish(), chunk_size), Vec::new());
-            let found = RecordScanner::new(&batch, 10_000).unwrap().find_with_key(|_, key| {
-                seen.push(start_of(key));
-                false
-            });
-            assert_eq!((found, seen), (Ok(None), keys.map(|key| start_of(key.unwrap_or_default())).to_vec()));
         }
     }
 

@@ -16,7 +16,8 @@
 //!   never displace durable ones, so a snapshot plus a replay of the rest reproduces the uninterrupted state.
 //! - **Truncation**: a replicated partition also keeps each producer's batches above the high watermark, in snapshots too.
 //!   Removing them then leaves exactly the state of the shorter log, without reading it.
-//! - **Bounded**: at most `count_max` producers are kept. Adding another evicts the one that wrote least recently.
+//! - **Bounded**: at most `count_max` producers are kept. Adding another evicts the one that wrote least recently. Visitors
+//!   can get any number of ids, so theirs go first, unless the other producers take more than half of the places.
 //! - **Transactions** (`transactions.rs`) are part of this state. A producer with an open one is neither evicted nor expired.
 //! - **Imported batches** carry the producer ids of another log. They open and end transactions, but record no producer.
 
@@ -37,6 +38,8 @@ pub const BATCHES_RETAINED: usize = 5;
 pub const HISTORY_MAX: usize = 64;
 /// Default limit of producers per partition, about 4 MiB of state.
 pub const PRODUCERS_MAX: usize = 16_384;
+/// The ids from here on belong to visitors (ts/gateway/authorization/visitor-writes.ts).
+const VISITOR_ID_MIN: i64 = 1 << 52;
 
 const MAGIC: [u8; 4] = *b"MRPS";
 /// Version 2 adds transactions and coordinator epochs. A state that has neither is still written as version 1.
@@ -349,9 +352,10 @@ impl ProducerState {
         }
     }
 
-    /// The last five batches of each of the `count` producers that wrote last.
+    /// The last five batches of each of the `count` producers that wrote last. Visitors get only the places that are left over.
     pub fn recent_batches(&self, count: usize) -> impl Iterator<Item = StoredBatch> + '_ {
-        self.by_last_offset.values().rev().take(count).flat_map(|&producer_id| {
+        let latest = |of_visitors| self.by_last_offset.values().rev().filter(move |id| (**id >= VISITOR_ID_MIN) == of_visitors);
+        latest(false).chain(latest(true)).take(count).flat_map(|&producer_id| {
             let batches = self.producers[&producer_id].batches.iter().rev().take(BATCHES_RETAINED);
             batches.filter(|batch| batch.base_sequence != NO_SEQUENCE).map(move |batch| StoredBatch {
                 producer_id,
@@ -446,8 +450,12 @@ impl ProducerState {
 
     fn evict_to(&mut self, count: usize) {
         while self.producers.len() > count {
-            let unpinned = self.by_last_offset.iter().find(|(_, id)| self.transactions.open_of(**id).is_none());
-            let Some((&last_offset, &producer_id)) = unpinned else { break };
+            let oldest_from =
+                |id_min| self.by_last_offset.iter().find(|(_, id)| **id >= id_min && self.transactions.open_of(**id).is_none());
+            let prefers_visitor = self.producers.range(VISITOR_ID_MIN..).next().is_some()
+                && self.producers.range(..VISITOR_ID_MIN).nth(self.count_max / 2).is_none();
+            let oldest = prefers_visitor.then_some(VISITOR_ID_MIN).and_then(oldest_from).or_else(|| oldest_from(i64::MIN));
+            let Some((&last_offset, &producer_id)) = oldest else { break };
             self.by_last_offset.remove(&last_offset);
             self.producers.remove(&producer_id);
         }

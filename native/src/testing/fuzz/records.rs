@@ -7,7 +7,6 @@ use crate::protocol::records::batch::BatchHeader;
 use crate::protocol::records::build::{BatchBuilder, NewRecord};
 use crate::protocol::records::compression::{decompress, Compression};
 use crate::protocol::records::decode::{Record, Records};
-use crate::protocol::records::key_set::KEY_SIZE_MAX;
 use crate::protocol::records::scan::RecordScanner;
 use crate::push::walk::{has_gaps, Input, Step, Walk};
 use crate::storage::types::Offset;
@@ -58,21 +57,10 @@ fn read(batch: &[u8]) {
     assert_eq!(records.len(), opened.header().records_count as usize);
     assert!(records.windows(2).all(|pair| pair[0].offset < pair[1].offset));
     assert!(records.last().is_none_or(|last| last.offset <= opened.header().last_offset()));
-    check_keys(batch, &records);
     if walked.0 != Step::Damaged("its CRC is wrong".to_owned()) && !opened.header().attributes.is_control() {
         assert_eq!(walked, (Step::Done, records.iter().map(describe).collect()));
     }
     check_round_trip(opened.header().base_offset, &records);
-}
-
-/// A key limit must be applied to the keys that consumers will read.
-fn check_keys(batch: &[u8], records: &[Record<'_>]) {
-    let differing = RecordScanner::new(batch, SIZE_MAX).expect("the batch is valid").find_with_key(|record, key| {
-        let decoded = records[record.index as usize].key;
-        let is_same = decoded.unwrap_or_default().iter().take(KEY_SIZE_MAX + 1).eq(key.iter().take(KEY_SIZE_MAX + 1));
-        !is_same || record.has_key != decoded.is_some()
-    });
-    assert_eq!(differing, Ok(None));
 }
 
 fn check_round_trip(base_offset: i64, records: &[Record<'_>]) {

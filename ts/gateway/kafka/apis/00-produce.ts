@@ -7,7 +7,7 @@ import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { compressionOf, layout, magic } from '@millrace/protocol/records/header';
 import { actions } from '@millrace/protocol/security/actions';
 import type { ClusterView, StoredBatch, TransactionVersion } from '../../../model/ports.js';
-import { keyCheckOf } from '../../authorization/key-limited-writes.js';
+import { visitorCheckOf } from '../../authorization/visitor-writes.js';
 import type { Acks, ProduceEntry, ProduceResult } from '../../operations/produce.js';
 import type { ProducerSequenceGuard } from '../../partitions/sequence-guard.js';
 import { runInSteps } from '../../requests/queue.js';
@@ -75,6 +75,7 @@ export const produceHandler = apiHandler(produce, function* (context, request, r
     connection: context.sequenceGuard,
     furtherRecordsMax: version >= recordErrorsFrom ? furtherRecordsMax : 0,
     entries: plan.entries,
+    visitorCheck: visitorCheckOf(context.operations, context.access, context.grants),
   } as const;
   yield* context.operations.produce.startStepwise(produceRequest, (results) => runInSteps(finish(plan.mapResults(results))));
 });
@@ -146,7 +147,7 @@ function isZstd(batch: Uint8Array | null): boolean {
 
 /** Builds the entries for the produce operation, and a function that maps its results back to the request's partitions. */
 function* planOf(
-  { operations, sequenceGuard, access, grants }: RequestContext,
+  { operations, sequenceGuard, access }: RequestContext,
   { topicData, transactionalId }: Request,
   version: number,
 ) {
@@ -176,7 +177,6 @@ function* planOf(
         return reject(topic.error);
       });
     }
-    const keyCheck = keyCheckOf(operations, access, topic.value, grants);
     return mapStepwise(partitionData, ({ index, records }) => {
       if (!isFirst(topic.value, index)) return reject(duplicatePartition);
       if (version < zstdSince && isZstd(records)) return reject(zstdUnsupported);
@@ -192,7 +192,7 @@ function* planOf(
       }
       isReplicated ||= route !== undefined && route.replicas.length > 1;
       topics.add(topic.value);
-      return entries.push({ topic: topic.value, partition: index, batch, sequenceCheck: check, keyCheck }) - 1;
+      return entries.push({ topic: topic.value, partition: index, batch, sequenceCheck: check }) - 1;
     });
   });
   const mapResults = (results: readonly ProduceResult[]) => (topic: number, index: number, at: number) => {
@@ -278,6 +278,8 @@ const transientErrorCodes: Readonly<Partial<Record<Failure['error'], number>>> =
 function produceCodeOf(failure: Failure): number {
   if (failure.error === prematureSequence.error && failure.retry === prematureSequence.retry)
     return kafkaErrors.NOT_ENOUGH_REPLICAS.code;
+  // Kafka's producers do not expect INVALID_PARTITIONS.
+  if (failure.error === 'invalid-partitions') return kafkaErrors.INVALID_RECORD.code;
   return transientErrorCodes[failure.error] ?? codeOf(failure);
 }
 

@@ -15,7 +15,7 @@ import {
   writeTxnMarkers,
 } from '@millrace/protocol/kafka/schema/transactions';
 import { actions } from '@millrace/protocol/security/actions';
-import { allocateProducerFor } from '../../authorization/key-limited-writes.js';
+import { allocateProducerFor } from '../../authorization/visitor-writes.js';
 import { commitOffsets } from '../../operations/commit-offsets.js';
 import type { PartitionError } from '../../operations/partition-requests.js';
 import { mapBounded } from '../../requests/map-bounded.js';

@@ -9,7 +9,7 @@ import { actions } from '@millrace/protocol/security/actions';
 import type { KnownProducer, StoredBatch } from '../../../model/ports.js';
 import { transactionalIdProblem } from '../../../model/transactions.js';
 import type { Access } from '../../authorization/access.js';
-import { allocateProducerFor, keyCheckOf } from '../../authorization/key-limited-writes.js';
+import { allocateProducerFor, visitorCheckOf } from '../../authorization/visitor-writes.js';
 import { checkProduce } from '../../authorization/web-rules.js';
 import type { ProduceEntry } from '../../operations/produce.js';
 import { type MessageContext, type MessageHandler, wireError } from './handler.js';
@@ -43,7 +43,8 @@ export const produce: MessageHandler<'produce'> = function* (context, requestId,
   const { entries, denials } = access.isEnforced
     ? authorize(context, access, body)
     : { entries: body.entries, denials: undefined };
-  const request = { acks, timeoutMs, minDurability, createsTopics: true, forwards: true, entries };
+  const visitorCheck = visitorCheckOf(context.operations, access, context.grants);
+  const request = { acks, timeoutMs, minDurability, createsTopics: true, forwards: true, entries, visitorCheck };
   const transaction = { transactionalId, transactionVersion: 2 } as const;
   yield* context.operations.produce.startStepwise(transactionalId === '' ? request : { ...request, transaction }, (results) => {
     let next = 0;
@@ -69,12 +70,7 @@ function authorize(
     );
   const denials = entries.map(({ topic }) => byTopic.get(topic));
   for (const denial of denials) if (denial !== undefined) operations.produce.count.rejected(denial.error);
-  const keyChecks = new Map(topics.map((topic) => [topic, keyCheckOf(operations, access, topic, grants)]));
-  const allowed = entries.filter((_, index) => denials[index] === undefined);
-  return {
-    entries: allowed.map(({ topic, partition, batch }) => ({ topic, partition, batch, keyCheck: keyChecks.get(topic) })),
-    denials,
-  };
+  return { entries: entries.filter((_, index) => denials[index] === undefined), denials };
 }
 
 /** The result for one batch as reported to the client, which omits the next offset. */
@@ -102,7 +98,12 @@ export const allocateProducer: MessageHandler<'allocateProducer'> = async (conte
 
 const writeOptions = { acks: 'all', timeoutMs: 30_000, minDurability: undefined, createsTopics: false, forwards: true } as const;
 
-export const importBatches: MessageHandler<'importBatches'> = (context, requestId, body) => {
+export const importBatches: MessageHandler<'importBatches'> = (context, requestId, body, { requester }) => {
+  if (requester.principal.visitor !== undefined)
+    return context.fail(requestId, {
+      error: 'cluster-authorization-failed',
+      message: 'a visitor cannot import batches; log in without a scope',
+    });
   const topicId = topicIdOf(body.topicId);
   if (body.topicId.length > 0 && topicId === undefined) {
     return context.fail(requestId, { error: 'invalid-request', message: 'a topic id must be 16 bytes long' });

@@ -145,6 +145,16 @@ fn history_above_the_high_watermark_makes_truncation_exact_also_after_a_snapshot
 }
 
 #[test]
+fn visitors_evict_no_other_producer_from_half_of_the_places() {
+    let mut state = ProducerState::new(0, 8);
+    let ids = (0..8).chain(VISITOR_ID_MIN..VISITOR_ID_MIN + 100);
+    ids.zip(0..).for_each(|(id, offset)| state.replay(&batch(id, 0, 0, offset, 1), None, 0));
+    assert_eq!(state.producers_count(), 8);
+    let recent: Vec<_> = state.recent_batches(5).map(|batch| batch.producer_id).collect();
+    assert_eq!(recent, [7, 6, 5, 4, VISITOR_ID_MIN + 99]);
+}
+
+#[test]
 fn history_is_bounded_while_the_high_watermark_is_stuck() {
     let mut state = ProducerState::default();
     state.keep_history_from(0);

@@ -1,6 +1,6 @@
 import { BatchWriter } from '@millrace/protocol/records/batch-writer';
 import { BatchHeader } from '@millrace/protocol/records/header';
-import { iterateRecords, type RecordHeader } from '@millrace/protocol/records/iterate';
+import { type BatchRecord, iterateRecords, type RecordHeader } from '@millrace/protocol/records/iterate';
 import { decodeHeaders } from '../consumer/batch.js';
 import type { MillraceError } from '../errors.js';
 import type { SerializedRecord } from '../serde.js';
@@ -11,6 +11,7 @@ import type { DeliveryObserver, RecordMetadata } from './record.js';
 interface Waiter extends DeliveryObserver {
   readonly index: number;
   readonly timestamp: number;
+  readonly isObserver?: true;
 }
 
 /** The acknowledgement of a whole batch. */
@@ -27,7 +28,7 @@ export interface BatchMetadata extends Omit<RecordMetadata, 'offset' | 'timestam
 export class OpenBatch implements SentBatch {
   readonly writer: BatchWriter;
   readonly openedAt: number;
-  readonly deadline: number;
+  deadline: number;
   /**
    * The encoded batch, restamped whenever the producer id changes. Undefined until the batch is closed and, if configured,
    * compressed.
@@ -35,8 +36,9 @@ export class OpenBatch implements SentBatch {
   bytes: Uint8Array | undefined;
   /** Bytes of the producer's buffer reserved for this batch. */
   reserved = 0;
+  /** The topic's partition count when the batch was opened. */
+  partitionsCount = 0;
   #waiters: Waiter[] = [];
-  #observersCount = 0;
 
   constructor(openedAt: number, deadline: number, writer = new BatchWriter()) {
     this.writer = writer;
@@ -59,21 +61,35 @@ export class OpenBatch implements SentBatch {
 
   /** Reports the outcome of the most recently appended record. Unlike a promise, an observer does not handle a failure. */
   observeDelivery(timestamp: number, observer: DeliveryObserver): void {
-    this.#observersCount++;
-    this.#waiters.push({ index: this.count - 1, timestamp, ...observer });
+    this.#waiters.push({ index: this.count - 1, timestamp, ...observer, isObserver: true });
   }
 
   /** Whether some records have no promise waiting for them. */
   get hasUnawaitedRecords(): boolean {
-    return this.#waiters.length - this.#observersCount < this.count;
+    return this.#waiters.filter(({ isObserver }) => !isObserver).length < this.count;
   }
 
-  /** Decodes one record of the closed batch. */
-  recordAt(index: number, topic: string): SerializedRecord | undefined {
+  /** Decodes the records of the closed batch. */
+  #records(): readonly BatchRecord[] {
     const header = this.bytes && BatchHeader.parse(this.bytes);
-    const found = header?.ok ? [...iterateRecords(header.value, this.writer.records())][index] : undefined;
-    if (!found?.ok) return undefined;
-    return { topic, key: found.value.key, value: found.value.value, headers: decodeHeaders(found.value) };
+    return header?.ok
+      ? [...iterateRecords(header.value, this.writer.records())].flatMap((each) => (each.ok ? each.value : []))
+      : [];
+  }
+
+  recordAt(index: number, topic: string): SerializedRecord | undefined {
+    const found = this.#records()[index];
+    return found && { topic, key: found.key, value: found.value, headers: decodeHeaders(found) };
+  }
+
+  /** Moves the records of the closed batch to others, with their waiters and deadline. `move` appends one, and returns its new batch. */
+  moveRecords(move: (record: BatchRecord) => OpenBatch): void {
+    const waiters = this.#waiters.reverse();
+    for (const [index, record] of this.#records().entries()) {
+      const target = move(record);
+      target.deadline = Math.min(target.deadline, this.deadline);
+      while (waiters.at(-1)?.index === index) target.#waiters.push({ ...(waiters.pop() as Waiter), index: target.count - 1 });
+    }
   }
 
   settle(delivery: BatchMetadata): void {

@@ -41,11 +41,12 @@ export class PartitionQueue {
   }
 
   /** Closes the open batch. Calls `onReady` when it can be sent, or `onFailed` if compression fails. */
-  close(onReady: () => void, onFailed: (settled: readonly Settled<OpenBatch>[]) => void): void {
+  close(mayCompress: boolean, onReady: () => void, onFailed: (settled: readonly Settled<OpenBatch>[]) => void): void {
     const batch = this.open;
     if (batch === undefined) return;
     this.open = undefined;
-    if (this.#compression === 'none') {
+    // An uncompressed batch must not overtake one that is still being compressed.
+    if (this.#compression === 'none' || (!mayCompress && this.#compressing.length === 0)) {
       batch.bytes = batch.writer.finish();
       this.sender.push(batch);
       onReady();

@@ -218,12 +218,12 @@ export class PartitionSender<Batch extends SentBatch> {
     return inFlight.map(({ batch }) => ({ batch, error: deliveryUncertain(connectionLost('the batch was in flight')) }));
   }
 
-  /** Fails batches that are past their deadline and not in flight. */
-  expire(now: number): readonly Settled<Batch>[] {
+  /** Fails batches that are past their deadline and not in flight, with `cause` or else as timed out. */
+  expire(now: number, cause?: MillraceError): readonly Settled<Batch>[] {
     const expired = this.#entries.filter(({ batch, isInFlight }) => !isInFlight && batch.deadline <= now);
     if (expired.length === 0) return [];
     const why = this.#lastFailure === undefined ? '' : `: ${this.#lastFailure.reason}`;
-    const error = errorForName('timed-out', `delivery timed out${why}`);
+    const error = cause ?? errorForName('timed-out', `delivery timed out${why}`);
     const settled = expired.flatMap((entry) => [...this.#reject(entry, entry.isMaybeStored, error)]);
     this.#isRecovering = this.#recoveryAction !== 'none' || this.#isRecovering;
     return [...settled, ...this.#finishRecovery()];

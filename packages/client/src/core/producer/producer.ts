@@ -1,6 +1,8 @@
+import { sleep } from '@millrace/common/async';
 import { durabilityNameOf } from '@millrace/protocol/proto/enums';
 import type { ProduceResult } from '@millrace/protocol/proto/generated/messages';
 import { type BatchWriter, recordSizeMax } from '@millrace/protocol/records/batch-writer';
+import { partitionOfKey } from '@millrace/protocol/records/murmur2';
 import { checkArgument, checkTopicName, rule } from '../arguments.js';
 import { invokeCallback } from '../callbacks.js';
 import { whenDisconnectedFor } from '../connection/disconnect-timeout.js';
@@ -37,7 +39,7 @@ import {
   serialize,
   timestampOf,
 } from './record.js';
-import { type DeferredWrite, type PendingWrite, TopicQueues } from './topics.js';
+import { type DeferredWrite, type PendingWrite, type Repartitioning, TopicQueues } from './topics.js';
 import { UnsettledBatches } from './unsettled.js';
 
 /** Maximum number of records that may wait for space once the buffer is full. Further records are rejected. */
@@ -47,6 +49,10 @@ const waitingRecordOverhead = 512;
 const expiryChecks = 20;
 /** Space reserved in a message around a single batch, for the longest topic name and for the growth of incompressible data. */
 const messageOverhead = 2048;
+/** The pause before records are sent again if two nodes disagree about a topic's partition count. */
+const repartitionPauseMs = 100;
+
+const isMisplaced = ({ error }: Settled<OpenBatch>) => error?.code === 'invalid-partitions';
 
 const aBatchWriter = rule('a BatchWriter', (value) => typeof (value as BatchWriter | undefined)?.count === 'number');
 
@@ -66,6 +72,8 @@ export class Producer<Key = Bytes, Value = Bytes> {
   readonly #stopListening: () => void;
   readonly #spaceWaiters: (() => void)[] = [];
   readonly #unsettled = new UnsettledBatches<OpenBatch>();
+  #isVisitor: boolean;
+  #repartitionsCount = 0;
   #flushesCount = 0;
   #bufferSize = 0;
   #waitingCount = 0;
@@ -86,7 +94,7 @@ export class Producer<Key = Bytes, Value = Bytes> {
     this.#dispatch = new ProduceDispatcher(
       context,
       this.#settings,
-      (queue, settled) => this.#handleSettled(queue, settled),
+      (queue, settled) => this.#handleSettled(queue, this.#takeBackMisplaced(queue, settled)),
       (topic) =>
         this.#topics
           .get(topic)
@@ -94,8 +102,12 @@ export class Producer<Key = Bytes, Value = Bytes> {
           .catch(() => undefined),
       transaction,
     );
+    this.#isVisitor = context.connection.welcome?.identity?.isVisitor === true;
     this.#stopListening = context.connection.listen({
-      onOpen: () => this.#dispatch.scheduleSend(),
+      onOpen: ({ identity }) => {
+        this.#isVisitor = identity?.isVisitor === true;
+        this.#dispatch.scheduleSend();
+      },
       onEnd: (error) => this.#shutDown(error instanceof MillraceError ? error : closedError('the client')),
     });
   }
@@ -158,7 +170,7 @@ export class Producer<Key = Bytes, Value = Bytes> {
     if (records.count === 0) throw invalidArgument('cannot send an empty batch');
     this.#checkBatchSize(records.size, records.count === 1 ? 'a record' : 'a batch');
     const append = () => this.#appendBatch(topic, queue, records);
-    if (topic.waiting.size > 0) {
+    if (topic.isBlocked) {
       const { count, size } = records;
       return markHandled(this.#defer(topic, { partition, count, size, isDeliveryWanted: false, append }));
     }
@@ -187,7 +199,11 @@ export class Producer<Key = Bytes, Value = Bytes> {
     this.#flushesCount++;
     this.#linger.closeAll();
     await Promise.allSettled(Array.from(this.#topics.values(), ({ lastWaiting }) => lastWaiting));
-    await this.#unsettled.all();
+    // Repartitioning moves records to newer batches.
+    for (let seen = -1; seen !== this.#repartitionsCount; ) {
+      seen = this.#repartitionsCount;
+      await this.#unsettled.all();
+    }
     this.#flushesCount--;
     const failure = this.#failure;
     this.#failure = undefined;
@@ -247,8 +263,7 @@ export class Producer<Key = Bytes, Value = Bytes> {
 
   #accept(record: ProducerRecord<Key, Value>, isDeliveryWanted: boolean, observer?: DeliveryObserver) {
     const topic = this.#topic(record.topic);
-    if (!topic.isKnown || this.#isFull || topic.waiting.size > 0)
-      return this.#deferRecord(topic, record, isDeliveryWanted, observer);
+    if (!topic.isKnown || this.#isFull || topic.isBlocked) return this.#deferRecord(topic, record, isDeliveryWanted, observer);
     if (record.partition !== undefined && record.partition >= topic.partitionsCount) {
       // The partition may have been added since the metadata was loaded.
       this.#loadMetadata(topic);
@@ -329,6 +344,7 @@ export class Producer<Key = Bytes, Value = Bytes> {
   }
 
   #admitWaiting(topic: TopicQueues): void {
+    if (topic.repartitioning !== undefined) return;
     const { waiting } = topic;
     const willAdmit = waiting.size > 0 && !this.#isFull;
     for (const item of waiting) {
@@ -368,21 +384,27 @@ export class Producer<Key = Bytes, Value = Bytes> {
   #append(
     topic: TopicQueues,
     partition: number | undefined,
-    { key, value, headers, timestamp, size }: EncodedRecord,
+    record: EncodedRecord,
     isDeliveryWanted: boolean,
     observer: DeliveryObserver | undefined,
   ): Promise<RecordMetadata> | undefined {
+    const { key, timestamp } = record;
     const queue = this.#queueFor(topic, partition, key);
+    const batch = this.#appendTo(queue, topic, record);
+    if (observer) batch.observeDelivery(timestamp, observer);
+    const delivered = isDeliveryWanted ? batch.awaitDelivery(timestamp) : undefined;
+    if (batch.writer.size >= this.#settings.maxBatchSize || this.#isFull) this.#closeBatch(queue);
+    return delivered;
+  }
+
+  #appendTo(queue: PartitionQueue, topic: TopicQueues, { key, value, headers, timestamp, size }: EncodedRecord): OpenBatch {
     const batch = this.#batchFor(queue, topic, size);
     const before = batch.writer.size;
     batch.append(timestamp, key, value, headers);
     const added = batch.count === 1 ? batch.writer.size : batch.writer.size - before;
     batch.reserved += added;
     this.#bufferSize += added;
-    if (observer) batch.observeDelivery(timestamp, observer);
-    const delivered = isDeliveryWanted ? batch.awaitDelivery(timestamp) : undefined;
-    if (batch.writer.size >= this.#settings.maxBatchSize || this.#isFull) this.#closeBatch(queue);
-    return delivered;
+    return batch;
   }
 
   /** The largest batch that the server accepts and that fits in one message. */
@@ -420,8 +442,10 @@ export class Producer<Key = Bytes, Value = Bytes> {
 
   #openBatch(queue: PartitionQueue, topic: TopicQueues, records?: BatchWriter): OpenBatch {
     const now = this.#context.clock.monotonicMs();
-    topic.refreshIfStale(now);
+    // A visitor learns of new partitions from a rejection. Otherwise new records could overtake those that are rejected.
+    if (!this.#isVisitor) topic.refreshIfStale(now);
     const batch = new OpenBatch(now, now + this.#settings.deliveryTimeoutMs, records);
+    batch.partitionsCount = topic.partitionsCount;
     queue.open = batch;
     this.#unsettled.add(batch);
     this.#watchExpiry();
@@ -432,9 +456,66 @@ export class Producer<Key = Bytes, Value = Bytes> {
     this.#linger.onClosed(queue);
     this.#stickyPartitioner.onBatchClosed(queue.topic, queue.partition, this.#topics.get(queue.topic)?.partitionsCount ?? 1);
     queue.close(
+      !this.#isVisitor,
       () => this.#dispatch.scheduleSend(queue),
       (settled) => this.#handleSettled(queue, settled),
     );
+  }
+
+  /** Starts or continues a `Repartitioning`, if one is needed. Returns the batches that are settled for good. */
+  #takeBackMisplaced(queue: PartitionQueue, settled: readonly Settled<OpenBatch>[]): readonly Settled<OpenBatch>[] {
+    const topic = this.#topics.get(queue.topic);
+    if (topic === undefined || this.#terminalError !== undefined) return settled;
+    const error = settled.find(isMisplaced)?.error;
+    if (error !== undefined) {
+      topic.repartitioning ??= { error, batches: new Map(), queues: new Set(), isLoading: false };
+      topic.repartitioning.queues.add(queue);
+      this.#linger.closeAll();
+    }
+    const state = topic.repartitioning;
+    if (state === undefined) return settled;
+    const all = state.queues.has(queue) ? [...settled, ...queue.sender.expire(Infinity, state.error)] : settled;
+    for (const { batch } of all.filter(isMisplaced)) state.batches.set(batch, queue);
+    if (!state.isLoading && !topic.queues.some(({ isBusy }) => isBusy)) void this.#repartition(topic, state);
+    return all.filter((each) => !isMisplaced(each));
+  }
+
+  async #repartition(topic: TopicQueues, state: Repartitioning): Promise<void> {
+    const { clock } = this.#context;
+    const countBefore = topic.partitionsCount;
+    state.isLoading = true;
+    const failure = await topic.refresh().then(() => undefined, toMillraceError);
+    if (failure === undefined && topic.partitionsCount === countBefore) await sleep(clock, repartitionPauseMs);
+    this.#repartitionsCount++;
+    for (const batch of this.#unsettled.oldestFirst()) {
+      const queue = state.batches.get(batch);
+      if (queue === undefined || this.#terminalError !== undefined) continue;
+      state.batches.delete(batch);
+      if (failure === undefined && batch.deadline > clock.monotonicMs()) this.#moveRecords(topic, queue, batch, state.error);
+      else this.#handleSettled(queue, [{ batch, error: failure ?? state.error }]);
+    }
+    topic.repartitioning = undefined;
+    this.#linger.closeAll();
+    this.#notifySpaceAvailable();
+    this.#stopTimerIfIdle();
+  }
+
+  /** Moves each record to its key's partition. One that the application itself sent to a wrong partition fails with `error`. */
+  #moveRecords(topic: TopicQueues, from: PartitionQueue, batch: OpenBatch, error: MillraceError): void {
+    const rejected = new OpenBatch(0, 0);
+    batch.moveRecords(({ timestamp, key, value, headers }) => {
+      const partitionAmong = (count: number) => (key === null ? from.partition : partitionOfKey(key, count));
+      const queue = topic.queues[partitionAmong(topic.partitionsCount)] as PartitionQueue;
+      // The limit may have been lowered since the record was accepted. The node then rejects it.
+      const size = Math.min(recordSizeMax(key, value, headers), this.batchSizeLimit);
+      if (queue === from || partitionAmong(batch.partitionsCount) === from.partition)
+        return this.#appendTo(queue, topic, { timestamp, key, value, headers, size });
+      rejected.append(timestamp, key, value, headers);
+      return rejected;
+    });
+    this.#bufferSize -= batch.reserved;
+    this.#unsettled.settled(batch);
+    if (rejected.count > 0) this.#handleFailed(from, rejected, error);
   }
 
   #handleSettled(queue: PartitionQueue, settled: readonly Settled<OpenBatch>[]): void {
@@ -519,6 +600,7 @@ export class Producer<Key = Bytes, Value = Bytes> {
     this.#dispatch.failAll(error);
     for (const topic of this.#topics.values()) {
       this.#rejectWaiting(topic, error);
+      for (const [batch, queue] of topic.repartitioning?.batches ?? []) this.#handleSettled(queue, [{ batch, error }]);
       for (const queue of topic.queues) {
         this.#handleSettled(
           queue,

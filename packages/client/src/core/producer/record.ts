@@ -31,7 +31,7 @@ export interface RecordMetadata {
   readonly partition: number;
   /** Undefined if the server did not report it: with acks `none`, or for a duplicate whose original is too old to be found. */
   readonly offset: number | undefined;
-  /** The record's timestamp, or the server's time if the topic uses LogAppendTime. */
+  /** The record's timestamp, or the server's time if the topic uses LogAppendTime or the client is a visitor. */
   readonly timestamp: number;
   /** The durability that the acknowledgement guarantees. */
   readonly durability: AckedDurability;

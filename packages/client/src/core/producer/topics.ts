@@ -1,7 +1,8 @@
 import type { TopicDescription } from '@millrace/protocol/proto/generated/messages';
 import { type Context, withRetries } from '../context.js';
-import { errorForName, TimeoutError, UnknownTopicError } from '../errors.js';
+import { errorForName, type MillraceError, TimeoutError, UnknownTopicError } from '../errors.js';
 import { topicNotFound } from '../recent-topics.js';
+import type { OpenBatch } from './open-batch.js';
 import type { ProducerSettings } from './options.js';
 import { PartitionQueue } from './partition-queue.js';
 import type { RecordMetadata } from './record.js';
@@ -23,6 +24,19 @@ export interface PendingWrite extends DeferredWrite {
   reject(error: unknown): void;
 }
 
+/**
+ * A node rejects a visitor's record that is not in its key's partition, as happens once the topic has grown. The producer then
+ * takes back that partition's batches, lets the other partitions finish, loads the partition count, and assigns the records
+ * again. New records wait meanwhile, so each key keeps its order.
+ */
+export interface Repartitioning {
+  readonly error: MillraceError;
+  /** The batches that were taken back, none of which is stored. */
+  readonly batches: Map<OpenBatch, PartitionQueue>;
+  readonly queues: Set<PartitionQueue>;
+  isLoading: boolean;
+}
+
 /** The producer's state for one topic: its metadata, partition queues and waiting records. */
 export class TopicQueues {
   readonly name: string;
@@ -39,6 +53,7 @@ export class TopicQueues {
   lastWaiting: Promise<unknown> | undefined;
   /** Number of in-flight metadata requests that records are waiting for. */
   metadataRequestCount = 0;
+  repartitioning: Repartitioning | undefined;
   #refreshing: Promise<void> | undefined;
   #refreshedAt = Number.NEGATIVE_INFINITY;
   readonly #context: Context;
@@ -52,6 +67,11 @@ export class TopicQueues {
 
   get isKnown(): boolean {
     return this.partitionsCount > 0;
+  }
+
+  /** Whether a new record has to wait behind earlier ones. */
+  get isBlocked(): boolean {
+    return this.waiting.size > 0 || this.repartitioning !== undefined;
   }
 
   /** Refreshes stale metadata in the background, because partitions may be added. */

@@ -17,6 +17,10 @@ export class UnsettledBatches<Batch> {
     this.#numbers.set(batch, this.#newest);
   }
 
+  oldestFirst(): readonly Batch[] {
+    return [...this.#numbers.keys()];
+  }
+
   settled(batch: Batch): void {
     this.#numbers.delete(batch);
     const [oldest = Number.POSITIVE_INFINITY] = this.#numbers.values();

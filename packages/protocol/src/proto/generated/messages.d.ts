@@ -624,7 +624,7 @@ export interface ProduceResult {
   /** Also set with an out-of-order sequence. If it is below the epoch of the producer's last stored batch, the error comes from a deposed leader, and the batch should be sent again unchanged. */
   readonly leaderEpoch: number;
   readonly logStartOffset: number;
-  /** Milliseconds since the Unix epoch. Set if the topic uses LogAppendTime. */
+  /** Milliseconds since the Unix epoch. Set if the topic uses LogAppendTime, or the client is a visitor. */
   readonly appendTimeMs: number | null;
   readonly durability: number;
   /** The batch had already been stored. `base_offset` is the offset of the original. */
@@ -1270,6 +1270,8 @@ export interface Identity {
   readonly expiresInMs: number | null;
   /** A hash of the token's key limits, or empty if it has none. If it changes between connections, a subscription without keys of its own selects other records, so a table must be loaded again. */
   readonly keyLimitsId: string;
+  /** A visitor's batches must be uncompressed, and a record with a key must go to the partition of the default partitioner. Otherwise they fail with UNSUPPORTED_COMPRESSION or INVALID_PARTITIONS. The server replaces their timestamps. */
+  readonly isVisitor: boolean;
 }
 
 /** Extends the connection's login with a newer token for the same principal. Subscriptions and requests continue. If the token is rejected, the earlier login stays. A valid token with another scope or subject closes the connection with SESSION_ENDED. */

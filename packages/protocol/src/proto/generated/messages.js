@@ -14468,6 +14468,7 @@ export const millrace = $root.millrace = (() => {
             Identity.prototype.principal = "";
             Identity.prototype.expiresInMs = null;
             Identity.prototype.keyLimitsId = "";
+            Identity.prototype.isVisitor = false;
 
             // Virtual OneOf for proto3 optional field
             $Object.defineProperty(Identity.prototype, "_expiresInMs", {
@@ -14492,6 +14493,8 @@ export const millrace = $root.millrace = (() => {
                     writer.uint32(16).uint64(message.expiresInMs);
                 if (message.keyLimitsId != null && $Object.hasOwnProperty.call(message, "keyLimitsId") && message.keyLimitsId !== "")
                     writer.uint32(26).string(message.keyLimitsId);
+                if (message.isVisitor != null && $Object.hasOwnProperty.call(message, "isVisitor") && message.isVisitor !== false)
+                    writer.uint32(32).bool(message.isVisitor);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -14548,6 +14551,15 @@ export const millrace = $root.millrace = (() => {
                                 message.keyLimitsId = value;
                             else
                                 delete message.keyLimitsId;
+                            continue;
+                        }
+                    case 4: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.bool())
+                                message.isVisitor = value;
+                            else
+                                delete message.isVisitor;
                             continue;
                         }
                     }

@@ -1,0 +1,125 @@
+//! Checks a visitor's batch, and builds the batch that is stored in its place.
+//!
+//! Only the keys, values, headers and producer fields are copied. Consumers therefore never parse an encoding that a stranger
+//! chose, and every record gets the node's time. The result is an ordinary producer's batch, so a leader on another node needs
+//! to know nothing about visitors. The log recognizes a retry by its sequence numbers, whatever its timestamp.
+
+use super::batch::{validate, Attributes, BatchRules};
+use super::build::{BatchBuilder, NewRecord};
+use super::decode::{Record, RecordError, Records};
+use super::key_set::KeySet;
+use super::rules::Violation;
+
+/// What a visitor may write to one topic.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct VisitorRules {
+    /// `None` allows every key, and records without one.
+    pub keys: Option<KeySet>,
+    pub batch_size_max: u32,
+    pub record_size_max: usize,
+    /// Applies to each record.
+    pub headers_max: usize,
+}
+
+/// The partition that a batch was sent to, and how many its topic has.
+#[derive(Clone, Copy, Debug)]
+pub struct Placement {
+    pub partition: u32,
+    pub partitions_count: u32,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub enum Refusal {
+    Compressed,
+    /// The batch is malformed, corrupt or too large.
+    Unreadable(RecordError),
+    Record {
+        index: i32,
+        violation: Violation,
+        key: Option<Vec<u8>>,
+    },
+}
+
+impl VisitorRules {
+    /// Returns the batch to store, which is never larger than the original.
+    ///
+    /// # Errors
+    /// The first rule that the batch breaks.
+    pub fn rebuild(&self, batch: &[u8], placement: Placement, now_ms: i64) -> Result<Vec<u8>, Refusal> {
+        let any_time = BatchRules { timestamp_min: i64::MIN, timestamp_max: i64::MAX, ..BatchRules::client(self.batch_size_max) };
+        let header = validate(batch, &any_time).map_err(|error| Refusal::Unreadable(error.into()))?;
+        if header.attributes.is_compressed() {
+            return Err(Refusal::Compressed);
+        }
+        let mut builder = BatchBuilder::new().attributes(header.attributes.0 & Attributes::TRANSACTIONAL);
+        if header.has_producer() {
+            builder = builder.producer(header.producer_id, header.producer_epoch, header.base_sequence);
+        }
+        for record in &Records::open(batch, 0).map_err(Refusal::Unreadable)? {
+            let record = record.map_err(Refusal::Unreadable)?;
+            let (index, start) = (builder.records_count(), builder.records_size());
+            let refusal = |violation| Refusal::Record { index, violation, key: record.key.map(<[u8]>::to_vec) };
+            if let Some(violation) = self.check(&record, placement) {
+                return Err(refusal(violation));
+            }
+            let headers: Vec<_> = record.headers.iter().map(|header| (header.name, header.value)).collect();
+            builder.push(&NewRecord { timestamp: now_ms, key: record.key, value: record.value, headers: &headers });
+            if builder.records_size() - start > self.record_size_max {
+                return Err(refusal(Violation::RecordTooLarge));
+            }
+        }
+        Ok(builder.finish())
+    }
+
+    fn check(&self, Record { key, headers, .. }: &Record, placement: Placement) -> Option<Violation> {
+        if self.keys.as_ref().is_some_and(|allowed| !key.is_some_and(|key| allowed.contains(key))) {
+            return Some(Violation::KeyNotAllowed);
+        }
+        // Kafka defines a header's name as UTF-8, and consumers may decode it strictly.
+        if headers.len() > self.headers_max || headers.iter().any(|header| std::str::from_utf8(header.name).is_err()) {
+            return Some(Violation::InvalidHeaders);
+        }
+        let expected = (murmur2((*key)?) & 0x7fff_ffff).checked_rem(placement.partitions_count);
+        (expected != Some(placement.partition)).then_some(Violation::WrongPartition)
+    }
+}
+
+/// The hash of Kafka's default partitioner, as in packages/protocol/src/records/murmur2.ts.
+fn murmur2(bytes: &[u8]) -> u32 {
+    let mix = |value: u32| value.wrapping_mul(0x5bd1_e995);
+    let (words, rest) = bytes.as_chunks();
+    let mut hash = 0x9747_b28c ^ bytes.len() as u32;
+    for word in words {
+        let word = mix(u32::from_le_bytes(*word));
+        hash = mix(hash) ^ mix(word ^ (word >> 24));
+    }
+    if !rest.is_empty() {
+        hash = mix(hash ^ rest.iter().rfold(0, |word, byte| (word << 8) | u32::from(*byte)));
+    }
+    hash = mix(hash ^ (hash >> 13));
+    hash ^ (hash >> 15)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn murmur2_matches_the_vectors_of_kafka() {
+        let hashes = ["21", "foobar", "a-little-bit-long-string", "abc"].map(|key| murmur2(key.as_bytes()) as i32);
+        assert_eq!(hashes, [-973_932_308, -790_332_482, -985_981_536, 479_470_107]);
+    }
+
+    #[test]
+    fn rebuilt_batch_keeps_its_content_and_producer_but_no_timestamp_or_unknown_attribute() {
+        let batch = |timestamps: [i64; 2], attributes| {
+            let records =
+                timestamps.map(|timestamp| NewRecord { timestamp, key: Some(b""), value: None, headers: &[(b"h", None)] });
+            let builder = BatchBuilder::new().producer(7, 1, 5).attributes(Attributes::TRANSACTIONAL | attributes);
+            records.iter().fold(builder, BatchBuilder::record).finish()
+        };
+        let rules = VisitorRules { keys: None, batch_size_max: 1000, record_size_max: 100, headers_max: 1 };
+        let rebuilt = rules.rebuild(&batch([-9, 1 << 60], 1 << 9), Placement { partition: 0, partitions_count: 1 }, 42);
+        assert_eq!(rebuilt, Ok(batch([42, 42], 0)));
+    }
+}

@@ -1,0 +1,156 @@
+// Checks the writes of a visitor. The rules about records are in native/src/protocol/records/visitor.rs. This code sets their
+// limits, words the errors, and verifies producer IDs.
+//
+// A batch with another client's producer ID could fence that producer, or use up its sequence numbers so that its next batches
+// are dropped as duplicates. A visitor therefore gets producer IDs that only it can use:
+//
+//   bit 52        always 1, so that the ID cannot collide with an ordinary producer ID, and a full partition forgets it first
+//   bits 32..51   an HMAC of the low bits and the token's holder, which every node can verify without any state
+//   bits 0..31    the low bits of an ordinary producer ID, which make it unique
+
+import { createHmac } from 'node:crypto';
+import { failed, ok, type Result } from '@millrace/common/result';
+import type { Failure } from '@millrace/protocol/errors';
+import { type ByteString, byteString, filterLimits, hasKey } from '@millrace/protocol/record-filter';
+import { BatchHeader } from '@millrace/protocol/records/header';
+import type { Principal } from '@millrace/protocol/security/principal';
+import { defaultVisitorLimits } from '@millrace/protocol/security/visitor';
+import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
+import type { ClusterView, RecordProcessor, SystemClock, TopicRoute, VisitorRefusal, VisitorRules } from '../../model/ports.js';
+import { secretNames } from '../../model/security/users.js';
+import type { ConnectionGrants } from '../sockets/fast-path-grants.js';
+import type { Access } from './access.js';
+
+interface Ports {
+  readonly commands: Pick<ClusterCommands, 'allocateProducer' | 'createTokenKey'>;
+  readonly routing: { readonly view: Pick<ClusterView, 'security'> };
+  readonly produce: { readonly recordWork: RecordProcessor; readonly clock: SystemClock };
+}
+
+/** The voucher key signs producer IDs, because it is never replaced, so the IDs stay valid. */
+const secretOf = ({ routing }: Ports) => routing.view.security.tables.secrets.get(secretNames.voucherKey);
+
+const secretIsMissing: Failure = {
+  error: 'overloaded',
+  message: 'the key that signs producer IDs has not reached this node yet',
+};
+const foreignProducer: Failure = {
+  error: 'unknown-producer',
+  message: 'a visitor can use only the producer IDs that were allocated for its subject',
+};
+
+/** A larger record would end every table and filtered subscription that selects it, including those of the backend. */
+const { recordSizeMax } = filterLimits;
+const headersMax = 64;
+
+function signedId(secret: string, { name, subject, scope }: Principal, id: number): number {
+  const low = id % 2 ** 32;
+  const hmac = createHmac('sha256', Buffer.from(secret, 'base64')).update(
+    `producer ${low} ${JSON.stringify([name, subject ?? scope])}`,
+  );
+  return 2 ** 52 + (hmac.digest().readUInt32BE() >>> 12) * 2 ** 32 + low;
+}
+
+/** Allocates the ID of an idempotent producer without a transactional ID. */
+export async function allocateProducerFor(ports: Ports, principal: Principal): ReturnType<ClusterCommands['allocateProducer']> {
+  const allocated = await ports.commands.allocateProducer();
+  if (!allocated.ok || principal.visitor === undefined) return allocated;
+  const created = secretOf(ports) === undefined ? await ports.commands.createTokenKey(false) : undefined;
+  if (created?.ok === false) return created;
+  const secret = secretOf(ports);
+  if (secret === undefined) return failed(secretIsMissing);
+  return ok({ ...allocated.value, producerId: signedId(secret, principal, allocated.value.producerId) });
+}
+
+/** Returns the batch to store in place of a visitor's. */
+export type VisitorCheck = (batch: Uint8Array, topic: TopicRoute, partition: number) => Result<Uint8Array, Failure>;
+
+/**
+ * Every path that `actions.produceKeys` has allowed must apply this to its batches. `undefined` unless the client is a visitor.
+ * Once a batch has passed, the fast path checks the connection's later ones. With `'rest'`, the producer IDs are the node's own.
+ */
+export function visitorCheckOf(ports: Ports, access: Access, source: ConnectionGrants | 'rest'): VisitorCheck | undefined {
+  const { principal } = access.requester;
+  if (principal.visitor === undefined) return undefined;
+  const { recordWork, clock } = ports.produce;
+  const batchSizeMax = principal.visitor.maxBatchSize ?? defaultVisitorLimits.maxBatchSize;
+  return (batch, topic, partition) => {
+    const rules = { ...access.writableKeys(topic.name), batchSizeMax, recordSizeMax, headersMax };
+    const rebuilt = recordWork.rebuildForVisitor(batch, rules, partition, topic.partitions.length, clock.rawWallMs());
+    if (!rebuilt.ok) {
+      const { index } = rebuilt.error;
+      return failed({ ...failureOf(rebuilt.error, rules, access, topic), ...(index !== undefined && { recordIndex: index }) });
+    }
+    if (source === 'rest') return rebuilt;
+    const header = BatchHeader.parse(rebuilt.value);
+    if (!header.ok) return failed({ error: 'invalid-batch' });
+    const failure = checkProducer(ports, access, header.value);
+    if (failure !== undefined) return failed(failure);
+    const { isTransactional, hasProducer, producerId } = header.value;
+    // The producer ID of a transactional batch has not been verified yet.
+    if (!isTransactional) source.offerVisitor(principal, topic, rules, hasProducer ? Number(producerId) : undefined);
+    return rebuilt;
+  };
+}
+
+function failureOf(
+  { reason, detail, index, key }: VisitorRefusal,
+  rules: VisitorRules,
+  access: Access,
+  topic: TopicRoute,
+): Failure {
+  switch (reason) {
+    case 'compressed':
+      return {
+        error: 'unsupported-compression',
+        message: "a visitor's batch must not be compressed; turn the producer's compression off",
+      };
+    case 'corrupt':
+    case 'malformed':
+      return {
+        error: reason === 'corrupt' ? 'corrupt-batch' : 'invalid-batch',
+        message: `the records cannot be read: ${detail}`,
+      };
+    case 'too-large': {
+      const ofBatch = `this visitor's batches may have at most ${rules.batchSizeMax} bytes; send less at once, or raise limits.maxBatchSize in its token`;
+      return {
+        error: 'batch-too-large',
+        message: index === undefined ? ofBatch : `a visitor's record may have at most ${recordSizeMax} bytes`,
+      };
+    }
+    case 'key':
+      return access.denyKey('write', topic.name, (key ?? null) as ByteString | null);
+    case 'headers':
+      return {
+        error: 'invalid-batch',
+        message: `a visitor's record may have at most ${headersMax} headers, whose names must be UTF-8`,
+      };
+    case 'partition': {
+      const message = `a visitor's record must go to the partition of its key, which is its murmur2 hash modulo ${topic.partitions.length}; name no partition, and use that partitioner`;
+      return { error: 'invalid-partitions', message };
+    }
+  }
+}
+
+/** The coordinator verifies that a transactional batch has the producer ID of the request's transactional ID, if that fits a number. */
+function checkProducer(ports: Ports, { requester }: Access, header: BatchHeader): Failure | undefined {
+  if (!header.hasProducer || (header.isTransactional && header.producerId <= Number.MAX_SAFE_INTEGER)) return undefined;
+  const secret = secretOf(ports);
+  // An ID from an older node is unsigned. Its producer must ask for a new one, which also creates the key.
+  if (secret === undefined) return header.producerId < 2 ** 52 ? foreignProducer : secretIsMissing;
+  return BigInt(signedId(secret, requester.principal, Number(header.producerId))) === header.producerId
+    ? undefined
+    : foreignProducer;
+}
+
+/** Denies a whole REST request, before any of its batches is stored, if one record has a key that the token does not allow. */
+export function checkRecordKeys(
+  access: Access,
+  topic: string,
+  records: readonly { readonly record: { readonly key?: Uint8Array | null | undefined } }[],
+): Failure | undefined {
+  const allowed = access.writableKeys(topic);
+  if (allowed === undefined) return undefined;
+  const outside = records.map(({ record: { key } }) => (key ? byteString(key) : null)).find((key) => !hasKey(allowed, key));
+  return outside === undefined ? undefined : access.denyKey('write', topic, outside);
+}
