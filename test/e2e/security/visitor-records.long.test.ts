@@ -44,7 +44,7 @@ async function recordsIn(topic: string, partition: number, auth: StaticAuth, nod
 }
 
 async function untilServed(topic: string, partition: number, auth: StaticAuth): Promise<void> {
-  for (const nodeId of nodeIds) await eventually(() => recordsIn(topic, partition, auth, nodeId));
+  for (const nodeId of nodeIds) await eventually(async () => void (await recordsIn(topic, partition, auth, nodeId)));
 }
 
 /** Creates a topic with two partitions, and returns a visitor's token for it. */

@@ -28,6 +28,16 @@ test('batches many records into few requests and keeps their order', async () =>
   expect(observed.filter(([name]) => name === 'producer.batch').length).toBeLessThan(20);
 });
 
+test("cuts its batches to the server's limit, and fails only the record that exceeds it", async () => {
+  const { client, observed } = await connectToModel(new ModelServer());
+  const producer = client.producer({ maxBatchSize: 1 << 20 });
+  const sends = [100, 300, 100, 100].map((kib) => producer.send({ topic: 't', partition: 0, value: new Uint8Array(kib << 10) }));
+  await expect(sends[1]).rejects.toMatchObject({ code: 'batch-too-large' });
+  await producer.flush();
+  const batches = observed.filter(([name]) => name === 'producer.batch').map(([, fields]) => fields);
+  expect(batches).toMatchObject([{ records: 2 }, { records: 1 }]);
+});
+
 test('does not linger when nothing is in flight', async () => {
   const { client } = await connectToModel(new ModelServer());
   const producer = client.producer({ lingerMs: 60_000 });
