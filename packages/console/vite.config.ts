@@ -27,11 +27,18 @@ function runbooksPage(): string {
   return `<!doctype html><html lang="en">${head}<title>Millrace runbooks</title><style>${runbooksStyle}</style><main>${html}</main></html>`;
 }
 
+/** Fetches zstd's module when the page loads, because the node may be down when a batch needs it. */
+const earlyZstdWasm = `
+const load = async () => new Uint8Array(await (await fetch('/zstd.wasm')).arrayBuffer());
+const early = load().catch(() => undefined);
+export const zstdWasm = async () => (await early) ?? load();`;
+
 /** Builds the console into dist/console, from where the gateway serves it. */
 export default defineConfig({
   root: at('src'),
   resolve: { conditions: ['@millrace/source', ...defaultClientConditions] },
   plugins: [
+    { name: 'zstd-wasm', load: (id) => (id.endsWith('/compression/zstd-wasm.ts') ? earlyZstdWasm : undefined) },
     {
       name: 'runbooks',
       generateBundle() {

@@ -32,7 +32,7 @@ test("the tarball's only native binaries are Node.js and the addon", () => {
 
 test.each([
   // The runtime, the addon, the program, the console, the browser SDK and an unbundled package.
-  [tarball, 'share/doc', ['node', 'rust-std', 'rustls', 'pg', 'preact', 'fzstd', 'piscina']],
+  [tarball, 'share/doc', ['node', 'rust-std', 'rustls', 'pg', 'preact', 'pako', 'piscina']],
   [/^millrace-client/, '', ['@bokuweb/zstd-wasm', 'ws']],
   [/^millrace-streams/, '', ['lmdb']],
   [/^millrace-connect/, '', ['re2js']],

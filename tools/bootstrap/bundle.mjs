@@ -22,7 +22,7 @@ export function isBundleFresh() {
   return readStamp(stampFile) === inputs() && existsSync(bundle) && existsSync(sdkInputs);
 }
 
-const codecs = ['gzip', 'snappy', 'lz4', 'zstd'];
+const codecs = ['gzip', 'gunzip', 'snappy', 'lz4', 'zstd'];
 
 /**
  * Keeps each codec, and the code for tracing, in a separate file with a fixed name, which the main bundle loads on demand.
@@ -31,7 +31,7 @@ const codecs = ['gzip', 'snappy', 'lz4', 'zstd'];
 const loadedOnDemand = {
   name: 'loaded-on-demand',
   setup(build) {
-    build.onResolve({ filter: /^\.\/(gzip|snappy|lz4|zstd|tracing)\.js$/ }, ({ kind, path }) =>
+    build.onResolve({ filter: /^\.\/(gzip|gunzip|snappy|lz4|zstd|tracing)\.js$/ }, ({ kind, path }) =>
       kind === 'dynamic-import' ? { path: path.replace('./', './sdk-'), external: true } : undefined,
     );
   },
@@ -122,6 +122,7 @@ export async function buildBundle() {
       ...Object.fromEntries(codecs.map((name) => [`sdk-${name}`, join(compression, `${name}.ts`)])),
       'sdk-tracing': join(client, 'core', 'tracing.ts'),
     },
+    plugins: [loadedOnDemand],
   });
   const registry = join(client, 'registry');
   const extensions = await esbuild.build({

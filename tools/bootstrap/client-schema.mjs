@@ -64,9 +64,12 @@ export function packSchema(schema) {
 /** The modules that take the place of protobufjs and the generated protocol code in sdk.js and in the console. */
 export async function codecReplacements() {
   const { schema, enums } = await clientSchema();
+  // As text with separators, the table compresses 400 bytes better than as JSON.
+  const table = packSchema(schema).map((fields) => fields.map((field) => field.join(':')).join());
   const codec = `
     import { decode, encode, unpackSchema } from '@millrace/client/internal/browser/schema-codec';
-    const schema = unpackSchema(${JSON.stringify(packSchema(schema))});
+    const fieldOf = (text) => text.split(':').map((part) => (/^\\d/.test(part) ? Number(part) : part));
+    const schema = unpackSchema('${table.join(';')}'.split(';').map((text) => (text ? text.split(',').map(fieldOf) : [])));
     export const encodeClientMessage = (message) => encode(schema, 0, message);
     export const decodeServerMessage = (bytes) => decode(schema, 1, bytes);`;
   // With their values inlined, the enums' long names stay out of the bundle.

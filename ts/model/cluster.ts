@@ -8,7 +8,7 @@ import type { NodeDrive } from './drives.js';
 export const noNode = 0;
 
 /** The versions of the metadata records that this release can read and write. See metadata-features.ts. */
-export const metadataVersions = { min: 1, max: 10 } as const;
+export const metadataVersions = { min: 1, max: 11 } as const;
 
 /** The replication factor of a new topic that has no other. With two replicas, either node's failure would stop writes. */
 export function automaticReplicationFactor(nodes: Iterable<{ readonly departure?: Departure | undefined }>): number {

@@ -35,6 +35,8 @@ export const metadataFeatures = {
   'a key index on every replica': 9,
   'tracking servers and workers': 10,
   'avoiding failing links': 10,
+  "revoking an issuer's tokens": 11,
+  'revoking more than 10,000 subjects': 11,
 } as const;
 
 export type MetadataFeature = keyof typeof metadataFeatures;

@@ -2,11 +2,12 @@ import type { Failure } from '@millrace/protocol/errors';
 import type { Principal } from '@millrace/protocol/security/principal';
 import type { SystemClock } from '../model/ports.js';
 import type { Login } from '../model/security/login.js';
-import { revocationKey, revokedAtMs, type SecurityChange, type SecurityView } from '../model/security/tables.js';
+import { findRevocation, latestRevocationMs, type RevocationPath, revocationKey } from '../model/security/revocations.js';
+import type { SecurityChange, SecurityView } from '../model/security/tables.js';
 import { findUser, secretNames } from '../model/security/users.js';
 import { tokenKeyIdOf } from './tokens.js';
 
-export const sessionEndReasons = ['expired', 'user-deleted', 'password-changed', 'token-revoked'] as const;
+export const sessionEndReasons = ['expired', 'user-deleted', 'password-changed', 'token-revoked', 'token-too-old'] as const;
 export type SessionEndReason = (typeof sessionEndReasons)[number];
 
 export const sessionEndMessages: Readonly<Record<SessionEndReason, string>> = {
@@ -14,6 +15,8 @@ export const sessionEndMessages: Readonly<Record<SessionEndReason, string>> = {
   'user-deleted': 'the user was deleted',
   'password-changed': "the user's password was changed",
   'token-revoked': 'the token was revoked',
+  'token-too-old':
+    'the token may have been revoked, because it is older than the revocations that the cluster keeps; get a new one',
 };
 
 /** Timers follow the monotonic clock and expiry the wall clock, so a long wait is split to notice when they drift apart. */
@@ -24,6 +27,8 @@ const responseMs = 250;
 
 interface Session {
   readonly login: Login;
+  /** The key under which its subject would be revoked. */
+  readonly key: string;
   readonly onEnd: (failure: Failure) => void;
   cancelTimer: (() => void) | undefined;
 }
@@ -33,26 +38,44 @@ export class Sessions {
   readonly #security: SecurityView;
   readonly #clock: SystemClock;
   readonly #countEnded: (reason: SessionEndReason) => void;
-  readonly #sessions = new Set<Session>();
+  /** By their `key`. No set is empty. */
+  readonly #sessions = new Map<string, Set<Session>>();
+  /** The sessions have been checked against every revocation up to this `atMs`. */
+  #checkedMs: number;
   readonly #ownChanges = new WeakMap<Principal, Promise<unknown>>();
 
   constructor(security: SecurityView, clock: SystemClock, countEnded: (reason: SessionEndReason) => void) {
     this.#security = security;
     this.#clock = clock;
     this.#countEnded = countEnded;
+    this.#checkedMs = latestRevocationMs(security.tables, security.tables.revocations.keys());
     security.onChange((changes) => this.#onChange(changes));
   }
 
-  /** Returns `undefined` while the login is valid. */
-  endReason({ principal, user, tokenKeyId, issuedAfterMs = 0 }: Login): SessionEndReason | undefined {
+  /** Returns `undefined` while the login is valid. Cutoffs apply only to a login that may have missed a revocation. */
+  endReason(
+    { principal, user, userFirstId, tokenKeyId, issuedAfterMs }: Login,
+    appliesCutoffs = true,
+  ): SessionEndReason | undefined {
     const { tables } = this.#security;
     if (principal.expiresAtMs !== undefined && this.#msUntil(principal.expiresAtMs) <= 0) return 'expired';
-    const id = user && findUser(tables, user.name)?.id;
-    if (id !== user?.id) return id === undefined ? 'user-deleted' : 'password-changed';
-    const { name, subject } = principal;
-    if (subject !== undefined && revokedAtMs(tables, name, subject) > issuedAfterMs) return 'token-revoked';
+    if (user !== undefined) {
+      const stored = findUser(tables, user.name);
+      if (stored === undefined || (userFirstId !== undefined && userFirstId !== (stored.firstId ?? stored.id)))
+        return 'user-deleted';
+      if (userFirstId === undefined && stored.id !== user.id) return 'password-changed';
+    }
     // Revoking all tokens replaces the cluster's signing key, so a token that names another key is revoked.
-    return tokenKeyId !== undefined && tokenKeyId !== tokenKeyIdOf(tables) ? 'token-revoked' : undefined;
+    if (tokenKeyId !== undefined && tokenKeyId !== tokenKeyIdOf(tables)) return 'token-revoked';
+    if (issuedAfterMs === undefined) return undefined;
+    const { name, subject } = principal;
+    const time = tokenKeyId === undefined ? 'wallMs' : 'atMs';
+    const precedes = (...path: RevocationPath) => issuedAfterMs < findRevocation(tables, revocationKey(...path))[time];
+    if (precedes(name) || (subject !== undefined && precedes(name, subject))) return 'token-revoked';
+    if (!appliesCutoffs) return undefined;
+    return precedes(null) || (subject !== undefined && (precedes(name, null) || precedes(null, null)))
+      ? 'token-too-old'
+      : undefined;
   }
 
   /**
@@ -60,11 +83,12 @@ export class Sessions {
    * when its connection closes or gets another login.
    */
   watch(login: Login, onEnd: (failure: Failure) => void): () => void {
-    const session: Session = { login, onEnd, cancelTimer: undefined };
-    this.#sessions.add(session);
+    const key = revocationKey(login.principal.name, login.principal.subject ?? '');
+    const session: Session = { login, key, onEnd, cancelTimer: undefined };
+    this.#sessions.set(key, (this.#sessions.get(key) ?? new Set<Session>()).add(session));
     // A login that has ended already is reported in a microtask, so that the caller can first finish setting up its connection.
     if (this.endReason(login) === undefined) this.#awaitExpiry(session);
-    else queueMicrotask(() => this.#review(session));
+    else queueMicrotask(() => this.#review(session, true));
     return () => this.#remove(session);
   }
 
@@ -81,22 +105,28 @@ export class Sessions {
   }
 
   #onChange(changes: readonly SecurityChange[]): void {
-    const names = new Set(changes.filter(({ table }) => table === 'users').map(({ key }) => key));
+    const { tables } = this.#security;
+    const names = new Set(changes.filter(({ table }) => table === 'users').map(({ key }) => `User:${key}`));
     const hasNewKey = changes.some(({ table, key }) => table === 'secrets' && key === secretNames.tokenKey);
-    const revoked = new Set(changes.filter(({ table }) => table === 'revocations').map(({ key }) => key));
-    if (names.size === 0 && !hasNewKey && revoked.size === 0) return;
-    for (const session of [...this.#sessions]) {
-      const { principal, user, tokenKeyId } = session.login;
-      const isRevoked = principal.subject !== undefined && revoked.has(revocationKey(principal.name, principal.subject));
-      if (isRevoked || (user !== undefined && names.has(user.name)) || (hasNewKey && tokenKeyId !== undefined))
-        this.#review(session);
+    const revoked = changes.filter(({ table, value }) => table === 'revocations' && value !== undefined).map(({ key }) => key);
+    // A node that catches up may get a cutoff without ever having had the revocations that it replaced.
+    let hasMissedSome = false;
+    for (const key of revoked) {
+      const path: RevocationPath = JSON.parse(key);
+      if (path.includes(null)) hasMissedSome ||= findRevocation(tables, key).atMs > this.#checkedMs;
+      else if (path.length === 1) names.add(path[0] as string);
+      else for (const session of [...(this.#sessions.get(key) ?? [])]) this.#review(session);
     }
+    this.#checkedMs = Math.max(this.#checkedMs, latestRevocationMs(tables, revoked));
+    if (names.size === 0 && !hasNewKey && !hasMissedSome) return;
+    for (const session of [...this.#sessions.values()].flatMap((sessions) => [...sessions]))
+      if (hasNewKey || hasMissedSome || names.has(session.login.principal.name)) this.#review(session, hasMissedSome);
   }
 
   /** Ends the session if its login is no longer valid, and otherwise goes on waiting for its expiry. */
-  #review(session: Session): void {
-    if (!this.#sessions.has(session)) return;
-    const reason = this.endReason(session.login);
+  #review(session: Session, appliesCutoffs = false): void {
+    if (!this.#sessions.get(session.key)?.has(session)) return;
+    const reason = this.endReason(session.login, appliesCutoffs);
     if (reason === undefined) {
       this.#awaitExpiry(session);
       return;
@@ -107,7 +137,7 @@ export class Sessions {
   }
 
   #end(session: Session, reason: SessionEndReason): void {
-    if (!this.#sessions.has(session)) return;
+    if (!this.#sessions.get(session.key)?.has(session)) return;
     this.#remove(session);
     this.#countEnded(reason);
     session.onEnd({ error: 'session-ended', message: sessionEndMessages[reason] });
@@ -130,7 +160,9 @@ export class Sessions {
   }
 
   #remove(session: Session): void {
-    this.#sessions.delete(session);
+    const sessions = this.#sessions.get(session.key);
+    sessions?.delete(session);
+    if (sessions?.size === 0) this.#sessions.delete(session.key);
     session.cancelTimer?.();
   }
 }

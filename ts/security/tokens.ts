@@ -1,13 +1,15 @@
 // Verifies and signs JWTs. They come from this cluster or from an identity provider, and neither's key is ever used for the other:
 //
 //   header typ      algorithm    key                        claims
-//   millrace+jwt    HS256        the cluster's token key    iss, sub, iat, exp, uid (the user's ID), limits (the scope), kafka, visitor
-//   millrace2+jwt   HS256        the same                   the same, with keys in limits, holder (the subject) and rev
+//   millrace+jwt    HS256        the cluster's token key    iss, sub, iat, exp, uid (the user's ID), limits (the scope), kafka, visitor, rev
+//   millrace2+jwt   HS256        the same                   the same, with keys in limits, and holder (the subject)
 //   anything else   public key   the provider's key set     iss, aud, exp, and the claims with the name and the limits
 //
 // An older release would ignore a token's subject and keys. Such tokens therefore have the second type, which that release rejects.
 //
-// `rev` is the time of the subject's latest revocation when the token was issued. A token is revoked if its subject has a later one.
+// A visitor's token also has `fid`, the user's first ID, so that it outlasts a change of the password.
+//
+// `rev` is the time of the latest revocation when the token was issued. A token is revoked if its subject or issuer has a later one.
 // Unlike a comparison with `iat`, that does not depend on the nodes' clocks.
 //
 // jose is loaded on first use, so a node without tokens does not pay for it at startup.
@@ -24,11 +26,13 @@ import {
   unknownFieldProblem,
 } from '@millrace/protocol/security/token-limits';
 import type { CryptoKey, JWSHeaderParameters, JWTPayload, JWTVerifyOptions } from 'jose';
+import { hasFeature } from '../model/metadata-features.js';
 import type { ClusterView, SystemClock } from '../model/ports.js';
 import { keyLimitsProblem } from '../model/security/key-limits.js';
 import type { Login, TokenRequest } from '../model/security/login.js';
-import { revokedAtMs, type SecurityTables } from '../model/security/tables.js';
-import { principalNameError, secretNames } from '../model/security/users.js';
+import { latestRevocationMs, revocationKey } from '../model/security/revocations.js';
+import type { SecurityTables } from '../model/security/tables.js';
+import { findUser, principalNameError, secretNames } from '../model/security/users.js';
 import { FairQueue } from './fair-queue.js';
 import type { KeySet } from './key-set.js';
 import { type Attempt, invalid, queueIsFull, unavailable } from './rejection.js';
@@ -96,6 +100,11 @@ export class Tokens {
   ): Promise<string | undefined> {
     const key = this.#key();
     if (key === undefined) return undefined;
+    const { view } = this.#ports.cluster;
+    const rev = latestRevocationMs(view.security.tables, [revocationKey(), revocationKey(principal.name, subject ?? '')]);
+    const stored = user && findUser(view.security.tables, user.name);
+    const isVisitor = visitorOf({ subject, scope, limits }, allowKafka === true) !== undefined;
+    const outlastsPassword = isVisitor && stored?.id === user?.id && hasFeature(view, "revoking an issuer's tokens");
     const { SignJWT } = await import('jose');
     const sub = principal.name.slice('User:'.length);
     const iat = Math.floor(this.#ports.clock.rawWallMs() / 1000);
@@ -105,10 +114,11 @@ export class Tokens {
       iat,
       exp: expiresAtSeconds,
       uid: user?.id,
+      fid: outlastsPassword ? (stored?.firstId ?? stored?.id) : undefined,
       limits: scope,
       holder: subject,
       visitor: limits,
-      rev: subject && revokedAtMs(this.#ports.cluster.view.security.tables, principal.name, subject),
+      rev,
       kafka: allowKafka || undefined,
     })
       .setProtectedHeader({ typ: hasSubjectOrKeys({ subject, scope }) ? own.secondTyp : own.typ, alg: own.alg })
@@ -120,7 +130,7 @@ export class Tokens {
     if (key === undefined) return invalid(signatureIsWrong);
     const claims = await this.#claimsOf(host, token, key, { algorithms: [own.alg], issuer: this.#issuer() });
     if (!claims.ok) return claims;
-    const { sub: name, uid, limits, holder, visitor, rev, kafka, iat = 0, expiresAtMs } = claims.value;
+    const { sub: name, uid, fid, limits, holder, visitor, rev, kafka, iat = 0, expiresAtMs } = claims.value;
     if (iat * 1000 > this.#ports.clock.rawWallMs() + issuedAheadMsMax) return issuedAhead;
     const parsed = parseTokenLimits({
       limits: visitor,
@@ -137,8 +147,9 @@ export class Tokens {
       principal: { name: `User:${name}`, host, expiresAtMs, scope, subject, visitor: visitorOf(parsed.value, kafka === true) },
       mechanism: 'token',
       user,
+      userFirstId: typeof fid === 'string' ? fid : undefined,
       tokenKeyId,
-      issuedAfterMs: typeof rev === 'number' ? rev : undefined,
+      issuedAfterMs: typeof rev === 'number' ? rev : 0,
       isGatewayOnly,
     });
   }
@@ -173,7 +184,7 @@ export class Tokens {
     return ok({
       principal: { ...principal, subject, scope, visitor: visitorOf(limits.value, allowKafka) },
       mechanism: 'token',
-      issuedAfterMs,
+      issuedAfterMs: subject === undefined ? undefined : issuedAfterMs,
       isGatewayOnly: !allowKafka || undefined,
     });
   }

@@ -1,3 +1,4 @@
+import { gzipSync } from 'node:zlib';
 import { connect } from '@millrace/client';
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -49,4 +50,14 @@ test('the console shows a notice or a truncated record for a decompression bomb,
   await page.keyboard.press('k');
   await page.getByText('Showing the first 64 KiB of 60 MiB.').waitFor();
   expect(problems).toEqual([]);
+});
+
+test('sdk.js reads gzip data with many members, which the browser itself rejects', async () => {
+  const node = await startNode(await newDirectory(), ['--shards', '1']);
+  const { page } = await openConsole(browser, node.url);
+  const bytes = `Uint8Array.from(Array(70_000).fill([${gzipSync('a').join()}]).flat())`;
+  const size = await page.evaluate(
+    `import('/sdk-gzip.js').then(async ({ gzip }) => (await gzip.decompress(${bytes}, 1e6)).length)`,
+  );
+  expect(size).toBe(70_000);
 });

@@ -224,7 +224,6 @@ test('initial data hydrates, stays until the hooks have loaded, and is not shown
 test('zstd works from /sdk.js, and a missing WebAssembly file fails the send with the reason', async () => {
   const node = await startNode(await newDirectory());
   const page = await browser.newPage();
-  // The console's own page forbids WebAssembly.
   await page.goto(`${node.url}/healthz`);
   const send = () =>
     page.evaluate(`import('/sdk.js')

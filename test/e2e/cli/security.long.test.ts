@@ -97,6 +97,7 @@ test('a token for a subject has the keys of its options, and works until the sub
   const scope = JSON.parse(Buffer.from(readFileSync(file, 'utf8').split('.')[1] ?? '', 'base64url').toString()).limits;
   expect(scope).toMatchObject([{ operation: 'write', keyPrefixes: ['ann/'] }, { keys: ['a=b'] }]);
   expect(await run(`topic list --token-file ${file}`)).toContain('orders');
+  expect(await run('token revoke --all --issuer bob')).toBe('revoked all tokens that User:bob issued\n');
   await expect(run('token revoke --all --subject ann')).rejects.toThrow('either --subject');
   expect(await run('token revoke --subject ann')).toBe('revoked the tokens that User:admin issued for ann\n');
   await expect(run(`topic list --token-file ${file}`)).rejects.toThrow('revoked');
@@ -212,6 +213,8 @@ test('on a terminal, both passwords are asked for and not echoed', async () => {
     child.stdin.write(`${answer}\r`);
   }
   expect(await closed).toEqual([0, null]);
-  expect(shown).toBe('Password for admin: \r\nNew password for bob: \r\nRepeat it: \r\nchanged the password of bob\r\n');
+  expect(shown).toMatch(
+    /^Password for admin: \r\nNew password for bob: \r\nRepeat it: \r\nchanged the password of bob\r\n.* --all --issuer bob\r\n$/,
+  );
   expect(await run(`topic list --json --user bob --password-file ${fileWith('bob', 'typed at the prompt')}`)).toBe('[]\n');
 });

@@ -234,7 +234,7 @@ describe('on a secured node', () => {
       ...failed,
       message: expect.stringContaining('requires a login'),
     });
-    for (const auth of [{ username: 'alice', password: 'wrong' }, { token: () => 'invalid' }])
+    for (const auth of [{ username: 'alice', password: 'wrong' }, { token: 'invalid' }])
       await expect(connect(node.gateway, { auth })).rejects.toMatchObject(failed);
     await expect(connect(node.gateway, { auth: 'secret' as never })).rejects.not.toMatchObject({
       message: expect.stringContaining('secret'),

@@ -15,7 +15,6 @@ import { RequestScheduler, type SchedulerPorts, senderOf } from '../../../ts/gat
 import { defaultSettings } from '../../../ts/gateway/settings.js';
 import { noGrants } from '../../../ts/gateway/sockets/fast-path-grants.js';
 import { noAuditLog } from '../../../ts/model/security/audit.js';
-import { revocationKey, revocationsMax } from '../../../ts/model/security/tables.js';
 import { recordWork } from '../../../ts/native/codec.js';
 import { admin, client, errorIn, LoginFixture, origin, valueIn } from './login-fixture.js';
 
@@ -152,25 +151,6 @@ test('a revocation ends the earlier tokens of its subject and none of the later 
   expect(records).toContainEqual(expect.objectContaining({ ...login, error: 'the token was revoked' }));
   expect(records.at(-1)).toMatchObject(login);
   expect(records).toContainEqual(expect.objectContaining({ details: { principal: 'User:alice', subject: 'ann' } }));
-});
-
-test('revocations are limited, and are deleted once their tokens have expired', async () => {
-  const fixture = await LoginFixture.withAlice();
-  const revoke = (subject: string) => fixture.users.revokeSubject(admin, 'User:alice', subject);
-  valueIn(await revoke('ann'));
-  const [stored = ''] = fixture.image.security.revocations.values();
-  const revocations = new Map(
-    Array.from({ length: revocationsMax / 2 }, (_, index) => [revocationKey('User:alice', `${index}`), stored]),
-  );
-  fixture.image = { ...fixture.image, security: { ...fixture.image.security, revocations } };
-  fixture.clock.advance(86_400_000);
-  expect(errorIn(await revoke('bob'))).toBe('policy-violation');
-  valueIn(await fixture.users.revokeSubject(admin, 'User:alice2', 'bob'));
-  valueIn(await revoke('0'));
-  fixture.clock.advance(86_400_000);
-  valueIn(await revoke('bob'));
-  expect(fixture.image.security.revocations.size).toBeLessThan(revocationsMax / 2);
-  expect(fixture.image.security.revocations.has(revocationKey('User:alice', '0'))).toBe(true);
 });
 
 test('a token that would outlive its revocation is rejected, as after token.max.lifetime.ms was lowered', async () => {

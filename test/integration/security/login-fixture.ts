@@ -3,7 +3,8 @@ import { ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { expect } from 'vitest';
 import type { Decision } from '../../../ts/cluster/commands/decision.js';
-import { alterUsers, createTokenKey, revokeSubject, storeInitialUsers } from '../../../ts/cluster/commands/users.js';
+import { revokeSubject } from '../../../ts/cluster/commands/revocations.js';
+import { alterUsers, createTokenKey, storeInitialUsers } from '../../../ts/cluster/commands/users.js';
 import { emptyImage, type Image } from '../../../ts/cluster/metadata/image.js';
 import { reduce } from '../../../ts/cluster/metadata/reducer.js';
 import type { ClusterCommands } from '../../../ts/cluster/node/admin-commands.js';
@@ -30,8 +31,8 @@ const fresh = () => ({ userId: random(), tokenKey: random(), decoyKey: random() 
 /** One thread's login operations over the real commands and reducer, with a manual clock. Failures are not delayed. */
 export class LoginFixture {
   readonly clock = new ManualClock();
-  readonly view = { clusterId: 'cluster', security: new SecurityReplica(), metadataVersion: 6 };
-  image: Image = { ...emptyImage, metadataVersion: 6 };
+  readonly view = { clusterId: 'cluster', security: new SecurityReplica(), metadataVersion: 11 };
+  image: Image = { ...emptyImage, metadataVersion: 11 };
   readonly audited: AuditEvent[] = [];
   readonly logged: object[] = [];
   readonly counted: string[] = [];

@@ -48,7 +48,7 @@ describe('tokens that the cluster issues', () => {
   test('carry the name and the scope to another node, with the address of their holder, and are not audited themselves', async () => {
     const { fixture, login, token } = await issued({ scope, lifetimeMs: 60_000 });
     const expiresAtMs = (now + 60) * 1000;
-    expect(login.principal).toEqual({ name: 'User:alice', host: browser.host, expiresAtMs, scope });
+    expect(login.principal).toEqual({ name: 'User:alice', host: browser.host, expiresAtMs, scope, visitor: {} });
     expect(fixture.audited).toContainEqual(expect.objectContaining({ change: 'issue-token', details: { expiresAtMs, scope } }));
     expect(JSON.stringify(fixture.audited)).not.toContain(token.split('.')[2]);
   });
@@ -81,7 +81,7 @@ describe('tokens that the cluster issues', () => {
         users.alter(admin, [{ kind: 'merge', name: 'alice', credentials: await deriveCredentials('newer') }]),
     ],
   ])('end with their sessions and those of the password after %s', async (_, change) => {
-    const { fixture, issuer, login, use } = await issued({ scope });
+    const { fixture, issuer, login, use } = await issued({ scope, allowKafka: true });
     const ends = [endsOf(fixture, issuer), endsOf(fixture, login)];
     await change(fixture);
     expect(ends.flat().map(({ message }) => message)).toEqual(Array(2).fill("the user's password was changed"));

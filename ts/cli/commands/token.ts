@@ -61,20 +61,27 @@ export const tokenCreate = defineCommand({
 });
 
 export const tokenRevoke = defineCommand({
-  summary: 'Revoke the tokens of one subject or all tokens, and end the connections that use them',
+  summary: 'Revoke the tokens of a subject, an issuer or the cluster, and end the connections that use them',
   example: 'millrace token revoke --subject ann --issuer backend',
   options: {
     subject: { kind: 'text', value: 'NAME', help: 'revoke the tokens that this subject has now' },
-    issuer: { kind: 'text', value: 'USER', help: "the user that issued the subject's tokens; by default the one that logs in" },
-    all: { kind: 'flag', help: 'revoke every token that this cluster has issued' },
+    issuer: {
+      kind: 'text',
+      value: 'USER',
+      help: 'the user that issued the tokens; with --subject, by default the one that logs in',
+    },
+    all: { kind: 'flag', help: 'revoke every token of --issuer, or without it of the whole cluster' },
     ...clientOptions,
   },
   run({ options }, terminal) {
     const { subject, issuer, all } = options;
-    if (all ? (subject ?? issuer) !== undefined : subject === undefined)
-      throw new UsageError('a single token cannot be revoked; pass either --subject, with --issuer if needed, or --all');
+    if (all === (subject !== undefined))
+      throw new UsageError('a single token cannot be revoked; pass either --subject or --all, with --issuer if needed');
     return withClient(options, terminal, async (client) => {
-      if (subject === undefined) {
+      if (all && issuer !== undefined) {
+        await client.admin.revokeIssuer(issuer);
+        terminal.out(`revoked all tokens that User:${issuer} issued\n`);
+      } else if (subject === undefined) {
         await client.admin.revokeTokens();
         terminal.out('revoked all tokens\n');
       } else {

@@ -45,7 +45,7 @@ export const userList = defineCommand({
 });
 
 export const userSetPassword = defineCommand({
-  summary: "Change a user's password, and end its connections and tokens",
+  summary: "Change a user's password, and end its connections and tokens, except those of visitors",
   example: 'millrace user set-password alice --new-password-file alice.password',
   positionals: [userPositional],
   options: { ...newPasswordOption, ...jsonOption, ...clientOptions },
@@ -53,7 +53,8 @@ export const userSetPassword = defineCommand({
     warnOfClearText(options, terminal, 'the new password');
     return withClient(options, terminal, async ({ admin }) => {
       await admin.setUserPassword(name, await newPassword(name, options['new-password-file'], terminal));
-      terminal.out(options.json ? `${JSON.stringify({ changed: name })}\n` : `changed the password of ${name}\n`);
+      const note = `its visitors' tokens stay valid; if the password has leaked, run: millrace token revoke --all --issuer ${name}`;
+      terminal.out(options.json ? `${JSON.stringify({ changed: name })}\n` : `changed the password of ${name}\n${note}\n`);
       return 'done';
     });
   },

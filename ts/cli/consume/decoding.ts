@@ -10,7 +10,7 @@ export interface Frames {
 
 const headersMax = 1_000;
 const underscore = 0x5f;
-const nameDecoder = new TextDecoder();
+const nameDecoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /** Returns undefined if the record names no schema. For text without headers, it allocates nothing. */
 export function framesOf(scan: RecordScan, includesKey: boolean): Frames | undefined {

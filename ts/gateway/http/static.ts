@@ -27,6 +27,8 @@ type Fallbacks = readonly Pick<ConsoleAddress, 'origin'>[];
 const contentSecurityPolicy = (fallbacks: Fallbacks) =>
   [
     "default-src 'self'",
+    // The zstd codec is WebAssembly. This does not allow `eval`.
+    "script-src 'self' 'wasm-unsafe-eval'",
     "style-src 'self' 'unsafe-inline'",
     "img-src 'self' data:",
     ["connect-src 'self'", ...fallbacks.flatMap(({ origin }) => [origin, origin.replace('http', 'ws')])].join(' '),

@@ -21,11 +21,11 @@ export async function issueToken(
   return authenticator.issueToken(login, access.requester, request);
 }
 
-/** Revokes the tokens of one subject. `user` is their issuer, by default the caller's own user. */
+/** Revokes the tokens of one subject, or with `null` all of an issuer. `user` is the issuer, by default the caller's own user. */
 export async function revokeSubject(
   users: Users,
   access: Access,
-  { subject, user }: { readonly subject: string; readonly user: string | undefined },
+  { subject, user }: { readonly subject: string | null; readonly user: string | undefined },
 ): Promise<Result<void, Failure>> {
   if (!access.isEnforced) return failed({ error: 'security-disabled' });
   const { requester } = access;

@@ -5,7 +5,8 @@ import { scramMechanisms, type UserDescription } from '@millrace/protocol/securi
 import { networkOf } from '@millrace/protocol/security/host';
 import { subjectProblem } from '@millrace/protocol/security/token-limits';
 import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
-import type { SystemClock } from '../../model/ports.js';
+import { checkFeature } from '../../model/metadata-features.js';
+import type { ClusterView, SystemClock } from '../../model/ports.js';
 import type { AuditLog, Requester } from '../../model/security/audit.js';
 import type { SecurityView } from '../../model/security/tables.js';
 import {
@@ -22,6 +23,7 @@ import type { LoginSettings } from '../../security/settings.js';
 
 export interface UsersPorts {
   readonly security: SecurityView;
+  readonly cluster: { readonly view: Pick<ClusterView, 'metadataVersion'> };
   readonly commands: Pick<ClusterCommands, 'alterUsers' | 'createTokenKey' | 'revokeSubject'>;
   readonly clock: Pick<SystemClock, 'rawWallMs'>;
   /** The thread's queue for PBKDF2. */
@@ -78,7 +80,7 @@ export class Users {
     return this.#storePassword(requester, 'create', name, password);
   }
 
-  /** Ends the user's sessions and tokens on every node, as every change of its credentials does. Fails with `unknown-user` or `unacceptable-credential`. */
+  /** Ends the user's sessions and tokens on every node, except those of visitors. Fails with `unknown-user` or `unacceptable-credential`. */
   setPassword(requester: Requester, name: string, password: string): Promise<Done> {
     return this.#storePassword(requester, 'replace', name, password);
   }
@@ -95,14 +97,24 @@ export class Users {
     return result;
   }
 
-  /** Ends the tokens that the principal `name` has issued for a subject so far, and the sessions that use them. */
-  async revokeSubject(requester: Requester, name: string, subject: string): Promise<Done> {
-    const message = subjectProblem(subject) ?? principalNameError(name.slice('User:'.length), certificateNameLengthMax);
+  /** Ends the tokens that the principal `name` has issued so far, and their sessions: those of a subject, or with `null` all. */
+  async revokeSubject(requester: Requester, name: string, subject: string | null): Promise<Done> {
+    // An older controller would store an empty subject, and revoke nothing.
+    const unsupported = checkFeature(this.#ports.cluster.view, "revoking an issuer's tokens");
+    if (subject === null && unsupported !== undefined) return failed(unsupported);
+    const message =
+      (subject === null ? undefined : subjectProblem(subject)) ??
+      principalNameError(name.slice('User:'.length), certificateNameLengthMax);
     if (message !== undefined) return failed({ error: 'invalid-request', message });
     const atMs = Math.ceil(this.#ports.clock.rawWallMs());
     const untilMs = atMs + this.#settings.tokenLifetimeMsMax + revocationMarginMs;
-    const result = await this.#ports.commands.revokeSubject({ name, subject, atMs, untilMs });
-    this.#audit(requester, 'revoke-subject', { principal: name, subject }, result);
+    const result = await this.#ports.commands.revokeSubject({ name, subject: subject ?? '', atMs, untilMs });
+    this.#audit(
+      requester,
+      subject === null ? 'revoke-issuer' : 'revoke-subject',
+      { principal: name, subject: subject ?? undefined },
+      result,
+    );
     return result;
   }
 

@@ -35,9 +35,11 @@ export interface Login {
   readonly mechanism: LoginMechanism;
   /** The stored user behind the login. Absent for certificates and for the tokens of an identity provider. */
   readonly user?: { readonly name: string; readonly id: string } | undefined;
+  /** Set for a visitor's token, which outlasts changes of the password. It is checked instead of `user.id`. */
+  readonly userFirstId?: string | undefined;
   /** Identifies the signing key, if the login used a token that this cluster issued. */
   readonly tokenKeyId?: string | undefined;
-  /** Set for a token with a subject. The token is revoked if its subject's `Revocation.atMs` is greater than this. */
+  /** Set for the cluster's tokens, and for others with a subject. A `Revocation` applies if its time is greater than this. */
   readonly issuedAfterMs?: number | undefined;
   /** Set for a token with a scope that was issued without `allowKafka`. */
   readonly isGatewayOnly?: true | undefined;
@@ -88,8 +90,8 @@ export interface Authenticator {
   watch(login: Login, onEnd: (failure: Failure) => void): () => void;
   /**
    * Issues a token for the login's own principal. A token can never do more than its issuer, so the caller must check a permission only
-   * if the request names a subject. A login with a scope cannot issue tokens. The token ends when its user is deleted or gets
-   * another password.
+   * if the request names a subject. A login with a scope cannot issue tokens. The token ends when its user is deleted. Unless it
+   * is a visitor's, it also ends when the user gets another password.
    */
   issueToken(login: Login, origin: Omit<Requester, 'principal'>, request: TokenRequest): Promise<Result<IssuedToken, Failure>>;
 }

@@ -20,7 +20,7 @@ import type { SecurityTables } from './tables.js';
 export interface User {
   /**
    * Chosen at random whenever the credentials change. Logins and tokens carry it, so they end when the password changes or the
-   * user is deleted.
+   * user is deleted. Visitors' tokens depend on `firstId` instead.
    */
   readonly id: string;
   /** The user's first `id`. Unlike `id`, it stays the same when the password changes. Absent while the two are equal. */

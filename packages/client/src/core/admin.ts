@@ -421,6 +421,12 @@ export class Admin {
     await this.#change({ revokeSubject: { subject, user: options.user } }, 'revokeSubject');
   }
 
+  /** Ends every token that a user has issued so far, and their connections. A new password leaves those of visitors valid. */
+  async revokeIssuer(user: string): Promise<void> {
+    checkArgument('revokeIssuer', 'the user', user, aString);
+    await this.#change({ revokeSubject: { user, all: true } }, 'revokeSubject');
+  }
+
   /** Lists the users that log in with a password, ordered by name. User names have no `User:` prefix. */
   async listUsers(): Promise<readonly UserDescription[]> {
     const { users } = await this.#query((ms) => this.#context.connection.call({ listUsers: {} }, 'listUsers', ms));
@@ -435,7 +441,7 @@ export class Admin {
     await this.#change({ createUser: passwordRequest('createUser', name, password) }, 'createUser');
   }
 
-  /** Changes a user's password, and ends its connections and tokens. */
+  /** Changes a user's password, and ends its connections and tokens, except those of visitors. See `revokeIssuer`. */
   async setUserPassword(name: string, password: string): Promise<void> {
     await this.#change({ setUserPassword: passwordRequest('setUserPassword', name, password) }, 'setUserPassword');
   }

@@ -67,13 +67,14 @@ export type GatewayAddresses = string | readonly string[];
 
 export interface ConnectionChange {
   readonly status: 'connected' | 'reconnecting' | 'closed';
-  readonly error?: Error;
+  /** Why the client is closed, or why it has no valid token to reconnect with. */
+  readonly error?: Error | undefined;
 }
 
 export interface ConnectOptions {
   /** Client id, shown in the server's log. */
   readonly clientId?: string;
-  /** How long `connect` keeps trying before it rejects. Default: 10 s. */
+  /** How long `connect` keeps trying before it rejects, which may be `Infinity`. Default: 10 s. */
   readonly connectTimeoutMs?: number;
   /** Timeout for requests that do not set their own. Default: 30 s. */
   readonly requestTimeoutMs?: number;
@@ -173,7 +174,8 @@ export class Client {
       urls: gatewayUrls(addresses, Boolean(options.ssl)),
       client: options.clientId ?? runtime.name,
       requestTimeoutMs,
-      credentials: options.auth && new CredentialSource(options.auth, runtime.clock, requestTimeoutMs),
+      credentials:
+        options.auth && new CredentialSource(options.auth, runtime.clock, Math.min(requestTimeoutMs, attemptTimeoutMs)),
       backoff: {
         initialMs: checkRange('reconnect.initialMs', options.reconnect?.initialMs ?? 100, 0, timerMsMax),
         maxMs: checkRange('reconnect.maxMs', options.reconnect?.maxMs ?? 5_000, 0, timerMsMax),
@@ -230,7 +232,7 @@ export class Client {
   }
 
   /**
-   * Calls `listener` whenever the connection opens, is lost, or is closed permanently. `error` is the reason for `closed`. Returns a
+   * Calls `listener` whenever the connection opens, is lost, or is closed permanently. Returns a
    * function that removes the listener.
    */
   onConnectionChange(listener: (change: ConnectionChange) => void): () => void {
@@ -238,23 +240,26 @@ export class Client {
     const { connection } = this.#context;
     return connection.listen({
       onOpen: () => invokeCallback(listener, { status: 'connected' }),
-      onLost: () => connection.isClosed || invokeCallback(listener, { status: 'reconnecting' }),
+      onLost: () => connection.isClosed || invokeCallback(listener, { status: 'reconnecting', error: connection.tokenError }),
       onEnd: (error) => invokeCallback(listener, { status: 'closed', error }),
     });
   }
 
-  /** Resolves once the client is connected. Rejects with a `ConnectionError` after `timeoutMs`. */
+  /** Resolves once the client is connected. Rejects after `timeoutMs`, with a retriable `ConnectionError` or `AuthenticationError`. */
   async waitUntilConnected(timeoutMs: number): Promise<void> {
     try {
       await this.#context.connection.opened(checkRange('timeoutMs', timeoutMs, 0, timerMsMax));
     } catch (error) {
       if (!(error instanceof MillraceError) || error.code !== 'connection-lost') throw error;
       const reason = this.#context.connection.lastFailure;
-      throw new ConnectionError(
-        'connection-failed',
-        `could not connect within ${timeoutMs} ms: ${reason}`,
-        true,
-        'check that the gateway is running at that address',
+      throw (
+        this.#context.connection.tokenError ??
+        new ConnectionError(
+          'connection-failed',
+          `could not connect within ${timeoutMs} ms: ${reason}`,
+          true,
+          'check that the gateway is running at that address',
+        )
       );
     }
   }
@@ -443,7 +448,9 @@ export async function connectWith(addresses: GatewayAddresses, options: ConnectO
   const loading = loadTracing(options);
   const client = new Client(addresses, options, withSsl(runtime, options), loading && (await loading));
   try {
-    await client.waitUntilConnected(checkRange('connectTimeoutMs', options.connectTimeoutMs ?? 10_000, 1, timerMsMax));
+    await client.waitUntilConnected(
+      checkRange('connectTimeoutMs', Math.min(options.connectTimeoutMs ?? 10_000, timerMsMax), 1, timerMsMax),
+    );
     return client;
   } catch (error) {
     await client.close();

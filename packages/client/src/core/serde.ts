@@ -28,7 +28,10 @@ export interface SerializedRecord {
 export type Prepare = (records: Iterable<SerializedRecord>, part: RecordPart, signal?: AbortSignal) => Promise<void>;
 
 const encoder = new TextEncoder();
-const decoder = new TextDecoder('utf-8', { fatal: true });
+// Without `ignoreBOM`, a decoder drops a leading U+FEFF, so that two different keys become the same string.
+const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+/** Replaces invalid UTF-8 with U+FFFD. */
+export const headerDecoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /** V8 keeps arrays of up to 64 bytes on its heap, so a loop encodes short ASCII keys and headers faster than `TextEncoder`. */
 export function encodeUtf8(value: string): Uint8Array {
@@ -123,7 +126,8 @@ function decodeUtf8(value: Uint8Array): string {
 
 function parseJson(value: string): unknown {
   try {
-    return JSON.parse(value);
+    // `trim` removes the byte order mark that some producers write before a document.
+    return JSON.parse(value.trim());
   } catch {
     throw new CorruptDataError('corrupt-data', 'the data is not valid JSON', false, 'read it as bytes');
   }

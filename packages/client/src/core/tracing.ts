@@ -46,7 +46,7 @@ const linksMax = 128;
 /** W3C's limit for baggage, the longest of its headers. A longer header is not parsed. */
 const headerSizeMax = 8192;
 
-const [encoder, decoder] = [new TextEncoder(), new TextDecoder()];
+const [encoder, decoder] = [new TextEncoder(), new TextDecoder('utf-8', { ignoreBOM: true })];
 
 const headerGetter: otel.TextMapGetter<HeaderPairs> = {
   keys: (headers) => headers.map(([name]) => name),

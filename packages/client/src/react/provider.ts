@@ -1,3 +1,4 @@
+import { backoffMs } from '@millrace/common/async';
 import { createContext, createElement, type ReactElement, type ReactNode, useContext, useEffect, useState } from 'react';
 import type { Client, ConnectionChange, MillraceError } from '../core/index.js';
 
@@ -10,7 +11,7 @@ export type MillraceProviderProps = { readonly children?: ReactNode } & (
   | {
       /**
        * Opens a client, which the provider closes when it unmounts. It is called after mounting, so never on a server, and again
-       * while the cluster is unreachable. To connect again, for example as another user, change the provider's `key`.
+       * after an error, unless that has `retriable: false`. To connect again, for example as another user, change the provider's `key`.
        */
       readonly connect: () => Promise<Client>;
       readonly client?: undefined;
@@ -26,7 +27,7 @@ export interface ConnectionStatus {
 }
 
 const connecting: ConnectionStatus = { status: 'connecting' };
-const retryMs = 1000;
+const backoff = { initialMs: 1000, maxMs: 5000 };
 
 // There are two contexts, so that a change of the status does not render the components that only use the client.
 const ClientContext = createContext<Client | undefined | null>(null);
@@ -67,14 +68,16 @@ function openClient(
 ): () => void {
   let client: Client | undefined;
   let isStopped = false;
+  let failuresCount = 0;
   const attempt = async () => {
     try {
       client = await connect();
     } catch (error) {
       if (isStopped) return;
-      const { retriable } = Object(error) as Partial<MillraceError>;
+      // The application's own errors, such as a failed fetch, may pass too.
+      const { retriable = true } = Object(error) as Partial<MillraceError>;
       onFailure({ status: retriable ? 'connecting' : 'closed', error: error as Error });
-      if (retriable) timer = setTimeout(attempt, retryMs);
+      if (retriable) timer = setTimeout(attempt, backoffMs(backoff, failuresCount++));
       return;
     }
     if (isStopped) await client.close();

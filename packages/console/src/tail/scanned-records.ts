@@ -3,7 +3,7 @@ import { headersMax, type SourceRecord } from './row.js';
 
 /** Longer header names are cut. */
 const nameSizeMax = 1024;
-const decoder = new TextDecoder();
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /**
  * Reads the next record of a batch, with only the headers that a row keeps. A small compressed batch can hold millions of

@@ -108,10 +108,10 @@ test('reports the right error for each malformed record and then stops', () => {
   expect(read(batchWithRecords([0], 1))).toEqual(['truncated']);
 });
 
-test('reports a timestamp outside the safe integer range', () => {
+test('a timestamp outside the safe integer range counts as none', () => {
   const batch = batchWithRecords(recordOf(-Number.MAX_SAFE_INTEGER, 0, -1, -1, 0), 1);
   new DataView(batch.buffer).setBigInt64(layout.firstTimestamp, -1n);
-  expect(read(batch)).toEqual(['timestamp']);
+  expect(read(batch)).toMatchObject([{ timestamp: -1 }]);
 });
 
 test('terminates on arbitrary record bytes', () => {

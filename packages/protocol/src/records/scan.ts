@@ -3,10 +3,10 @@ import { type BatchHeader, noTimestamp } from './header.js';
 import { type Cursor, takeVarint, takeVarlong } from './varint.js';
 
 /**
- * The ways in which records can be malformed: truncated inside a field, an invalid length, trailing bytes, offsets that do
- * not increase, or an out-of-range timestamp.
+ * The ways in which records can be malformed: truncated inside a field, an invalid length, trailing bytes, or offsets that do
+ * not increase.
  */
-export type RecordProblem = 'truncated' | 'negative-size' | 'trailing-bytes' | 'offset-delta' | 'timestamp';
+export type RecordProblem = 'truncated' | 'negative-size' | 'trailing-bytes' | 'offset-delta';
 
 /** The end position of a null key or value. */
 export const absent = -1;
@@ -97,20 +97,19 @@ export class RecordScan {
   }
 
   #takeBody(body: Cursor): RecordProblem | undefined {
-    const timestampDelta = takeVarlong(body) ?? (this.#isValidated ? skipVarlong(body) : undefined);
+    const timestampDelta = takeVarlong(body) ?? skipVarlong(body);
     const offsetDelta = takeVarint(body);
     this.bodyFrom = body.position;
-    if (timestampDelta === undefined || offsetDelta === undefined) return 'truncated';
+    if (offsetDelta === undefined) return 'truncated';
     const problem = this.#takeKey(body) ?? this.#takeValue(body) ?? this.#skipHeaders(body);
     if (problem !== undefined) return problem;
     const offset = this.#baseOffset + offsetDelta;
     if (offsetDelta <= this.#lastDelta || offsetDelta > this.#lastOffsetDelta || !isOffset(offset)) return 'offset-delta';
     this.#lastDelta = offsetDelta;
     const stored = this.#appendTime ?? this.#firstTimestamp + timestampDelta;
-    const timestamp = this.#isValidated && !(Math.abs(stored) < 2 ** 52) ? noTimestamp : stored;
-    if (!Number.isSafeInteger(timestamp)) return 'timestamp';
     this.offset = offset;
-    this.timestamp = timestamp;
+    // Produce validation bounds only the timestamps in the batch's header.
+    this.timestamp = Math.abs(stored) < (this.#isValidated ? 2 ** 52 : 2 ** 53) ? stored : noTimestamp;
     return undefined;
   }
 

@@ -26,6 +26,7 @@ export const securityHandlers = {
       : invalid(limits.error);
   },
   revokeSubject: ({ subject, user }, { operations, access }) => revokeSubject(operations.users, access, { subject, user }),
+  revokeIssuer: ({ user }, { operations, access }) => revokeSubject(operations.users, access, { subject: null, user }),
   revokeTokens: (_, { operations, access }) => operations.users.revokeTokens(access.requester),
   issueConnectTicket,
 

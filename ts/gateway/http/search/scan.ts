@@ -45,7 +45,7 @@ interface Candidate {
 }
 
 const encoder = new TextEncoder();
-const nameDecoder = new TextDecoder();
+const nameDecoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 export function scanBatches(task: ScanTask, ports: ScanPorts): ScanResult {
   return new Scan(task, ports).run();

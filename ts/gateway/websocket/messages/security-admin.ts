@@ -46,8 +46,11 @@ export const deleteUser: MessageHandler<'deleteUser'> = async (context, requestI
 export const revokeTokens: MessageHandler<'revokeTokens'> = async (context, requestId, _, { requester }) =>
   settle(context, requestId, await context.operations.users.revokeTokens(requester), () => ({ revokeTokens: {} }));
 
-export const revokeSubject: MessageHandler<'revokeSubject'> = async (context, requestId, { subject, user }, access) => {
-  const result = await revokeSubjectOperation(context.operations.users, access, { subject, user: user ?? undefined });
+export const revokeSubject: MessageHandler<'revokeSubject'> = async (context, requestId, { subject, user, all }, access) => {
+  const result = await revokeSubjectOperation(context.operations.users, access, {
+    subject: all ? null : subject,
+    user: user ?? undefined,
+  });
   settle(context, requestId, result, () => ({ revokeSubject: {} }));
 };
 

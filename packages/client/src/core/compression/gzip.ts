@@ -3,7 +3,11 @@ import { ChunkBuffer, type Codec } from './codec.js';
 /** Gzip through the compression streams built into browsers and Node. */
 export const gzip: Codec = {
   compress: (bytes) => transform(new CompressionStream('gzip'), bytes, Number.MAX_SAFE_INTEGER),
-  decompress: (bytes, sizeMax) => transform(new DecompressionStream('gzip'), bytes, sizeMax),
+  decompress: (bytes, sizeMax) =>
+    transform(new DecompressionStream('gzip'), bytes, sizeMax).catch(async (error: unknown) => {
+      if (!(error instanceof TypeError)) throw error;
+      return (await import('./gunzip.js')).gunzip(bytes, sizeMax);
+    }),
 };
 
 interface ByteTransformStream {

@@ -21,6 +21,8 @@ const flags = {
 };
 const blockSizes: Readonly<Record<number, number>> = { 4: 64 << 10, 5: 256 << 10, 6: 1 << 20, 7: 4 << 20 };
 const writeBlockSize = 64 << 10;
+/** Each further byte of a match length copies 255 bytes. */
+const ratioMax = 255;
 const uncompressedFlag = 0x80000000;
 
 export const lz4: Codec = { compress, decompress };
@@ -67,7 +69,7 @@ function decompress(bytes: Uint8Array, sizeMax: number): Uint8Array {
   if (view.getUint8(at) !== ((xxh32(bytes.subarray(4, at)) >>> 8) & 0xff)) throw new Error('header checksum mismatch');
   at++;
   // Linked blocks may refer to earlier output, so all output is kept in one contiguous buffer.
-  let output = new Uint8Array(Math.min(sizeMax, Math.max(blockSizeMax, bytes.length * 2)));
+  let output = new Uint8Array(Math.min(sizeMax, bytes.length * 2));
   let size = 0;
   for (;;) {
     if (at + 4 > bytes.length) throw new Error('truncated frame: the end mark is missing');
@@ -76,7 +78,7 @@ function decompress(bytes: Uint8Array, sizeMax: number): Uint8Array {
     if (blockHeader === 0) break;
     const blockEnd = at + (blockHeader & ~uncompressedFlag);
     if (blockEnd > bytes.length) throw new Error('truncated block');
-    output = ensureCapacity(output, size, blockSizeMax, sizeMax);
+    output = ensureCapacity(output, size, Math.min(blockSizeMax, (blockEnd - at) * ratioMax), sizeMax);
     size = appendBlock(bytes.subarray(at, blockEnd), (blockHeader & uncompressedFlag) !== 0, output, size);
     at = blockEnd + ((flag & flags.blockChecksum) !== 0 ? 4 : 0);
   }

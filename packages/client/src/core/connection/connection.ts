@@ -97,12 +97,16 @@ const waitersMax = 10_000;
 
 /** Error codes that reconnecting cannot fix. */
 const fatalCodes: ReadonlySet<string> = new Set(['unsupported-version', 'unexpected-message', 'malformed']);
+/** Error codes that another token may fix. */
+const tokenCodes: ReadonlySet<string> = new Set(['authentication-failed', 'session-ended', 'limit-exceeded']);
 
 /**
  * A connection to one node at a time. It reconnects automatically, to the next address if there are several. Each request ends with a response, a typed error or
  * `connection-lost`. This class never resends a request, because only the caller knows whether a retry is safe.
  */
 export class Connection {
+  /** Set while the token provider fails or its tokens are rejected. */
+  tokenError: Error | undefined;
   readonly #settings: ConnectionSettings;
   readonly #runtime: ConnectionRuntime;
   readonly #pending = new PendingRequests();
@@ -126,8 +130,8 @@ export class Connection {
   /** See `NodeCheckPorts.silentCountMax`. */
   #silentCountMax = 1;
   readonly #stalls: StallWatch;
-  /** The credentials in the latest Hello. `isNew` is set if they were fetched for it. */
-  #login: { readonly credentials: Draft<Credentials>; readonly isNew: boolean } | undefined;
+  /** The credentials in the latest Hello. */
+  #login: Draft<Credentials> | undefined;
   /** Set while the connection is open, if its token can be replaced. */
   #tokenRefresh: TokenRefresh | undefined;
   #cancelTick: () => void = () => undefined;
@@ -452,23 +456,26 @@ export class Connection {
   #logIn(): void {
     const source = this.#settings.credentials;
     if (source === undefined || source.current !== undefined) {
-      this.#sendHello(source?.current, false);
+      this.#sendHello(source?.current);
       return;
     }
     const transport = this.#transport;
     source.get().then(
-      (credentials) => this.#transport === transport && this.#sendHello(credentials, true),
-      (error: Error) => this.#transport === transport && this.reset(error.message),
+      (credentials) => this.#transport === transport && this.#sendHello(credentials),
+      (error: Error) => {
+        this.tokenError = error;
+        if (this.#transport === transport) this.reset(error.message);
+      },
     );
   }
 
-  /** Rejected credentials are final once every address has rejected them, because one node may not know a new user yet. */
+  /**
+   * A token provider may have a better token next time. Fixed credentials fail once every address has rejected them, because one node
+   * may not know a new user yet.
+   */
   #onLoginRejected(error: Error): void {
-    const source = this.#settings.credentials;
-    source?.discard(this.#login?.credentials);
-    // A token from an earlier connection may simply have expired.
-    const mayBeStale = source?.isRenewable === true && this.#login?.isNew === false;
-    if (!mayBeStale && this.#addresses.refuse()) this.close(error);
+    if (this.#settings.credentials?.isRenewable) this.tokenError = Object.assign(error, { retriable: true });
+    else if (this.#addresses.refuse()) this.close(error);
   }
 
   #startTokenRefresh({ identity }: Welcome): void {
@@ -477,11 +484,11 @@ export class Connection {
     const { clock, observe } = this.#runtime;
     const send = async (token: string) => (await this.requestUntilLost({ refreshLogin: { token } }, 'refreshLogin')).identity;
     const onFailed = ({ message }: Error) => observe('token.refresh-failed', { url: this.#addresses.current, reason: message });
-    this.#tokenRefresh = new TokenRefresh({ clock, source, send, onFailed }, this.#login?.credentials, identity);
+    this.#tokenRefresh = new TokenRefresh({ clock, source, send, onFailed }, this.#login, identity);
   }
 
-  #sendHello(credentials: Draft<Credentials> | undefined, isNew: boolean): void {
-    this.#login = credentials && { credentials, isNew };
+  #sendHello(credentials: Draft<Credentials> | undefined): void {
+    this.#login = credentials;
     this.#sendRequest({ hello: { ...this.#hello, credentials } }, 'welcome', this.#settings.connectTimeoutMs).then(
       (welcome) => this.#open(welcome as Welcome),
       (error: Error & { readonly code?: string }) => {
@@ -512,6 +519,7 @@ export class Connection {
     }
     this.#cluster.id = welcome.clusterId;
     this.#addresses.recordSuccess();
+    this.tokenError = undefined;
     this.#welcome = welcome;
     this.#limits = welcome.limits ?? undefined;
     this.#session++;
@@ -615,7 +623,7 @@ export class Connection {
         // The server closes the connection next. The client reconnects after a backoff unless the error is fatal.
         if (fatalCodes.has(error.code)) this.close(error);
         else if (error.code === 'authentication-failed') this.#onLoginRejected(error);
-        else if (error.code === 'session-ended') this.#settings.credentials?.discard(this.#login?.credentials);
+        if (tokenCodes.has(error.code)) this.#settings.credentials?.discard(this.#login);
         return;
       }
       default:
@@ -632,6 +640,7 @@ export class Connection {
   }
 
   #handleTransportClosed(closed: CloseInfo): void {
+    if (this.#phase.name === 'dialing') this.tokenError = undefined;
     this.#handleEvent({ type: 'lost' });
     this.#notifyLost(closed);
     // A client that has been connected keeps trying: the node may be restarted once more, with its earlier settings.

@@ -4,7 +4,7 @@ import type { Draft } from '@millrace/protocol/proto/messages';
 import { aString, checkOptions, required, rule } from '../arguments.js';
 import { AuthenticationError, invalidArgument, timedOut } from '../errors.js';
 
-/** Returns a JWT. It is called for the first connection, and then shortly before each token expires. */
+/** Returns a JWT. It is called for the first connection, shortly before each token expires, and again after any failure. */
 export type TokenProvider = () => string | Promise<string>;
 
 export type AuthOptions = { readonly username: string; readonly password: string } | { readonly token: string | TokenProvider };
@@ -28,8 +28,10 @@ export class CredentialSource {
   readonly #timeoutMs: number;
   #current: Draft<Credentials> | undefined;
   #fetching: Promise<Draft<Credentials>> | undefined;
+  /** Resolves the latest fetch. */
+  #resolve: ((credentials: Draft<Credentials>) => void) | undefined;
 
-  /** `timeoutMs` limits each call of a token provider. */
+  /** A call of a token provider fails after `timeoutMs`. A later result is still used if no other token has arrived. */
   constructor(auth: AuthOptions, clock: Clock, timeoutMs: number) {
     this.#clock = clock;
     this.#timeoutMs = timeoutMs;
@@ -62,14 +64,17 @@ export class CredentialSource {
 
   async #fetch(): Promise<Draft<Credentials>> {
     let cancel: (() => void) | undefined;
-    const timeout = new Promise<never>((_, reject) => {
-      cancel = this.#clock.after(this.#timeoutMs, () => reject(timedOut('the call', this.#timeoutMs).reason));
-    });
     try {
-      const token = await Promise.race([this.#provider?.(), timeout]);
-      if (typeof token !== 'string' || token === '') throw new Error('it did not return a string');
-      this.#current = { token };
-      return this.#current;
+      return await new Promise((resolve, reject) => {
+        this.#resolve = resolve;
+        cancel = this.#clock.after(this.#timeoutMs, () => reject(timedOut('the call', this.#timeoutMs).reason));
+        Promise.resolve(this.#provider?.()).then((token) => {
+          // An error page can be so large that the node would close the connection without rejecting it.
+          if (typeof token !== 'string' || !/^[\w.=+/-]{1,65536}\s?\s?$/.test(token)) return reject('it did not return a JWT');
+          this.#current ??= { token: token.trim() };
+          this.#resolve?.(this.#current);
+        }, reject);
+      });
     } catch (cause) {
       const message = `the token provider failed: ${cause instanceof Error ? cause.message : cause}`;
       throw Object.assign(new AuthenticationError('authentication-failed', message, true), { cause });

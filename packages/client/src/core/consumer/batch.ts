@@ -4,7 +4,14 @@ import { type BatchRecord, type RecordHeader, recordAt } from '@millrace/protoco
 import { RecordScan } from '@millrace/protocol/records/scan';
 import type { Context } from '../context.js';
 import { CorruptDataError, type RawRecord } from '../errors.js';
-import { type ConsumerHeader, type Deserializers, deserializePart, deserializersOf } from '../serde.js';
+import {
+  type ConsumerHeader,
+  type Deserializers,
+  deserializePart,
+  deserializersOf,
+  encodeUtf8,
+  headerDecoder,
+} from '../serde.js';
 
 export interface ConsumerRecord<Key = Uint8Array | null, Value = Uint8Array | null> {
   readonly topic: string;
@@ -66,9 +73,8 @@ export interface TopicPartition {
 /** How long groups and queues wait after a deserializer's `prepare` has failed with a retriable error. */
 export const prepareRetryMs = 500;
 
-/** Each header becomes several objects, and a batch of 2 KB can hold 30 million. `rawBatches` has no such limit. */
-const batchHeadersMax = 1_000_000;
-const nameDecoder = new TextDecoder();
+/** Each header becomes several objects, and a record of 2 KB can expand to 30 million. `rawBatches` has no such limit. */
+const headersMax = 4096;
 const noHeaders: readonly ConsumerHeader[] = [];
 
 /** Parses the header of the first batch in `bytes` and checks that the batch is complete. */
@@ -139,14 +145,13 @@ export class StoredRecords {
   /** Returns a function that yields one record per call, and undefined after the last one. */
   reader(): () => BatchRecord | undefined {
     const next = this.scan();
-    let headersCount = 0;
     return () => {
       const scan = next();
       if (scan === undefined) return undefined;
-      headersCount += scan.headersCount;
-      if (headersCount <= batchHeadersMax) return recordAt(scan);
-      const reason = `its records have more than ${batchHeadersMax} headers`;
-      throw corruptBatchError(this.#topicPartition, this.#header.baseOffset, reason);
+      const record = recordAt(scan, headersMax);
+      if (scan.headersCount <= headersMax) return record;
+      const omitted = { name: encodeUtf8('millrace_omitted_headers'), value: encodeUtf8(`${scan.headersCount - headersMax}`) };
+      return { ...record, headers: [...record.headers, omitted] };
     };
   }
 
@@ -210,7 +215,7 @@ export function rawRecord(stored: BatchRecord, { topic, partition }: TopicPartit
 
 export function decodeHeaders({ headers }: BatchRecord): readonly ConsumerHeader[] {
   if (headers.length === 0) return noHeaders;
-  return headers.map(({ name, value }: RecordHeader) => ({ name: nameDecoder.decode(name), value }));
+  return headers.map(({ name, value }: RecordHeader) => ({ name: headerDecoder.decode(name), value }));
 }
 
 function corruptBatchError({ topic, partition }: TopicPartition, offset: number | undefined, reason: string): CorruptDataError {

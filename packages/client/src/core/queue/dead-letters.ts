@@ -18,7 +18,7 @@ export interface DeadLetter {
 }
 
 const headerPrefix = '__dlq.errors.';
-const textDecoder = new TextDecoder();
+const textDecoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /** Returns undefined unless the record is a dead letter of this group. Several groups may share a dead-letter topic. */
 export function parseDeadLetter(record: ConsumerRecord, groupId: string): DeadLetter | undefined {

@@ -6,7 +6,7 @@ import { type Context, withRetries } from '../context.js';
 import { AuthorizationError, DeliveryUncertainError, type MillraceError } from '../errors.js';
 import type { Producer } from '../producer/producer.js';
 import type { ProducerRecord } from '../producer/record.js';
-import { type Deserializers, deserializePart } from '../serde.js';
+import { type Deserializers, deserializePart, headerDecoder } from '../serde.js';
 
 export const headerNames = {
   correlationId: 'kafka_correlationId',
@@ -23,8 +23,6 @@ export const defaultTimeoutMs = 30_000;
 
 export const defaultReplyTopic = (topic: string) => `${topic}.replies`;
 
-const decoder = new TextDecoder();
-
 /** The last header of a name counts, as with Kafka's `lastHeader`. */
 export function headerBytes({ headers }: ConsumerRecord, name: string): Uint8Array | undefined {
   return headers.filter((header) => header.name === name).at(-1)?.value ?? undefined;
@@ -32,7 +30,7 @@ export function headerBytes({ headers }: ConsumerRecord, name: string): Uint8Arr
 
 export function headerText(record: ConsumerRecord, name: string): string | undefined {
   const bytes = headerBytes(record, name);
-  return bytes && decoder.decode(bytes);
+  return bytes && headerDecoder.decode(bytes);
 }
 
 /**

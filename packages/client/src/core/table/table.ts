@@ -2,7 +2,8 @@ import { aFunction, checkArgument, checkOptions, checkTopicName, oneOf } from '.
 import { invokeCallback, throwUncaught } from '../callbacks.js';
 import type { ConsumerRecord } from '../consumer/batch.js';
 import type { KeyFilter } from '../consumer/filter.js';
-import { closedError, invalidArgument } from '../errors.js';
+import { closedError, invalidArgument, RecordError } from '../errors.js';
+import { warn } from '../group/stuck-handlers.js';
 import { type Deserializer, deserializePart, type RecordPart, text } from '../serde.js';
 import { changesBetween, type Entries, supersedes, type TableChange, type TableEntry, UnconfirmedRows } from './entries.js';
 import { copyKeyFilter, type TableKey, type TableOptions, tableShape } from './options.js';
@@ -20,7 +21,7 @@ export interface TableEvents<Key, Value> {
   readonly status: TableStatus;
   /**
    * A `RecordError` if a deserializer threw and its record was left out. Any other error means that the table is now closed. Without
-   * a listener, the error rejects the pending `ready` calls. If there are none either, it is an uncaught exception.
+   * a listener, a `RecordError` is logged, and any other rejects the pending `ready` calls or is an uncaught exception.
    */
   readonly error: unknown;
 }
@@ -65,6 +66,7 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
   readonly #waiters: { resolve(): void; reject(error: unknown): void }[] = [];
   /** How many of the waiters were there when the current check began. */
   #coveredCount = 0;
+  #rejectedCount = 0;
 
   /** Internal. Use `Client.table`. */
   constructor(topic: string, options: TableOptions<Key, Value>, ports: ScanPorts, onClosed: () => void) {
@@ -219,7 +221,9 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
     const key = this.#decode(record, 'key', this.#key);
     if (key === undefined || key === null) return;
     if (typeof key === 'object') {
-      this.#fail(invalidArgument('table: keyDeserializer must return a string or another primitive, not an object'));
+      this.#report(
+        new RecordError('corrupt-data', record, 'keyDeserializer must return a string or another primitive, not an object'),
+      );
       return;
     }
     const { partition, offset, timestamp } = record;
@@ -289,7 +293,10 @@ export class Table<Key extends TableKey = string, Value = Uint8Array> {
 
   #report(error: unknown): void {
     if (this.#listeners.error.size > 0) this.#emit('error', error);
-    else if (this.#waiters.length === 0) throwUncaught(error);
+    else if (error instanceof RecordError) {
+      // Producers decide how many there are, so only the 1st, 2nd, 4th and so on are logged.
+      if (Math.log2(++this.#rejectedCount) % 1 === 0) warn(error);
+    } else if (this.#waiters.length === 0) throwUncaught(error);
     else this.#rejectWaiters(error);
   }
 

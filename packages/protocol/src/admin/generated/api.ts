@@ -1960,6 +1960,11 @@ export interface AdminApi {
     /** The user that issued the tokens. By default the caller's. */
     readonly user?: string | undefined;
   }): Promise<void>;
+  /** Revoke every token that one user has issued, and end the connections that use them. */
+  revokeIssuer(request: {
+    /** The user that issued the tokens. */
+    readonly user: string;
+  }): Promise<void>;
   /** Revoke every token that this cluster has issued, and end the connections that use them. */
   revokeTokens(request?: Readonly<Record<string, never>>): Promise<void>;
   /** Get proof of who sends a request to Connect workers. */
@@ -1988,7 +1993,7 @@ export interface AdminApi {
   }): Promise<{
     readonly name: string;
   }>;
-  /** Change a user's password, and end its connections and tokens. */
+  /** Change a user's password, and end its connections and tokens, except those of visitors. */
   setUserPassword(request: {
     /** Name of the user, without User:. */
     readonly user: string;
@@ -2240,6 +2245,7 @@ export const adminRoutes = {
   describeIdentity: {"method":"GET","path":"/api/v1/identity","query":[],"hasBody":false,"isRepeatable":true},
   issueToken: {"method":"POST","path":"/api/v1/tokens","query":[],"hasBody":true,"isRepeatable":true},
   revokeSubject: {"method":"POST","path":"/api/v1/tokens/revocations","query":[],"hasBody":true,"isRepeatable":false},
+  revokeIssuer: {"method":"DELETE","path":"/api/v1/users/{user}/tokens","query":[],"hasBody":false,"isRepeatable":false},
   revokeTokens: {"method":"DELETE","path":"/api/v1/tokens","query":[],"hasBody":false,"isRepeatable":false},
   issueConnectTicket: {"method":"POST","path":"/api/v1/connect/{group}/tickets","query":[],"hasBody":true,"isRepeatable":true},
   listUsers: {"method":"GET","path":"/api/v1/users","query":[],"hasBody":false,"isRepeatable":true},

@@ -113,6 +113,13 @@ export const securityOperations: is.AdminOperations = {
       user: is.optional(is.string("The user that issued the tokens. By default the caller's")),
     }),
   },
+  revokeIssuer: {
+    route: 'DELETE /api/v1/users/{user}/tokens',
+    summary: 'Revoke every token that one user has issued, and end the connections that use them',
+    access: 'per-resource',
+    isForApplications: true,
+    parameters: { user: is.string('The user that issued the tokens') },
+  },
   revokeTokens: {
     route: 'DELETE /api/v1/tokens',
     summary: 'Revoke every token that this cluster has issued, and end the connections that use them',
@@ -153,7 +160,7 @@ export const securityOperations: is.AdminOperations = {
   setUserPassword: {
     ...ofUser,
     route: 'PUT /api/v1/users/{user}/password',
-    summary: "Change a user's password, and end its connections and tokens",
+    summary: "Change a user's password, and end its connections and tokens, except those of visitors",
     body: is.object({ password: is.password }),
   },
   deleteUser: {

@@ -1585,6 +1585,8 @@ export interface RevokeSubjectRequest {
   readonly subject: string;
   /** The user that issued the tokens, without "User:". If absent, the connection's own. */
   readonly user: string | null;
+  /** Ends all of that user's tokens instead. Leave the subject empty, so that an older node rejects the request. */
+  readonly all: boolean;
 }
 
 export interface SecurityChangeResponse {}

@@ -18887,6 +18887,7 @@ export const millrace = $root.millrace = (() => {
 
             RevokeSubjectRequest.prototype.subject = "";
             RevokeSubjectRequest.prototype.user = null;
+            RevokeSubjectRequest.prototype.all = false;
 
             // Virtual OneOf for proto3 optional field
             $Object.defineProperty(RevokeSubjectRequest.prototype, "_user", {
@@ -18909,6 +18910,8 @@ export const millrace = $root.millrace = (() => {
                     writer.uint32(10).string(message.subject);
                 if (message.user != null && $Object.hasOwnProperty.call(message, "user"))
                     writer.uint32(18).string(message.user);
+                if (message.all != null && $Object.hasOwnProperty.call(message, "all") && message.all !== false)
+                    writer.uint32(24).bool(message.all);
                 if (message.$unknowns != null && $Object.hasOwnProperty.call(message, "$unknowns"))
                     for (let i = 0; i < message.$unknowns.length; ++i)
                         writer.raw(message.$unknowns[i]);
@@ -18956,6 +18959,15 @@ export const millrace = $root.millrace = (() => {
                                 break;
                             message.user = reader.stringVerify();
                             message._user = "user";
+                            continue;
+                        }
+                    case 3: {
+                            if (wireType !== 0)
+                                break;
+                            if (value = reader.bool())
+                                message.all = value;
+                            else
+                                delete message.all;
                             continue;
                         }
                     }

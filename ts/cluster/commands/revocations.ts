@@ -1,0 +1,81 @@
+// Adds to the table that model/security/revocations.ts describes, and keeps it bounded. Only a full table is read as a whole.
+
+import { failed, ok } from '@millrace/common/result';
+import { checkFeature } from '../../model/metadata-features.js';
+import {
+  findRevocation,
+  latestRevocationMs,
+  type Revocation,
+  type RevocationPath,
+  revocationKey,
+  revocationsMax,
+  type SubjectRevocation,
+} from '../../model/security/revocations.js';
+import type { SecurityTables } from '../../model/security/tables.js';
+import type { Image } from '../metadata/image.js';
+import type { MetadataRecord } from '../metadata/records/record.js';
+import { type Decision, securityEntry } from './decision.js';
+
+/** A command commits its records in one metadata entry, so their number is limited. */
+const deletionsMax = 100;
+const forever = Number.MAX_SAFE_INTEGER;
+const latestKey = revocationKey();
+
+const deletion = (key: string) => securityEntry('revocations', key, undefined);
+
+/** Revokes the tokens that a subject or an issuer has now. */
+export function revokeSubject(image: Image, { name, subject, atMs: wallMs, untilMs }: SubjectRevocation): Decision<undefined> {
+  const failure = checkFeature(image, 'a token with a subject or keys');
+  if (failure !== undefined) return failed(failure);
+  const { security } = image;
+  const keys = [...security.revocations.keys()];
+  const key = subject === '' ? revocationKey(name) : revocationKey(name, subject);
+  const isFull = keys.length >= revocationsMax && !security.revocations.has(key);
+  // The keys are in order of insertion, so the first ones usually expire first.
+  const expired = (isFull ? keys : keys.slice(0, deletionsMax)).filter((each) => findRevocation(security, each).untilMs < wallMs);
+  const records: MetadataRecord[] = expired.slice(0, deletionsMax).map(deletion);
+  const unsupported = checkFeature(image, 'revoking more than 10,000 subjects');
+  if (isFull && expired.length === 0) {
+    if (unsupported !== undefined) return failed(unsupported);
+    records.push(...replaceOldest(security));
+  }
+  const earlierKeys = security.revocations.has(latestKey) ? [latestKey] : keys;
+  const atMs = Math.max(wallMs, latestRevocationMs(security, unsupported === undefined ? earlierKeys : [key]) + 1);
+  // A token without a subject stays valid if token.max.lifetime.ms is lowered, so its end is not known.
+  records.push(raised(security, key, [{ atMs, wallMs, untilMs: subject === '' ? forever : untilMs }]));
+  if (unsupported === undefined) records.push(raised(security, latestKey, [{ atMs, wallMs, untilMs: forever }]));
+  return ok({ records, response: undefined });
+}
+
+/** Sets each time of an entry to the latest among it and the others. */
+function raised(security: SecurityTables, key: string, others: readonly Required<Revocation>[]): MetadataRecord {
+  const all = [findRevocation(security, key), ...others];
+  const [atMs, wallMs, untilMs] = (['atMs', 'wallMs', 'untilMs'] as const).map((time) =>
+    Math.max(...all.map((each) => each[time])),
+  );
+  return securityEntry('revocations', key, JSON.stringify({ atMs, wallMs, untilMs }));
+}
+
+/** Replaces the oldest entries of the table's largest holder with a cutoff. */
+function replaceOldest(security: SecurityTables): readonly MetadataRecord[] {
+  // The revocations of whole issuers count as one holder, null.
+  const keysByHolder = new Map<string | null, string[]>();
+  const subjectKeys: string[] = [];
+  for (const key of security.revocations.keys()) {
+    const [name, subject]: RevocationPath = JSON.parse(key);
+    if (typeof name !== 'string') continue;
+    if (subject !== undefined) subjectKeys.push(key);
+    const holder = subject === undefined ? null : name;
+    if (!keysByHolder.has(holder)) keysByHolder.set(holder, []);
+    keysByHolder.get(holder)?.push(key);
+  }
+  const [holder, held] = [...keysByHolder].reduce((largest, each) => (each[1].length > largest[1].length ? each : largest));
+  const ownCutoff = holder === null ? revocationKey(null) : revocationKey(holder, null);
+  // With an identity provider, each visitor can be its own issuer. A cutoff for each would free nothing.
+  const [cutoff, keys] = held.length >= revocationsMax / 10 ? [ownCutoff, held] : [revocationKey(null, null), subjectKeys];
+  const oldest = keys
+    .map((key) => ({ key, ...findRevocation(security, key) }))
+    .sort((one, other) => one.atMs - other.atMs)
+    .slice(0, deletionsMax);
+  return [...oldest.map(({ key }) => deletion(key)), raised(security, cutoff, oldest)];
+}
