@@ -47,7 +47,7 @@ test('a page outlasts every failure of its token function, when it connects and 
   left = [...failures];
   await backend.admin.revokeSubject('ann');
   await backend.producer().send({ topic: 'prices', key: 'a', value: '1' });
-  await eventually(() => expect([left, prices.get('a'), prices.status]).toEqual([[], '1', 'live']));
+  await eventually(async () => expect([left, prices.get('a'), prices.status]).toEqual([[], '1', 'live']));
   expect(changes.map(({ error }) => error?.message).join()).toMatch(/did not return a JWT.*revoked.*offline/);
   expect(changes.at(-1)).toEqual({ status: 'connected' });
   await expect(open({ auth: { token: revoked } })).rejects.toMatchObject({ code: 'authentication-failed', retriable: false });

@@ -31,7 +31,7 @@ const encoder = new TextEncoder();
 // Without `ignoreBOM`, a decoder drops a leading U+FEFF, so that two different keys become the same string.
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 /** Replaces invalid UTF-8 with U+FFFD. */
-export const headerDecoder = new TextDecoder('utf-8', { ignoreBOM: true });
+export const headerDecoder: { decode(bytes: Uint8Array): string } = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /** V8 keeps arrays of up to 64 bytes on its heap, so a loop encodes short ASCII keys and headers faster than `TextEncoder`. */
 export function encodeUtf8(value: string): Uint8Array {
