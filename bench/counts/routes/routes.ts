@@ -47,7 +47,12 @@ async function produce({ topic, connect }: RouteContext, { size = 100, producer:
 
 async function withKeyLimit(context: RouteContext): Promise<RouteContext> {
   const topics = [{ topic: context.topic, keyPrefixes: ['ann/'] }];
-  const { token } = await context.admin.issueToken({ subject: 'ann', readTopics: topics, writeTopics: topics });
+  const { token } = await context.admin.issueToken({
+    subject: 'ann',
+    limits: { producerByteRate: 1 << 30, consumerByteRate: 1 << 30 },
+    readTopics: topics,
+    writeTopics: topics,
+  });
   return { ...context, connect: () => context.connect({ auth: { token } }) };
 }
 

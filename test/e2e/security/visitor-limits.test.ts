@@ -126,3 +126,10 @@ test('many tables of a small partition share one read, and get no row that has b
   await backend.admin.deleteRecords('small', 0, 3);
   expect(await load()).toBe('345678');
 });
+
+test('a visitor finds the schemas of a topic that it may write, but registers none', async () => {
+  const [visitor, statuses] = [await tokenOf({ subject: 'author', writeTopics: ['prices'] }), [] as number[]];
+  for (const auth of [visitor, userAuth('admin'), visitor])
+    statuses.push((await rest(node.url, auth, 'POST /registry/subjects/prices-value/versions', { schema: '"string"' })).status);
+  expect(statuses).toEqual([403, 200, 200]);
+});

@@ -3,6 +3,7 @@ import { type Action, actions } from '@millrace/protocol/security/actions';
 import type { ReadOptions, RegistryFailure, RegistryMethods, SchemaKey, SubjectVersion } from '../../../model/schema-registry.js';
 import type { ServiceCaller } from '../../../model/services.js';
 import type { Access } from '../../authorization/access.js';
+import { senderOf } from '../../requests/scheduler.js';
 import type { HttpRequest } from '../message.js';
 import type { RouteContext } from '../route.js';
 import { RegistryParameters } from './parameters.js';
@@ -22,8 +23,12 @@ export class RegistryAccess {
 
   /** See `ReadOptions.client`. */
   get client(): string {
-    const { name, host } = this.#access.requester.principal;
-    return `${name} ${host}`;
+    const { principal } = this.#access.requester;
+    return this.isVisitor ? senderOf(principal) : `${principal.name} ${principal.host}`;
+  }
+
+  get isVisitor(): boolean {
+    return this.#access.requester.principal.visitor !== undefined;
   }
 
   async invoke<Name extends keyof RegistryMethods>(

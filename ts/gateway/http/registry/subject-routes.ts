@@ -4,6 +4,7 @@ import { arrayOf, integer, objectOf, string } from '../route.js';
 import { contentOf, fieldsOf, placementOf } from './bodies.js';
 import type { RegistryCall } from './call.js';
 import { boolean, endpoint, schemaShape } from './endpoint.js';
+import { Rejection } from './responses.js';
 
 /** A reference reveals its target to the readers of the subject, so the client must be able to read the target already. */
 async function schemaRequestOf(call: RegistryCall, fields = fieldsOf(call.request)): Promise<SchemaRequest> {
@@ -12,7 +13,17 @@ async function schemaRequestOf(call: RegistryCall, fields = fieldsOf(call.reques
   return { ...call.options, subject: call.parameters.subject, content, normalize: call.parameters.flag('normalize') };
 }
 
+/** A visitor's schema could make the backend's next one incompatible, so a visitor only finds those that exist. */
+async function findForVisitor(call: RegistryCall) {
+  return call.invoke('lookUp', await schemaRequestOf(call)).catch((error: unknown) => {
+    if (!(error instanceof Rejection && 'code' in error.reason)) throw error;
+    const message = `a visitor's token cannot register a schema; register it from the backend (${error.reason.message})`;
+    throw new Rejection({ error: 'topic-authorization-failed', message });
+  });
+}
+
 async function register(call: RegistryCall) {
+  if (call.isVisitor) return findForVisitor(call);
   const fields = fieldsOf(call.request);
   const placement = placementOf(fields);
   if (placement.imported !== undefined) call.require(actions.importSchema);
