@@ -16,7 +16,7 @@ export async function openPages({ cluster, report }: Load, subscribers: readonly
   await context.exposeFunction('gateways', (rotation: number) => cluster.gateways(rotation));
   await context.exposeFunction('report', (lines: string) => lines.split('\n').forEach(report));
   await context.exposeFunction('issueToken', (readTopics: string[]) =>
-    admin.issueToken({ readTopics, lifetimeMs: tokenLifetimeMs }),
+    admin.issueToken({ readTopics, lifetimeMs: tokenLifetimeMs, limits: { consumerByteRate: 1 << 30, requestPercentage: 50 } }),
   );
   for (const [index, subscriber] of subscribers.entries()) {
     const page = await context.newPage();

@@ -48,7 +48,14 @@ describe('tokens that the cluster issues', () => {
   test('carry the name and the scope to another node, with the address of their holder, and are not audited themselves', async () => {
     const { fixture, login, token } = await issued({ scope, lifetimeMs: 60_000 });
     const expiresAtMs = (now + 60) * 1000;
-    expect(login.principal).toEqual({ name: 'User:alice', host: browser.host, expiresAtMs, scope, visitor: {} });
+    expect(login.principal).toEqual({
+      name: 'User:alice',
+      host: browser.host,
+      expiresAtMs,
+      scope,
+      visitor: {},
+      tokenId: expect.any(String),
+    });
     expect(fixture.audited).toContainEqual(expect.objectContaining({ change: 'issue-token', details: { expiresAtMs, scope } }));
     expect(JSON.stringify(fixture.audited)).not.toContain(token.split('.')[2]);
   });
