@@ -42,7 +42,7 @@ import { planMemory } from './config/memory.js';
 import { transactionSettings } from './config/transaction-settings.js';
 import { DriveMonitor } from './drives/drive-monitor.js';
 import { DynamicSettings } from './dynamic-settings.js';
-import { ClientRedirector, leadsReplicatedPartition } from './health/client-redirector.js';
+import { ClientRedirector, hasReplicatedPartition } from './health/client-redirector.js';
 import { type GroupLagReport, GroupLags, ownLags } from './health/group-lags.js';
 import { LookupServer } from './health/log-lookups.js';
 import { MachineWatch } from './health/machine-watch.js';
@@ -219,7 +219,7 @@ export class Node {
     const { cores = [] } = config;
     keepAlive.push(connectionLimiter, ...doorbells);
     this.#redirector = new ClientRedirector(clock, () => {
-      if (!leadsReplicatedPartition(this.#controlPlane.image, nodeId)) return;
+      if (!hasReplicatedPartition(this.#controlPlane.image)) return;
       log.warn("closing the Kafka clients' connections, so that they look for a node that has a controller");
       disconnectClients(this.#addresses?.kafka.flatMap((address) => parseAddress(address)?.port ?? []) ?? [], true);
     });

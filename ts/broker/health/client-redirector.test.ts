@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest';
-import type { Image } from '../../cluster/metadata/image.js';
-import { ClientRedirector, leadsReplicatedPartition } from './client-redirector.js';
+import { ClientRedirector, hasReplicatedPartition } from './client-redirector.js';
 
 test('clients are disconnected repeatedly, and only while the node is isolated', () => {
   const timers = new Set<{ readonly delayMs: number; readonly callback: () => void }>();
@@ -22,11 +21,7 @@ test('clients are disconnected repeatedly, and only while the node is isolated',
   expect([disconnectsCount, timers.size]).toEqual([3, 0]);
 });
 
-test('only a leader with other replicas may have been replaced', () => {
-  const partitions = [
-    { leader: 1, replicas: [1] },
-    { leader: 2, replicas: [2, 1] },
-  ];
-  const image = { topics: new Map([['id', { partitions }]]) } as unknown as Image;
-  expect([1, 2].map((nodeId) => leadsReplicatedPartition(image, nodeId))).toEqual([false, true]);
+test('clients are redirected if any partition can get another leader, whichever node leads it', () => {
+  const imageOf = (replicas: number[]) => ({ topics: new Map([['t', { partitions: [{ leader: 2, replicas }] }]]) }) as never;
+  expect([[2], [2, 3]].map((replicas) => hasReplicatedPartition(imageOf(replicas)))).toEqual([false, true]);
 });
