@@ -85,7 +85,6 @@ export class Tokens {
   async verify(host: string, token: string): Promise<Attempt<Login>> {
     const header = headerOf(token);
     if (header === undefined) return malformed;
-    if (isOwn(header.typ) && header.alg !== own.alg) return invalid(algorithmIsWrong);
     return isOwn(header.typ) ? this.#verifyOwn(host, token) : this.#verifyProvided(host, token, header);
   }
 
@@ -186,7 +185,9 @@ export class Tokens {
 
   /** An HMAC takes microseconds, so the cluster's own tokens never wait in a queue that wrong ones could fill. */
   #ownClaimsOf(token: string, key: Uint8Array): Attempt<JWTPayload & { expiresAtMs: number }> {
-    const [header, payload = '', signature = ''] = token.split('.');
+    const [header = '', payload = '', signature = ''] = token.split('.');
+    const { alg } = objectIn(header) ?? {};
+    if (alg !== own.alg) return invalid(algorithmIsWrong);
     const expected = Buffer.from(createHmac('sha256', key).update(`${header}.${payload}`).digest('base64url'));
     const given = Buffer.from(signature);
     if (given.length !== expected.length || !timingSafeEqual(given, expected)) return invalid(signatureIsWrong);
