@@ -21,7 +21,8 @@ use std::net::IpAddr;
 
 /// Bounds the time that scanning the holders takes, however large the pool is.
 const HOLDERS_MAX: usize = 256;
-pub(super) const GRACE_MS: u64 = 5000;
+/// Longer than a login takes when the node or the client is overloaded. Otherwise none would finish.
+pub(super) const GRACE_MS: u64 = 20_000;
 
 /// One pool of pending logins. WebSockets and HTTP connections that are closing return to it, because their peers can delay that.
 #[derive(Default)]
