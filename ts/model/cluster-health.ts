@@ -32,6 +32,8 @@ export function partitionStatus(topic: TopicRoute, route: PartitionRoute): Parti
 
 /** Counts the partitions for which `isIncluded` is true. */
 export function countPartitions(view: ClusterView, isIncluded: (route: PartitionRoute) => boolean = () => true): PartitionCounts {
+  // Leaders are moved on purpose meanwhile.
+  const hasFailingLink = view.nodes.some(({ failingLinks }) => failingLinks !== undefined);
   const counts = { partitions: 0, underReplicated: 0, underMinIsr: 0, offline: 0, notOnPreferredLeader: 0 };
   for (const topic of view.topics()) {
     for (const route of topic.partitions.filter(isIncluded)) {
@@ -39,7 +41,7 @@ export function countPartitions(view: ClusterView, isIncluded: (route: Partition
       const [preferred = noNode] = route.replicas;
       counts.partitions++;
       if (health === 'offline') counts.offline++;
-      else if (route.leader !== preferred && route.isr.includes(preferred)) counts.notOnPreferredLeader++;
+      else if (route.leader !== preferred && route.isr.includes(preferred) && !hasFailingLink) counts.notOnPreferredLeader++;
       if (health === 'under-min-isr') counts.underMinIsr++;
       if (health === 'under-min-isr' || health === 'under-replicated') counts.underReplicated++;
     }

@@ -128,7 +128,7 @@ export class Tokens {
       fid: outlastsPassword ? (stored?.firstId ?? stored?.id) : undefined,
       limits: scope,
       holder: subject,
-      jti: scope !== undefined && subject === undefined ? randomBytes(9).toString('base64url') : undefined,
+      ...(scope !== undefined && subject === undefined && { jti: randomBytes(9).toString('base64url') }),
       visitor: limits,
       rev,
       kafka: allowKafka || undefined,

@@ -69,7 +69,8 @@ test('64 MiB hold 600 visitors with two tables of 24 partitions, which are then 
   const visitors = await times(600, (index) => visit({ subject: `visitor${index}` }));
   const responses = await Promise.all(visitors.map((client) => times(2, (index) => client.request(table(index)))));
   expect(errorNamesIn(responses)).toEqual([]);
-  expect((await visitors[0]?.request({ ping: {} }))?.pong?.paceMs).toBeGreaterThanOrEqual(6000);
+  const response = await visitors[0]?.request({ ping: {} });
+  expect(response?.body === 'pong' && response.pong.paceMs).toBeGreaterThanOrEqual(6000);
 });
 
 test('a visitor has small limits, which its token can change', async () => {
@@ -80,8 +81,8 @@ test('a visitor has small limits, which its token can change', async () => {
   ];
   expect([small, changed].map((all) => all.flatMap(({ closed }) => closed?.reason ?? []))).toEqual([['quota-exceeded'], []]);
   const [ann, bob] = [small, changed].map((all) => all.find(({ closed }) => closed === undefined));
-  expect(ann?.messages[0]?.welcome?.limits).toMatchObject({ batchSizeMax: 65_536, subscriptionsMax: 128 });
-  expect(bob?.messages[0]?.welcome?.limits).toMatchObject({ batchSizeMax: 500_000, subscriptionsMax: 2 });
+  expect(ann?.messages[0]).toMatchObject({ welcome: { limits: { batchSizeMax: 65_536, subscriptionsMax: 128 } } });
+  expect(bob?.messages[0]).toMatchObject({ welcome: { limits: { batchSizeMax: 500_000, subscriptionsMax: 2 } } });
   expect((await times(3, (index) => bob?.request(table(index)))).map(errorNamesIn)).toEqual([[], [], ['limit-exceeded']]);
   ann?.socket.send(Buffer.alloc(300_000));
   await expect.poll(() => ann?.closed?.code, patience).toBe(1009);

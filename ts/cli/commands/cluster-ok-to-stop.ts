@@ -79,7 +79,8 @@ function reasonsOf({ quorum: { voters, remaining, required }, partitionsCount, u
   return [
     remaining.length < required && `the quorum needs ${required} of the voters ${voters.join(',')}, and ${left} would be left`,
     partitionsCount > 0 && `${counted(partitionsCount, 'partition')} would have too few in-sync replicas`,
-    unavailable.length > 0 && `${nodesText(unavailable)} ${unavailable.length > 1 ? 'are' : 'is'} down or not responding`,
+    unavailable.length > 0 &&
+      `${nodesText(unavailable)} ${unavailable.length > 1 ? 'are' : 'is'} down or not responding to every other node`,
   ]
     .filter((reason) => reason !== false)
     .join('; ');

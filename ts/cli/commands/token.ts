@@ -1,5 +1,6 @@
 // The commands that start with `millrace token`.
 
+import { parseSize } from '@millrace/common/quantities';
 import type { TopicLimit } from '@millrace/protocol/security/token-limits';
 import { visitorLimitNames } from '@millrace/protocol/security/visitor';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
@@ -45,7 +46,7 @@ export const tokenCreate = defineCommand({
   run({ options }, terminal) {
     const { subject } = options;
     const [readTopics, writeTopics] = [options['read-topic'].map(topicLimitOf), options['write-topic'].map(topicLimitOf)];
-    const limits = options.limit.map((text) => text.split('=')).map(([name, value]) => [name, Number(value)]);
+    const limits = options.limit.map((text) => text.split('=')).map(([name, value]) => [name, parseSize(value ?? '')]);
     return withClient(options, terminal, async ({ admin }) => {
       const issued = await admin.issueToken({
         lifetimeMs: options.lifetime * 1000,
@@ -78,6 +79,14 @@ export const tokenRevoke = defineCommand({
     if (all === (subject !== undefined))
       throw new UsageError('a single token cannot be revoked; pass either --subject or --all, with --issuer if needed');
     return withClient(options, terminal, async (client) => {
+      // An issuer need not be a stored user, and the cluster keeps no list of tokens, so a mistake can only be suspected.
+      const users = issuer === undefined ? undefined : await client.admin.listUsers().catch(() => undefined);
+      if (users?.every(({ name }) => name !== issuer))
+        terminal.err(
+          `warning: there is no user ${issuer}; check the name, unless it logs in with a certificate or an identity provider\n`,
+        );
+      if (!all && issuer === undefined)
+        terminal.err("the subject's tokens from other users stay valid; name their issuer with --issuer\n");
       if (all && issuer !== undefined) {
         await client.admin.revokeIssuer(issuer);
         terminal.out(`revoked all tokens that User:${issuer} issued\n`);

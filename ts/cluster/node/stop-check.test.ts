@@ -70,3 +70,11 @@ test('the node of a replica whose drive is missing may stop, although its partit
     { value: { isOk: true } },
   ]);
 });
+
+test('while the link between two voters fails, either of them may stop, but not the third', () => {
+  const { cluster, decide } = setUp();
+  const failingLinks = [{ to: 2, dropsLargePackets: false }];
+  const nodes = new Map([...cluster.image.nodes].map(([id, node]) => [id, id === 1 ? { ...node, failingLinks } : node]));
+  const checks = [1, 2, 3].map((nodeId) => decide({ nodeIds: [nodeId] }, { image: { ...cluster.image, nodes } }));
+  expect(checks).toMatchObject([{ isOk: true }, { isOk: true }, { isOk: false }]);
+});

@@ -19,6 +19,7 @@ import { PacedQueue } from '../../model/paced-queue.js';
 import { type ControllerClient, probeCall } from '../controller/client.js';
 import type { ControllerResponse } from '../controller/controller.js';
 import type { Image } from '../metadata/image.js';
+import { LinkFaults } from '../metadata/link-faults.js';
 import type { ControlLinks } from '../quorum/links.js';
 import { nodeOf } from '../quorum/members.js';
 import type { MetadataReplica } from '../raft/metadata-replica.js';
@@ -135,7 +136,9 @@ export function decideStop(cluster: ObservedCluster, request: StopRequest): Resu
     ({ nodeId, rack }) => request.nodeIds.includes(nodeId) || (rack !== undefined && rack === request.rack),
   );
   const others = nodes.filter((node) => !stopping.includes(node));
-  const staying = new Set(others.flatMap(({ nodeId, state }) => (state === 'active' && responding.has(nodeId) ? [nodeId] : [])));
+  const working = others.filter(({ nodeId, state }) => state === 'active' && responding.has(nodeId));
+  const faults = new LinkFaults(new Map(working.map((node) => [node.nodeId, node])));
+  const staying = new Set(working.flatMap(({ nodeId }) => (faults.blameOf(nodeId) < 2 ? [nodeId] : [])));
   // A node that is already down takes nothing away. One that is catching up does, because its partitions may be waiting for it.
   const running = new Set(
     stopping.flatMap(({ nodeId, state }) => (state !== 'fenced' || responding.has(nodeId) ? [nodeId] : [])),
@@ -169,7 +172,7 @@ interface NodeSets {
   readonly nodeIds: readonly number[];
   /** Those of `nodeIds` that are not down already. */
   readonly running: ReadonlySet<number>;
-  /** The other nodes that work. */
+  /** The other nodes that work, and reach each other. */
   readonly staying: ReadonlySet<number>;
 }
 

@@ -342,7 +342,10 @@ export class ConnectionSubscriptions implements SubscriptionOwner {
       return { error: 'invalid-request', message: `subscription ${request.id} already exists` };
     const partitionCount = subscriptions.reduce((sum, each) => sum + each.partitions.length, 0);
     if (subscriptions.length >= subscriptionsMax)
-      return { error: 'limit-exceeded', message: `a connection may have at most ${subscriptionsMax} subscriptions` };
+      return {
+        error: 'limit-exceeded',
+        message: `a connection may have at most ${subscriptionsMax} subscriptions; see subscriptions-max, or limits.maxSubscriptions of a visitor's token`,
+      };
     if (partitionCount + partitions > partitionsMax || (request.excluded?.length ?? 0) > partitionsMax) {
       return { error: 'limit-exceeded', message: `a connection may subscribe to at most ${partitionsMax} partitions in total` };
     }

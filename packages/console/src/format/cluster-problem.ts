@@ -42,8 +42,7 @@ export function clusterProblems(
   ))
     add('bad', 'MillraceProduceBlocked', `Node ${nodeId} rejecting writes`, problem);
   if (droppedCount > 0) add('warning', 'MillraceRecordsDropped', `${counted(droppedCount, 'file')} of dropped records`);
-  if (linkProblems.length > 0)
-    add('warning', 'MillraceLinkFailing', `${counted(linkProblems.length, 'link')} failing`, linkProblems.join('; '));
+  if (linkProblems.length > 0) add('warning', 'MillraceLinkFailing', 'Network failing', linkProblems.join('; '));
   if (down.length > 0) add('warning', 'MillraceNodeFenced', `${counted(down.length, 'node')} down`, down.join(', '));
   const silent = nodes.filter(
     ({ nodeId, state }) => state !== 'fenced' && reportedDrives?.every((drive) => drive.nodeId !== nodeId),

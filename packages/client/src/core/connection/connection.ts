@@ -653,7 +653,8 @@ export class Connection {
 
   #notifyLost({ code, reason }: CloseInfo): void {
     const cause = reason || (code >= closeCodeBase ? `closed with code ${code}` : this.#describeCloseCode(code));
-    if (reason !== '' || code !== closedNormally) this.#addresses.recordFailure(cause);
+    // The node's own close codes follow an error message, which says more.
+    if (code < closeCodeBase && (reason !== '' || code !== closedNormally)) this.#addresses.recordFailure(cause);
     this.#welcome = undefined;
     this.#nodeCheck?.close();
     this.#nodeCheck = undefined;

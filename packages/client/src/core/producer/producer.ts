@@ -435,9 +435,9 @@ export class Producer<Key = Bytes, Value = Bytes> {
 
   #checkBatchSize(size: number, what: string): number {
     const limit = this.batchSizeLimit;
-    if (size > limit)
-      throw errorForName('batch-too-large', `${what} of ${size} bytes exceeds the maximum batch size of ${limit} bytes`);
-    return limit;
+    if (size <= limit) return limit;
+    const remedy = this.#context.connection.welcome?.identity?.isVisitor ? '; raise limits.maxBatchSize in the token' : '';
+    throw errorForName('batch-too-large', `${what} of ${size} bytes exceeds the maximum batch size of ${limit} bytes${remedy}`);
   }
 
   #openBatch(queue: PartitionQueue, topic: TopicQueues, records?: BatchWriter): OpenBatch {

@@ -200,7 +200,7 @@ export interface StopCheck {
   readonly isOk: boolean;
   /** The nodes that would stop. */
   readonly nodeIds: ReadonlyArray<number>;
-  /** The other nodes that are down, are stopping or did not respond within two seconds. */
+  /** The other nodes that are down, are stopping, are behind a failing link or did not respond within two seconds. */
   readonly unavailable: ReadonlyArray<number>;
   readonly quorum: {
     readonly voters: ReadonlyArray<number>;

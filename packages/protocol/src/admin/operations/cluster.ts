@@ -170,7 +170,9 @@ const scrubs = is.object(
 const stopCheck = is.named('StopCheck', {
   isOk: is.boolean('Whether the nodes can be stopped now. Nothing is reserved, so stop them before you check any others'),
   nodeIds: is.nodeIds('The nodes that would stop'),
-  unavailable: is.nodeIds('The other nodes that are down, are stopping or did not respond within two seconds'),
+  unavailable: is.nodeIds(
+    'The other nodes that are down, are stopping, are behind a failing link or did not respond within two seconds',
+  ),
   quorum: is.object({
     voters: is.nodeIds(),
     remaining: is.nodeIds('The voters that would still work'),
