@@ -4,7 +4,7 @@ interface Waiting {
 }
 
 /**
- * Limits the work that logins put on libuv's thread pool, which the whole process shares. Client networks take turns, so a
+ * Limits the work that logins or visitors put on a shared thread. Client networks, or visitors, take turns, so a
  * flood from one of them delays another's task by one task. When the queue is full, the network with the most waiting tasks
  * loses its newest.
  */

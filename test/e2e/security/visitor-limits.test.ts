@@ -134,3 +134,30 @@ test('a visitor finds the schemas of a topic that it may write, but registers no
     statuses.push((await rest(node.url, auth, 'POST /registry/subjects/prices-value/versions', { schema: '"string"' })).status);
   expect(statuses).toEqual([403, 200, 200]);
 });
+
+test('waiting fetches lock no visitor out, and end with their connections', async () => {
+  await backend.admin.createTopic('quiet');
+  const limits = { requestPercentage: 100 };
+  const hostile = await times(25, (index) => visit({ subject: `poller${index}`, readTopics: ['quiet'], limits }));
+  for (const client of hostile) {
+    void times(200, () => client.request({ fetch: { topic: 'quiet', minBytes: 1, maxWaitMs: 60_000 } }));
+    void client.request({ ping: {} });
+    await client.until(() => client.messages.length > 1 || client.closed !== undefined);
+  }
+  await expectHonestVisitorServed();
+  expect(await metric('millrace_gateway_delayed_fetches')).toBeGreaterThan(1000);
+  for (const { socket } of hostile) socket.terminate();
+  await expect.poll(() => metric('millrace_gateway_delayed_fetches'), patience).toBe(0);
+});
+
+test("a visitor's flood of REST reads is rejected, and leaves the decoder to the backend", async () => {
+  await backend.admin.createTopic('large');
+  const producer = backend.producer();
+  await times(5000, (index) => producer.send({ topic: 'large', key: `${index}`, value: 'x' }));
+  const [visitor, user] = [await tokenOf({ subject: 'scanner', readTopics: ['large'] }), await backend.admin.issueToken()];
+  const read = async ({ token }: { token: string }) =>
+    (await rest(node.url, { token }, 'GET /api/v1/topics/large/partitions/0/records?from=0&header=a=b')).status;
+  const [hostile, own] = await Promise.all([times(200, () => read(visitor)), times(10, () => read(user))]);
+  expect(own).toEqual(Array(10).fill(200));
+  expect(hostile).toContain(429);
+});

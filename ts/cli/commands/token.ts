@@ -82,11 +82,11 @@ export const tokenRevoke = defineCommand({
       // An issuer need not be a stored user, and the cluster keeps no list of tokens, so a mistake can only be suspected.
       const users = issuer === undefined ? undefined : await client.admin.listUsers().catch(() => undefined);
       if (users?.every(({ name }) => name !== issuer))
-        terminal.err(
+        terminal.error(
           `warning: there is no user ${issuer}; check the name, unless it logs in with a certificate or an identity provider\n`,
         );
       if (!all && issuer === undefined)
-        terminal.err("the subject's tokens from other users stay valid; name their issuer with --issuer\n");
+        terminal.error("the subject's tokens from other users stay valid; name their issuer with --issuer\n");
       if (all && issuer !== undefined) {
         await client.admin.revokeIssuer(issuer);
         terminal.out(`revoked all tokens that User:${issuer} issued\n`);

@@ -5,9 +5,11 @@ import type { Failure } from '@millrace/protocol/errors';
 import { anonymous } from '@millrace/protocol/security/principal';
 import type { NodeView } from '../../model/ports.js';
 import { unsecuredStartError } from '../../model/security/node-policies.js';
+import { FairQueue } from '../../security/fair-queue.js';
 import { Access } from '../authorization/access.js';
 import { type Caller, type CallerResult, isStranger } from '../authorization/caller.js';
 import type { Operations } from '../operations/operations.js';
+import type { RequestQueue } from '../requests/queue.js';
 import type { RequestScheduler } from '../requests/scheduler.js';
 import type { GatewaySettings } from '../settings.js';
 import type { Subscriptions } from '../subscriptions/subscriptions.js';
@@ -18,9 +20,10 @@ import { connectRoutes } from './connect.js';
 import type { HttpRequest, HttpResponse } from './message.js';
 import { healthz, metrics, readyz } from './node.js';
 import { openapiDocument, openapiRoute } from './openapi.js';
+import type { RecordViews } from './ports.js';
 import { type RecordViews, type StaticFiles, sdkFiles } from './ports.js';
 import { RestProducer } from './producer.js';
-import { withinQuotas } from './quotas.js';
+import { rejectedWith, withinQuotas } from './quotas.js';
 import { getLatestRecord, produceRecords, readRecords } from './records.js';
 import { registryReadRoutes } from './registry/read-routes.js';
 import { failureAt, isRegistryPath, registryError } from './registry/responses.js';
@@ -71,6 +74,7 @@ export class HttpHandler {
   readonly #patterns: readonly { readonly route: Route; readonly segments: readonly string[] }[];
   readonly #files: StaticFiles;
   readonly #admission: Admission;
+  readonly #visitorDecodes = new FairQueue(1, 64);
   readonly #scheduler: RequestScheduler;
   readonly #ports: RoutePorts;
   #rotation = 0;
@@ -168,6 +172,16 @@ export class HttpHandler {
     return refusal && { ...failureAt(path, refusal), status: 403 };
   }
 
+  #recordsFor(requests: RequestQueue): RecordViews {
+    const { records } = this.#ports;
+    if (requests.principal.visitor === undefined) return records;
+    return {
+      decode: (...task) => requests.runElsewhere(this.#visitorDecodes, decodeMsMax, () => records.decode(...task)),
+      // A search charges the time of its scans itself.
+      scan: (task) => requests.runElsewhere(this.#visitorDecodes, 0, () => records.scan(task)),
+    };
+  }
+
   async #call(route: Route, request: HttpRequest, path: Readonly<Record<string, string>>): Promise<HttpResponse> {
     const { operations } = this.#ports;
     const outage = this.#outageFor(request, route);
@@ -185,17 +199,21 @@ export class HttpHandler {
       request: `${route.method} ${route.path}`,
     });
     const denial = typeof route.access === 'function' ? access.checkAll(route.access(path)) : undefined;
-    if (denial !== undefined) return failureAt(route.path, denial);
+    if (denial !== undefined)
+      return rejectedWith(failureAt(route.path, denial), operations.quotaEnforcer.limitsOf(caller.principal, '').meter);
     const context = { ...this.#ports, caller, access, rejection };
     const reply = await withinQuotas(context, route, request, (meter) =>
       serveInTurn(this.#scheduler, { principal: caller.principal, meter }, route, request, (requests) =>
-        route.handle({ ...context, requests }, request, path),
+        route.handle({ ...context, requests, records: this.#recordsFor(requests) }, request, path),
       ),
     );
     // What one principal may see must not stay in a cache for the next.
     return access.isEnforced ? { ...reply, headers: { ...reply.headers, 'cache-control': 'no-store' } } : reply;
   }
 }
+
+/** The most that a visitor is charged for decoding one response. */
+const decodeMsMax = 25;
 
 const preflight: HttpResponse = {
   status: 204,

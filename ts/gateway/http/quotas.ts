@@ -22,11 +22,19 @@ export async function withinQuotas(
     const seconds = Math.ceil(throttle.delayMs / 1000);
     const message = `the client is over its ${throttle.quota} quota; retry in ${seconds} s`;
     const reply = failureAt(path, { error: 'quota-exceeded', message });
-    return { ...reply, headers: { ...reply.headers, 'retry-after': String(seconds) } };
+    return rejectedWith({ ...reply, headers: { ...reply.headers, 'retry-after': String(seconds) } }, meter);
   }
   if (quota === 'producer_byte_rate') meter.buckets[quota]?.charge(request.body.length);
   const reply = await serve(meter);
   if (quota === 'consumer_byte_rate')
     meter.buckets[quota]?.charge(Math.max(Buffer.byteLength(reply.body), meter.visitor ? 0 : (reply.scannedSize ?? 0)));
   return reply;
+}
+
+/** An HTTP request costs about as much as this many WebSocket messages. */
+const messagesPerRequest = 10;
+
+/** A visitor that keeps sending rejected requests loses its connections, and then competes as a client that has not logged in. */
+export function rejectedWith(reply: HttpResponse, meter: ClientMeter | undefined): HttpResponse {
+  return meter?.visitor?.messages.tryTake(messagesPerRequest) === false ? { ...reply, closesConnection: true } : reply;
 }

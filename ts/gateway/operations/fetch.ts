@@ -12,7 +12,7 @@ const shrunkSizeMin = 64 << 10;
 type BatchRange = Pick<Batches, 'base' | 'next' | 'size' | 'generation'>;
 
 /** Ends a fetch's wait. Without `needsResults` it is cancelled, and may complete with no results. */
-type StopFetch = (options?: { readonly needsResults: boolean }) => void;
+export type StopFetch = (options?: { readonly needsResults: boolean }) => void;
 
 /** The fetch operation for all protocols. Reads partitions concurrently and waits if too little data is available. */
 export class Fetch {

@@ -19,6 +19,8 @@ import {
   readableEndOf,
   type StartLookup,
 } from '../partitions/start.js';
+import { runningQueue } from '../requests/queue.js';
+import type { StopFetch } from './fetch.js';
 import type { FetchRequest } from './fetch-types.js';
 import type { Operations } from './operations.js';
 
@@ -36,6 +38,11 @@ export interface Fetched extends PartitionOffsets {
   readonly divergence: Divergence | undefined;
 }
 
+interface RunningFetch {
+  isAbandoned?: true;
+  stop?: StopFetch;
+}
+
 type FetchOperations = Pick<Operations, 'leaders' | 'fetch' | 'keyReads'>;
 type Done = (result: Result<Fetched, Failure>) => void;
 
@@ -47,17 +54,29 @@ export function fetchPartition(operations: FetchOperations, request: PartitionFe
   const waitMs = sizeMin === 0 ? 0 : request.waitMs;
   const { syncMark } = leaders;
   const startedMs = leaders.clock.monotonicMs();
+  const running: RunningFetch = {};
+  const forget =
+    waitMs === 0
+      ? undefined
+      : runningQueue()?.whenClosed(() => {
+          running.isAbandoned = true;
+          running.stop?.({ needsResults: true });
+        });
   const attempt = (routed: RoutedPartition, onResult: Done) => {
     const leftMs = waitMs - Math.floor(leaders.clock.monotonicMs() - startedMs);
-    fetchFrom(operations, { routed, checkView: leaders.viewCheck(syncMark) }, { ...request, waitMs: leftMs }, onResult);
+    fetchFrom(operations, { routed, checkView: leaders.viewCheck(syncMark) }, { ...request, waitMs: leftMs }, running, onResult);
   };
-  leaders.withLeader({ topic, partition, waitMs: waitMs + leaderWaitMs }, attempt, done);
+  leaders.withLeader({ topic, partition, waitMs: waitMs + leaderWaitMs }, attempt, (result) => {
+    forget?.();
+    done(result);
+  });
 }
 
 function fetchFrom(
   { leaders, fetch, keyReads }: FetchOperations,
   lookup: Omit<StartLookup, 'start'>,
   request: PartitionFetchRequest,
+  running: RunningFetch,
   done: Done,
 ): void {
   const { topicId, offset, leaderEpoch, sizeMax, sizeMin, waitMs, isolation, wanted } = request;
@@ -94,7 +113,8 @@ function fetchFrom(
 
   const readLog = () => {
     const entries = [{ routed, offset, sizeMax }];
-    fetch.start({ entries, sizeMax, sizeMin, waitMs, isolation, isBorrowed: true }, ({ results: [result], release }) => {
+    const fromLog = { entries, sizeMax, sizeMin, waitMs: running.isAbandoned ? 0 : waitMs, isolation, isBorrowed: true };
+    running.stop = fetch.start(fromLog, ({ results: [result], release }) => {
       assert(result !== undefined, () => 'a fetch has no result for its partition');
       // The position was checked against the log of the earlier leader epoch only.
       if (!leaders.isCurrent(routed)) done(failed({ error: 'not-leader' }));

@@ -12,9 +12,13 @@ import type {
   ShardPort,
   SubmitStatus,
 } from '../../model/ports.js';
+import { FairQueue } from '../../security/fair-queue.js';
+import { inRequest, runningQueue } from '../requests/queue.js';
 import { type CallLimits, CallQueue, type SubmitResult } from './call-queue.js';
 import type { SequenceCheck } from './sequence-guard.js';
 
+/** The most that a visitor is charged for one search by time. */
+const searchMsMax = 0.5;
 const noBatch = new Uint8Array(0);
 /** Calls other than appends all use this key, so they share one queue. */
 const noPartition = -1;
@@ -33,6 +37,7 @@ export class ShardCalls {
   /** For each shared call in flight, the callers that wait for the next one. */
   readonly #sharers = new Map<number | string, Done<never>[]>();
   readonly #searchesMax: number;
+  readonly #visitorSearches = new FairQueue(4, 4096);
   readonly #onException: (error: unknown) => void;
   #sentSize = 0;
 
@@ -107,6 +112,13 @@ export class ShardCalls {
    * A flood of searches on one partition then cannot crowd out other partitions' searches or other calls.
    */
   find(handle: number, timestampMs: number, isolation: Isolation | undefined, done: (result: Found) => void): void {
+    const queue = runningQueue();
+    const search = () => new Promise<Found>((resolve) => this.#findInOrder(handle, timestampMs, isolation, resolve));
+    if (queue?.principal.visitor === undefined) this.#findInOrder(handle, timestampMs, isolation, done);
+    else void queue.runElsewhere(this.#visitorSearches, searchMsMax, search).then(inRequest(done));
+  }
+
+  #findInOrder(handle: number, timestampMs: number, isolation: Isolation | undefined, done: (result: Found) => void): void {
     const onFound = (result: Found) => {
       const next = this.#searches.get(handle)?.shift();
       // A call can fail at once, so starting the next one directly would recurse as deep as the queue is long.
@@ -124,7 +136,11 @@ export class ShardCalls {
   }
 
   describe(handle: number, done: Done<PartitionDescription>): void {
-    this.share(handle, (port, respond) => port.describe(handle, respond), done);
+    this.share(
+      handle,
+      (port, respond) => port.describe(handle, respond),
+      runningQueue()?.principal.visitor ? inRequest(done) : done,
+    );
   }
 
   /**

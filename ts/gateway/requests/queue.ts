@@ -3,6 +3,7 @@ import { advance, isStepwise, runToEnd, type Stepwise } from '@millrace/common/s
 import type { Failure } from '@millrace/protocol/errors';
 import { nodePrincipalName, type Principal } from '@millrace/protocol/security/principal';
 import { defaultVisitorLimits } from '@millrace/protocol/security/visitor';
+import type { FairQueue } from '../../security/fair-queue.js';
 import type { ClientMeter } from '../quotas/client-meter.js';
 import { type RequestScheduler, type RequestSettings, senderOf, smallElementsMax } from './scheduler.js';
 import type { Holder } from './sender-budget.js';
@@ -77,6 +78,12 @@ const nodeIsFull: Failure = {
   error: 'overloaded',
   message: "other clients are using all of this node's memory for subscriptions; retry later",
 };
+const tooMuchElsewhere: Failure = {
+  error: 'quota-exceeded',
+  message: 'this visitor has started too many searches or reads at once; retry later',
+};
+/** A visitor that owes more time than this loses the work that it has queued. */
+const debtMsMax = 5000;
 /** A visitor's memory for each subscription that it may have. A table of 24 partitions fits. */
 const sizePerSubscription = 10 << 10;
 /** A visitor pays this in advance for what a start costs on shards and other nodes. */
@@ -109,6 +116,7 @@ export class RequestQueue implements Holder {
   #isPaused = false;
   #cancelTimer: (() => void) | undefined;
   #named: Pick<Holder, 'principal' | 'sender'> | undefined;
+  #onClosed: Set<() => void> | undefined;
   #onEmpty: (() => void) | undefined;
   /** The functions that end the running serial operations. An exception calls them, so that the sender's next operation can start. */
   #serialEnds: Set<() => void> | undefined;
@@ -169,8 +177,35 @@ export class RequestQueue implements Holder {
     this.#state = 'closed';
     this.#cancelTimer?.();
     for (const request of this.#queued.splice(0)) finish(request);
+    for (const callback of this.#onClosed ?? []) queueMicrotask(callback);
+    this.#onClosed = undefined;
     // The callback is deferred, so that the caller can still send its last error.
     if (this.#onEmpty !== undefined) queueMicrotask(() => this.#reportEmpty());
+  }
+
+  /** For a request that would otherwise wait on after its client has gone. Returns the function that removes the callback. */
+  whenClosed(callback: () => void): () => void {
+    if (this.#state === 'closed') queueMicrotask(callback);
+    else this.#onClosed = (this.#onClosed ?? new Set()).add(callback);
+    return () => this.#onClosed?.delete(callback);
+  }
+
+  /**
+   * Runs a visitor's work on a thread or a node that serves its tasks in order. Visitors take turns in `lane`, so a user waits
+   * for only a few of their tasks. The duration is charged up to `chargedMsMax`, because it includes waiting.
+   */
+  async runElsewhere<T>(
+    lane: FairQueue,
+    chargedMsMax: number,
+    work: () => Promise<Result<T, Failure>>,
+  ): Promise<Result<T, Failure>> {
+    const { clock } = this.#scheduler.ports;
+    const result = await lane.run(this.sender, async () => {
+      if (this.#state === 'closed' || (this.#source.meter?.throttle()?.delayMs ?? 0) > debtMsMax) return undefined;
+      const startMs = clock.monotonicMs();
+      return work().finally(() => this.chargeTime(Math.min(clock.monotonicMs() - startMs, chargedMsMax)));
+    });
+    return result ?? failed(tooMuchElsewhere);
   }
 
   #awaitTurn(place: 'first' | 'last'): void {

@@ -75,19 +75,21 @@ export class SenderBudget {
     if (isVisitor && account.size > protectedSize) this.#large.add(account);
     return ok(() => {
       if (!account.holds.delete(hold)) return;
-      [pool.size, account.size] = [pool.size - size, account.size - size];
+      account.size -= size;
+      if (!account.isEvicted) pool.size -= size;
       if (account.size <= protectedSize) this.#large.delete(account);
       if (account.holds.size === 0) this.#accounts.delete(sender);
     });
   }
 
-  /** Requests that have started release their memory only when they end, so the pool can be overdrawn until then. */
+  /** The memory counts as free at once, although requests that have started may keep theirs for a moment. */
   #evictLargest(aboveSize: number): boolean {
     let largest: Account | undefined;
     for (const account of this.#large) if (account.size > (largest?.size ?? aboveSize)) largest = account;
     if (largest === undefined) return false;
     this.#large.delete(largest);
     largest.isEvicted = true;
+    this.#visitors.size -= largest.size;
     const holders = [...new Set([...largest.holds].map(({ holder }) => holder))];
     this.#onFull(this.#name, 'closed', (holders[0] as Holder).principal, largest.size);
     for (const holder of holders) holder.abort(evicted);
