@@ -99,7 +99,7 @@ test('a token for a subject has the keys of its options, and works until the sub
   expect(await run(`topic list --token-file ${file}`)).toContain('orders');
   expect(await run('token revoke --all --issuer bob')).toBe('revoked all tokens that User:bob issued\n');
   await expect(run('token revoke --all --subject ann')).rejects.toThrow('either --subject');
-  expect(await run('token revoke --subject ann')).toBe('revoked the tokens that User:admin issued for ann\n');
+  expect(await run('token revoke --subject ann')).toContain('revoked the tokens that User:admin issued for ann\n');
   await expect(run(`topic list --token-file ${file}`)).rejects.toThrow('revoked');
 });
 

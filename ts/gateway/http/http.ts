@@ -20,7 +20,6 @@ import { connectRoutes } from './connect.js';
 import type { HttpRequest, HttpResponse } from './message.js';
 import { healthz, metrics, readyz } from './node.js';
 import { openapiDocument, openapiRoute } from './openapi.js';
-import type { RecordViews } from './ports.js';
 import { type RecordViews, type StaticFiles, sdkFiles } from './ports.js';
 import { RestProducer } from './producer.js';
 import { rejectedWith, withinQuotas } from './quotas.js';
