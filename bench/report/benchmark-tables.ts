@@ -367,7 +367,7 @@ export const sdkTables: readonly Table[] = [
       ...{ KiB: 'ours_kib', 'Centrifugo: KiB': 'centrifugo_kib' },
     },
     rows: Object.fromEntries(
-      ['20000 visitors, 3 partitions', '5000 visitors, 3 partitions', '2000 visitors, 24 partitions'].map((name) => [
+      ['20000 visitors on 3 partitions', '5000 visitors on 3 partitions', '2000 visitors on 24 partitions'].map((name) => [
         `visitors/${name}`,
         name,
       ]),

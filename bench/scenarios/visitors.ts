@@ -7,7 +7,7 @@
 //
 // The case fails if an honest table ends or stays out of date, or if a Kafka client cannot log in on a running node.
 // ```
-// node dist/bench/scenarios/visitors.js --directory DIR --case "20000 visitors, 3 partitions" --cache DIR [--quick]
+// node dist/bench/scenarios/visitors.js --directory DIR --case "20000 visitors on 3 partitions" --cache DIR [--quick]
 // ```
 import { join } from 'node:path';
 import * as sdk from '@millrace/client';
