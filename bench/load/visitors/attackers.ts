@@ -29,7 +29,7 @@ const roundMs = 2000;
 /** Together, 300 addresses then want more connections than a node with 20,000 open files keeps for logins. */
 const connectionsPerAddress = 30;
 const host = '127.0.0.1';
-const shared = { secureContext: createSecureContext() };
+const shared = { secureContext: createSecureContext({ ecdhCurve: 'X25519' }) };
 const ignore = () => undefined;
 
 const subscribe = (subscriptionId: number, topic: string, more: object = {}) => ({

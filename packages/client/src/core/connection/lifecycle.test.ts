@@ -126,4 +126,5 @@ test('a visitor of a crowded node pings less often, reconnects at a random time,
   const waiting = decide(open, lost[1], 2000, paced, half).phase;
   const dialing = decide(waiting, { type: 'tick' }, 3500, paced, half).phase;
   expect([open, waiting, dialing].map(tickAt)).toEqual([9000, 3500, 12_500]);
+  expect([3600, 12_000].map((now) => tickAt(decide(dialing, lost[1], now, paced, half).phase))).toEqual([3600, 16_500]);
 });

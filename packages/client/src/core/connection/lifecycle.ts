@@ -156,12 +156,18 @@ function wait(phase: Phase, now: number, settings: LifecycleSettings, random: Ra
   const wasStable = phase.name === 'open' && (!hasOthers(settings) || now - phase.since >= stableAfterMs);
   const attempt = 'attempt' in phase && !wasStable ? phase.attempt + 1 : 0;
   const round = attempt / settings.urls.length;
-  const start = attempt === 0 && settings.paceMs ? now + (random() * settings.paceMs) / 3 : now;
+  const start = settings.paceMs ? now + random() * spreadMs(phase, attempt, now, settings.paceMs) : now;
   if (hasOthers(settings) && (round === 0 || !Number.isInteger(round)))
     return { phase: { name: 'backoff', attempt, until: start }, actions: noActions };
   const delay = phase.name === 'draining' ? phase.reconnectAfterMs : 0;
   const until = start + delay + backoffMs(settings.backoff, round, random);
   return { phase: { name: 'backoff', attempt, until }, actions: noActions };
+}
+
+/** A crowd whose attempts time out is too large for the nodes to admit at that rate, so it spreads out further. */
+function spreadMs(phase: Phase, attempt: number, now: number, paceMs: number): number {
+  if (attempt === 0) return paceMs / 3;
+  return 'until' in phase && phase.until - now < paceMs / 2 ? paceMs * Math.min(attempt, 4) : 0;
 }
 
 function dropAndWait(phase: Phase, now: number, settings: LifecycleSettings, random: Random): Decision {
