@@ -28,7 +28,7 @@ const context = parseScenarioContext();
 const { directory, cache, isQuick } = context;
 const [fullCount = 0, partitions = 1] = context.case.match(/\d+/g)?.map(Number) ?? [];
 const [count, hostileCount, addressesCount, changesCount] = isQuick ? [fullCount / 50, 10, 30, 2] : [fullCount, 100, 300, 10];
-const waitSecondsMax = 180;
+const waitSecondsMax = 240;
 const names = Array.from({ length: count }, (_, index) => `v${index}`);
 const sum = (numbers: readonly number[]) => numbers.reduce((total, each) => total + each, 0);
 

@@ -42,14 +42,14 @@ export class ClientMeter {
   }
 
   /** Charges time to `request_percentage`. A visitor keeps half of its own for when there is none to spare. */
-  chargeTime(durationMs: number): void {
-    const [own, spare] = [this.buckets.request_percentage, this.visitor?.spareTime];
+  chargeTime(durationMs: number, isCrowded = false): void {
+    const [own, spare] = [this.buckets.request_percentage, isCrowded ? undefined : this.visitor?.spareTime];
     if (spare === undefined || !(own?.tryTake(durationMs, 0.5) || spare.tryTake(durationMs))) own?.charge(durationMs);
   }
 
   /** Like `chargeTime`, for one step of a request, as the clock has measured it. */
-  chargeStep(durationMs: number): void {
-    this.chargeTime(this.visitor === undefined ? durationMs : Math.min(durationMs, visitorStepMsMax));
+  chargeStep(durationMs: number, isCrowded: boolean): void {
+    this.chargeTime(this.visitor === undefined ? durationMs : Math.min(durationMs, visitorStepMsMax), isCrowded);
   }
 
   /** Returns how long the client must wait before another request, which moves the bytes of `bytes` if that is given. */

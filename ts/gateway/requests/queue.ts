@@ -272,7 +272,7 @@ export class RequestQueue implements Holder {
 
   /** Charges the time that another thread has worked for the request to the client's `request_percentage`. */
   chargeTime(durationMs: number): void {
-    this.#source.meter?.chargeTime(durationMs);
+    this.#source.meter?.chargeTime(durationMs, this.#scheduler.isCrowded);
   }
 
   /** The wait can take seconds, so the requests are copied out of the receive buffers, which other clients need. */
@@ -349,7 +349,7 @@ export class RequestQueue implements Holder {
     const nowMs = this.#scheduler.ports.clock.monotonicMs();
     if (running !== undefined) {
       running.#scheduler.spend(nowMs - chargedUntilMs);
-      running.#source.meter?.chargeStep(nowMs - chargedUntilMs);
+      running.#source.meter?.chargeStep(nowMs - chargedUntilMs, running.#scheduler.isCrowded);
     }
     running = next;
     chargedUntilMs = nowMs;

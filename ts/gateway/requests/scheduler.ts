@@ -140,6 +140,11 @@ export class RequestScheduler {
     return runningMs < sliceMs * (this.#turnMs / turnMs) && this.#usedMs + runningMs < this.#turnMs;
   }
 
+  /** While a crowd waits, the thread has no time to spare. */
+  get isCrowded(): boolean {
+    return this.#turnMs > turnMs;
+  }
+
   mayRunNow(client: Client): boolean {
     return this.hasTime() && !this.#stepsOf(client).has(client.sender);
   }
