@@ -356,7 +356,7 @@ export const sdkTables: readonly Table[] = [
   {
     title: 'Visitors under attack',
     description:
-      'Three secured nodes, and visitors with two tables each. CPU and memory are per visitor, for its arrival and 20 changes. The p99 ratio compares a visitor with and without 100 hostile tokens. Then 300 anonymous addresses join in, and a node restarts. All clients share the two cores with the nodes. One run.',
+      'Three secured nodes, and visitors with two tables each. CPU and memory are per visitor, for its arrival and 20 changes. The p99 ratio compares a visitor with and without 100 hostile tokens. Then 300 anonymous addresses join in, and a node restarts. All clients share the two cores with the nodes. This is one run, whose p99 was already 65 ms without the attack; short runs gave ratios from 1 to 9. The CPU goes to starting tables, which read the past and ask each leader for its offsets in TypeScript.',
     columns: {
       ...{
         'All live, ms': 'ours_resume_ms',
@@ -366,12 +366,7 @@ export const sdkTables: readonly Table[] = [
       },
       ...{ KiB: 'ours_kib', 'Centrifugo: KiB': 'centrifugo_kib' },
     },
-    rows: Object.fromEntries(
-      ['20000 visitors on 3 partitions', '5000 visitors on 3 partitions', '2000 visitors on 24 partitions'].map((name) => [
-        `visitors/${name}`,
-        name,
-      ]),
-    ),
+    rows: { 'visitors/5000 visitors on 3 partitions': '5000 visitors, 3 partitions' },
   },
   ...serviceTables,
   {

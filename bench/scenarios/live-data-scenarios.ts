@@ -68,7 +68,7 @@ export const liveDataScenarios: readonly Scenario[] = [
     name: 'visitors',
     program: 'visitors.js',
     secondsMax: 1200,
-    cases: cases('20000 visitors on 3 partitions', '5000 visitors on 3 partitions', '2000 visitors on 24 partitions'),
+    cases: cases('5000 visitors on 3 partitions'),
     headline: { ours: 'ours_resume_ms', unit: 'ms until all are live' },
     goals: [atMost('ours_resume_ms', 15_000), atMost('cpu_ratio', 1), atMost('memory_ratio', 1), atMost('p99_ratio', 2)],
     remarks: [

@@ -167,9 +167,15 @@ export const files = {
 export function holdDiskSpace(path: string, size: number): boolean {
   const file = disk().open(path, true);
   const isHeld = file >= 0 && disk().allocate(file, size) >= 0;
-  if (isHeld) for (const each of [path, dirname(path)]) withFile(each, 'r', (opened) => disk().sync(opened - fileDescriptorMin));
-  if (file >= 0) disk().close(file);
-  return isHeld;
+  try {
+    if (isHeld)
+      for (const each of [path, dirname(path)]) withFile(each, 'r', (opened) => disk().sync(opened - fileDescriptorMin));
+    return isHeld;
+  } catch {
+    return false;
+  } finally {
+    if (file >= 0) disk().close(file);
+  }
 }
 
 /** Runs a call after the time that the thread pool and the disk take. A change waits for as long as its drive hangs. */
