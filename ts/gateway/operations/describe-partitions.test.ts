@@ -9,8 +9,7 @@ type Done = (result: Result<PartitionDescription, Failure>) => void;
 
 test('describes partitions with bounded concurrency and returns results in order', () => {
   const waiting: { readonly handle: number; readonly done: Done }[] = [];
-  const calls = { call: (begin: (port: unknown, done: Done) => void, done: Done) => begin(port, done) };
-  const port = { describe: (handle: number, done: Done) => void waiting.push({ handle, done }) };
+  const calls = { describe: (handle: number, done: Done) => void waiting.push({ handle, done }) };
   const partitions = Array.from({ length: 200 }, (_, handle) => ({ calls, route: { handle } }) as unknown as RoutedPartition);
   let received: readonly Result<PartitionDescription, Failure>[] = [];
   describePartitions(partitions, (results) => {

@@ -13,7 +13,7 @@ function askNewLeader(timestamp: number, version: number): unknown {
       done(ok({ logStart: 3, highWatermark: 5, leaderEpoch: 4, isHighWatermarkKnown: false })),
   };
   const calls = {
-    call: (start: (shard: unknown, done: unknown) => void, done: unknown) => start(port, done),
+    ...port,
     find: (_handle: number, _timestampMs: number, _isolation: unknown, done: (result: unknown) => void) =>
       done(failed({ error: 'offset-not-available' })),
   };

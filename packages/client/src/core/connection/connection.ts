@@ -622,7 +622,7 @@ export class Connection {
         return;
       case 'error': {
         const error = fromWireError(message.error);
-        this.#addresses.recordFailure(error.message);
+        this.#addresses.recordFailure(`${error.code}: ${error.message}`);
         // The server closes the connection next. The client reconnects after a backoff unless the error is fatal.
         if (fatalCodes.has(error.code)) this.close(error);
         else if (error.code === 'authentication-failed') this.#onLoginRejected(error);
