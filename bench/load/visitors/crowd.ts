@@ -34,7 +34,11 @@ tls.connect = (options: unknown) =>
   } as tls.ConnectionOptions);
 
 async function openTables({ name, token, addresses }: Visitor): Promise<unknown> {
-  const client = await sdk.connect(addresses, { auth: { token: () => token }, directConnections: false });
+  const client = await sdk.connect(addresses, {
+    auth: { token: () => token },
+    directConnections: false,
+    connectTimeoutMs: 120_000,
+  });
   const open = (topic: string) => {
     const [rows, table] = [client.table(topic, { valueDeserializer: sdk.text.deserialize }), {} as Table];
     tables.push(table);
@@ -74,7 +78,7 @@ const crowd = {
       for (let next = visitors.pop(); next !== undefined; next = visitors.pop())
         await (isCentrifugo ? openChannels : openTables)(next);
     };
-    await Promise.all(Array.from({ length: connectingMax }, arriveInTurn));
+    await Promise.all(Array.from({ length: Math.min(connectingMax, Math.ceil(visitors.length / 25)) }, arriveInTurn));
   },
   /** `value` is what the first key of every table should have. */
   status: (value: string) => ({

@@ -304,7 +304,9 @@ impl Attached<'_> {
                 return Err(Refusal::Wait(self.wait_for_feed(Pace::Behind)));
             }
             if from < progress.next {
-                let is_near = selection.is_latest && from >= self.feed.ends.log_start && progress.next - from <= NEAR_RECORDS_MAX;
+                // Later, on a slow link, partitions that are in memory would take the credit from those that wait for a read.
+                let is_starting = (self.feed.ends.log_start..=self.cursor.start_end).contains(&from);
+                let is_near = selection.is_latest && is_starting && progress.next - from <= NEAR_RECORDS_MAX;
                 let recent = recent.or_else(|| self.feed.membership().recent.clone().filter(|_| is_near));
                 let recent = recent.filter(|_| progress.next >= self.cursor.start_end).ok_or(Refusal::NeedsRead)?;
                 let (catch_up, mut budget) =

@@ -25,6 +25,8 @@ export interface FeedMember {
   /** Where its cursor has stopped, and where the last push ended. */
   readonly next: Offset;
   readonly pushedNext: Offset;
+  /** The end of the partition when the reader last started. */
+  readonly startEnd: Offset;
   readonly selection: Selection | undefined;
   /** The offsets from its first start to the partition's end at that time. */
   readonly history: { readonly from: Offset; readonly until: Offset };

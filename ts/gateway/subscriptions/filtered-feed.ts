@@ -94,7 +94,7 @@ export class FilteredFeed extends Feed {
       first?.(result);
     };
     const { cursor, selection, history } = reader;
-    if (selection?.isLatest && --this.#readsUntilAttempt <= 0)
+    if (selection?.isLatest && reader.next <= reader.startEnd && --this.#readsUntilAttempt <= 0)
       runSteps(this.ports.turns, this.#loadRecent(reader.next), () => this.fail(internal));
     const scan = this.ports.cursors.native.scanForCursor(cursor, sizeMax, selection?.sampleMs ?? 0, history.until);
     const steps = this.#scan(
