@@ -399,7 +399,11 @@ const injectors: Readonly<Record<FaultKind, Injector>> = {
     await request(target, 'the topic grows', () => admin.alterTopic({ topic, partitions: 5 }));
     const change = { topic, replicationFactor: random.between(1, 4), throttle: random.pick([undefined, 1000]) };
     await request(target, `the topic gets ${change.replicationFactor} replicas`, () => admin.changeReplicationFactor(change));
-    return () => request(target, 'the topic is deleted', () => admin.deleteTopic({ topic }));
+    const deleteIfPresent = async () =>
+      (await admin.listTopics()).topics.some(({ name }) => name === topic) && admin.deleteTopic({ topic });
+    // The topic may have one replica, so it must be gone before a later fault destroys a disk.
+    const retryLater = () => target.pendingRequests.push(deleteIfPresent);
+    return () => request(target, 'the topic is deleted', () => admin.deleteTopic({ topic }).catch(retryLater));
   },
 
   wipe(target) {
