@@ -15,7 +15,7 @@ export interface Visitor {
 interface Table {
   /** The value that arrived last. */
   value?: string | undefined;
-  /** When it stopped being live, unless it is. */
+  /** When it became stale. Undefined while it is live. */
   staleSinceMs?: number | undefined;
 }
 

@@ -19,7 +19,7 @@ export interface Throttle {
 /** A longer debt is served in several throttles. */
 const delayMsMax = 300_000;
 
-/** A longer step was interrupted by garbage collection or another process. That would cost a visitor seconds of its small quota. */
+/** The most time that one step charges to the quota of a visitor, so that a garbage collection pause does not use it up. */
 const visitorStepMsMax = 2;
 
 export interface VisitorBuckets {

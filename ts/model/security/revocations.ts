@@ -18,7 +18,7 @@ export type RevocationPath = readonly (string | null)[];
 export interface Revocation {
   /** Orders revocations and the cluster's tokens. It is `wallMs`, raised above that of every earlier revocation. */
   readonly atMs: number;
-  /** The wall-clock time, with which an identity provider's tokens are compared. If it is absent, `atMs` counts. */
+  /** The cutoff in wall-clock time, for tokens from an identity provider. Defaults to `atMs`. */
   readonly wallMs?: number;
   /** The time by which all revoked tokens have expired, so that the entry may be deleted. */
   readonly untilMs: number;
@@ -27,7 +27,7 @@ export interface Revocation {
 export interface SubjectRevocation extends Omit<Revocation, 'wallMs'> {
   /** The principal that issued the tokens, such as `User:backend`. */
   readonly name: string;
-  /** Empty to revoke all of its tokens. */
+  /** The subject whose tokens are revoked. If it is empty, all tokens of the issuer are revoked. */
   readonly subject: string;
 }
 
