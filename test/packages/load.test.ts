@@ -143,7 +143,7 @@ describe('three secured nodes', () => {
     nodes = await Promise.all(nodeIds.map((nodeId) => cluster.start(nodeId)));
     admin = await cluster.connect(nodeIds);
     writeFileSync(join(directory, 'ca.pem'), cluster.ca);
-    for (const user of ['tester', 'stranger', 'writer']) await admin.admin.createUser(user, password);
+    for (const user of ['tester', 'unauthorized', 'writer']) await admin.admin.createUser(user, password);
     await allow('tester', ['create', 'write', 'read', 'delete', 'describe-configs']);
     await allow('writer', ['create', 'write', 'delete']);
     const describeCluster = { operation: 'describe', resourceType: 'cluster', resourceName: 'kafka-cluster' } as const;
@@ -169,7 +169,7 @@ describe('three secured nodes', () => {
     findsPlantedFaults(subjectOf, { system: 'Millrace', protocol, nodesCount: 3, isSynced: true });
 
     test.each([
-      ['stranger', /cannot create the topic millrace-load-/],
+      ['unauthorized', /cannot create the topic millrace-load-/],
       ['writer', /cannot (start a consumer|read a record)/],
     ])('the missing permission of the user %s is reported before any load', async (username, message) => {
       const { status, stdout, stderr } = await startLoad(subjectOf(username), '--duration 10').finished;

@@ -336,12 +336,12 @@ test("a visitor can call, but can neither read another's replies nor make the se
 });
 
 test('a caller and a server without permissions are told which ones they need', async () => {
-  const stranger = await open({ token: (await client.admin.issueToken({ readTopics: ['other'] })).token });
-  await expect(call('private', 'a', 'key', stranger)).rejects.toMatchObject({
+  const unauthorized = await open({ token: (await client.admin.issueToken({ readTopics: ['other'] })).token });
+  await expect(call('private', 'a', 'key', unauthorized)).rejects.toMatchObject({
     name: 'AuthorizationError',
     hint: "a caller needs write on the topic 'private' and read on 'private.replies'",
   });
-  const server = stranger.serve({ topic: 'private', group: 'clerks', onError: () => undefined }, () => '');
+  const server = unauthorized.serve({ topic: 'private', group: 'clerks', onError: () => undefined }, () => '');
   await expect(server.ready()).rejects.toMatchObject({
     name: 'AuthorizationError',
     hint: "a server needs read on the topic 'private' and the group 'clerks', and write on 'private.replies'",

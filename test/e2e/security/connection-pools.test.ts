@@ -1,4 +1,4 @@
-// Strangers try to fill a node from `millrace init --secure`. It has few file descriptors, which makes its pools small.
+// Untrusted clients try to fill a node from `millrace init --secure`. It has few file descriptors, which makes its pools small.
 
 import type { Socket } from 'node:net';
 import { join } from 'node:path';

@@ -201,7 +201,7 @@ test('filtered pushes also pause until the time for filtering is paid, and other
   expect([events, throttle.mayPush(true)]).toEqual([['writable'], true]);
 });
 
-test("a node's default quotas skip super users, keep the fast path, and give strangers request time for each address", () => {
+test("a node's default quotas skip super users, keep the fast path, and give untrusted clients request time for each address", () => {
   const [clock, security] = [new ManualClock(), new SecurityReplica()];
   const defaults = { request_percentage: 10, max_connections: 5 };
   const settings = { windowMs: 1000, windowsCount: 2, defaults, superUsers: ['User:root'] };

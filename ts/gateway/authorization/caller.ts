@@ -61,7 +61,7 @@ export function callerWithoutCredentials(
 }
 
 /** Whether anyone on the internet could be this principal: it is a visitor, or anonymous on a secured node. */
-export function isStranger({ authorizer }: Pick<CallerPorts, 'authorizer'>, { name, visitor }: Principal): boolean {
+export function isUntrusted({ authorizer }: Pick<CallerPorts, 'authorizer'>, { name, visitor }: Principal): boolean {
   return authorizer.isEnforced && (visitor !== undefined || name === anonymousName);
 }
 

@@ -1,6 +1,6 @@
 // Shares HTTP connections, or memory for bodies, among the clients of one thread (decision 0180).
 //
-// Users are refused when their part is full. Strangers, which are visitors and clients that are not identified yet, are never
+// Users are refused when their part is full. Untrusted clients, which are visitors and clients that are not identified yet, are never
 // refused, because the next one may turn out to be a user. They replace each other instead.
 
 import { addToCount } from '@millrace/common/collections';
@@ -12,7 +12,7 @@ const shareFactor = 3;
 
 export interface PoolLimits {
   usersSizeMax(): number;
-  strangersSizeMax(usersSize: number): number;
+  untrustedSizeMax(usersSize: number): number;
 }
 
 /** A connection or a request. */
@@ -46,7 +46,7 @@ class Holdings {
 export class ClientPool {
   readonly #limits: PoolLimits;
   readonly #users = new Holdings();
-  readonly #strangers = new Holdings();
+  readonly #untrusted = new Holdings();
 
   constructor(limits: PoolLimits) {
     this.#limits = limits;
@@ -68,22 +68,22 @@ export class ClientPool {
     return true;
   }
 
-  /** Replaces what the holder has with `size`, and evicts other strangers if necessary. */
-  reserveForStranger(holder: Holder, host: string, size: number): void {
+  /** Replaces what the holder has with `size`, and evicts other untrusted clients if necessary. */
+  reserveForUntrusted(holder: Holder, host: string, size: number): void {
     this.release(holder);
     this.makeRoom(size);
-    this.#strangers.add(holder, siteOf(host), size);
+    this.#untrusted.add(holder, siteOf(host), size);
   }
 
   release(holder: Holder): void {
     this.#users.remove(holder);
-    this.#strangers.remove(holder);
+    this.#untrusted.remove(holder);
   }
 
-  /** Evicts strangers until `size` more fits, or none is left. */
+  /** Evicts untrusted clients until `size` more fits, or none is left. */
   makeRoom(size: number): void {
-    const sizeMax = this.#limits.strangersSizeMax(this.#users.size);
-    while (this.#strangers.size + size > sizeMax) {
+    const sizeMax = this.#limits.untrustedSizeMax(this.#users.size);
+    while (this.#untrusted.size + size > sizeMax) {
       const victim = this.#victim();
       if (victim === undefined) return;
       this.release(victim);
@@ -93,7 +93,7 @@ export class ClientPool {
 
   /** The oldest holder of the site that holds most. The newer half is spared, so that a user's burst has time to be identified. */
   #victim(): Holder | undefined {
-    const { entries, sizes, size: total } = this.#strangers;
+    const { entries, sizes, size: total } = this.#untrusted;
     let victim: Holder | undefined;
     let [largest, passed] = [0, 0];
     for (const [holder, { address, size }] of entries) {

@@ -7,7 +7,7 @@ import type { NodeView } from '../../model/ports.js';
 import { unsecuredStartError } from '../../model/security/node-policies.js';
 import { FairQueue } from '../../security/fair-queue.js';
 import { Access } from '../authorization/access.js';
-import { type Caller, type CallerResult, isStranger } from '../authorization/caller.js';
+import { type Caller, type CallerResult, isUntrusted } from '../authorization/caller.js';
 import type { Operations } from '../operations/operations.js';
 import type { RequestQueue } from '../requests/queue.js';
 import type { RequestScheduler } from '../requests/scheduler.js';
@@ -116,7 +116,7 @@ export class HttpHandler {
   async #identify(head: Omit<HttpRequest, 'body'>): Promise<CallerResult> {
     const { operations } = this.#ports;
     const caller = await authenticate(operations, head);
-    if (caller.ok && !isStranger(operations, caller.value.principal)) head.onUser?.();
+    if (caller.ok && !isUntrusted(operations, caller.value.principal)) head.onUser?.();
     return caller;
   }
 

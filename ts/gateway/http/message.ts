@@ -12,7 +12,7 @@ export interface HttpRequest {
   readonly transport: ClientTransport;
   /** Whether the connection has closed, so that no response can be sent. */
   readonly isAbandoned?: () => boolean;
-  /** Called when the sender turns out to be a user, and not a stranger (client-pool.ts). */
+  /** Called when the sender turns out to be a user, and not an untrusted client (client-pool.ts). */
   readonly onUser?: () => void;
 }
 

@@ -92,7 +92,7 @@ test('the unfinished bodies of one address, or of one IPv6 prefix, leave memory 
   expect((await post().end(Buffer.alloc(400))).status).toBe(200);
 });
 
-test("strangers' unfinished bodies replace each other, and neither a user's nor a small one of another site", async () => {
+test("untrusted clients' unfinished bodies replace each other, and neither a user's nor a small one of another site", async () => {
   const post = serverWith(100_000, 200_000, true);
   const [user, visitor] = [post(userHost), post()];
   user.write(90_000);

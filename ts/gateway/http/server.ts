@@ -40,7 +40,7 @@ export interface HttpServerPorts {
   readonly bodySizeMax: number;
   /** Memory budget for all HTTP request bodies being received. Responses being sent have a separate budget of the same size. */
   readonly bodiesSizeMax: number;
-  /** If set, clients are strangers until they are identified. Strangers have a second pair of budgets. */
+  /** If set, clients are untrusted clients until they are identified. Untrusted clients have a second pair of budgets. */
   readonly isSecured?: boolean;
   admit(host: string, origin: string, listener: ListenerKind): AdmissionResult;
   readonly addresses: Pick<ClientAddresses, 'clientOf' | 'enterForwarded' | 'leaveForwarded' | 'limiterOf'>;
@@ -117,7 +117,7 @@ export class HttpDispatcher {
 
   constructor(ports: HttpServerPorts) {
     this.#ports = ports;
-    const limits = { usersSizeMax: () => ports.bodiesSizeMax, strangersSizeMax: () => ports.bodiesSizeMax };
+    const limits = { usersSizeMax: () => ports.bodiesSizeMax, untrustedSizeMax: () => ports.bodiesSizeMax };
     this.#responseBudget = poolsByListener(() => limits);
     this.#bodyBudget = poolsByListener(() => limits);
   }
@@ -328,7 +328,7 @@ export class HttpDispatcher {
 function reserve(pool: ClientPool, request: InFlightRequest, size: number): boolean {
   const { host } = request.head.transport;
   if (request.isUser) return pool.reserveForUser(request, host, size);
-  pool.reserveForStranger(request, host, size);
+  pool.reserveForUntrusted(request, host, size);
   return true;
 }
 

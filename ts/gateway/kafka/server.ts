@@ -6,7 +6,7 @@ import type { Net, NetCounters, NetEvents } from '../../native/net.js';
 import type { RejectCode } from '../../native/net-abi.js';
 import type { MemoryBudget } from '../../rpc/ring/memory-budget.js';
 import type { LoginSettings } from '../../security/settings.js';
-import { isStranger } from '../authorization/caller.js';
+import { isUntrusted } from '../authorization/caller.js';
 import { VisibleAssignment } from '../authorization/visible-assignment.js';
 import type { Operations } from '../operations/operations.js';
 import { ProducerSequenceGuard } from '../partitions/sequence-guard.js';
@@ -323,7 +323,7 @@ export class KafkaServer implements NetEvents, TrafficSource {
       { authenticator: operations.authenticator, settings, clock },
       {
         onPrincipal: (principal) => {
-          if (!net.onLogin(number, isStranger(operations, principal)))
+          if (!net.onLogin(number, isUntrusted(operations, principal)))
             return this.#abort(number, 'rejected', rejectionReasons['too-many-connections']);
           if (principal.visitor)
             net.limitVisitor(number, receivedSizeMax(visitorLimitsOf(operations.limits, principal.visitor).messageSizeMax));

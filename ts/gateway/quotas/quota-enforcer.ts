@@ -153,10 +153,10 @@ export class QuotaEnforcer {
   #defaultsOf({ name, host, scope, subject }: Principal, user: string): AppliedQuotas {
     const { defaults } = this.#settings;
     const superUsers = this.#ports.security.dynamicSuperUsers ?? this.#settings.superUsers;
-    const isStranger = (scope !== undefined && subject === undefined) || name === anonymousName;
+    const isUntrusted = (scope !== undefined && subject === undefined) || name === anonymousName;
     if (defaults === undefined || (scope === undefined && superUsers?.includes(name))) return {};
     const { request_percentage: percentage, max_connections: countMax } = defaults;
-    const group = isStranger ? { user, ip: networkOf(host) } : { user };
+    const group = isUntrusted ? { user, ip: networkOf(host) } : { user };
     return {
       ...(percentage !== undefined && { request_percentage: { value: percentage, group, isNodeDefault: true } }),
       ...(countMax !== undefined && { max_connections: { value: countMax, group: { user }, isNodeDefault: true } }),

@@ -12,7 +12,7 @@ import type { Principal } from '@millrace/protocol/security/principal';
 import type { ClientTransport } from '../../model/config/listeners.js';
 import type { Batches, DebugLog } from '../../model/ports.js';
 import { Access } from '../authorization/access.js';
-import { isStranger } from '../authorization/caller.js';
+import { isUntrusted } from '../authorization/caller.js';
 import { ConnectionMembers, type Members } from '../members/members.js';
 import type { Operations } from '../operations/operations.js';
 import { ConnectionQueues } from '../queues/connection-queues.js';
@@ -366,7 +366,7 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
   }
 
   #countAsClient(): Failure | undefined {
-    if (this.flow.isClosed || this.#socket.onLogin?.(isStranger(this.operations, this.identity.caller.principal)) !== false)
+    if (this.flow.isClosed || this.#socket.onLogin?.(isUntrusted(this.operations, this.identity.caller.principal)) !== false)
       return undefined;
     return { error: 'overloaded', message: 'the node has reached connections-max; retry later, or use another node' };
   }

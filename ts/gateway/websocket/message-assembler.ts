@@ -115,7 +115,7 @@ export class FragmentMemory {
 export class MessageAssembler {
   messageSizeMax: number;
   /** Set for a visitor, and before a login. Its incomplete message gives way to any newer one. */
-  isStranger = false;
+  isUntrusted = false;
   readonly #memory: FragmentMemory;
   readonly #evict: () => void;
   /** The fragmented message being assembled. Usually `undefined`, because most connections never fragment. */
@@ -162,7 +162,13 @@ export class MessageAssembler {
   #onMessage(isBinary: boolean, isLast: boolean, bytes: Uint8Array, nowMs: number): FrameAction {
     if (this.#partial !== undefined) return protocolError('new message inside a fragmented message');
     if (isLast) return { do: 'message', bytes, isBinary };
-    this.#partial = { isBinary, keptUntilMs: this.isStranger ? -1 : nowMs + slowFrameMs, parts: [], size: 0, evict: this.#evict };
+    this.#partial = {
+      isBinary,
+      keptUntilMs: this.isUntrusted ? -1 : nowMs + slowFrameMs,
+      parts: [],
+      size: 0,
+      evict: this.#evict,
+    };
     return this.#storeFragment(this.#partial, bytes, nowMs);
   }
 

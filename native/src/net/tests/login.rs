@@ -56,14 +56,14 @@ fn partial_frames_before_the_login_keep_a_quarter_of_the_pool_and_the_oldest_are
         harness.net.on_login(member_number, false);
         let large = frame(&body(0, 4 * UNIT));
         member.write(&large[..10]);
-        let mut strangers = Vec::new();
+        let mut anonymous = Vec::new();
         for _ in 0..2 * UNITS {
             let (peer, number) = harness.connected();
             peer.write(&[0]);
             harness.ticks(30);
-            strangers.push((peer, number));
+            anonymous.push((peer, number));
         }
-        let (closed, kept) = strangers.split_at(strangers.len() - UNITS / 4);
+        let (closed, kept) = anonymous.split_at(anonymous.len() - UNITS / 4);
         assert!(closed.iter().all(|(_, number)| harness.reason_of(*number) == Some(CloseReason::SlowFrame)));
         assert!(kept.iter().all(|(_, number)| harness.reason_of(*number).is_none()));
         member.write(&large[10..]);
@@ -78,10 +78,10 @@ fn partial_frames_of_one_address_do_not_evict_an_older_one_of_another() {
     let other = harness.sim.connect(harness.address, Ipv4Addr::new(10, 0, 0, 1));
     other.write(&[0]);
     harness.ticks(100);
-    let strangers: Vec<_> = (0..UNITS).map(|_| harness.connected().0).collect();
-    strangers.iter().for_each(|peer| peer.write(&[0]));
+    let anonymous: Vec<_> = (0..UNITS).map(|_| harness.connected().0).collect();
+    anonymous.iter().for_each(|peer| peer.write(&[0]));
     harness.ticks(300);
-    assert!(strangers.iter().any(SimPeer::has_ended) && !other.has_ended());
+    assert!(anonymous.iter().any(SimPeer::has_ended) && !other.has_ended());
 }
 
 #[test]

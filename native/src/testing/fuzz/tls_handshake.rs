@@ -1,4 +1,4 @@
-//! Fuzzes what a stranger can send before a TLS handshake is complete: to a client listener, which uses `TlsSockets`, and to the
+//! Fuzzes what an untrusted client can send before a TLS handshake is complete: to a client listener, which uses `TlsSockets`, and to the
 //! peer port, which uses `MemorySession`. The server's keys are new in each handshake, so no input can complete one.
 
 use super::{seed, Seed};

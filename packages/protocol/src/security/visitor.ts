@@ -1,4 +1,4 @@
-// A visitor is a stranger with a limited token, typically a web page. It gets small limits, which its token can change.
+// A visitor is an untrusted client with a limited token, typically a web page. It gets small limits, which its token can change.
 
 export interface VisitorLimits {
   /** Bytes in one batch of records, uncompressed. A request may be slightly larger. Default: 64 KiB. */

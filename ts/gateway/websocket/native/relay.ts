@@ -52,10 +52,10 @@ export class Relay {
     this.#ports = ports;
     this.#poolOf = poolsByListener((listener) => {
       const limiter = ports.addresses.limiterOf(listener);
-      // Every connection to a secured node starts as a stranger's, so strangers keep a quarter.
+      // Every connection to a secured node starts as an untrusted client's, so untrusted clients keep a quarter.
       return {
         usersSizeMax: () => limiter.httpMax() * (ports.isSecured ? 3 / 4 : 1),
-        strangersSizeMax: (usersSize) => Math.max(limiter.httpMax() - usersSize, limiter.httpMax() / 4),
+        untrustedSizeMax: (usersSize) => Math.max(limiter.httpMax() - usersSize, limiter.httpMax() / 4),
       };
     });
   }
@@ -88,9 +88,9 @@ export class Relay {
     const onSender = ({ host }: ClientTransport, isUser: boolean) => {
       if (client.destroyed) return;
       const pool = this.#poolOf(transport);
-      // A proxy's connection has another sender for each request. A user's that does not fit stays among the strangers'.
+      // A proxy's connection has another sender for each request. A user's that does not fit stays among the untrusted clients'.
       if (isUser) pool.reserveForUser(holder, host, 1);
-      else pool.reserveForStranger(holder, host, 1);
+      else pool.reserveForUntrusted(holder, host, 1);
     };
     const header = this.#ports.clients.add({ transport, onSender, stopReading: () => client.unpipe(server) });
     const destroyBoth = () => {
@@ -123,7 +123,7 @@ export class Relay {
     const socketsCount = isTls ? 2 : 3;
     if (!isTls && !limiter.enterAddress(host)) return tooManyHttpFromAddress;
     const pool = this.#poolOf(transport);
-    if (this.#ports.isSecured) pool.reserveForStranger(holder, host, 1);
+    if (this.#ports.isSecured) pool.reserveForUntrusted(holder, host, 1);
     const hasPair = this.#ports.isSecured || pool.reserveForUser(holder, host, 1, limiter.isProxy(host));
     const hasSockets = hasPair && limiter.takeSockets(socketsCount);
     let isReleased = false;

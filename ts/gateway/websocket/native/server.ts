@@ -119,12 +119,12 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
       allowsZeroCopy: options.allowsZeroCopy,
       fastPath: this.#fastPath(),
       onLogin: ({ number, assembler }, isVisitor) => {
-        [assembler.messageSizeMax, assembler.isStranger] = [ports.messageSizeMax, false];
+        [assembler.messageSizeMax, assembler.isUntrusted] = [ports.messageSizeMax, false];
         this.#scheduleTick();
         return options.net.onLogin(number, isVisitor);
       },
       limitVisitor: ({ number, assembler }, sizeMax) => {
-        [assembler.messageSizeMax, assembler.isStranger] = [Math.min(sizeMax, ports.messageSizeMax), true];
+        [assembler.messageSizeMax, assembler.isUntrusted] = [Math.min(sizeMax, ports.messageSizeMax), true];
         options.net.limitVisitor(number, sizeMax);
       },
       addressOf: (number) => options.net.peer(number),
@@ -319,7 +319,7 @@ export class NativeWebSocketServer implements NetEvents, TrafficSource {
   #open(number: number, transport: ClientTransport, response: Uint8Array): void {
     const evict = () => socket.closeWithError(closeCodes.tryLater, 'overloaded');
     const assembler = new MessageAssembler(this.#ports.helloSizeMax ?? this.#ports.messageSizeMax, this.#fragmentMemory, evict);
-    assembler.isStranger = this.#ports.helloSizeMax !== undefined;
+    assembler.isUntrusted = this.#ports.helloSizeMax !== undefined;
     const socket: NativeSocket = new NativeSocket(number, transport, assembler, this.#socketPorts);
     const events = this.#ports.open(socket);
     if (events === undefined) {

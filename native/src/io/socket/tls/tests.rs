@@ -118,13 +118,13 @@ fn two_nodes_of_one_authority_verify_each_other_and_exchange_bytes() {
 
 #[test]
 fn a_certificate_from_another_authority_or_for_another_name_is_rejected() {
-    let (member, stranger) = (credentials(), Authority::generate().issue("localhost").trusting(&AUTHORITY));
+    let (member, untrusted) = (credentials(), Authority::generate().issue("localhost").trusting(&AUTHORITY));
     let is_rejected = |failure: Option<String>| failure.is_some_and(|reason| reason.contains("invalid peer certificate"));
     assert_eq!(failure_of(&member, "localhost", &member, ClientAuth::Required), None);
     assert!(is_rejected(failure_of(&member, "elsewhere", &member, ClientAuth::Required)));
-    assert!(is_rejected(failure_of(&member, "localhost", &stranger, ClientAuth::Required)));
-    assert!(is_rejected(failure_of(&stranger, "localhost", &member, ClientAuth::Required)));
-    assert!(is_rejected(failure_of(&stranger, "localhost", &member, ClientAuth::Requested)));
+    assert!(is_rejected(failure_of(&member, "localhost", &untrusted, ClientAuth::Required)));
+    assert!(is_rejected(failure_of(&untrusted, "localhost", &member, ClientAuth::Required)));
+    assert!(is_rejected(failure_of(&untrusted, "localhost", &member, ClientAuth::Requested)));
 }
 
 #[test]
