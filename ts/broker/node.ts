@@ -189,6 +189,7 @@ export class Node {
     const memory = planMemory(memoryOf(config), plan.length, shardsCount);
     const connectionLimiter = createConnectionLimiter(config['connections-max'] ?? defaultConnectionsMax(memoryOf(config)), {
       threadsCount: plan.length,
+      requiresLogin: config['security.enable'],
       perAddressMax: config['connections-per-address-max'],
       proxies: trustedProxiesOf(config),
       hasAdminListener: config['admin-gateway'] !== undefined,

@@ -108,6 +108,7 @@ pub fn create_connection_limiter(
     proxies: Vec<BindingSubnet>,
     has_admin_listener: bool,
     threads_count: u32,
+    requires_login: bool,
 ) -> BindingConnectionLimiter {
     guarded(|| {
         let subnet = |each: BindingSubnet| Subnet { address: address_of(&each.address), prefix_length: each.prefix_length };
@@ -117,6 +118,7 @@ pub fn create_connection_limiter(
             sockets_max: descriptors_max() / 4 * 3,
             proxies: proxies.into_iter().map(subnet).collect(),
             has_admin_listener,
+            requires_login,
             threads_count: threads_count as usize,
         };
         let limiter = Arc::new(ConnectionLimiter::new(limits));

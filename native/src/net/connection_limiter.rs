@@ -22,6 +22,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The most sockets of an admin listener. A quarter of them may be clients.
 const ADMIN_SOCKETS_MAX: usize = 2048;
+/// The most connections without a login that count against the limit of their address, on a node that requires one. The pools bound
+/// the rest. Otherwise one host behind a NAT could lock out all others, without having any credentials.
+const COUNTED_WITHOUT_LOGIN_MAX: usize = 256;
 /// The weight of a trusted proxy, and the highest of any address.
 pub(super) const WEIGHT_MAX: usize = 256;
 
@@ -77,6 +80,7 @@ pub struct ConnectionLimits {
     pub has_admin_listener: bool,
     /// The number of threads that accept connections.
     pub threads_count: usize,
+    pub requires_login: bool,
 }
 
 impl Default for ConnectionLimits {
@@ -88,6 +92,7 @@ impl Default for ConnectionLimits {
             proxies: Vec::new(),
             has_admin_listener: false,
             threads_count: 1,
+            requires_login: false,
         }
     }
 }
@@ -123,6 +128,7 @@ impl Counts {
 pub struct ConnectionLimiter {
     sockets_max: usize,
     threads_count: usize,
+    counted_without_login_max: usize,
     proxies: Vec<Subnet>,
     counts: Mutex<Counts>,
     admin: Option<Arc<ConnectionLimiter>>,
@@ -145,7 +151,8 @@ impl ConnectionLimiter {
             Arc::new(Self::new(ConnectionLimits { count_max, sockets_max, has_admin_listener: false, ..limits.clone() }))
         });
         let ConnectionLimits { sockets_max, threads_count, proxies, .. } = limits;
-        let limiter = Self { sockets_max, threads_count, proxies, counts: Mutex::default(), admin };
+        let counted_without_login_max = if limits.requires_login { COUNTED_WITHOUT_LOGIN_MAX } else { COUNT_MAX };
+        let limiter = Self { sockets_max, threads_count, counted_without_login_max, proxies, counts: Mutex::default(), admin };
         limiter.set_limits(limits.count_max, limits.per_address_max);
         limiter
     }
@@ -213,10 +220,7 @@ impl ConnectionLimiter {
     /// Counts a connection against its address.
     pub fn acquire_address(&self, address: IpAddr) -> Result<(), RejectReason> {
         let mut counts = self.lock();
-        let own = counts.per_address.get(&network_of(address)).filter(|_| !self.is_proxy(address));
-        if own.zip(counts.per_address_max).is_some_and(|(own, count_max)| own.connections >= count_max) {
-            return Err(RejectReason::TooManyFromAddress);
-        }
+        self.check_address(&counts, address, |own| own.connections.min(own.clients + self.counted_without_login_max))?;
         self.change_address(&mut counts, address, |own| own.connections += 1);
         Ok(())
     }
@@ -236,6 +240,7 @@ impl ConnectionLimiter {
         if !counts.has_room(kind) {
             return Err(RejectReason::TooManyConnections);
         }
+        self.check_address(&counts, address, |own| own.clients)?;
         counts.count += 1;
         self.change_address(&mut counts, address, |own| own.clients += 1);
         Ok(())
@@ -245,6 +250,14 @@ impl ConnectionLimiter {
         let mut counts = self.lock();
         counts.count -= 1;
         self.change_address(&mut counts, address, |own| own.clients -= 1);
+    }
+
+    fn check_address(&self, counts: &Counts, address: IpAddr, used: impl Fn(&AddressCounts) -> usize) -> Result<(), RejectReason> {
+        let own = counts.per_address.get(&network_of(address)).filter(|_| !self.is_proxy(address));
+        match own.zip(counts.per_address_max) {
+            Some((own, count_max)) if used(own) >= count_max => Err(RejectReason::TooManyFromAddress),
+            _ => Ok(()),
+        }
     }
 
     /// Addresses are counted even without a limit, because one may be set later.
@@ -299,6 +312,15 @@ mod tests {
         limiter.admit(first, ClientKind::Kafka).unwrap();
         limiter.set_limits(1, None);
         assert_eq!(limiter.admit(second, ClientKind::Kafka), Err(RejectReason::TooManyConnections));
+    }
+
+    #[test]
+    fn connections_without_a_login_cannot_use_up_the_limit_of_their_address() {
+        let limits = ConnectionLimits { per_address_max: Some(2000), requires_login: true, ..ConnectionLimits::default() };
+        let (limiter, address) = (ConnectionLimiter::new(limits), ip("10.0.0.1"));
+        (0..3000).for_each(|_| limiter.acquire_address(address).unwrap());
+        assert_eq!((0..3000).filter(|_| limiter.admit(address, ClientKind::Visitor).is_ok()).count(), 2000);
+        assert_eq!(limiter.acquire_address(address), Err(RejectReason::TooManyFromAddress));
     }
 
     #[test]

@@ -5,7 +5,8 @@ import { metricIn } from '../../../bench/harness/node.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, type RunningNode } from '../../support/node-process.mjs';
 import { startSecuredNode } from '../../support/security/secured-node.js';
-import { errorNamesIn, logIn, rest, userAuth } from '../../support/security/web-clients.js';
+import { socketFrom } from '../../support/security/from-address.js';
+import { authorization, tokenFor, errorNamesIn, logIn, rest, userAuth } from '../../support/security/web-clients.js';
 
 let node: RunningNode;
 let backend: Client;
@@ -161,4 +162,37 @@ test("a visitor's flood of REST reads is rejected, and leaves the decoder to the
   const [hostile, own] = await Promise.all([times(200, () => read(visitor)), times(10, () => read(user))]);
   expect(own).toEqual(Array(10).fill(200));
   expect(hostile).toContain(429);
+});
+
+test("a visitor's flood of searches is rejected, and the backend's searches succeed", async () => {
+  const [visitor, user] = [await tokenOf({ subject: 'searcher' }), await backend.admin.issueToken()];
+  const search = async ({ token }: { token: string }) =>
+    (await rest(node.url, { token }, 'POST /api/v1/topics/prices/search', { query: 'absent' })).status;
+  const hostile = times(200, () => search(visitor));
+  for (let left = 5; left > 0; left--) expect(await search(user)).toBe(200);
+  expect(await hostile).toContain(429);
+});
+
+test("visitors' lookups by time do not fill the queue that the backend's lookups use", async () => {
+  const lookUp = { listOffsets: { topic: 'prices', at: { timestampMs: 1 } } };
+  const user = await logIn(node.gateway, userAuth('admin'));
+  onTestFinished(() => user.close());
+  const hostile = await times(30, (index) => visit({ subject: `seeker${index}` }));
+  for (const client of hostile) void times(100, () => client.request(lookUp));
+  for (let left = 20; left > 0; left--) expect(errorNamesIn(await user.request(lookUp))).toEqual([]);
+});
+
+test('a visitor that keeps sending denied REST requests loses its connections', async () => {
+  const headers = authorization(await tokenOf({ subject: 'knocker' }));
+  const responses = await times(500, () => fetch(`${node.url}/api/v1/topics/secret`, { headers }));
+  expect(responses.map(({ status, headers }) => `${status} ${headers.get('connection')}`)).toContain('403 close');
+});
+
+test('connections without a login do not lock out a visitor with the same address', async () => {
+  const { url } = await startSecuredNode(['--shards', '1', '--connections-per-address-max', '300']);
+  const token = await tokenFor(url, userAuth('admin'), { subject: 'neighbor', readTopics: ['prices'] });
+  for (let left = 400; left > 0; left--) await socketFrom('127.0.0.2', url);
+  const client = await logIn(url, token, { localAddress: '127.0.0.2' });
+  onTestFinished(() => client.close());
+  expect(client.messages[0]?.body).toBe('welcome');
 });

@@ -16,7 +16,7 @@ export const connectionSettings = {
     value: 'N',
     min: 1,
     max: 1_000_000,
-    help: 'Maximum number of Kafka, WebSocket and HTTP connections from one IPv4 address or IPv6 /64, together. It is cut to three quarters of connections-max. By default there is no limit.',
+    help: 'Maximum number of Kafka, WebSocket and HTTP connections from one IPv4 address or IPv6 /64, together. On a secured node, at most 256 pending logins and HTTP connections count. It is cut to three quarters of connections-max. By default there is no limit.',
   },
   'trusted-proxies': {
     kind: 'text',
