@@ -9,7 +9,7 @@ const stampFile = join(dist, '.native-stamp');
 
 export function nativeFingerprint() {
   const sources = filesUnder(join(root, 'native', 'src'));
-  const manifests = ['Cargo.toml', 'Cargo.lock', 'build.rs'].map((name) => join(root, 'native', name));
+  const manifests = ['Cargo.toml', 'Cargo.lock', 'build.rs', '../.cargo/config.toml'].map((name) => join(root, 'native', name));
   return fingerprint(root, [...sources, ...manifests]);
 }
 

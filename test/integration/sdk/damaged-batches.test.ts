@@ -1,0 +1,44 @@
+// Compares the node's decompression with the SDK's. If the node accepts damaged data, the SDK must get the same bytes, because
+// those are the ones whose records the node has validated.
+
+import { type CodecName, Codecs } from '@millrace/client/internal/core/compression/codec';
+import { codecLoaders } from '@millrace/client/internal/core/compression/loaders';
+import { layout } from '@millrace/protocol/records/header';
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { decompressRecords } from '../../../ts/native/codec.js';
+import { batchAround, sealed } from '../../support/hostile-batches.js';
+import { randomRuns, testSeed } from '../../support/random-runs.js';
+
+const codecs = new Codecs(codecLoaders);
+const numbers = (numRuns: number) => fc.sample(fc.noBias(fc.nat()), { numRuns, seed: testSeed });
+/** Letters of unequal frequency, which zstd stores as Huffman-coded literals. */
+const letters = (size: number) => Buffer.from(numbers(size).map((each) => 97 + Math.sqrt(each % 900)));
+
+async function compare(name: CodecName, batch: Buffer) {
+  const ofNode = decompressRecords(sealed(batch), 64 << 20);
+  if (!ofNode.ok) return 'rejected';
+  return codecs.decompress(name, batch.subarray(layout.headerSize)).then(
+    (ofSdk) => (Buffer.compare(ofSdk, ofNode.value) === 0 ? 'equal' : 'other bytes'),
+    (error: Error) => error.message,
+  );
+}
+
+test.each<CodecName>(['gzip', 'snappy', 'lz4', 'zstd'])(
+  '%s: the SDK agrees with the node after a bit is flipped',
+  async (name) => {
+    const outcomes = new Set<string>();
+    // zstd chooses the number of Huffman streams, and their decoder, by the size.
+    for (const size of [200, 2000, 20_000]) {
+      const intact = batchAround(Buffer.concat([letters(size), letters(size / 4)]), name);
+      for (const [index, random] of numbers(randomRuns(2000)).entries()) {
+        const batch = Buffer.from(intact);
+        const range = index % 4 === 0 ? 32 : batch.length - layout.headerSize;
+        const at = layout.headerSize + ((random >> 3) % range);
+        batch.writeUInt8(batch.readUInt8(at) ^ (1 << (random & 7)), at);
+        outcomes.add(await compare(name, batch));
+      }
+    }
+    expect([...outcomes].sort()).toEqual(['equal', 'rejected']);
+  },
+);
