@@ -82,10 +82,11 @@ test('a read of a record with 31 million empty headers gets the first hundred', 
   expect(await withinMemory(170 * MiB, () => read('headers'))).toMatchObject({ status: 200, body: { records: [record] } });
 });
 
-test('produce validation, the key check of a compacted topic and timestamp search do not hold the records in memory', async () => {
+test('produce validation, the key check of a compacted topic and timestamp search hold the records only in the zstd window', async () => {
   await Promise.all([createTopic('searched'), createTopic('keyed', { 'cleanup.policy': 'compact' })]);
   const bomb = headersBomb();
-  await withinMemory(48 * MiB, async () => {
+  // The window holds 60 MiB, so a copy of the records would exceed this.
+  await withinMemory(96 * MiB, async () => {
     expect(await send('keyed', bomb)).toMatchObject({ errorMessage: expect.stringContaining('raise max.message.bytes') });
     expect(await send('searched', bomb)).toMatchObject({ errorCode: 0 });
     const topics = [{ name: 'searched', partitions: [{ partitionIndex: 0, timestamp: 1 }] }];

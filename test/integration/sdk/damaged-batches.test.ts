@@ -42,3 +42,11 @@ test.each<CodecName>(['gzip', 'snappy', 'lz4', 'zstd'])(
     expect([...outcomes].sort()).toEqual(['equal', 'rejected']);
   },
 );
+
+test('zstd: the SDK agrees with the node on a match that reaches beyond the declared window', async () => {
+  // A ring buffer for a window of 128 KiB wraps after 384 KiB, so the zeros overwrite the first copy of the text.
+  const batch = batchAround(Buffer.concat([letters(2000), Buffer.alloc(400_000), letters(2000)]), 'zstd');
+  batch[layout.headerSize + 5] = 0x38;
+  // The library shrinks a reused buffer after 128 frames.
+  for (let count = 0; count < 130; count++) expect(await compare('zstd', batch)).toMatch(/^(equal|rejected)$/);
+});

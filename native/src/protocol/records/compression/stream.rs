@@ -3,7 +3,7 @@
 //! ```text
 //! codec    chunk                           other memory
 //! gzip     64 KiB                          a 32 KiB window
-//! zstd     64 KiB                          the frame's window, resident only as far as the output has filled it
+//! zstd     64 KiB                          a 128 MiB window, resident only as far as the frame's output has filled it
 //! lz4      one block, at most 4 MiB        a 64 KiB window
 //! snappy   one block, 32 KiB from Java     none; a raw block is the whole output, at most 22 times the input
 //! ```
@@ -15,7 +15,7 @@ use super::{corrupt, Compression, CompressionError, XERIAL_HEADER, XERIAL_MAGIC_
 use flate2::bufread::MultiGzDecoder;
 use std::cell::Cell;
 use std::io::Read;
-use zstd::zstd_safe::{get_error_name, DCtx, InBuffer, OutBuffer, ResetDirective};
+use zstd::zstd_safe::{get_error_name, DCtx, InBuffer, OutBuffer, ResetDirective, SafeResult};
 
 const CHUNK_SIZE: usize = 64 << 10;
 /// The densest snappy element takes 3 bytes and copies 64.
@@ -24,7 +24,9 @@ const SNAPPY_RATIO_MAX: usize = 22;
 const LZ4_RATIO_MAX: usize = 255;
 /// zstd decodes a whole block into its window before it returns any of it.
 const ZSTD_BLOCK_SIZE_MAX: usize = 128 << 10;
-/// A buffer or zstd context above this size is freed after use. It leaves room for zstd's 8 MiB window at level 19.
+/// The header of a zstd frame with a window of 128 MiB, the largest that the library accepts.
+const ZSTD_LARGEST_HEADER: [u8; 6] = [0x28, 0xb5, 0x2f, 0xfd, 0, 0x88];
+/// A buffer or zstd context that has held more than this is freed after use.
 const REUSED_SIZE_MAX: usize = 9 << 20;
 
 /// Allocations that the next decompression on the same thread reuses.
@@ -64,7 +66,7 @@ pub struct Decompressor<'input> {
 impl<'input> Decompressor<'input> {
     #[must_use]
     pub fn new(compression: Compression, input: &'input [u8], size_max: usize) -> Self {
-        let mut scratch = SCRATCH.take();
+        let scratch = SCRATCH.take();
         let codec = match compression {
             Compression::None => Codec::None,
             Compression::Gzip => Codec::Gzip(Box::new(MultiGzDecoder::new(input))),
@@ -73,12 +75,7 @@ impl<'input> Decompressor<'input> {
             }
             Compression::Snappy => Codec::SnappyRaw,
             Compression::Lz4 => Codec::Lz4(None),
-            Compression::Zstd => {
-                // The previous stream may have been abandoned inside a frame.
-                let context = scratch.zstd.get_or_insert_with(DCtx::create);
-                context.reset(ResetDirective::SessionOnly).expect("resetting a zstd session cannot fail");
-                Codec::Zstd { is_inside_frame: true }
-            }
+            Compression::Zstd => Codec::Zstd { is_inside_frame: false },
         };
         Self { codec, input, borrowed: None, scratch, chunk_size: 0, size: 0, discarded_size: 0, size_max }
     }
@@ -176,18 +173,22 @@ impl<'input> Decompressor<'input> {
                 frame.decode_block(&mut self.input, output, self.size_max)
             }
             Codec::Zstd { is_inside_frame } => {
-                if self.input.is_empty() && !*is_inside_frame {
-                    return Ok(None);
+                let context = zstd.get_or_insert_with(DCtx::create);
+                let to_error = |code| corrupt(Compression::Zstd, get_error_name(code));
+                if !*is_inside_frame {
+                    begin_zstd_frame(context).map_err(to_error)?;
                 }
-                let context = zstd.as_mut().expect("created with the codec");
                 self.discarded_size = chunk_size_max + ZSTD_BLOCK_SIZE_MAX;
                 let (mut from, mut to) = (InBuffer::around(self.input), OutBuffer::around(with_size(buffer, chunk_size_max)));
                 let wanted = context.decompress_stream(&mut to, &mut from);
-                *is_inside_frame = wanted.map_err(|code| corrupt(Compression::Zstd, get_error_name(code)))? > 0;
+                *is_inside_frame = wanted.map_err(to_error)? > 0;
                 if *is_inside_frame && self.input.is_empty() && to.pos() == 0 {
                     return Err(corrupt(Compression::Zstd, "incomplete frame"));
                 }
                 self.input = &self.input[from.pos()..];
+                if self.input.is_empty() && !*is_inside_frame {
+                    self.codec = Codec::Ended;
+                }
                 Ok(Some(to.pos()))
             }
         }
@@ -211,9 +212,18 @@ impl Drop for Decompressor<'_> {
         let Scratch { buffer, zstd } = std::mem::take(&mut self.scratch);
         SCRATCH.set(Scratch {
             buffer: if buffer.len() <= REUSED_SIZE_MAX { buffer } else { Vec::new() },
-            zstd: zstd.filter(|context| context.sizeof() <= REUSED_SIZE_MAX),
+            zstd: zstd.filter(|_| self.size <= REUSED_SIZE_MAX),
         });
     }
+}
+
+/// Resets the context, and makes it reserve its largest ring buffer, which it then keeps for the frame. In a ring buffer that has
+/// wrapped, a match beyond the declared window copies overwritten bytes without an error. The node would then validate other
+/// records than those that the SDK decodes.
+fn begin_zstd_frame(context: &mut DCtx<'_>) -> SafeResult {
+    context.reset(ResetDirective::SessionOnly)?;
+    context.decompress_stream(&mut OutBuffer::around(&mut [0u8; 0][..]), &mut InBuffer::around(&ZSTD_LARGEST_HEADER))?;
+    context.reset(ResetDirective::SessionOnly)
 }
 
 /// Returns `size` bytes of the buffer, with arbitrary contents.
