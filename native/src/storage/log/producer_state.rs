@@ -17,7 +17,9 @@
 //! - **Truncation**: a replicated partition also keeps each producer's batches above the high watermark, in snapshots too.
 //!   Removing them then leaves exactly the state of the shorter log, without reading it.
 //! - **Bounded**: at most `count_max` producers are kept. Adding another evicts the one that wrote least recently. Visitors
-//!   can get any number of ids, so theirs go first, unless the other producers take more than half of the places.
+//!   can get any number of ids, so theirs go first, unless the other producers take more than half of the places. Once a
+//!   quarter of the places are taken, a visitor that has 32 replaces its own oldest. 100 visitors therefore hold at most
+//!   4,096 + 3,200 of the 16,384 places.
 //! - **Transactions** (`transactions.rs`) are part of this state. A producer with an open one is neither evicted nor expired.
 //! - **Imported batches** carry the producer ids of another log. They open and end transactions, but record no producer.
 
@@ -40,6 +42,10 @@ pub const HISTORY_MAX: usize = 64;
 pub const PRODUCERS_MAX: usize = 16_384;
 /// The ids from here on belong to visitors (ts/gateway/authorization/visitor-writes.ts).
 const VISITOR_ID_MIN: i64 = 1 << 52;
+/// The ids of one visitor differ only in these bits.
+const VISITOR_COUNTER_MASK: i64 = (1 << 28) - 1;
+/// The number of producers that one visitor can add to a crowded partition.
+const VISITOR_PRODUCERS_MAX: usize = 32;
 
 const MAGIC: [u8; 4] = *b"MRPS";
 /// Version 2 adds transactions and coordinator epochs. A state that has neither is still written as version 1.
@@ -436,6 +442,7 @@ impl ProducerState {
             self.by_last_offset.insert(batch.last_offset(), header.producer_id);
             producer.push(batch, durable_offset, self.history_start);
         } else {
+            self.evict_from_same_visitor(header.producer_id);
             self.evict_to(self.count_max - 1);
             let producer = Producer {
                 batches: vec![batch],
@@ -445,6 +452,22 @@ impl ProducerState {
             };
             self.producers.insert(header.producer_id, producer);
             self.by_last_offset.insert(batch.last_offset(), header.producer_id);
+        }
+    }
+
+    /// Makes a visitor that has used up its places give up its least recent producer for `new_id`.
+    fn evict_from_same_visitor(&mut self, new_id: i64) {
+        if new_id < VISITOR_ID_MIN || self.producers.len() < self.count_max / 4 {
+            return;
+        }
+        let own = self.producers.range(new_id & !VISITOR_COUNTER_MASK..=new_id | VISITOR_COUNTER_MASK);
+        if own.clone().nth(VISITOR_PRODUCERS_MAX - 1).is_none() {
+            return;
+        }
+        let evictable = own.filter(|(id, _)| self.transactions.open_of(**id).is_none());
+        if let Some((last_offset, producer_id)) = evictable.map(|(id, producer)| (producer.last().last_offset(), *id)).min() {
+            self.by_last_offset.remove(&last_offset);
+            self.producers.remove(&producer_id);
         }
     }
 

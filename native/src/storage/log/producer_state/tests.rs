@@ -155,6 +155,20 @@ fn visitors_evict_no_other_producer_from_half_of_the_places() {
 }
 
 #[test]
+fn a_hundred_visitors_with_many_ids_evict_only_their_own_also_after_a_snapshot() {
+    let id_of = |visitor, counter| VISITOR_ID_MIN + visitor * (VISITOR_COUNTER_MASK + 1) + counter;
+    let honest: Vec<_> = (100..9000).map(|visitor| id_of(visitor, 0)).collect();
+    let hostile = (0..25_000).map(|i| id_of(if i < 5000 { 0 } else { i % 100 }, i));
+    let ids = honest[..10].iter().copied().chain(hostile).chain(honest[10..].iter().copied());
+    let headers: Vec<_> = ids.zip(0..).map(|(id, offset)| batch(id, 0, 0, offset, 1)).collect();
+    let state = replayed(&headers);
+    assert!(honest.iter().all(|id| state.contains(*id)));
+    let mut replica = ProducerState::decode(&replayed(&headers[..9000]).snapshot(9000), PRODUCERS_MAX).unwrap();
+    headers.iter().for_each(|header| replica.replay(header, None, 0));
+    assert!(replica.latest().eq(state.latest()));
+}
+
+#[test]
 fn history_is_bounded_while_the_high_watermark_is_stuck() {
     let mut state = ProducerState::default();
     state.keep_history_from(0);
