@@ -319,10 +319,10 @@ export class ProduceDispatcher {
 
   /**
    * Returns a producer id for a partition. Partitions share one id because sequences are per partition. A partition that
-   * lost its id gets a new one.
+   * lost its id gets a new one on its own connection, because an id can be tied to that connection's token.
    */
   #identityFor(queue: PartitionQueue): Promise<ProducerIdentity> {
-    if (queue.hasHadIdentity) return this.#allocate();
+    if (queue.hasHadIdentity) return this.#allocate(this.#active.get(queue));
     if (this.#sharedIdentity === undefined) {
       const sharedIdentity = this.#allocate();
       this.#sharedIdentity = sharedIdentity;
@@ -333,8 +333,7 @@ export class ProduceDispatcher {
     return this.#sharedIdentity;
   }
 
-  async #allocate(): Promise<ProducerIdentity> {
-    const { connection } = this.#context;
+  async #allocate({ connection }: Pick<Destination, 'connection'> = this.#context): Promise<ProducerIdentity> {
     const reply = await connection.request({ allocateProducer: {} }, 'allocateProducer', this.#settings.requestTimeoutMs);
     // Copy the fields explicitly: a decoded message inherits zero values from its prototype, and a cluster's first producer
     // id is 0.
