@@ -37,6 +37,7 @@ export const metadataFeatures = {
   'avoiding failing links': 10,
   "revoking an issuer's tokens": 11,
   'revoking more than 10,000 subjects': 11,
+  "limiting each visitor's producer IDs": 11,
 } as const;
 
 export type MetadataFeature = keyof typeof metadataFeatures;

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
 import { type Client, connect, type TokenOptions } from '@millrace/client';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
@@ -281,6 +282,70 @@ test("a visitor's table loads again when a new token allows other keys", async (
   team = 'blue';
   await expect.poll(() => statuses, patience).toContain('live');
   expect([...table.keys()]).toEqual(['blue/1']);
+});
+
+type Socket = Awaited<ReturnType<typeof logIn>>;
+
+async function allocate(socket: Socket) {
+  const reply = await socket.request({ allocateProducer: {} });
+  return reply.body === 'allocateProducer' ? reply.allocateProducer.producerId : expect.fail();
+}
+
+/** Writes the first batch of a producer, and returns the errors. */
+async function writeAs(socket: Socket, producerId: number, topic: string, key: string) {
+  const batch = batchOf([key], { producer: { producerId, producerEpoch: 0, baseSequence: 0 } });
+  return errorNamesIn(await socket.request({ produce: { entries: [{ topic, batch }] } }));
+}
+
+test("a visitor's retry is still a duplicate after another visitor has written with 16,400 producer IDs", async () => {
+  const gateway = gatewayOf(await createTopic('crowded'));
+  const limits = { requestPercentage: 100, producerByteRate: 1 << 24 };
+  const ann = await logIn(gateway, await tokenOf('ann', 'crowded'));
+  const eve = await logIn(gateway, await tokenOf('eve', 'crowded', { limits }));
+  const id = await allocate(ann);
+  await writeAs(ann, id, 'crowded', 'ann/1');
+  const flood = async () => {
+    for (let count = 0; count < 820; count++) expect(await writeAs(eve, await allocate(eve), 'crowded', 'eve/1')).toEqual([]);
+  };
+  await Promise.all(Array.from({ length: 20 }, flood));
+  expect(await writeAs(ann, id, 'crowded', 'ann/1')).toEqual([]);
+  const next = await root.producer().send({ topic: 'crowded', value: 'x' });
+  expect(next.offset).toBe(16_401);
+}, 120_000);
+
+test('a producer ID of a token without a subject works only with that token', async () => {
+  const gateway = gatewayOf(await createTopic('unnamed'));
+  const issue = async () => ({ token: (await backend.admin.issueToken({ writeTopics: ['unnamed'] })).token });
+  const [own, other] = [await issue(), await issue()];
+  const id = await allocate(await logIn(gatewayOf(1), own));
+  expect(await writeAs(await logIn(gateway, other), id, 'unnamed', 'other')).toEqual(['unknown-producer']);
+  const socket = await logIn(gateway, own);
+  expect(await writeAs(socket, id, 'unnamed', 'own')).toEqual([]);
+  await socket.request({ refreshLogin: other });
+  expect(await writeAs(socket, id, 'unnamed', 'own')).toEqual(['unknown-producer']);
+});
+
+test("the SDK's producer stores each record once while its connections renew tokens without a subject at different times", async () => {
+  await root.admin.createTopic('renewed', { partitions: 2, replicationFactor: 1 });
+  let tokensCount = 0;
+  const token = async () => {
+    tokensCount++;
+    return (await backend.admin.issueToken({ writeTopics: ['renewed'], lifetimeMs: 4000, limits: { requestPercentage: 100 } }))
+      .token;
+  };
+  const client = await connect(urlOf(1), { auth: { token } });
+  onTestFinished(() => client.destroy());
+  // The connection to the other leader opens later, so it also renews later.
+  await sleep(1200);
+  const lasting = client.producer();
+  for (let offset = 0; tokensCount < 3; ) {
+    for (const producer of [lasting, client.producer()]) {
+      const sent = await Promise.all([0, 1].map((partition) => producer.send({ topic: 'renewed', partition, value: 'x' })));
+      expect(sent).toMatchObject([{ offset }, { offset }]);
+      offset++;
+    }
+    await sleep(20);
+  }
 });
 
 test('a connection cannot change its subject, and a token with a subject cannot issue tokens', async () => {

@@ -5,8 +5,11 @@
 // are dropped as duplicates. A visitor therefore gets producer IDs that only it can use:
 //
 //   bit 52        always 1, so that the ID cannot collide with an ordinary producer ID, and a full partition forgets it first
-//   bits 32..51   an HMAC of the low bits and the token's holder, which every node can verify without any state
-//   bits 0..31    the low bits of an ordinary producer ID, which make it unique
+//   bits 28..51   an HMAC of the owner, which every node can verify without any state, and by which a partition limits each owner
+//   bits 0..27    the low bits of an ordinary producer ID, which tell the owner's producers apart
+//
+// The owner is the token's subject, or else the token itself. After such a token is renewed, the SDK asks for a new ID. Java's
+// producer never does, so on the Kafka port the scope takes the token's place.
 
 import { createHmac } from 'node:crypto';
 import { failed, ok, type Result } from '@millrace/common/result';
@@ -16,6 +19,7 @@ import { BatchHeader } from '@millrace/protocol/records/header';
 import type { Principal } from '@millrace/protocol/security/principal';
 import { defaultVisitorLimits } from '@millrace/protocol/security/visitor';
 import type { ClusterCommands } from '../../cluster/node/admin-commands.js';
+import { hasFeature } from '../../model/metadata-features.js';
 import type { ClusterView, RecordProcessor, SystemClock, TopicRoute, VisitorRefusal, VisitorRules } from '../../model/ports.js';
 import { secretNames } from '../../model/security/users.js';
 import type { ConnectionGrants } from '../sockets/fast-path-grants.js';
@@ -23,7 +27,7 @@ import type { Access } from './access.js';
 
 interface Ports {
   readonly commands: Pick<ClusterCommands, 'allocateProducer' | 'createTokenKey'>;
-  readonly routing: { readonly view: Pick<ClusterView, 'security'> };
+  readonly routing: { readonly view: Pick<ClusterView, 'security' | 'metadataVersion'> };
   readonly produce: { readonly recordWork: RecordProcessor; readonly clock: SystemClock };
 }
 
@@ -36,20 +40,29 @@ const secretIsMissing: Failure = {
 };
 const foreignProducer: Failure = {
   error: 'unknown-producer',
-  message: 'a visitor can use only the producer IDs that were allocated for its subject',
+  message: 'a visitor can use only the producer IDs that were allocated for its subject, or for its token if that has none',
 };
 
 /** A larger record would end every table and filtered subscription that selects it, including those of the backend. */
 const { recordSizeMax } = filterLimits;
 const headersMax = 64;
 
-function signedId(secret: string, { name, subject, scope }: Principal, id: number): number {
-  const low = id % 2 ** 32;
-  const hmac = createHmac('sha256', Buffer.from(secret, 'base64')).update(
-    `producer ${low} ${JSON.stringify([name, subject ?? scope])}`,
-  );
-  return 2 ** 52 + (hmac.digest().readUInt32BE() >>> 12) * 2 ** 32 + low;
+const sign = (secret: string, text: string) =>
+  createHmac('sha256', Buffer.from(secret, 'base64')).update(text).digest().readUInt32BE();
+
+function signedId(secret: string, { name, subject, tokenId, scope }: Principal, id: number): number {
+  const owner = JSON.stringify([name, subject, subject ?? tokenId ?? scope]);
+  return 2 ** 52 + (sign(secret, `producers of ${owner}`) >>> 8) * 2 ** 28 + (id % 2 ** 28);
 }
+
+/** The only layout that nodes before metadata version 11 accept. Such IDs stay valid, because their producers outlive an upgrade. */
+function legacyId(secret: string, { name, subject, scope }: Principal, id: number): number {
+  const low = id % 2 ** 32;
+  return 2 ** 52 + (sign(secret, `producer ${low} ${JSON.stringify([name, subject ?? scope])}`) >>> 12) * 2 ** 32 + low;
+}
+
+/** The owner of the IDs that are allocated on the Kafka port. */
+export const kafkaOwnerOf = (principal: Principal): Principal => ({ ...principal, tokenId: undefined });
 
 /** Allocates the ID of an idempotent producer without a transactional ID. */
 export async function allocateProducerFor(ports: Ports, principal: Principal): ReturnType<ClusterCommands['allocateProducer']> {
@@ -59,7 +72,8 @@ export async function allocateProducerFor(ports: Ports, principal: Principal): R
   if (created?.ok === false) return created;
   const secret = secretOf(ports);
   if (secret === undefined) return failed(secretIsMissing);
-  return ok({ ...allocated.value, producerId: signedId(secret, principal, allocated.value.producerId) });
+  const idOf = hasFeature(ports.routing.view, "limiting each visitor's producer IDs") ? signedId : legacyId;
+  return ok({ ...allocated.value, producerId: idOf(secret, principal, allocated.value.producerId) });
 }
 
 /** Returns the batch to store in place of a visitor's. */
@@ -138,9 +152,12 @@ function checkProducer(ports: Ports, { requester }: Access, header: BatchHeader)
   const secret = secretOf(ports);
   // An ID from an older node is unsigned. Its producer must ask for a new one, which also creates the key.
   if (secret === undefined) return header.producerId < 2 ** 52 ? foreignProducer : secretIsMissing;
-  return BigInt(signedId(secret, requester.principal, Number(header.producerId))) === header.producerId
-    ? undefined
-    : foreignProducer;
+  const [{ principal }, id] = [requester, Number(header.producerId)];
+  const isOwn =
+    id === signedId(secret, principal, id) ||
+    id === signedId(secret, kafkaOwnerOf(principal), id) ||
+    id === legacyId(secret, principal, id);
+  return isOwn ? undefined : foreignProducer;
 }
 
 /** Denies a whole REST request, before any of its batches is stored, if one record has a key that the token does not allow. */

@@ -15,7 +15,7 @@ import {
   writeTxnMarkers,
 } from '@millrace/protocol/kafka/schema/transactions';
 import { actions } from '@millrace/protocol/security/actions';
-import { allocateProducerFor } from '../../authorization/visitor-writes.js';
+import { allocateProducerFor, kafkaOwnerOf } from '../../authorization/visitor-writes.js';
 import { commitOffsets } from '../../operations/commit-offsets.js';
 import type { PartitionError } from '../../operations/partition-requests.js';
 import { mapBounded } from '../../requests/map-bounded.js';
@@ -42,7 +42,7 @@ export const initProducerIdHandler = apiHandler(initProducerId, ({ operations, a
     });
   }
   // An idempotent producer that sends its previous id and epoch still gets a new id. The old one does not need to be fenced.
-  return allocateProducerFor(operations, access.requester.principal).then((result) => {
+  return allocateProducerFor(operations, kafkaOwnerOf(access.requester.principal)).then((result) => {
     if (result.ok) respond({ errorCode: 0, ...result.value });
     else reject(errorCodeOf(result.error));
   });

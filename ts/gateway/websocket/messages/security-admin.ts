@@ -11,6 +11,8 @@ import type { MessageContext, MessageHandler } from './handler.js';
 
 export const refreshLogin: MessageHandler<'refreshLogin'> = async (context, requestId, { token }) => {
   const failure = await context.identity.refresh(token);
+  // The old token's producer IDs must end now, and not at a reconnect, when the fate of the batches in flight is unknown.
+  if (context.identity.caller.principal.tokenId !== undefined) context.grants.revoke();
   if (failure === undefined) context.respond(requestId, { refreshLogin: { identity: context.identity.description } });
   else context.fail(requestId, failure);
 };
