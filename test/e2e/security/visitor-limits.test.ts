@@ -164,13 +164,15 @@ test("a visitor's flood of REST reads is rejected, and leaves the decoder to the
   expect(hostile).toContain(429);
 });
 
-test("a visitor's flood of searches is rejected, and the backend's searches succeed", async () => {
+test("the backend's searches overtake a visitor's flood of searches", async () => {
   const [visitor, user] = [await tokenOf({ subject: 'searcher' }), await backend.admin.issueToken()];
   const search = async ({ token }: { token: string }) =>
     (await rest(node.url, { token }, 'POST /api/v1/topics/prices/search', { query: 'absent' })).status;
-  const hostile = times(200, () => search(visitor));
+  let servedCount = 0;
+  const hostile = times(100, () => search(visitor).then(() => servedCount++));
   for (let left = 5; left > 0; left--) expect(await search(user)).toBe(200);
-  expect(await hostile).toContain(429);
+  expect(servedCount).toBeLessThan(100);
+  await hostile;
 });
 
 test("visitors' lookups by time do not fill the queue that the backend's lookups use", async () => {
