@@ -14,7 +14,14 @@ export function createConnectionLimiter(
   countMax: number,
   { perAddressMax, proxies = [], hasAdminListener = false, threadsCount = 1, requiresLogin = false }: LimiterOptions = {},
 ): BindingConnectionLimiter {
-  return loadAddon().createConnectionLimiter(countMax, perAddressMax, [...proxies], hasAdminListener, threadsCount, requiresLogin);
+  return loadAddon().createConnectionLimiter(
+    countMax,
+    perAddressMax,
+    [...proxies],
+    hasAdminListener,
+    threadsCount,
+    requiresLogin,
+  );
 }
 
 export function openConnectionLimiter(id: number): BindingConnectionLimiter {

@@ -252,7 +252,12 @@ impl ConnectionLimiter {
         self.change_address(&mut counts, address, |own| own.clients -= 1);
     }
 
-    fn check_address(&self, counts: &Counts, address: IpAddr, used: impl Fn(&AddressCounts) -> usize) -> Result<(), RejectReason> {
+    fn check_address(
+        &self,
+        counts: &Counts,
+        address: IpAddr,
+        used: impl Fn(&AddressCounts) -> usize,
+    ) -> Result<(), RejectReason> {
         let own = counts.per_address.get(&network_of(address)).filter(|_| !self.is_proxy(address));
         match own.zip(counts.per_address_max) {
             Some((own, count_max)) if used(own) >= count_max => Err(RejectReason::TooManyFromAddress),

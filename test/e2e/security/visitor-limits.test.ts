@@ -4,9 +4,9 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { metricIn } from '../../../bench/harness/node.js';
 import { removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, type RunningNode } from '../../support/node-process.mjs';
-import { startSecuredNode } from '../../support/security/secured-node.js';
 import { socketFrom } from '../../support/security/from-address.js';
-import { authorization, tokenFor, errorNamesIn, logIn, rest, userAuth } from '../../support/security/web-clients.js';
+import { startSecuredNode } from '../../support/security/secured-node.js';
+import { authorization, errorNamesIn, logIn, rest, tokenFor, userAuth } from '../../support/security/web-clients.js';
 
 let node: RunningNode;
 let backend: Client;
@@ -193,8 +193,8 @@ test('a visitor that keeps sending denied REST requests loses its connections', 
 test('connections without a login do not lock out a visitor with the same address', async () => {
   const { url } = await startSecuredNode(['--shards', '1', '--connections-per-address-max', '300']);
   const token = await tokenFor(url, userAuth('admin'), { subject: 'neighbor', readTopics: ['prices'] });
-  for (let left = 400; left > 0; left--) await socketFrom('127.0.0.2', url);
-  const client = await logIn(url, token, { localAddress: '127.0.0.2' });
+  for (let left = 400; left > 0; left--) await socketFrom('127.0.0.1', url);
+  const client = await logIn(url, token);
   onTestFinished(() => client.close());
   expect(client.messages[0]?.body).toBe('welcome');
 });

@@ -368,7 +368,10 @@ export class Connection implements MessageContext, FlowOwner, Subscriber, Flusha
   #countAsClient(): Failure | undefined {
     if (this.flow.isClosed || this.#socket.onLogin?.(isUntrusted(this.operations, this.identity.caller.principal)) !== false)
       return undefined;
-    return { error: 'overloaded', message: 'the node has reached connections-max or connections-per-address-max; retry later, or use another node' };
+    return {
+      error: 'overloaded',
+      message: 'the node has reached connections-max or connections-per-address-max; retry later, or use another node',
+    };
   }
 
   onAclsChanged(): void {

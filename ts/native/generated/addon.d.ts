@@ -29,7 +29,7 @@ export interface Addon {
    * Creates a limiter that also caps sockets at three quarters of the file descriptor limit. The rest is reserved for files,
    * which the log cannot work without.
    */
-  createConnectionLimiter(countMax: number, perAddressMax: number | undefined | null, proxies: ReadonlyArray<BindingSubnet>, hasAdminListener: boolean, threadsCount: number): BindingConnectionLimiter
+  createConnectionLimiter(countMax: number, perAddressMax: number | undefined | null, proxies: ReadonlyArray<BindingSubnet>, hasAdminListener: boolean, threadsCount: number, requiresLogin: boolean): BindingConnectionLimiter
   /** Creates a doorbell, or returns an error message. */
   createDoorbell(): BindingDoorbell | string
   /** Returns an error message if the files are unusable. */
