@@ -13,7 +13,6 @@ import { coordinatorDefaults } from '../../ts/coordinator/groups/settings.js';
 import type { ShardAssignment } from '../../ts/model/assignment.js';
 import type { Appended, AppendSubmitStatus, ShardPort } from '../../ts/model/ports.js';
 import type { PartitionRole } from '../../ts/model/replication.js';
-import { copierOf } from '../../ts/native/copy.js';
 import { watchDoorbell } from '../../ts/native/wakeup.js';
 import { newDirectory } from './directory.js';
 import { FakeGroupCluster } from './fake-group-cluster.js';
@@ -45,7 +44,6 @@ export async function startLink(memory = 64 << 20) {
   const [thread, doorbell] = [threads[0], doorbells[0]];
   if (thread?.shards[0] === undefined || thread.gateways[0] === undefined || doorbell === undefined) throw new Error('no thread');
   const duty = new TickLoop(clock, () => undefined);
-  const copy = copierOf(() => undefined);
   const bell = watchDoorbell(doorbell, () => duty.wake());
   const options = {
     directory: directory.id,
@@ -64,7 +62,6 @@ export async function startLink(memory = 64 << 20) {
     clock,
     loop: duty,
     doorbell: doorbell.id,
-    copy,
     largeSizeMax: 16 << 20,
     largeReadSizeMax,
     hold: () => undefined,

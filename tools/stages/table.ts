@@ -374,6 +374,13 @@ const routeCounts: Stage = {
   command: [process.execPath, 'dist/bench/counts/routes/count-routes.js'],
 };
 
+/** Fails if memory, messages or one thread's share of the work grow with the number of data threads. */
+const threadCounts: Stage = {
+  ...counts,
+  name: 'thread-counts',
+  command: [process.execPath, 'dist/bench/counts/count-threads.js'],
+};
+
 // The scripts
 
 /** The stages of `npm run check`. */
@@ -412,6 +419,7 @@ const everyStage = new Set([
   ...clusterFaultStages,
   ...packageStages,
   routeCounts,
+  threadCounts,
 ]);
 
 /** The stages of `npm run test:all`. Randomized tests get four times their runs (test/support/random-runs.ts). */

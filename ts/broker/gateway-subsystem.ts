@@ -13,9 +13,10 @@ import type { GatewaySettings } from '../gateway/settings.js';
 import type { SkippedTotal } from '../gateway/share/queue-events.js';
 import type { GroupCoordinator } from '../model/groups/group-ports.js';
 import type { ShareHost } from '../model/groups/share-records.js';
-import type { ClusterWatch, ConnectionUsage, CopyInto, NodeSetting, NodeView, SystemClock } from '../model/ports.js';
+import type { ClusterWatch, ConnectionUsage, NodeSetting, NodeView, SystemClock } from '../model/ports.js';
 import type { TransactionCoordinator } from '../model/transactions.js';
 import { recordWork } from '../native/codec.js';
+import { copierOf } from '../native/copy.js';
 import type { BindingConnectionLimiter } from '../native/generated/addon.js';
 import { fatal } from '../native/process.js';
 import type { AcceptedConnection } from '../rpc/peer/hello.js';
@@ -52,7 +53,7 @@ export interface GatewaySubsystemOptions {
   readonly loop: TickLoop;
   /** The metrics buffers of all threads. */
   readonly metricsBuffers: readonly MetricsBuffer[];
-  readonly copy: CopyInto;
+  readonly onCopy: () => void;
   /** This thread's doorbell. */
   readonly doorbell: number;
   /** The connection limiter shared by all threads. */
@@ -124,7 +125,7 @@ export class GatewaySubsystem {
       doorbell,
       largeSizeMax,
       largeReadSizeMax: settings.largeReadSizeMax,
-      copy: options.copy,
+      onCopy: options.onCopy,
       hold: (shard, isHeld) => this.#kafka?.fastPath?.fastPath.setShardPaused(shard, isHeld),
       onRecall: (file) => this.#gateway.web.server.revokeFile(file),
     });
@@ -164,7 +165,7 @@ export class GatewaySubsystem {
       ),
       clock,
       nextTurn: (callback, hasSteps) => (hasSteps ? setImmediate(callback) : loop.defer(callback)),
-      copy: options.copy,
+      copy: copierOf(options.onCopy),
       recordWork,
       connectionLimiter,
       // The node's record pool has its own queue. This one bounds the batches in the message port on their way there.

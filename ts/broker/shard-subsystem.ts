@@ -63,7 +63,7 @@ export interface ShardSubsystemOptions {
 }
 
 export function startShard(
-  { shard: number, links, metricsBuffer, groupsMetricsBuffer, replicationSizeMax, followerRing }: ShardWiring,
+  { shard: number, links, metricsBuffer, groupsMetricsBuffer, replicationSizeMax, batchRing, followerRing }: ShardWiring,
   options: ShardSubsystemOptions,
 ): ShardSubsystem {
   const { directory, clock, loop, onOffline, onNoSpace, onIsrProposals = () => undefined } = options;
@@ -74,12 +74,10 @@ export function startShard(
   }
   const store = opened.value;
   const gateways = links.map((link) => shardEnd(link, options));
-  links.forEach(({ memory, doorbell }, index) => {
-    const attached = store.attachRing(ringBytes(memory.batches), openDoorbell(doorbell));
-    assert(attached.ok && attached.value === index, 'ring indexes must match gateway order');
-  });
+  const doorbells = links.map(({ doorbell }) => openDoorbell(doorbell));
+  assert(store.attachRing(ringBytes(batchRing), doorbells).ok, 'the batch ring must be valid');
   assert(store.attachFollowerRing(ringBytes(followerRing)).ok, 'the follower ring must be valid');
-  const rings = [...links.map(({ memory }) => memory.batches), followerRing].map((ring) => new RingViews(ring).data);
+  const rings = [batchRing, followerRing].map((ring) => new RingViews(ring).data);
   const wake = () => loop.wakeSoon();
   const onRoleRejected = (name: PartitionName, reason: string) =>
     options.log.info({ ...name, reason }, 'cannot lead a partition; it rejects requests until its next election');

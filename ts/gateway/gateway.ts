@@ -69,7 +69,7 @@ export class Gateway {
     this.queueEvents = new QueueEvents({ clock, log, countWriteFailure: () => metrics.deadLetterFailures.add() });
     this.sharePartitions = createSharePartitions(context, this.queueEvents);
     this.#subscriptions = createSubscriptions(context);
-    this.#proxyServer = createProxyServer(context, this.sharePartitions);
+    this.#proxyServer = createProxyServer(context);
     this.kafkaServer = createKafkaServer(context, this.#proxyServer);
     this.web = new WebClients(context, this.#subscriptions, this.kafkaServer?.fastPath, () => this.#metricsSampler.sample());
     this.#traffic = new TrafficSampler(clock, () => [this.kafkaServer, this.web.server].filter((server) => server !== undefined));

@@ -38,6 +38,7 @@ export const metadataFeatures = {
   "revoking an issuer's tokens": 11,
   'revoking more than 10,000 subjects': 11,
   "limiting each visitor's producer IDs": 11,
+  'forwarding through any data thread': 11,
 } as const;
 
 export type MetadataFeature = keyof typeof metadataFeatures;

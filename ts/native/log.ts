@@ -269,9 +269,9 @@ export class LogStore {
   }
 
   /** Attaches a ring and returns the number by which slices refer to it. `memory` must start at the ring's first byte. */
-  attachRing(memory: Uint8Array, producer?: BindingDoorbell): Result<number, Failure> {
+  attachRing(memory: Uint8Array, producers: BindingDoorbell[] = []): Result<number, Failure> {
     this.#memory.push(memory);
-    return resultOf(this.#native.attachRing(memory, producer));
+    return resultOf(this.#native.attachRing(memory, producers));
   }
 
   /** Like `attachRing`, for the ring to which a follower copies its newest batches. */

@@ -69,13 +69,17 @@ export class NativeRingWriter {
   readonly memory: Uint8Array;
   readonly #writer: BindingRingWriter;
 
-  constructor(memory: Uint8Array, consumer?: BindingDoorbell) {
+  constructor(memory: Uint8Array, producer = 0, consumer?: BindingDoorbell) {
     this.memory = memory;
-    this.#writer = orThrow(loadAddon().attachRingWriter(memory, consumer));
+    this.#writer = orThrow(loadAddon().attachRingWriter(memory, producer, consumer));
   }
 
-  put(target: number, flags: number, requestId: bigint, payload: Uint8Array): 'would-block' | 'too-large' | 'closed' | null {
-    return this.#writer.put(target, flags, requestId, payload);
+  put(target: number, flags: number, requestId: number, payload: Uint8Array, prefix?: number) {
+    return this.#writer.put(target, flags, requestId, payload, prefix);
+  }
+
+  stopWaiting(): void {
+    this.#writer.stopWaiting();
   }
 
   leaveHole(size: number): boolean {

@@ -69,9 +69,10 @@ static void after_write(int file, const void *bytes, long written) {
 // The calls of the data path: sockets, polling and files. io_uring_enter and Rust's futexes go through `syscall`. Calls within
 // glibc, such as the futexes of pthreads, cannot be interposed.
 COUNT_AND(write, after_write(a, (const void *)b, result))
-COUNT_AND(accept4, if ((int)result >= 0) counters->accepting_thread = gettid())
+// A connection may be passed on after accept4, so its thread is the one that watches it.
+COUNT_AND(epoll_ctl, if ((int)b == 1 /* EPOLL_CTL_ADD */ && is_data_thread) counters->accepting_thread = gettid())
 COUNT(recv) COUNT(recvmsg) COUNT(send) COUNT(sendmsg) COUNT(sendfile) COUNT(getsockopt) COUNT(setsockopt)
-COUNT(epoll_ctl) COUNT(epoll_wait) COUNT(epoll_pwait) COUNT(poll) COUNT(timerfd_settime) COUNT(sched_yield) COUNT(syscall)
+COUNT(accept4) COUNT(epoll_wait) COUNT(epoll_pwait) COUNT(poll) COUNT(timerfd_settime) COUNT(sched_yield) COUNT(syscall)
 COUNT(read) COUNT(pread) COUNT(pread64) COUNT(preadv2) COUNT(writev) COUNT(pwrite) COUNT(pwrite64) COUNT(pwritev) COUNT(pwritev2)
 COUNT(fdatasync) COUNT(fsync) COUNT(sync_file_range) COUNT(fallocate) COUNT(posix_fadvise) COUNT(fcntl) COUNT(statx)
 

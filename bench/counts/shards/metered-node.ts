@@ -42,15 +42,16 @@ export class MeteredNode {
   }
 
   /**
-   * Connects until the kernel picks another thread than for the previous connection, if there is one. Otherwise the counts would
+   * Connects until the node picks another thread than for the previous connection, if there is one. Otherwise the counts would
    * depend on whether a producer and its consumer happen to share a thread. `connect` must wait for a response.
    */
   async connectToOtherThread<Client extends { close(): unknown }>(connect: () => Promise<Client>): Promise<Client> {
     const previous = this.counters().accepting_thread;
-    for (let attempt = 0; attempt < connectAttemptsMax; attempt++) {
+    // These stay open meanwhile, because the node picks the thread with the fewest connections.
+    for (const unwanted: Client[] = []; unwanted.length < connectAttemptsMax; ) {
       const client = await connect();
-      if (this.#shards === 1 || this.counters().accepting_thread !== previous) return client;
-      await client.close();
+      if (this.#shards > 1 && this.counters().accepting_thread === previous) unwanted.push(client);
+      else return Promise.all(unwanted.map((each) => each.close())).then(() => client);
     }
     throw new Error(`thread ${previous} accepted ${connectAttemptsMax} connections in a row: check that all gateways listen`);
   }

@@ -274,6 +274,7 @@ pub struct BindingMessageRejection {
 pub struct BindingFastPathCounters {
     pub requests: f64,
     pub copied_size: f64,
+    pub thread_messages: f64,
     /// Number and total size of the WebSocket messages served.
     pub messages: f64,
     pub messages_size: f64,
@@ -558,6 +559,7 @@ impl BindingFastPath {
                 served: exact(served),
                 served_size: exact(served_size),
                 requests: exact(counters.requests),
+                thread_messages: exact(fast_path.env.links.messages_count),
                 copied_size: exact(counters.copied_size),
                 messages: exact(counters.messages),
                 messages_size: exact(counters.messages_size),
@@ -599,11 +601,10 @@ fn protocol_of(is_web_socket: bool) -> Protocol {
     }
 }
 
-/// `rings` are the shard's batch rings, one for each thread, and its follower ring. `own` is the index of this thread's ring, and of its leases.
+/// `rings` are the shard's batch ring and its follower ring. `own` is this thread's number.
 fn link_to(rings: &[SharedMemory], own: usize, doorbell: u32) -> Result<Link, String> {
-    let ring = rings.get(own).ok_or("the shard has no ring for this thread")?;
-    // SAFETY: JavaScript keeps the memory alive until the network layer and the store are released. The ring's other
-    // producer runs on this thread too, and both publish or abort their claims within one call.
+    let ring = rings.first().ok_or("the shard has no ring")?;
+    // SAFETY: JavaScript keeps the memory alive until the network layer and the store are released. All producers are native.
     let ring = unsafe { RingWriter::attach(ring.pointer(), ring.size()) }.map_err(|error| error.to_string())?;
     let mailbox = mailbox_of(doorbell).ok_or("the doorbell no longer exists")?;
     let leases = rings.iter().map(|ring| {
@@ -612,7 +613,7 @@ fn link_to(rings: &[SharedMemory], own: usize, doorbell: u32) -> Result<Link, St
         Ok(lease.with_doorbell(Arc::clone(mailbox.doorbell())))
     });
     let leases = leases.collect::<Result<_, String>>()?;
-    Ok(Link::new(ring, mailbox, leases))
+    Ok(Link::new(ring.for_producer(own), mailbox, leases))
 }
 
 fn policy_of(id: TopicId, policy: BindingTopicPolicy) -> TopicPolicy {

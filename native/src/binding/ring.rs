@@ -1,5 +1,5 @@
-//! Rings in memory that JavaScript allocates. JavaScript's own readers and writers are in ts/rpc/ring. The native ones exported
-//! here let tests and single-ended tools drive a ring from the other language.
+//! Rings in memory that JavaScript allocates. JavaScript's own readers and writers, for rings with one producer, are in
+//! ts/rpc/ring. It writes batches through the native writer. The native reader is exported for tests.
 
 use super::guarded;
 use super::shared_memory::SharedMemory;
@@ -144,38 +144,63 @@ impl BindingRingReader {
 #[napi]
 pub struct BindingRingWriter {
     writer: RingWriter,
+    /// Leaves it to JavaScript to wake the consumer for a new slot, which on the same thread needs no system call.
+    publisher: RingWriter,
 }
 
 /// `memory` must start at the ring's first byte.
 #[napi]
-pub fn attach_ring_writer(memory: SharedMemory, consumer: Option<&BindingDoorbell>) -> Either<BindingRingWriter, String> {
-    // SAFETY: the caller keeps the memory alive and guarantees a single producer.
-    guarded(|| match unsafe { RingWriter::attach(memory.pointer(), memory.size()) } {
-        Ok(writer) => Either::A(BindingRingWriter {
-            writer: match consumer {
-                Some(doorbell) => writer.with_doorbell(doorbell.share()),
-                None => writer,
-            },
-        }),
-        Err(error) => Either::B(error.to_string()),
+pub fn attach_ring_writer(
+    memory: SharedMemory,
+    producer: u32,
+    consumer: Option<&BindingDoorbell>,
+) -> Either<BindingRingWriter, String> {
+    // SAFETY: the caller keeps the memory alive and attaches only native producers.
+    guarded(|| {
+        match unsafe { RingWriter::attach(memory.pointer(), memory.size()) }.map(|writer| writer.for_producer(producer as usize))
+        {
+            Ok(writer) => Either::A(BindingRingWriter {
+                publisher: writer.clone(),
+                writer: match consumer {
+                    Some(doorbell) => writer.with_doorbell(doorbell.share()),
+                    None => writer,
+                },
+            }),
+            Err(error) => Either::B(error.to_string()),
+        }
     })
 }
 
 #[napi]
 impl BindingRingWriter {
-    /// Claims a slot, copies the payload and publishes it. Returns the reason if the claim fails.
-    #[napi(ts_return_type = "'would-block' | 'too-large' | 'closed' | null")]
-    pub fn put(&mut self, target: u32, flags: u32, request_id: BigInt, payload: &[u8]) -> Option<&'static str> {
-        guarded(|| match self.writer.claim(payload.len()) {
-            Ok(claim) => {
-                claim.write(payload);
-                self.writer.publish(claim, target, flags, request_id.get_u64().1);
-                None
+    /// Publishes a slot with the payload, after `prefix` as a little-endian u64. Returns whether the caller must wake the consumer, or
+    /// the reason why the claim has failed.
+    #[napi(ts_return_type = "boolean | 'would-block' | 'too-large' | 'closed'")]
+    pub fn put(
+        &mut self,
+        target: u32,
+        flags: u32,
+        request_id: f64,
+        payload: &[u8],
+        prefix: Option<f64>,
+    ) -> Either<bool, &'static str> {
+        let prefix = prefix.map(|word| (word as u64).to_le_bytes());
+        let prefix = prefix.as_ref().map_or(&[][..], |bytes| bytes);
+        guarded(|| match self.writer.claim(prefix.len() + payload.len()) {
+            Ok(mut claim) => {
+                claim.write(prefix);
+                claim.fill(|slot| slot[prefix.len()..].copy_from_slice(payload));
+                Either::A(self.publisher.publish(claim, target, flags, request_id as u64))
             }
-            Err(ClaimError::WouldBlock) => Some("would-block"),
-            Err(ClaimError::TooLarge) => Some("too-large"),
-            Err(ClaimError::Closed) => Some("closed"),
+            Err(ClaimError::WouldBlock) => Either::B("would-block"),
+            Err(ClaimError::TooLarge) => Either::B("too-large"),
+            Err(ClaimError::Closed) => Either::B("closed"),
         })
+    }
+
+    #[napi]
+    pub fn stop_waiting(&mut self) {
+        guarded(|| self.writer.stop_waiting());
     }
 
     /// Claims a slot and aborts it, leaving a hole. Returns false if the claim fails.

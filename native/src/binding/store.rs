@@ -127,7 +127,7 @@ impl BindingStore {
 
     /// Attaches a ring and returns the number by which reads refer to its memory. `memory` must start at the ring's first byte.
     #[napi]
-    pub fn attach_ring(&mut self, memory: SharedMemory, producer: Option<&BindingDoorbell>) -> Either<u32, BindingFailure> {
+    pub fn attach_ring(&mut self, memory: SharedMemory, producers: Vec<&BindingDoorbell>) -> Either<u32, BindingFailure> {
         guarded(|| {
             let Some(mut store) = self.enter() else { return Either::B(BindingFailure::closed()) };
             // SAFETY: JavaScript keeps the memory alive until `release` and guarantees a single consumer.
@@ -135,10 +135,7 @@ impl BindingStore {
                 Ok(reader) => reader,
                 Err(error) => return Either::B(BindingFailure::new(FailureCode::WrongSetting, error.to_string())),
             };
-            let reader = match producer {
-                Some(doorbell) => reader.with_doorbell(doorbell.share()),
-                None => reader,
-            };
+            let reader = producers.iter().fold(reader, |reader, doorbell| reader.with_doorbell(doorbell.share()));
             Either::A(store.attach_ring(reader))
         })
     }

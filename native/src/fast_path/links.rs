@@ -23,7 +23,7 @@ pub enum Wakeup {
 
 /// The channel to one thread: its shard's batch ring and its mailbox.
 pub struct Link {
-    /// The ring into the shard. This thread's JavaScript also writes to it, and the two writers alternate.
+    /// The ring into the shard. All threads write to it.
     ring: RingWriter,
     mailbox: Arc<Mailbox>,
     /// This thread's lease on each ring of the shard, in the store's order.
@@ -47,19 +47,7 @@ impl Link {
 
     /// Claims a ring slot. Returns `None` if the ring is full, or if JavaScript is waiting for space and so has priority.
     pub fn claim(&mut self, size: usize) -> Option<Claim> {
-        if self.is_paused || !self.ring.resume() {
-            return None;
-        }
-        let claim = self.ring.claim(size);
-        if claim.is_err() {
-            // Only JavaScript's writer waits for free space.
-            self.ring.stop_waiting();
-        }
-        claim.ok()
-    }
-
-    pub fn abort(&mut self, claim: Claim) {
-        self.ring.abort(claim);
+        (!self.is_paused).then(|| self.ring.try_claim(size)).flatten()
     }
 }
 
@@ -79,9 +67,13 @@ fn copy_to_cold(batch: Masked, slot: &mut [u8]) {
 pub struct Links {
     /// The shard of this thread.
     pub local_shard: u32,
+    /// The batches and messages that were sent to other threads.
+    pub messages_count: u64,
     by_shard: Vec<Link>,
     /// The shard and the ring of each lease that is held.
     leased: Vec<(u32, u32)>,
+    /// One bit for each shard that may have to be woken, so that a run does not visit every link.
+    touched: u64,
     /// The rings of this thread's shard may hold batches that its store has not read.
     has_local_batches: bool,
 }
@@ -90,7 +82,7 @@ impl Links {
     #[must_use]
     pub fn new(local_shard: u32, by_shard: Vec<Link>) -> Self {
         assert!(by_shard.len() <= u64::BITS as usize, "a tail has one bit for each thread");
-        Self { local_shard, by_shard, leased: Vec::new(), has_local_batches: false }
+        Self { local_shard, messages_count: 0, by_shard, leased: Vec::new(), touched: 0, has_local_batches: false }
     }
 
     /// Copies the batch into the claimed slot of the ring to the partition's shard, and publishes it.
@@ -105,10 +97,20 @@ impl Links {
     ) {
         self.has_local_batches |= key.shard == self.local_shard;
         claim.fill(|slot| copy_to_cold(batch, slot));
+        self.messages_count += u64::from(key.shard != self.local_shard);
         let link = self.to(key.shard);
         let is_asleep = link.ring.publish(claim, key.handle, flags, request_id);
         if is_asleep {
             link.wakeup = link.wakeup.max(wakeup);
+        }
+    }
+
+    /// Aborting a claim can reveal the later batches of other threads.
+    pub(super) fn abort(&mut self, shard: u32, claim: Claim) {
+        self.has_local_batches |= shard == self.local_shard;
+        let link = self.to(shard);
+        if link.ring.abort(claim) {
+            link.wakeup = Wakeup::Now;
         }
     }
 
@@ -127,6 +129,7 @@ impl Links {
     }
 
     pub fn to(&mut self, shard: u32) -> &mut Link {
+        self.touched |= 1 << shard;
         &mut self.by_shard[shard as usize]
     }
 
@@ -134,7 +137,11 @@ impl Links {
     /// path.
     #[must_use]
     pub fn are_free(&self) -> bool {
-        self.by_shard.iter().all(|link| !link.is_paused && !link.ring.has_waiter())
+        self.by_shard.iter().all(|link| !link.is_paused && !link.ring.is_waiting())
+    }
+
+    pub(super) fn clear(&mut self) {
+        *self = Self { messages_count: self.messages_count, ..Self::new(self.local_shard, Vec::new()) };
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -177,6 +184,7 @@ impl Links {
 
     /// Queues a message for the thread of a shard, which may be this thread.
     pub(super) fn send(&mut self, shard: u32, message: Message) {
+        self.messages_count += u64::from(shard != self.local_shard);
         self.to(shard).outbox.push(message);
     }
 
@@ -205,7 +213,10 @@ impl Links {
     /// Wakes each thread once for all batches and messages queued since the last call. Waking another thread costs more than
     /// handling a batch.
     pub fn wake_others(&mut self) {
-        for (link, _) in self.by_shard.iter_mut().zip(0..).filter(|(_, shard)| *shard != self.local_shard) {
+        self.touched &= !(1 << self.local_shard);
+        while self.touched != 0 {
+            let link = &mut self.by_shard[self.touched.trailing_zeros() as usize];
+            self.touched &= self.touched - 1;
             let wakeup = std::mem::take(&mut link.wakeup);
             if !link.outbox.is_empty() {
                 link.mailbox.put(&mut link.outbox);

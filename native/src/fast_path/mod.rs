@@ -142,7 +142,7 @@ pub struct Environment {
     pub forwarder: Forwarder,
     /// The owner exchanges these with the thread's replicator before and after each run.
     pub peer_frames: ForwardedFrames,
-    links: Links,
+    pub links: Links,
     record_checks: RecordChecks,
     /// Memory budget for the state of in-flight requests.
     request_budget: Budget,
@@ -424,7 +424,7 @@ impl FastPath {
 
     /// Releases the leases on all rings. Nothing else may be called afterwards.
     pub fn drop_links(&mut self) {
-        self.env.links = Links::new(self.env.links.local_shard, Vec::new());
+        self.env.links.clear();
     }
 
     /// The time at which `run` must be called even if no event arrives.

@@ -210,7 +210,7 @@ impl Environment {
         for (entry, size) in sizes {
             let Destination::Local(PartitionKey { shard, .. }) = entry.destination else { continue };
             let Some(claim) = self.links.to(shard).claim(size) else {
-                claims.into_iter().for_each(|(shard, claim)| self.links.to(shard).abort(claim));
+                claims.into_iter().for_each(|(shard, claim)| self.links.abort(shard, claim));
                 return None;
             };
             claims.push((shard, claim));

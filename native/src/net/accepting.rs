@@ -21,8 +21,13 @@ impl<S: Sockets> Net<S> {
         for listener in 0..self.listeners.count() {
             let Some(socket) = self.listeners.begin_accepting(listener, self.env.now_ms) else { continue };
             for _ in 0..ACCEPTS_MAX {
-                match self.sockets.accept(socket) {
-                    Ok((connection, peer)) => self.admit(listener, connection, peer),
+                let accepted = match self.listeners.shared_port(listener) {
+                    Some(port) => port.accept(&mut self.sockets, socket),
+                    None => self.sockets.accept(socket).map(Some),
+                };
+                match accepted {
+                    Ok(Some((connection, peer))) => self.admit(listener, connection, peer),
+                    Ok(None) => {}
                     Err(error) => {
                         self.listeners.stop_accepting(&mut self.env, listener, error);
                         break;

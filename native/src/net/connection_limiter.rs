@@ -16,8 +16,9 @@
 use super::connections::COUNT_MAX;
 use super::event::RejectReason;
 use super::frame::Framing;
+use super::shared_port::ListeningThreads;
 use std::collections::HashMap;
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The most sockets of an admin listener. A quarter of them may be clients.
@@ -111,6 +112,7 @@ struct Counts {
     count: usize,
     sockets_count: usize,
     per_address: HashMap<IpAddr, AddressCounts>,
+    per_port: HashMap<SocketAddr, ListeningThreads>,
 }
 
 impl Counts {
@@ -201,6 +203,10 @@ impl ConnectionLimiter {
         let counts = self.lock();
         let clients = |address| counts.per_address.get(&network_of(address)).map_or(0, |own| own.clients);
         addresses.map(|address| if self.is_proxy(address) { WEIGHT_MAX } else { WEIGHT_MAX.min(1 + clients(address)) }).collect()
+    }
+
+    pub(super) fn threads_on(&self, address: SocketAddr) -> ListeningThreads {
+        Arc::clone(self.lock().per_port.entry(address).or_default())
     }
 
     /// Acquires all or none.

@@ -5,6 +5,7 @@ use super::connections::{Connection, Connections, Counted};
 use super::event::{ConnectionNumber, RejectReason};
 use super::frame::Framing;
 use super::login::PendingLogins;
+use super::shared_port::SharedPort;
 use super::{Environment, TlsListener};
 use crate::io::socket::tls::TlsSession;
 use crate::io::socket::{SocketId, SocketNumber, Sockets};
@@ -23,6 +24,7 @@ const QUIET_MS: u64 = 10_000;
 struct Listener {
     /// `None` once the listener is closed.
     socket: Option<SocketId>,
+    shared: Option<SharedPort>,
     tls: Option<TlsListener>,
     has_waiting: bool,
     retry_at_ms: Option<u64>,
@@ -79,7 +81,18 @@ impl Listeners {
     ) -> IoResult<(u32, SocketAddr)> {
         let index = self.listeners.len();
         let (socket, bound) = sockets.listen(address, shares_port, LISTENER | index as u64)?;
-        self.listeners.push(Listener { socket: Some(socket), tls, has_waiting: false, retry_at_ms: None, quiet_until_ms: 0 });
+        // Simulated sockets have no descriptors to pass on.
+        let is_shared = shares_port && sockets.name() != "sim";
+        let shared = is_shared.then(|| SharedPort::join(self.limiter.threads_on(bound), sockets, LISTENER | index as u64));
+        let shared = shared.transpose().inspect_err(|_| sockets.close(socket))?;
+        self.listeners.push(Listener {
+            socket: Some(socket),
+            shared,
+            tls,
+            has_waiting: false,
+            retry_at_ms: None,
+            quiet_until_ms: 0,
+        });
         Ok((index as u32, bound))
     }
 
@@ -102,8 +115,13 @@ impl Listeners {
         Self::may_accept(listener, now_ms).inspect(|_| listener.retry_at_ms = None)
     }
 
+    pub fn shared_port(&self, listener: u32) -> Option<&SharedPort> {
+        self.listeners[listener as usize].shared.as_ref()
+    }
+
     pub fn close(&mut self, sockets: &mut impl Sockets) {
         for listener in &mut self.listeners {
+            listener.shared = None;
             if let Some(socket) = listener.socket.take() {
                 sockets.close(socket);
             }
@@ -149,12 +167,15 @@ impl Listeners {
             return Err(RejectReason::TooManyConnections);
         }
         limiter.acquire_address(peer.ip())?;
-        limiter.acquire_sockets(1).inspect_err(|_| limiter.release_address(peer.ip()))
+        limiter.acquire_sockets(1).inspect_err(|_| limiter.release_address(peer.ip()))?;
+        self.shared_port(listener).into_iter().for_each(SharedPort::on_opened);
+        Ok(())
     }
 
     pub fn release_slot(&mut self, connection: &mut Connection) {
         self.leave_pool(connection);
         let limiter = self.limiter_of(connection.listener);
+        self.shared_port(connection.listener).into_iter().for_each(SharedPort::on_closed);
         limiter.release_sockets(1);
         limiter.release_address(connection.peer.ip());
     }

@@ -35,6 +35,7 @@ mod resume_send;
 mod send_buffered;
 mod send_queue;
 pub mod settings;
+mod shared_port;
 mod slow_path;
 #[cfg(test)]
 mod tests;

@@ -11,9 +11,11 @@
 //! | doorbell | producer: store tail, read sleeping | consumer: store sleeping, read tail | consumer sleeps past a published slot |
 //! | space | producer: store wanted_head, read head | consumer: store head, read wanted_head | producer waits forever |
 
-use super::layout::{LEASES_MAX, LEASE_NONE};
+use super::layout::{LEASE_NONE, THREADS_MAX};
 use super::sync::{AtomicU32, AtomicU64, Ordering};
+use super::writer::Claims;
 use std::mem::offset_of;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 #[repr(C, align(128))]
 pub struct Identity {
@@ -57,9 +59,9 @@ struct LeaseWord {
     position: AtomicU64,
 }
 
-#[repr(C, align(2048))]
+#[repr(C, align(4096))]
 struct LeaseWords {
-    words: [LeaseWord; LEASES_MAX],
+    words: [LeaseWord; THREADS_MAX],
 }
 
 #[repr(C)]
@@ -70,6 +72,8 @@ pub struct Header {
     floor: FloorWord,
     read: ReadWord,
     supervisor: SupervisorWords,
+    /// Only native code uses it, and all threads are in one process.
+    claims: Mutex<Claims>,
     leases: LeaseWords,
 }
 
@@ -105,6 +109,7 @@ impl Header {
             floor: FloorWord { floor: AtomicU64::new(start) },
             read: ReadWord { read_position: AtomicU64::new(start) },
             supervisor: SupervisorWords { producer_dead: AtomicU32::new(0) },
+            claims: Mutex::new(Claims::new()),
             leases: LeaseWords { words: std::array::from_fn(|_| LeaseWord { position: AtomicU64::new(LEASE_NONE) }) },
         }
     }
@@ -132,8 +137,8 @@ impl Header {
         self.head()
     }
 
-    pub fn stop_waiting(&self) {
-        self.producer.wanted_head.store(0, Ordering::Relaxed);
+    pub(super) fn claims(&self) -> MutexGuard<'_, Claims> {
+        self.claims.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub fn is_consumer_asleep(&self) -> bool {
@@ -171,7 +176,8 @@ impl Header {
         self.floor.floor.store(floor, Ordering::Release);
         fence();
         // A lease that is about to be denied may briefly show a position below the head. The head must not move back to it.
-        let head = self.oldest_lease().min(floor).max(self.consumer.head.load(Ordering::Relaxed));
+        let before = self.consumer.head.load(Ordering::Relaxed);
+        let head = if before < floor { self.oldest_lease().min(floor).max(before) } else { before };
         self.consumer.head.store(head, Ordering::Release);
         fence();
         let wanted_head = self.wanted_head();

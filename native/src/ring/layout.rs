@@ -1,7 +1,7 @@
 //! The memory layout of a ring, and which thread writes each part. Mirrors ts/rpc/ring/layout.ts. Both are checked against
 //! test/fixtures/ring-layout.json.
 //!
-//! A ring is one aligned block of memory: a header page, then the data area. Both begin at multiples of BLOCK_SIZE, so that
+//! A ring is one aligned block of memory: a header, then the data area. Both begin at multiples of BLOCK_SIZE, so that
 //! the journal can gather whole blocks of the data area into O_DIRECT writes.
 //!
 //! ```text
@@ -19,8 +19,9 @@
 //!   384   floor             8    consumer       readers      no new lease can be taken below it
 //!   512   read_position     8    consumer       inspection   everything below was read; a new consumer resumes here
 //!   640   producer_dead     4    supervisor     consumer     1: the producer's thread exited without `ended`
-//!  2048   lease[0..32]      8    reader N       consumer     oldest position in use, or NONE; one per 64 bytes
-//!  4096   data              capacity
+//!   768   claims                 native producers, under a lock that also covers their other words
+//!  4096   lease[0..64]      8    reader N       consumer     oldest position in use, or NONE; one per 64 bytes
+//!  8192   data              capacity
 //! ```
 //!
 //! Words with different writers are at least 64 bytes apart, and most are 128 apart because CPUs prefetch pairs of cache
@@ -46,15 +47,16 @@ use crate::io::BLOCK_SIZE;
 
 /// The ASCII bytes "millring", little-endian.
 pub const MAGIC: u64 = u64::from_le_bytes(*b"millring");
-pub const FORMAT: u32 = 1;
+pub const FORMAT: u32 = 2;
 
-pub const HEADER_SIZE: usize = BLOCK_SIZE;
+pub const HEADER_SIZE: usize = 2 * BLOCK_SIZE;
 pub const CAPACITY_MIN: usize = 64 << 10;
 pub const CAPACITY_MAX: usize = 1 << 30;
 /// Extra bytes to allocate beyond the header and capacity, so that the allocation contains a block-aligned start.
 pub const ALIGNMENT_SLACK: usize = BLOCK_SIZE;
 
-pub const LEASES_MAX: usize = 32;
+/// The most producers of a ring, and the most leases.
+pub const THREADS_MAX: usize = 64;
 pub const LEASE_STRIDE: usize = 64;
 /// Value of a lease word when no lease is held.
 pub const LEASE_NONE: u64 = u64::MAX;
@@ -111,7 +113,7 @@ fn describe() -> Vec<(&'static str, u64)> {
         ("capacityMin", CAPACITY_MIN),
         ("capacityMax", CAPACITY_MAX),
         ("alignmentSlack", ALIGNMENT_SLACK),
-        ("leasesMax", LEASES_MAX),
+        ("leasesMax", THREADS_MAX),
         ("leaseStride", LEASE_STRIDE),
         ("slotHeaderSize", SLOT_HEADER_SIZE),
         ("slotAlignment", SLOT_ALIGNMENT),

@@ -1,5 +1,5 @@
 use super::header::{Header, Identity};
-use super::layout::{is_valid_capacity, SlotHeader, CAPACITY_MAX, FORMAT, HEADER_SIZE, LEASES_MAX, MAGIC, SLOT_HEADER_SIZE};
+use super::layout::{is_valid_capacity, SlotHeader, CAPACITY_MAX, FORMAT, HEADER_SIZE, MAGIC, SLOT_HEADER_SIZE, THREADS_MAX};
 use super::sync::full_fence;
 use super::RingError;
 use crate::io::{AlignedBuffer, SharedSlice, BLOCK_SIZE};
@@ -39,7 +39,7 @@ impl RingMemory {
             return Err(RingError::BadCapacity);
         }
         check_region(memory, size, capacity)?;
-        if lease_count > LEASES_MAX {
+        if lease_count > THREADS_MAX {
             return Err(RingError::BadLease);
         }
         let identity = Identity { magic: MAGIC, format: FORMAT, lease_count: lease_count as u32, capacity: capacity as u64 };

@@ -1,8 +1,8 @@
-//! Passes batches between threads through a single-producer, single-consumer ring buffer in shared memory. It supports
+//! Passes batches between threads through a multi-producer, single-consumer ring buffer in shared memory. It supports
 //! variable-size claims, leases for readers on other threads, and doorbells that ring only when the other side is asleep.
 //!
 //! layout.rs defines the memory layout, header.rs the synchronization handshakes, writer.rs and reader.rs the producer and
-//! consumer, and lease.rs the leases. The TypeScript implementation is in ts/rpc/ring.
+//! consumer, and lease.rs the leases. The TypeScript implementation, in ts/rpc/ring, allows only one producer.
 #![allow(unsafe_code)]
 
 mod error;
@@ -17,6 +17,7 @@ mod reader;
 mod sync;
 #[cfg(all(test, not(feature = "loom")))]
 mod tests;
+mod waiters;
 mod writer;
 
 pub use error::{BelowFloor, ClaimError, RingError};

@@ -18,7 +18,8 @@ pub struct RingReader {
     floor: u64,
     head: u64,
     reclaim_count: u64,
-    producer: Option<Arc<Doorbell>>,
+    /// The doorbell of each producer.
+    producers: Vec<Arc<Doorbell>>,
 }
 
 /// A published slot. Its bytes stay unchanged until the floor moves past `position`, or longer under a lease.
@@ -51,13 +52,13 @@ impl RingReader {
         let (read, tail) = (header.read_position(), header.tail());
         let (floor, head) = (header.floor(), header.head());
         header.wake();
-        Self { memory, read, tail, floor, head, reclaim_count: 0, producer: None }
+        Self { memory, read, tail, floor, head, reclaim_count: 0, producers: Vec::new() }
     }
 
-    /// Sets the doorbell to ring when a waiting producer can continue.
+    /// Adds the doorbell of the next producer. It rings when that producer is waiting and can continue.
     #[must_use]
     pub fn with_doorbell(mut self, producer: Arc<Doorbell>) -> Self {
-        self.producer = Some(producer);
+        self.producers.push(producer);
         self
     }
 
@@ -115,12 +116,23 @@ impl RingReader {
         let reclaimed = self.header().reclaim(self.floor, full_fence);
         self.head = reclaimed.head;
         self.reclaim_count += 1;
-        self.ring_if(reclaimed.must_wake_producer);
+        if reclaimed.must_wake_producer {
+            let wake = |producer| self.producers.get(producer).into_iter().for_each(|doorbell: &Arc<Doorbell>| doorbell.ring());
+            self.header().claims().wake_producers(&self.memory, wake);
+        }
     }
 
-    fn ring_if(&self, producer_waits: bool) {
-        if let (true, Some(producer)) = (producer_waits, &self.producer) {
-            producer.ring();
+    /// Whether a reclaim at the same floor may free space or wake a producer.
+    #[must_use]
+    pub fn needs_reclaim(&self) -> bool {
+        self.head < self.floor || (1..=self.head).contains(&self.header().wanted_head())
+    }
+
+    /// Waits for the claims that other threads have open, which may hide published slots. Each lasts for one copy.
+    pub fn await_open_claims(&self) {
+        let end = self.header().claims().end(&self.memory);
+        while self.header().tail() < end {
+            std::thread::yield_now();
         }
     }
 
@@ -154,7 +166,7 @@ impl RingReader {
     /// Rejects further claims. Slots that are already published can still be read.
     pub fn close(&mut self) {
         self.header().close();
-        self.ring_if(true);
+        self.producers.iter().for_each(|producer| producer.ring());
     }
 
     /// Whether the producer has ended or died and every slot it published has been read.

@@ -1,30 +1,93 @@
+//! The producers of a ring. A shard has one ring for the batches of all threads, so that memory is linear in the threads.
+//!
+//! As in Linux's BPF ring buffer, a lock is held only to allocate a slot, and not while it is filled:
+//!
+//! 1. Under the lock, a producer claims the slot after the newest claim.
+//! 2. It copies its batch into the slot.
+//! 3. Under the lock, it marks the slot as published, and moves the tail up to the oldest claim that is still open.
+//!
+//! The consumer reads up to the tail without the lock. An open claim delays all later slots, so it never outlasts a native call.
+//! The producer that moves the tail must wake the consumer, even if it has only aborted its own claim.
+
 use super::header::Header;
 use super::layout::{
-    payload_size_max, slot_size, SlotHeader, SLOT_HEADER_SIZE, STATE_CLAIMED, STATE_HOLE, STATE_PAD, STATE_PUBLISHED,
+    payload_size_max, slot_size, SlotHeader, SLOT_HEADER_SIZE, STATE_CLAIMED, STATE_HOLE, STATE_PAD, STATE_PUBLISHED, THREADS_MAX,
 };
 use super::memory::RingMemory;
 use super::sync::full_fence;
+use super::waiters::Waiters;
 use super::{ClaimError, RingError};
 use crate::io::{Doorbell, SharedSlice};
 use std::sync::Arc;
 
-/// The producer of a ring.
-///
-/// Claims are allocated in ring order but may be published or aborted in any order. Each slot's header records whether it is
-/// still open, and the tail stops at the oldest open claim.
-///
-/// Used by a single thread. The producer is finished once it calls `end`, or when its thread dies and the supervisor
-/// declares it dead.
+/// The state that the producers share under the ring's lock.
+pub(super) struct Claims {
+    /// Bytes claimed after the tail.
+    open_size: u64,
+    waiters: Waiters,
+}
+
+impl Claims {
+    pub fn new() -> Self {
+        Self { open_size: 0, waiters: Waiters::new() }
+    }
+
+    /// The position of the next claim.
+    pub fn end(&self, memory: &RingMemory) -> u64 {
+        memory.header().tail() + self.open_size
+    }
+
+    /// The padding before a new slot: the rest of the data area if the slot would cross its end, otherwise 0.
+    fn pad_before(&self, memory: &RingMemory, size: u64) -> u64 {
+        Some(memory.size_to_end(self.end(memory))).filter(|rest| size > *rest).unwrap_or(0)
+    }
+
+    /// The head at which the producer may claim a slot of this size.
+    fn needed_head(&self, memory: &RingMemory, producer: usize, size: u64) -> u64 {
+        let needed = self.waiters.reserved_before(producer) + self.pad_before(memory, size) + size;
+        (self.end(memory) + needed).saturating_sub(memory.capacity())
+    }
+
+    /// Tells the consumer which head the first blocked producer needs. Returns true if that is news to it.
+    fn announce_wait(&self, memory: &RingMemory) -> bool {
+        let first = self.waiters.first_blocked();
+        let wanted_head = first.map_or(0, |(producer, size)| self.needed_head(memory, producer, size).max(1));
+        let before = memory.header().wanted_head();
+        memory.header().wait_for_head(wanted_head, full_fence);
+        first.is_some() && wanted_head != before
+    }
+
+    /// Called by the consumer once it has reached the wanted head. Calls `wake` for each producer whose claim now fits.
+    pub fn wake_producers(&mut self, memory: &RingMemory, wake: impl Fn(usize)) {
+        if self.waiters.is_empty() {
+            // A producer in TypeScript is the ring's only one, and does not queue.
+            return wake(0);
+        }
+        while let Some((producer, size)) = self.waiters.first_blocked() {
+            if self.needed_head(memory, producer, size) > memory.header().head() {
+                break;
+            }
+            self.waiters.on_woken(producer);
+            wake(producer);
+        }
+        self.announce_wait(memory);
+    }
+
+    fn allocate(&mut self, memory: &RingMemory, payload_size: usize, state: u32) -> u64 {
+        let position = self.end(memory);
+        let header = SlotHeader { size: payload_size as u32, state, target: 0, flags: 0, request_id: 0, reserved: 0 };
+        memory.write_slot_header(position, header);
+        self.open_size += slot_size(payload_size) as u64;
+        position
+    }
+}
+
+/// One thread's handle for writing to a ring.
+#[derive(Clone)]
 pub struct RingWriter {
     memory: RingMemory,
-    /// Position of the next claim. The bytes from the tail to here are claimed.
-    claimed: u64,
-    /// The tail as last stored: the end of what the consumer can see.
-    tail: u64,
-    /// The head as last loaded. The actual head may be higher.
-    head: u64,
-    /// The head at which the smallest blocked claim fits, as last stored. 0 if no claim is waiting.
-    wanted_head: u64,
+    /// The thread's number. Its fast path and its JavaScript each have a writer with this number.
+    producer: usize,
     consumer: Option<Arc<Doorbell>>,
 }
 
@@ -62,17 +125,22 @@ impl Claim {
 
 impl RingWriter {
     /// # Safety
-    /// The requirements of `RingMemory::attach` apply. The ring must have no other producer while this one exists.
+    /// The requirements of `RingMemory::attach` and `new` apply.
     pub unsafe fn attach(memory: *mut u8, size: usize) -> Result<Self, RingError> {
         // SAFETY: guaranteed by the caller.
         unsafe { RingMemory::attach(memory, size).map(|memory| Self::new(memory)) }
     }
 
     /// # Safety
-    /// The ring must have no other producer while this one exists.
+    /// TypeScript's own `RingWriter`, which takes no lock, must not write to the ring while this one exists.
     pub unsafe fn new(memory: RingMemory) -> Self {
-        let (tail, head) = (memory.header().tail(), memory.header().head());
-        Self { memory, claimed: tail, tail, head, wanted_head: 0, consumer: None }
+        Self { memory, producer: 0, consumer: None }
+    }
+
+    #[must_use]
+    pub fn for_producer(self, producer: usize) -> Self {
+        assert!(producer < THREADS_MAX, "a ring has at most {THREADS_MAX} producers");
+        Self { producer, ..self }
     }
 
     /// Sets the doorbell to ring when the consumer is asleep and has work to do.
@@ -82,103 +150,73 @@ impl RingWriter {
         self
     }
 
-    /// Takes over from another writer on the same thread by reloading the ring's positions. Two writers may alternate as
-    /// long as each publishes or aborts all its claims before the other continues. Returns false if the other writer has
-    /// priority, because it is waiting for space or has not retried since space was freed.
-    pub fn resume(&mut self) -> bool {
-        if self.claimed > self.tail {
-            return true;
-        }
-        self.tail = self.header().tail();
-        self.claimed = self.tail;
-        self.head = self.header().head();
-        self.header().wanted_head() == 0
-    }
-
-    /// Whether a writer is waiting for free space.
-    #[must_use]
-    pub fn has_waiter(&self) -> bool {
-        self.header().wanted_head() != 0
-    }
-
+    /// Claims a slot. After `WouldBlock`, the producer keeps a reservation until it has used that or calls `stop_waiting`.
     pub fn claim(&mut self, payload_size: usize) -> Result<Claim, ClaimError> {
-        if payload_size > payload_size_max(self.memory.capacity() as usize) {
+        let (mut claims, size) = (self.header().claims(), slot_size(payload_size) as u64);
+        let was_waiting = claims.waiters.contains(self.producer);
+        let mut result = self.claim_locked(&mut claims, payload_size);
+        if matches!(result, Err(ClaimError::WouldBlock)) {
+            claims.waiters.on_blocked(self.producer, size, self.memory.capacity() / THREADS_MAX as u64);
+            self.on_waiters_changed(&claims);
+            // The consumer may have freed space before it could see the wait.
+            result = self.claim_locked(&mut claims, payload_size);
+            if result.is_ok() && !was_waiting {
+                claims.waiters.remove(self.producer);
+            }
+        } else if !was_waiting {
+            return result;
+        }
+        if result.is_ok() {
+            claims.waiters.on_claimed(self.producer, size);
+        }
+        self.on_waiters_changed(&claims);
+        result
+    }
+
+    /// Like `claim`, but never waits, and leaves the space to another writer of this thread that does.
+    pub fn try_claim(&mut self, payload_size: usize) -> Option<Claim> {
+        let mut claims = self.header().claims();
+        (!claims.waiters.contains(self.producer)).then(|| self.claim_locked(&mut claims, payload_size).ok()).flatten()
+    }
+
+    fn claim_locked(&self, claims: &mut Claims, payload_size: usize) -> Result<Claim, ClaimError> {
+        let (memory, size) = (&self.memory, slot_size(payload_size) as u64);
+        if payload_size > payload_size_max(memory.capacity() as usize) {
             return Err(ClaimError::TooLarge);
         }
         if self.header().is_closed() {
             return Err(ClaimError::Closed);
         }
-        let size = slot_size(payload_size) as u64;
-        let pad = self.pad_before(size);
-        self.ensure_space(pad + size)?;
-        if pad > 0 {
-            self.allocate_slot(pad as usize - SLOT_HEADER_SIZE, STATE_PAD);
-        }
-        let position = self.allocate_slot(payload_size, STATE_CLAIMED);
-        Ok(Claim { position, payload: self.memory.slice_at(position + SLOT_HEADER_SIZE as u64, payload_size) })
-    }
-
-    /// The padding needed before a slot of `size` bytes: the rest of the data area if the slot would cross its end, otherwise 0.
-    fn pad_before(&self, size: u64) -> u64 {
-        let rest = self.memory.size_to_end(self.claimed);
-        if size > rest {
-            rest
-        } else {
-            0
-        }
-    }
-
-    fn ensure_space(&mut self, size: u64) -> Result<(), ClaimError> {
-        let wanted_head = (self.claimed + size).saturating_sub(self.memory.capacity());
-        if self.head < wanted_head || self.wanted_head != 0 {
-            self.head = self.header().head();
-            self.clear_satisfied_wait();
-        }
-        if self.head < wanted_head {
-            self.register_wait(wanted_head);
-        }
-        if self.head < wanted_head {
-            self.ring_if(self.header().is_consumer_asleep());
+        if self.header().head() < claims.needed_head(memory, self.producer, size) {
             return Err(ClaimError::WouldBlock);
         }
-        self.clear_satisfied_wait();
-        Ok(())
-    }
-
-    /// Registers a wait for free space, keeping the smallest wanted head. Blocked callers retry after every wake-up, which
-    /// registers a larger wait again.
-    fn register_wait(&mut self, wanted_head: u64) {
-        if self.wanted_head == 0 || wanted_head < self.wanted_head {
-            self.wanted_head = wanted_head;
+        let pad = claims.pad_before(memory, size);
+        if pad > 0 {
+            claims.allocate(memory, pad as usize - SLOT_HEADER_SIZE, STATE_PAD);
         }
-        self.head = self.header().wait_for_head(self.wanted_head, full_fence);
+        let position = claims.allocate(memory, payload_size, STATE_CLAIMED);
+        Ok(Claim { position, payload: memory.slice_at(position + SLOT_HEADER_SIZE as u64, payload_size) })
     }
 
-    /// Clears the wait once its space is free. A smaller claim that fits in the meantime does not cancel it.
-    fn clear_satisfied_wait(&mut self) {
-        if self.wanted_head <= self.head {
-            self.stop_waiting();
-        }
+    /// Whether a writer of this thread is waiting for space.
+    #[must_use]
+    pub fn is_waiting(&self) -> bool {
+        self.header().wanted_head() != 0 && self.header().claims().waiters.contains(self.producer)
     }
 
-    /// Cancels the wait registered by blocked claims.
     pub fn stop_waiting(&mut self) {
-        if self.wanted_head != 0 {
-            self.wanted_head = 0;
-            self.header().stop_waiting();
-        }
+        let mut claims = self.header().claims();
+        claims.waiters.remove(self.producer);
+        self.on_waiters_changed(&claims);
     }
 
-    fn allocate_slot(&mut self, payload_size: usize, state: u32) -> u64 {
-        let position = self.claimed;
-        let header = SlotHeader { size: payload_size as u32, state, target: 0, flags: 0, request_id: 0, reserved: 0 };
-        self.memory.write_slot_header(position, header);
-        self.claimed += slot_size(payload_size) as u64;
-        position
+    /// Only the consumer can free space and wake the next producer.
+    fn on_waiters_changed(&self, claims: &Claims) {
+        self.ring_if(claims.announce_wait(&self.memory) && self.header().is_consumer_asleep());
     }
 
     /// Publishes the claim. The consumer sees it once all older claims are published or aborted. Returns true if the
-    /// consumer is asleep. In that case this writer rings the doorbell if it has one, and otherwise the caller must wake the
+    /// tail has moved and the consumer is asleep. In that case this writer rings the doorbell if it has one, and otherwise the caller must wake the
     /// consumer.
     pub fn publish(&mut self, claim: Claim, target: u32, flags: u32, request_id: u64) -> bool {
         let size = claim.payload.size() as u32;
@@ -192,27 +230,19 @@ impl RingWriter {
     }
 
     fn finish_claim(&mut self, claim: &Claim, header: SlotHeader) -> bool {
+        let mut claims = self.header().claims();
         self.memory.write_slot_header(claim.position, header);
-        let tail = self.end_of_finished_claims();
-        if self.tail == tail {
-            return false;
+        let (before, end) = (self.header().tail(), claims.end(&self.memory));
+        let mut tail = before;
+        while let Some(slot) = (tail < end).then(|| self.memory.read_slot_header(tail)).filter(|slot| slot.state != STATE_CLAIMED)
+        {
+            tail += slot_size(slot.size as usize) as u64;
         }
-        self.tail = tail;
-        let is_consumer_asleep = self.header().publish(tail, full_fence);
+        claims.open_size = end - tail;
+        let is_consumer_asleep = tail > before && self.header().publish(tail, full_fence);
+        drop(claims);
         self.ring_if(is_consumer_asleep);
         is_consumer_asleep
-    }
-
-    fn end_of_finished_claims(&self) -> u64 {
-        let mut end = self.tail;
-        while end < self.claimed {
-            let slot = self.memory.read_slot_header(end);
-            if slot.state == STATE_CLAIMED {
-                break;
-            }
-            end += slot_size(slot.size as usize) as u64;
-        }
-        end
     }
 
     fn ring_if(&self, is_consumer_asleep: bool) {

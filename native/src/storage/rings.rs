@@ -97,17 +97,18 @@ impl ShardRing {
     /// with the partition and end position of each released slot.
     pub fn reclaim(&mut self, mut dropped: impl FnMut(u32, u64)) {
         self.skip_unpinned();
-        let kept = self.reader.read_position().saturating_sub(self.reader.capacity() / 2);
+        // Moving the floor reads the lease of every thread, so it moves in steps.
+        let step = self.reader.capacity() / 2048;
+        let kept = self.reader.read_position().saturating_sub(self.reader.capacity() / 2) / step * step;
+        self.release_below(self.unpinned.min(kept), &mut dropped);
         // A blocked producer takes priority over the cached tail, because a claim and its padding may need more than half
         // the ring.
-        let floor = if self.reader.wanted_head().is_some() { self.unpinned } else { self.unpinned.min(kept) };
-        if floor <= self.reader.floor() {
-            // A released lease may have freed space below the current floor.
-            if self.reader.head() < self.reader.floor() {
-                self.reader.advance_floor(self.reader.floor());
-            }
-            return;
+        if self.reader.wanted_head().is_some() {
+            self.release_below(self.unpinned, &mut dropped);
         }
+    }
+
+    fn release_below(&mut self, floor: u64, dropped: &mut impl FnMut(u32, u64)) {
         // Release whole slots only: the floor stops at the first slot that is kept.
         let mut floor_at = self.reader.floor();
         while let Some(slot) = self.pinned.front() {
@@ -123,7 +124,7 @@ impl ShardRing {
             floor_at = floor;
         }
         assert!(floor_at <= self.unpinned, "the floor must not pass a pinned slot");
-        if floor_at > self.reader.floor() {
+        if floor_at > self.reader.floor() || self.reader.needs_reclaim() {
             self.reader.advance_floor(floor_at);
         }
     }
@@ -152,7 +153,7 @@ impl Rings {
     /// Copies a batch to the follower ring. Returns `None` if it does not fit, and consumers then read it from its segment.
     pub fn copy_for_consumers(&mut self, partition: u32, offsets: Range<Offset>, batch: &SharedSlice) -> Option<HotBatch> {
         let (index, writer) = self.follower_ring.as_mut()?;
-        let claim = writer.claim(batch.size()).inspect_err(|_| writer.stop_waiting()).ok()?;
+        let claim = writer.try_claim(batch.size())?;
         claim.write(batch.bytes());
         writer.publish(claim, partition, 0, 0);
         let ring = &mut self.rings[*index as usize];

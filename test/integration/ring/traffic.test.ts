@@ -94,9 +94,9 @@ function fromRust(first: bigint): Direction {
   const reader = new RingReader(memory, noDoorbell);
   return {
     put(requestId, payload) {
-      const error = writer.put(targetOf(requestId), flagsOf(requestId), BigInt(requestId), payload);
+      const error = writer.put(targetOf(requestId), flagsOf(requestId), requestId, payload);
       expect(error === 'too-large').toBe(payload.length > capacity / 4);
-      return error === null;
+      return typeof error === 'boolean';
     },
     hole: (payloadSize) => writer.leaveHole(payloadSize),
     take() {
@@ -151,6 +151,6 @@ it('both writers reject claims after either reader closes', () => {
   new NativeRingReader(ringBytes(memories[1])).close();
   for (const memory of memories) {
     expect(new RingWriter(memory, noDoorbell).claim(1)).toBe(claimError.closed);
-    expect(new NativeRingWriter(ringBytes(memory)).put(0, 0, 0n, new Uint8Array(1))).toBe('closed');
+    expect(new NativeRingWriter(ringBytes(memory)).put(0, 0, 0, new Uint8Array(1))).toBe('closed');
   }
 });

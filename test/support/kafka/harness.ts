@@ -44,7 +44,6 @@ import { topicDefaultsOf } from '../../../ts/model/config/topic-defaults.js';
 import type { ShareHost } from '../../../ts/model/groups/share-records.js';
 import type { ClusterWatch, SystemClock } from '../../../ts/model/ports.js';
 import { noServices } from '../../../ts/model/services.js';
-import { copierOf } from '../../../ts/native/copy.js';
 import { watchDoorbell } from '../../../ts/native/wakeup.js';
 import { MemoryBudget } from '../../../ts/rpc/ring/memory-budget.js';
 import { FakeGroupCluster } from '../fake-group-cluster.js';
@@ -104,7 +103,6 @@ export class KafkaHarness implements Peer {
     const gateway = thread?.gateways[0];
     if (thread === undefined || gateway === undefined || doorbell === undefined) throw new Error('no thread');
     const duty = new TickLoop(clock, () => undefined);
-    const copy = copierOf(() => undefined);
     const bell = watchDoorbell(doorbell, () => duty.wake());
     const fatal = (reason: string) => {
       throw new Error(reason);
@@ -124,7 +122,6 @@ export class KafkaHarness implements Peer {
       clock,
       loop: duty,
       doorbell: doorbell.id,
-      copy,
       largeSizeMax: 8 << 20,
       largeReadSizeMax: 8 << 20,
       hold: () => undefined,

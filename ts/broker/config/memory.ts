@@ -1,13 +1,12 @@
-import { totalmem } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
 
-// How `--memory` is divided. The process needs about 90 MiB on top of it for Node, the thread heaps and the program itself.
+// How `--memory` is divided. The process needs about 90 MiB on top of it for Node and the program, and 30 MiB for each further thread.
 // test/e2e/node/memory.long.test.ts checks this by flooding a node.
 //
 // ```
 // 3/32   received data not yet written to a ring, including large batches
 // 3/32   output that sockets have not yet accepted
-// 1/4    rings, over all gateway-shard pairs; per pair, 3/4 for batches and the rest for replies and requests
+// 1/4    rings: one for each shard's batches, and two small ones for the requests and replies of each gateway-shard pair
 // 1/16   batches too large for a ring, on their way from files to sockets
 // 1/16   Kafka fetch data, from the read until the socket accepts it
 // 1/16   receive pool for Kafka frames, and the same again for oversize frames
@@ -64,17 +63,23 @@ export interface MemoryPlan {
 const MiB = 1 << 20;
 
 const batchRing = { min: 2 * MiB, max: 64 * MiB };
-const replyRing = { min: MiB, max: 16 * MiB };
+const replyRing = { min: 64 << 10, max: 16 * MiB };
 const replication = { min: MiB, max: 64 * MiB };
-const requestRing = 256 << 10;
+const requestRing = { min: 64 << 10, max: 256 << 10 };
+
+/** The memory of one data thread: the least that works, the least that it gets by default, and the most that it gets by default. */
+export const threadMemory = { min: 32 * MiB, defaultMin: 64 * MiB, defaultMax: 256 * MiB };
 
 export function planMemory(memory: number, gatewaysCount: number, shardsCount: number): MemoryPlan {
-  const pairShare = memory / 4 / (gatewaysCount * shardsCount);
+  const shardShare = memory / 4 / shardsCount;
+  const replyRingCapacity = capacity(shardShare / 4 / gatewaysCount, replyRing);
+  const requestRingCapacity = capacity(replyRingCapacity / 4, requestRing);
+  const pairsSize = gatewaysCount * (replyRingCapacity + requestRingCapacity);
   return {
-    batchRingCapacity: capacity((pairShare * 3) / 4, batchRing),
+    batchRingCapacity: capacity(Math.max(0, shardShare - pairsSize), batchRing),
     followerRingCapacity: batchRing.min,
-    replyRingCapacity: capacity(pairShare / 4, replyRing),
-    requestRingCapacity: requestRing,
+    replyRingCapacity,
+    requestRingCapacity,
     receiveSizeMax: Math.floor((memory * 3) / 32 / gatewaysCount),
     sendSizeMax: Math.floor((memory * 3) / 32 / gatewaysCount),
     readSizeMax: Math.floor(memory / 16 / gatewaysCount),
@@ -91,30 +96,16 @@ export function planMemory(memory: number, gatewaysCount: number, shardsCount: n
   };
 }
 
-/** Minimum total size of the rings between one gateway and one shard. */
-const pairSizeMin = batchRing.min + replyRing.min + requestRing;
-
-/**
- * Returns the largest number of data threads whose rings fit in the rings' share of memory. Every pair of threads has its
- * own rings.
- */
-export function threadsMax(memory: number): number {
-  return Math.floor(Math.sqrt(memory / 4 / pairSizeMin));
-}
-
-/** Returns the minimum memory for this number of threads. */
-export function memoryMin(threadsCount: number): number {
-  return threadsCount ** 2 * pairSizeMin * 4;
-}
-
 function capacity(share: number, { min, max }: { readonly min: number; readonly max: number }): number {
   const powerOfTwo = 2 ** Math.floor(Math.log2(share));
   return Math.min(Math.max(powerOfTwo, min), max);
 }
 
-/** One eighth of the machine's memory, but no less than a small node needs and no more than the rings can use. */
-export function defaultMemory(): number {
-  return Math.min(Math.max(totalmem() / 8, 256 * MiB), 2048 * MiB);
+/** An eighth of the available memory, or up to a quarter if the threads need it. The page cache makes better use of the rest. */
+export function defaultMemory(availableSize: number, threadsCount: number): number {
+  const needed = Math.min(Math.max(256 * MiB, threadsCount * threadMemory.defaultMin), availableSize / 4);
+  const usable = Math.max(2048 * MiB, threadsCount * threadMemory.defaultMax);
+  return Math.max(Math.min(availableSize / 8, usable), needed, threadMemory.defaultMin);
 }
 
 /**

@@ -26,7 +26,6 @@ import type { ServiceCall, ServiceCaller, ServiceName } from '../../model/servic
 import type { HandoverCall, HandoverResult } from '../../model/shard-moves.js';
 import type { CleaningPlan } from '../../native/cleaning.js';
 import { openConnectionLimiter } from '../../native/connection-limiter.js';
-import { copierOf } from '../../native/copy.js';
 import { pinToCore } from '../../native/process.js';
 import { openDoorbell, watchDoorbell } from '../../native/wakeup.js';
 import type { AcceptedConnection } from '../../rpc/peer/hello.js';
@@ -106,7 +105,7 @@ export class DataThread {
     if (start.core !== undefined) this.#pinToCore(start.core);
     const common = {
       metricsBuffers: wiring.metricsBuffers,
-      copy: copierOf(() => copies.add()),
+      onCopy: () => copies.add(),
       loop: this.#loop,
       doorbell: wiring.doorbell,
       connectionLimiter: openConnectionLimiter(start.connectionLimiterId),

@@ -1,15 +1,16 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { Clock } from '@millrace/common/clock';
 import { encodeMarker, type TransactionMarker } from '@millrace/protocol/records/marker';
-import type { CopyInto } from '../../model/ports.js';
 import { crc32c } from '../../native/codec.js';
 import { selectByKey } from '../../native/key-index.js';
+import { NativeRingWriter } from '../../native/ring.js';
 import { openDoorbell } from '../../native/wakeup.js';
 import { Lease } from '../../rpc/ring/lease.js';
+import type { BatchRing } from '../../rpc/ring/link/appends.js';
 import { GatewayEnd } from '../../rpc/ring/link/gateway-end.js';
 import { HotMemory } from '../../rpc/ring/link/hot-memory.js';
 import { type GatewayPort, LargeBatches, type LinkPort, type ShardLinkPort } from '../../rpc/ring/link/large-batches.js';
-import { RingViews, ringWords } from '../../rpc/ring/memory.js';
+import { RingViews, ringBytes, ringWords } from '../../rpc/ring/memory.js';
 import { MemoryBudget } from '../../rpc/ring/memory-budget.js';
 import { RingReader } from '../../rpc/ring/reader.js';
 import type { Doorbell } from '../../rpc/ring/wakeup.js';
@@ -49,7 +50,8 @@ export interface GatewayLinkOptions {
   readonly largeSizeMax: number;
   /** Maximum bytes in flight from all shards in read results too large for a ring. */
   readonly largeReadSizeMax: number;
-  readonly copy: CopyInto;
+  /** Called for each native call that copies a batch. */
+  readonly onCopy?: () => void;
   /** Pauses or resumes fast path appends to a shard. While they are paused, native code leaves them to TypeScript. */
   readonly hold: (shard: number, isHeld: boolean) => void;
   /** Called before a file lease is returned at the shard's request. All sending from that file must stop. */
@@ -73,15 +75,23 @@ function gatewayEnd(
   const { loop, largeSizeMax } = options;
   const doorbellOf = (id: number): Doorbell => (id === options.doorbell ? loop.ownDoorbell : openDoorbell(id));
   const bell = doorbellOf(doorbell);
+  const writer = new NativeRingWriter(ringBytes(memory.batches), wiring.gateway, openDoorbell(doorbell));
+  const batchRing: BatchRing = {
+    put: (handle, flags, requestId, batch, prefix) => {
+      options.onCopy?.();
+      const result = writer.put(handle, flags, requestId, batch, prefix);
+      if (result === true) bell.ring();
+      return typeof result === 'string' ? result : undefined;
+    },
+    stopWaiting: () => writer.stopWaiting(),
+  };
   const rings = {
-    // The native fast path also writes to this ring.
-    batches: new RingWriter(memory.batches, bell, true),
+    batches: batchRing,
     requests: new RingWriter(memory.requests, bell),
     requestWords: ringWords(memory.requests),
     replies: new RingReader(memory.replies, bell),
     replyWords: ringWords(memory.replies),
     replyCapacity: memory.replies.capacity,
-    copy: options.copy,
     selectByKey,
     encodeMarker: (marker: TransactionMarker) => encodeMarker(marker, marker.decidedMs ?? options.clock.wallMs(), crc32c),
   };

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import { brokerSettings } from '../../model/config/broker-config.js';
 import { layout } from '../../rpc/ring/layout.js';
-import { memoryMin, planMemory, threadsMax } from '../config/memory.js';
-import { defaultShardsCount } from './thread-plan.js';
+import { planMemory } from '../config/memory.js';
+import { memoryOf, shardsOf } from './thread-plan.js';
 
 const GiB = 2 ** 30;
 
@@ -10,17 +10,22 @@ it('the maximum number of shards equals the number of leases per ring', () => {
   expect(brokerSettings.shards.max).toBe(layout.leasesMax);
 });
 
-it('limits the default thread count so that the rings fit in a quarter of the memory', () => {
-  expect(defaultShardsCount(2, 2 * GiB)).toBe(1);
-  expect(defaultShardsCount(8, 2 * GiB)).toBe(7);
-  expect(defaultShardsCount(64, 2 * GiB)).toBe(12);
-  expect(defaultShardsCount(64, 64 * 2 ** 20)).toBe(2);
-  expect(defaultShardsCount(64, 64 * GiB)).toBe(32);
-  for (const memory of [64 * 2 ** 20, GiB, 2 * GiB, 64 * GiB]) {
-    const threads = threadsMax(memory);
-    const { batchRingCapacity, replyRingCapacity, requestRingCapacity } = planMemory(memory, threads, threads);
-    expect(threads ** 2 * (batchRingCapacity + replyRingCapacity + requestRingCapacity)).toBeLessThanOrEqual(memory / 4 + 1);
-    expect(memoryMin(threads)).toBeLessThanOrEqual(memory);
-    expect(memoryMin(threads + 1)).toBeGreaterThan(memory);
+it.each([
+  [1, 0.25, 1, 1 / 16],
+  [2, 24, 1, 2],
+  [8, 512, 7, 2],
+  [32, 8, 31, 31 / 16],
+  [32, 4, 16, 1],
+  [32, 128, 31, 7.75],
+  [192, 1024, 64, 16],
+])('%d cores and %d GiB get %d shards and %d GiB', (coresCount, hostGiB, shards, memoryGiB) => {
+  const [config, host] = [{ data: 'data', shards: undefined, memory: undefined }, { coresCount, memorySize: hostGiB * GiB }];
+  expect([shardsOf(config, host), memoryOf(config, host) / GiB]).toEqual([shards, memoryGiB]);
+});
+
+it.each([32, 50, 128, 1000])('with %d MiB for each of up to 48 threads, the rings take at most a quarter', (mebibytes) => {
+  for (let threads = 1, each = mebibytes << 20; threads <= 48; threads++) {
+    const { batchRingCapacity, replyRingCapacity, requestRingCapacity } = planMemory(threads * each, threads, threads);
+    expect(batchRingCapacity + threads * (replyRingCapacity + requestRingCapacity)).toBeLessThanOrEqual(each / 4);
   }
 });

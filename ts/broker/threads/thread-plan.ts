@@ -1,8 +1,8 @@
-import { availableParallelism } from 'node:os';
 import type { BrokerConfig } from '../../model/config/broker-config.js';
 import { dataDirectories } from '../../model/drives.js';
+import { availableResources } from '../../native/resources.js';
 import { layout } from '../../rpc/ring/layout.js';
-import { defaultMemory, memoryMin, threadsMax } from '../config/memory.js';
+import { defaultMemory, threadMemory } from '../config/memory.js';
 
 /** The numbers of the gateways and shards that one thread hosts. */
 export interface ThreadPlan {
@@ -19,30 +19,27 @@ export function planThreads(shardsCount: number): readonly ThreadPlan[] {
   return Array.from({ length: shardsCount }, (_, number) => ({ gateways: [number], shards: [number] }));
 }
 
-/**
- * Leaves one core for the cluster thread and kernel workers. The count is also limited by the memory for the rings between
- * threads, and by the number of reader leases per ring.
- */
-export function defaultShardsCount(coresCount: number, memory: number): number {
-  return Math.max(1, Math.min(coresCount - 1, threadsMax(memory), layout.leasesMax));
+type Sizes = Pick<BrokerConfig, 'data' | 'shards' | 'memory'>;
+
+const available = availableResources();
+
+/** Leaves one core for the cluster thread and kernel workers. Each drive needs a shard of its own. */
+function shardsFor({ shards, data }: Sizes, coresCount: number, memory: number): number {
+  const fitting = Math.min(coresCount - 1, Math.floor(memory / threadMemory.defaultMin), layout.leasesMax);
+  return Math.max(shards ?? fitting, dataDirectories(data).length);
 }
 
-export function memoryOf(config: BrokerConfig): number {
-  return config.memory ?? defaultMemory();
+export function memoryOf(config: Sizes, { coresCount, memorySize } = available): number {
+  return config.memory ?? defaultMemory(memorySize, shardsFor(config, coresCount, Infinity));
 }
 
-/** Each drive needs a shard of its own. */
-export function shardsOf(config: BrokerConfig): number {
-  return Math.max(
-    config.shards ?? defaultShardsCount(availableParallelism(), memoryOf(config)),
-    dataDirectories(config.data).length,
-  );
+export function shardsOf(config: Sizes, resources = available): number {
+  return shardsFor(config, resources.coresCount, memoryOf(config, resources));
 }
 
-/** Returns an error message if the rings for the configured shards do not fit in memory. One shard always fits. */
-export function insufficientMemoryError(config: BrokerConfig): string | undefined {
+export function insufficientMemoryError(config: Sizes): string | undefined {
   const shards = shardsOf(config);
-  if (shards <= Math.max(1, threadsMax(memoryOf(config)))) return undefined;
-  const needed = Math.ceil(memoryMin(shards) / 2 ** 20);
-  return `${shards} shards need at least --memory ${needed}MiB for their rings; raise --memory or lower --shards`;
+  const needed = shards * threadMemory.min;
+  if (needed <= memoryOf(config)) return undefined;
+  return `${shards} shards need at least --memory ${needed / 2 ** 20}MiB for their rings; raise --memory or lower --shards`;
 }

@@ -19,6 +19,7 @@ import type { ThreadPlan } from './thread-plan.js';
 export interface LinkMemory {
   readonly gateway: number;
   readonly shard: number;
+  /** The shard's ring, which all its links share. */
   readonly batches: RingMemory;
   readonly requests: RingMemory;
   readonly replies: RingMemory;
@@ -48,6 +49,7 @@ export interface ShardWiring {
   readonly groupsMetricsBuffer: MetricsBuffer;
   readonly transactionsMetricsBuffer: MetricsBuffer;
   readonly replicationSizeMax: number;
+  readonly batchRing: RingMemory;
   /** Holds the newest batches of the partitions that the shard follows, for their consumers. */
   readonly followerRing: RingMemory;
   /** Indexed by gateway. */
@@ -59,7 +61,7 @@ export interface GatewayWiring {
   readonly metricsBuffer: MetricsBuffer;
   /** Indexed by shard. */
   readonly links: readonly LinkEndWiring[];
-  /** The batch rings that a shard's read results may point into, indexed by shard: one for each gateway, and then its follower ring. */
+  /** The rings that a shard's read results may point into, indexed by shard: its batch ring and its follower ring. */
   readonly hotRings: readonly (readonly RingMemory[])[];
 }
 
@@ -91,10 +93,11 @@ export function wire(plan: readonly ThreadPlan[], memory: MemoryPlan, serviceBuf
   };
   const gateways = plan.flatMap((thread) => thread.gateways).sort((one, other) => one - other);
   const shards = plan.flatMap((thread) => thread.shards).sort((one, other) => one - other);
-  const links = gateways.map((gateway) => shards.map((shard) => createLink(gateway, shard, gateways.length, memory)));
-  const followerRings = shards.map(() =>
-    allocateRing(initialiseRing, { capacity: memory.followerRingCapacity, leaseCount: gateways.length }),
+  // Every gateway reads directly from every shard's rings, so each needs a lease.
+  const hotRings = shards.map(
+    () => [ring(memory.batchRingCapacity, gateways.length), ring(memory.followerRingCapacity, gateways.length)] as const,
   );
+  const links = gateways.map((gateway) => hotRings.map(([batches], shard) => createLink(gateway, shard, batches, memory)));
   const shardBuffers = shards.map((shard) => createMetricsBuffer(shardMetrics, { shard: String(shard) }));
   const groupsBuffers = shards.map((shard) => createMetricsBuffer(coordinatorMetrics, { shard: String(shard) }));
   const transactionsBuffers = shards.map((shard) => createMetricsBuffer(transactionMetrics, { shard: String(shard) }));
@@ -124,7 +127,8 @@ export function wire(plan: readonly ThreadPlan[], memory: MemoryPlan, serviceBuf
       groupsMetricsBuffer: groupsBuffers[shard] ?? createMetricsBuffer(coordinatorMetrics),
       transactionsMetricsBuffer: transactionsBuffers[shard] ?? createMetricsBuffer(transactionMetrics),
       replicationSizeMax: memory.replicationSizeMax,
-      followerRing: followerRings[shard] as RingMemory,
+      batchRing: hotRings[shard]?.[0] as RingMemory,
+      followerRing: hotRings[shard]?.[1] as RingMemory,
       links: links.flatMap((row) => {
         const link = row[shard];
         return link === undefined ? [] : [{ ...link.shardEnd, doorbell: doorbellOf('gateways', link.memory.gateway) }];
@@ -134,19 +138,19 @@ export function wire(plan: readonly ThreadPlan[], memory: MemoryPlan, serviceBuf
       gateway,
       metricsBuffer: gatewayBuffers[gateway] ?? createMetricsBuffer(gatewayMetricDefinitions),
       links: (links[gateway] ?? []).map((link) => ({ ...link.gatewayEnd, doorbell: doorbellOf('shards', link.memory.shard) })),
-      hotRings: followerRings.map((last, shard) => [...links.flatMap((row) => row[shard]?.memory.batches ?? []), last]),
+      hotRings,
     })),
   }));
   return { threads, machineMetricsBuffer, cleanerMetricsBuffer, repairMetricsBuffer, doorbells };
 }
 
-function createLink(gateway: number, shard: number, gatewaysCount: number, memory: MemoryPlan) {
-  const ring = (capacity: number, leaseCount: number) => allocateRing(initialiseRing, { capacity, leaseCount });
+const ring = (capacity: number, leaseCount: number) => allocateRing(initialiseRing, { capacity, leaseCount });
+
+function createLink(gateway: number, shard: number, batches: RingMemory, memory: MemoryPlan) {
   const link: LinkMemory = {
     gateway,
     shard,
-    // Every gateway reads directly from every shard's rings, so each needs a lease.
-    batches: ring(memory.batchRingCapacity, gatewaysCount),
+    batches,
     requests: ring(memory.requestRingCapacity, 0),
     replies: ring(memory.replyRingCapacity, 0),
     responsesSizeMax: memory.responsesSizeMax,

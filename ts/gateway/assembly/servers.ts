@@ -75,7 +75,7 @@ export function createSubscriptions({ settings, ports, metrics, deadlines, parti
   });
 }
 
-export function createProxyServer(context: ServerContext, sharePartitions: SharePartitions): ProxyServer {
+export function createProxyServer(context: ServerContext): ProxyServer {
   const { settings, operations, onException } = context;
   const { routing, tails } = context.partitions;
   return new ProxyServer(settings, {
@@ -86,7 +86,7 @@ export function createProxyServer(context: ServerContext, sharePartitions: Share
     coordinators: operations.transactions.coordinators,
     groupRouting: operations.groupRouting,
     groupOffsets: operations.groupOffsets,
-    sharePartitions,
+    shares: operations.localShares,
     tails,
   });
 }

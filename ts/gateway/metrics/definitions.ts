@@ -327,6 +327,11 @@ export const gatewayMetricDefinitions = {
   ),
   keySetFailures: counter('gateway_jwks_load_failures', 'none', "Failed attempts to load the identity provider's keys."),
   kafkaRequests: counter('gateway_kafka_requests', 'none', 'Requests received from Kafka clients.'),
+  threadMessages: counter(
+    'gateway_thread_messages',
+    'none',
+    'Batches, results and notifications that the fast path has sent to other data threads.',
+  ),
   kafkaFastPathRequests: counter(
     'gateway_kafka_fast_path_requests',
     'none',

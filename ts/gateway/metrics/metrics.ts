@@ -203,6 +203,7 @@ export class GatewayMetrics implements ConnectionCounts {
     this.#requests[requestIndex.get('produce') ?? 0]?.add(Math.max(0, messages - messagesCounter.value));
     raiseTo(messagesCounter, messages);
     this.#received.add(increaseOf('messagesSize'));
+    this.#writer.counter('threadMessages').add(increaseOf('threadMessages'));
     this.#lastFastPath = counters;
     const counter = this.#writer.counter('kafkaFastPathRequests');
     this.#writer.counter('kafkaRequests').add(Math.max(0, requests - counter.value));

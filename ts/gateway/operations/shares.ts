@@ -15,7 +15,6 @@ import type { TopicRoute } from '../../model/ports.js';
 import { type Leaders, remoteShard } from '../partitions/leaders.js';
 import { callRemote } from '../partitions/remote-calls.js';
 import type { RoutedPartition } from '../partitions/routing.js';
-import type { ShardCalls } from '../partitions/shard-calls.js';
 import type { Deadlines } from '../requests/deadlines.js';
 import { leaderCallsMax, mapBounded } from '../requests/map-bounded.js';
 import { inRequest } from '../requests/queue.js';
@@ -136,14 +135,18 @@ export class Shares {
   }
 
   #hostsOf(...[partitions, onFailure]: Parameters<ShareFetchPorts['hostsOf']>): readonly HostedPartitions[] {
-    const byShard = new Map<ShardCalls, { readonly host: ShareHost; readonly partitions: SharedPartition[] }>();
+    const byShard = new Map<string, { readonly host: ShareHost; readonly partitions: SharedPartition[] }>();
     for (const partition of partitions) {
       const topic = this.#topicOf(partition);
       const found = topic === undefined ? failed(unknownTopicId) : this.#find(topic, partition.partition);
-      const hosted = found.ok ? byShard.get(found.value.calls) : undefined;
-      if (!found.ok) onFailure(partition, found.error);
-      else if (hosted !== undefined) hosted.partitions.push(partition);
-      else byShard.set(found.value.calls, { host: this.#hostOf(found.value), partitions: [partition] });
+      if (!found.ok) {
+        onFailure(partition, found.error);
+        continue;
+      }
+      const { route, leaderShard = route.shard } = found.value;
+      const key = `${route.leader}/${leaderShard}`;
+      if (!byShard.has(key)) byShard.set(key, { host: this.hostOf(found.value), partitions: [] });
+      byShard.get(key)?.partitions.push(partition);
     }
     return [...byShard.values()];
   }
@@ -151,7 +154,7 @@ export class Shares {
   #send(call: Extract<ShareCall, { operation: 'acknowledge' | 'keepAlive' | 'release' }>, done: Done): void {
     const { partition } = call.request;
     const topic = this.#topicOf(call.request);
-    const attempt = (routed: RoutedPartition, onResult: Done) => this.#hostOf(routed).send(call, onResult);
+    const attempt = (routed: RoutedPartition, onResult: Done) => this.hostOf(routed).send(call, onResult);
     if (topic === undefined) done(failed(unknownTopicId));
     else if (this.#fetchPorts.followsLeaders) this.#ports.leaders.withLeader({ topic: topic.name, partition }, attempt, done);
     else {
@@ -170,7 +173,7 @@ export class Shares {
     return (this.#fetchPorts.followsLeaders ? leaders : leaders.routing).findInTopic(topic, partition);
   }
 
-  #hostOf(routed: RoutedPartition): ShareHost {
+  hostOf(routed: RoutedPartition): ShareHost {
     const { shard } = routed.route;
     if (shard !== remoteShard) return this.#ports.hosts[shard] as ShareHost;
     return { send: (call, done) => callRemote(routed, { method: 'share', call }, done) };

@@ -9,6 +9,8 @@ export interface RoutedPartition {
   readonly topic: TopicRoute;
   readonly route: PartitionRoute;
   readonly calls: ShardCalls;
+  /** The partition's shard on another node. Several of those may share `calls`. */
+  readonly leaderShard?: number;
 }
 
 const unknownTopic: Failure = { error: 'unknown-topic' };

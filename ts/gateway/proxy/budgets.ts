@@ -8,15 +8,28 @@ import { readSizeMax, type Window } from './protocol.js';
 
 export type ProxySettings = Pick<GatewaySettings, 'waitingSizeMax' | 'waitingCallsMax' | 'unsentSizeMax' | 'limits'>;
 
-/** The number of data threads on other nodes. Each has one gateway and one shard. */
-function remoteThreadsCount({ nodes, nodeId }: ClusterView): number {
-  const count = nodes.reduce((sum, node) => sum + (node.nodeId === nodeId ? 0 : node.shardsCount), 0);
-  return Math.max(1, count);
+/** The most threads of another node that one gateway dials. Dialling them all would take sockets quadratic in the threads. */
+const dialedMax = 4;
+
+/**
+ * The thread through which a gateway reaches a shard of another node. That node's shards form ranges, and each gateway uses one
+ * thread of each range. A drive's shards are consecutive too, so a slow drive fills the windows of few connections.
+ */
+export function servingThread(gateway: number, shard: number, shardsCount: number): number {
+  const range = Math.floor((shard * dialedMax) / shardsCount);
+  const startOf = (index: number) => Math.ceil((index * shardsCount) / dialedMax);
+  return startOf(range) + (gateway % (startOf(range + 1) - startOf(range)));
 }
 
-/** What one gateway of another node may have in flight on this thread's shard. */
+function sumOverOtherNodes({ nodes, nodeId }: ClusterView, countOf: (shardsCount: number) => number): number {
+  return nodes.reduce((sum, node) => sum + (node.nodeId === nodeId ? 0 : countOf(node.shardsCount)), 0) || 1;
+}
+
+/** What one gateway of another node may have in flight on this thread. */
 export function windowOf({ waitingSizeMax, waitingCallsMax, unsentSizeMax, limits }: ProxySettings, view: ClusterView): Window {
-  const shareOf = (total: number) => Math.floor(total / 2 / remoteThreadsCount(view));
+  const rangeSize = Math.floor((view.nodes.find(({ nodeId }) => nodeId === view.nodeId)?.shardsCount ?? 0) / dialedMax) || 1;
+  const servedCount = sumOverOtherNodes(view, (count) => Math.ceil(count / rangeSize));
+  const shareOf = (total: number) => Math.floor(total / 2 / servedCount);
   return {
     callsMax: Math.max(16, shareOf(waitingCallsMax)),
     appendSizeMax: shareOf(waitingSizeMax),
@@ -25,8 +38,8 @@ export function windowOf({ waitingSizeMax, waitingCallsMax, unsentSizeMax, limit
   };
 }
 
-/** What may queue for the window of one remote shard. All of them together get as much as two local shards. */
+/** What may queue for the window of one connection. All of them together get as much as two local shards. */
 export function queueLimitsOf({ waitingSizeMax, waitingCallsMax }: ProxySettings, view: ClusterView): CallLimits {
-  const share = Math.min(1, 2 / remoteThreadsCount(view));
+  const share = Math.min(1, 2 / sumOverOtherNodes(view, (count) => Math.min(count, dialedMax)));
   return { sizeMax: Math.floor(waitingSizeMax * share), countMax: Math.max(1024, Math.floor(waitingCallsMax * share)) };
 }

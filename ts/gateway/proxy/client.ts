@@ -2,10 +2,11 @@ import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
 import type { ClusterNode } from '../../model/cluster.js';
+import { hasFeature } from '../../model/metadata-features.js';
 import type { PartitionRoute, TopicRoute } from '../../model/ports.js';
 import { type RemoteRouting, remoteShard } from '../partitions/leaders.js';
 import type { RoutedPartition } from '../partitions/routing.js';
-import { type ProxySettings, queueLimitsOf } from './budgets.js';
+import { type ProxySettings, queueLimitsOf, servingThread } from './budgets.js';
 import { LeaderConnection, type LeaderConnectionPorts } from './leader-connection.js';
 import type { LeaderLink } from './leader-link.js';
 
@@ -17,11 +18,12 @@ export interface ProxyClientPorts extends LeaderConnectionPorts {
 /** A partition in one leader epoch, which has been used through this gateway. */
 interface RemotePartition {
   readonly connection: LeaderConnection;
+  readonly shard: number;
   /** Its handle is this gateway's own, and is never reused. */
   readonly route: PartitionRoute;
 }
 
-/** Routes the partitions that other nodes lead to one `LeaderConnection` per remote shard. Runs on a gateway thread. */
+/** Routes the partitions that other nodes lead to a few `LeaderConnection`s per node. Runs on a gateway thread. */
 export class ProxyClient implements RemoteRouting {
   readonly #settings: ProxySettings;
   readonly #ports: ProxyClientPorts;
@@ -39,7 +41,8 @@ export class ProxyClient implements RemoteRouting {
   find(topic: TopicRoute, route: PartitionRoute): Result<RoutedPartition, Failure> {
     if (this.#isClosed) return failed({ error: 'shutting-down' });
     const remote = this.#partitions.get(topic.topicId)?.get(route.partition) ?? this.#add(route);
-    if (remote?.connection.ensureConnected() === true) return ok({ topic, route: remote.route, calls: remote.connection.calls });
+    if (remote?.connection.ensureConnected() === true)
+      return ok({ topic, route: remote.route, calls: remote.connection.calls, leaderShard: remote.shard });
     return failed({
       error: 'leader-not-available',
       message: `node ${route.leader}, the leader of the partition, is not reachable`,
@@ -88,14 +91,17 @@ export class ProxyClient implements RemoteRouting {
     const node = this.#runningNode(leader);
     if (node === undefined) return undefined;
     const moved = shards?.[leader] ?? node.shardsCount;
+    const shard = moved < node.shardsCount ? moved : this.#ports.shardOf(topicId, partition, node.shardsCount);
+    const servesAnyShard = hasFeature(this.#ports.cluster.view, 'forwarding through any data thread');
     const connection = this.#connectionTo(
       node,
-      moved < node.shardsCount ? moved : this.#ports.shardOf(topicId, partition, node.shardsCount),
+      servesAnyShard ? servingThread(this.#ports.gateway, shard, node.shardsCount) : shard,
     );
     const handle = ++this.#lastHandle;
     connection.port.addTarget(handle, { topicId, partition, leaderEpoch });
     const remote = {
       connection,
+      shard,
       route: { topicId, partition, shard: remoteShard, handle, leader, leaderEpoch, replicas, isr, elr },
     };
     this.#partitions.set(topicId, (this.#partitions.get(topicId) ?? new Map()).set(partition, remote));

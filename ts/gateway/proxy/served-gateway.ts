@@ -19,7 +19,7 @@ export interface ServedGatewayPorts extends ChannelPorts, LeaderPorts {
   readonly coordinators: TransactionRouting;
   readonly groupRouting: GroupRouting;
   readonly groupOffsets: GroupOffsets;
-  readonly sharePartitions: ShareHost;
+  readonly shares: { hostOf(routed: RoutedPartition): ShareHost };
   readonly tails: Tails;
   onException(fields: Readonly<Record<string, unknown>>, error: unknown): void;
   onStarted(connection: ServedGateway): void;
@@ -133,7 +133,7 @@ export class ServedGateway {
     else if (call.method === 'writeMarker') writeMarker(routed, call.marker, respond);
     else if (call.method === 'coordinate')
       this.#ports.coordinators.send(call.call, call.call.operation === 'list' ? respondIfSendable : respond);
-    else if (call.method === 'share') this.#share(call, call.call);
+    else if (call.method === 'share') this.#share(call, call.call, routed);
     else if (call.method === 'openTransactions') listOpenHere(this.#ports.routing, respond);
     else if (call.method === 'groupOperation' || call.method === 'listGroups')
       this.#ports.groupRouting.serve(call, respondIfSendable);
@@ -173,13 +173,13 @@ export class ServedGateway {
   }
 
   /** Records that were acquired must be sent, so the check for unread data comes first. */
-  #share(call: Call, shareCall: ShareCall): void {
+  #share(call: Call, shareCall: ShareCall, routed: RoutedPartition): void {
     const acquires = shareCall.operation === 'acquire';
     if (acquires && this.#channel.unsentSize > 2 * this.#window.readSizeMax) {
       this.#respond(call, 0, failed(unread));
       return;
     }
-    this.#ports.sharePartitions.send(shareCall, (result) => {
+    this.#ports.shares.hostOf(routed).send(shareCall, (result) => {
       if (!acquires || !result.ok) return this.#respond(call, 0, result);
       const { header, batches } = splitFetched(result.value as readonly FetchedShare[]);
       this.#respond(call, 0, { ok: true, value: header }, batches);

@@ -135,8 +135,8 @@ export const brokerSettings = {
     value: 'N',
     min: 1,
     // A ring has lease words for at most this many readers (ring/layout.ts).
-    max: 32,
-    help: 'Number of shards: threads that store partitions and serve clients. It is raised to the number of drives. Defaults to the number of cores minus one, limited by --memory: at most 4 with 256MiB and 12 with 2GiB.',
+    max: 64,
+    help: 'Number of shards: threads that store partitions and serve clients. It is raised to the number of drives. Defaults to the cores of the host or cgroup minus one, and at most one for each 64MiB of --memory.',
   },
   cores: {
     kind: 'cores',
@@ -146,7 +146,7 @@ export const brokerSettings = {
     kind: 'size',
     value: 'SIZE',
     min: 64 * 2 ** 20,
-    help: 'Total memory for buffers and caches. The process itself needs about 90 MiB more. Defaults to one eighth of the machine memory, between 256MiB and 2GiB.',
+    help: 'Total memory for buffers and caches. The process itself needs about 60 MiB more, and 30 MiB for each shard. Defaults to an eighth of the memory of the host or cgroup, or a quarter if the shards need it, and at most 2GiB or 256MiB for each shard.',
   },
   'latest-values-memory': {
     kind: 'size',

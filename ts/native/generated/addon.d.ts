@@ -8,7 +8,7 @@ export interface Addon {
   /** `memory` must start at the ring's first byte. */
   attachRingReader(memory: SharedMemory, producer?: BindingDoorbell | undefined | null): BindingRingReader | string
   /** `memory` must start at the ring's first byte. */
-  attachRingWriter(memory: SharedMemory, consumer?: BindingDoorbell | undefined | null): BindingRingWriter | string
+  attachRingWriter(memory: SharedMemory, producer: number, consumer?: BindingDoorbell | undefined | null): BindingRingWriter | string
   /** Takes over the session that `detach` gave this id. */
   attachTlsSession(id: number): BindingTlsSession
   /** Makes the plan's pass stop after its current batch, or not start. Any thread may call this. */
@@ -674,8 +674,12 @@ export interface BindingRingReader {
 
 /** The producer of a ring. The caller keeps the ring's memory alive. */
 export interface BindingRingWriter {
-  /** Claims a slot, copies the payload and publishes it. Returns the reason if the claim fails. */
-  put(target: number, flags: number, requestId: bigint, payload: Uint8Array): 'would-block' | 'too-large' | 'closed' | null
+  /**
+   * Publishes a slot with the payload, after `prefix` as a little-endian u64. Returns whether the caller must wake the consumer, or
+   * the reason why the claim has failed.
+   */
+  put(target: number, flags: number, requestId: number, payload: Uint8Array, prefix?: number | undefined | null): boolean | 'would-block' | 'too-large' | 'closed'
+  stopWaiting(): void
   /** Claims a slot and aborts it, leaving a hole. Returns false if the claim fails. */
   leaveHole(size: number): boolean
   end(): void
@@ -776,7 +780,7 @@ export interface BindingStore {
   setBeingReplaced(partition: number, isBeingReplaced: boolean): void
   takeRepairNotices(): RepairNotices
   /** Attaches a ring and returns the number by which reads refer to its memory. `memory` must start at the ring's first byte. */
-  attachRing(memory: SharedMemory, producer?: BindingDoorbell | undefined | null): number | Failure
+  attachRing(memory: SharedMemory, producers: ReadonlyArray<BindingDoorbell>): number | Failure
   /** Like `attach_ring`, for the ring that the store writes itself. */
   attachFollowerRing(memory: SharedMemory): number | Failure
   /** Returns true if the rings are empty and the thread may sleep. Producers will then ring its doorbell. */
@@ -1190,6 +1194,7 @@ export type FailureCode =
 export interface FastPathCounters {
   readonly requests: number
   readonly copiedSize: number
+  readonly threadMessages: number
   /** Number and total size of the WebSocket messages served. */
   readonly messages: number
   readonly messagesSize: number

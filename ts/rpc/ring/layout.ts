@@ -16,8 +16,9 @@
 //   384   floor             8    consumer       readers      no new lease can be taken below it
 //   512   read position     8    consumer       inspection   everything below it has been read
 //   640   producer dead     4    supervisor     consumer     1: the producer's thread exited without `ended`
-//  2048   lease[0..32]      8    reader N       consumer     oldest position in use, or NONE; one per 64 bytes
-//  4096   data              capacity
+//   768   claims                 native producers, under a lock that also covers their other words
+//  4096   lease[0..64]      8    reader N       consumer     oldest position in use, or NONE; one per 64 bytes
+//  8192   data              capacity
 // ```
 //
 // JavaScript's Atomics are sequentially consistent. Each handshake of native/src/ring/header.rs (store own word, fence, load
@@ -29,16 +30,16 @@
 export const layout = {
   magic: 7453010373510981997n,
   leaseNone: 18446744073709551615n,
-  format: 1,
+  format: 2,
   stateClaimed: 0,
   statePublished: 1,
   stateHole: 2,
   statePad: 3,
-  headerSize: 4096,
+  headerSize: 8192,
   capacityMin: 65536,
   capacityMax: 1073741824,
   alignmentSlack: 4096,
-  leasesMax: 32,
+  leasesMax: 64,
   leaseStride: 64,
   slotHeaderSize: 32,
   slotAlignment: 32,
@@ -60,7 +61,7 @@ export const layout = {
   wordFloor: 384,
   wordReadPosition: 512,
   wordProducerDead: 640,
-  wordLeases: 2048,
+  wordLeases: 4096,
 } as const;
 
 /** Ring bytes occupied by a slot with a payload of this size. */

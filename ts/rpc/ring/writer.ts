@@ -13,7 +13,7 @@ export const claimError = {
 } as const;
 
 /**
- * The producer side of a ring. Mirrors native/src/ring/writer.rs.
+ * The only producer of a ring. Several threads can share a ring only through native/src/ring/writer.rs.
  *
  * A claim is just the byte offset of its payload in `data`, so claiming allocates nothing. Claims are taken in ring order
  * and may be published or aborted in any order. The slot headers record which are still open.
@@ -25,7 +25,6 @@ export class RingWriter {
   readonly data: Uint8Array;
   readonly #views: RingViews;
   readonly #consumer: Doorbell;
-  readonly #isSharedWithNative: boolean;
   readonly #capacity: number;
   /** The end of the slots visible to the consumer, as last stored. */
   #tail: bigint;
@@ -38,15 +37,10 @@ export class RingWriter {
   /** The head at which the smallest blocked claim would fit, as last stored. 0 if none is blocked. */
   #wantedHead = 0n;
 
-  /**
-   * `isSharedWithNative` means that this thread's native code also writes to the ring, between calls from JavaScript. Each
-   * writer must publish or abort all its claims before the other runs.
-   */
-  constructor(memory: RingMemory, consumer: Doorbell, isSharedWithNative = false) {
+  constructor(memory: RingMemory, consumer: Doorbell) {
     this.#views = new RingViews(memory);
     this.data = this.#views.data;
     this.#consumer = consumer;
-    this.#isSharedWithNative = isSharedWithNative;
     this.#capacity = memory.capacity;
     this.#tail = Atomics.load(this.#views.positions, word.tail);
     this.#tailOffset = Number(this.#tail % BigInt(memory.capacity));
@@ -60,21 +54,11 @@ export class RingWriter {
   claim(payloadSize: number, reserved = 0): number {
     if (payloadSize > this.#capacity / 4) return claimError.tooLarge;
     if (Atomics.load(this.#views.flags, word.closed) !== 0) return claimError.closed;
-    if (this.#isSharedWithNative && this.#open === 0) this.#resume();
     const size = slotSize(payloadSize);
     const pad = this.#padBefore(size);
     if (!this.#ensureSpace(pad + size + reserved)) return claimError.wouldBlock;
     if (pad > 0) this.#take(pad - layout.slotHeaderSize, layout.statePad);
     return this.#take(payloadSize, layout.stateClaimed);
-  }
-
-  /** Catches up with the tail that the native writer left. */
-  #resume(): void {
-    const tail = Atomics.load(this.#views.positions, word.tail);
-    if (tail === this.#tail) return;
-    this.#tail = tail;
-    this.#tailOffset = Number(tail % BigInt(this.#capacity));
-    this.#refresh();
   }
 
   /**

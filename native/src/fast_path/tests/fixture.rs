@@ -82,16 +82,14 @@ impl Fixture {
         let shards = harnesses.map(|mut harness| {
             let mut instance = harness.open().expect("a fresh directory opens");
             let mailbox = Arc::new(Mailbox::new().expect("an eventfd can be created"));
-            let writers = [(); N].map(|()| {
-                let (writer, mut reader) = OwnedRing::new(ring_size, N).expect("the ring capacity is valid").split();
-                assert!(reader.before_sleep(), "the reader always counts as asleep");
-                instance.store.attach_ring(reader);
-                writer
-            });
+            let (writer, mut reader) = OwnedRing::new(ring_size, N).expect("the ring capacity is valid").split();
+            assert!(reader.before_sleep(), "the reader always counts as asleep");
+            instance.store.attach_ring(reader);
+            let writers: [_; N] = std::array::from_fn(|thread| writer.clone().for_producer(thread));
             let (writer, reader) = OwnedRing::new(ring_size, N).expect("the ring capacity is valid").split();
             instance.store.attach_follower_ring(writer, reader);
             for (thread, writer) in writers.into_iter().enumerate() {
-                let leases = (0..N as u32 + 2).map(|ring| instance.store.ring(ring).lease_holder(thread)).collect();
+                let leases = (0..3).map(|ring| instance.store.ring(ring).lease_holder(thread)).collect();
                 links[thread].push(Link::new(writer, Arc::clone(&mailbox), leases));
             }
             (harness, instance, mailbox)

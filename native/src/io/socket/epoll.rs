@@ -143,7 +143,7 @@ impl Sockets for EpollSockets {
         // SAFETY: EPOLL_CTL_DEL does not read the event.
         let left =
             self.retry_on_eintr(|| unsafe { libc::epoll_ctl(epoll, libc::EPOLL_CTL_DEL, socket.0, nothing) as libc::ssize_t });
-        left.expect("the socket is watched");
+        assert!(matches!(left, Ok(_) | Err(IoError(libc::ENOENT))), "could not stop watching a socket: {left:?}");
         // SAFETY: the caller got the id from us and does not use it again.
         Some(unsafe { OwnedFd::from_raw_fd(socket.0) })
     }

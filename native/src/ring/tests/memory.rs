@@ -1,6 +1,6 @@
 use super::CAPACITY;
 use crate::io::AlignedBuffer;
-use crate::ring::layout::{allocation_size, HEADER_SIZE, LEASES_MAX};
+use crate::ring::layout::{allocation_size, HEADER_SIZE, THREADS_MAX};
 use crate::ring::{OwnedRing, RingError, RingMemory};
 
 fn initialise(memory: &mut [u8], capacity: usize, leases: usize) -> Result<(), RingError> {
@@ -46,8 +46,8 @@ fn initialise_rejects_invalid_parameters() {
     assert_eq!(initialise(buffer.bytes_mut(), CAPACITY + 4096, 0), Err(RingError::BadCapacity));
     assert_eq!(initialise(buffer.bytes_mut(), 0, 0), Err(RingError::BadCapacity));
     assert_eq!(initialise(buffer.bytes_mut(), CAPACITY * 2, 0), Err(RingError::TooSmall));
-    assert_eq!(initialise(buffer.bytes_mut(), CAPACITY, LEASES_MAX + 1), Err(RingError::BadLease));
+    assert_eq!(initialise(buffer.bytes_mut(), CAPACITY, THREADS_MAX + 1), Err(RingError::BadLease));
     assert_eq!(initialise(&mut buffer.bytes_mut()[1..], CAPACITY, 0), Err(RingError::Misaligned));
     assert_eq!(OwnedRing::new(CAPACITY - 1, 0).err(), Some(RingError::BadCapacity));
-    assert_eq!(OwnedRing::new(CAPACITY, LEASES_MAX + 1).err(), Some(RingError::BadLease));
+    assert_eq!(OwnedRing::new(CAPACITY, THREADS_MAX + 1).err(), Some(RingError::BadLease));
 }

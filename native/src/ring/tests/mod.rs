@@ -1,6 +1,7 @@
 mod leases;
 mod memory;
 mod model;
+mod producers;
 mod single_thread;
 mod threads;
 

@@ -226,21 +226,20 @@ fn smaller_claim_does_not_cancel_the_wait_of_a_larger_one() {
 }
 
 #[test]
-fn second_writer_cannot_resume_until_the_waiting_writer_has_claimed() {
+fn second_writer_of_a_thread_cannot_claim_until_the_first_stops_waiting() {
     let (mut writer, mut reader) = ring();
-    // SAFETY: the two writers alternate on one thread.
-    let mut other = unsafe { RingWriter::new(writer.memory().clone()) };
+    let mut other = writer.clone();
     for request_id in 0..4 {
         put(&mut writer, payload_for(CAPACITY / 4), request_id);
     }
     assert_eq!(writer.claim(payload_for(1024)).unwrap_err(), ClaimError::WouldBlock);
-    assert!(!other.resume());
+    assert!(other.try_claim(0).is_none());
     take(&mut reader);
     free_all(&mut reader);
-    assert!(!other.resume(), "space is free, but the first writer has not retried yet");
+    assert!(other.try_claim(0).is_none(), "space is free, but the first writer has not retried yet");
     put(&mut writer, payload_for(1024), 4);
-    assert!(other.resume());
-    put(&mut other, payload_for(1024), 5);
+    writer.stop_waiting();
+    assert!(other.try_claim(0).is_some());
 }
 
 #[test]

@@ -234,6 +234,7 @@ impl Store {
 
     /// Drains all rings, so that a following append cannot overtake batches that are already in them.
     pub fn read_all_rings(&mut self) {
+        self.rings.iter().for_each(|(_, ring)| ring.reader.await_open_claims());
         while self.with_appends(AppendPath::read_rings) {}
     }
 

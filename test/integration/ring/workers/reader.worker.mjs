@@ -3,7 +3,7 @@ import { parentPort, workerData } from 'node:worker_threads';
 import { check, consumerBell, Lease, memory, ringBytes } from './shared.mjs';
 
 const slotHeader = 32n;
-const headerPage = 4096;
+const headerPage = 8192;
 const lease = new Lease(memory, 0, consumerBell);
 const bytes = ringBytes(memory);
 const never = new Int32Array(new SharedArrayBuffer(4));

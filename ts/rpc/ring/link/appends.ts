@@ -2,18 +2,27 @@ import { assert } from '@millrace/common/assert';
 import { failed, ok, type Result } from '@millrace/common/result';
 import type { Failure } from '@millrace/protocol/errors';
 import { offset as offsetOf } from '@millrace/protocol/offset';
-import type { Acks, Appended, AppendSubmitStatus, CopyInto } from '../../../model/ports.js';
-import { claimError, type RingWriter } from '../writer.js';
+import type { Acks, Appended, AppendSubmitStatus } from '../../../model/ports.js';
 import type { LargeBatches } from './large-batches.js';
 import { acksLeaderFlag, appendedFlag, appendedWords, importFlag, wordSize } from './layout.js';
 import type { ReplySlot } from './read-reply.js';
 
 type Done = (result: Result<Appended, Failure>) => void;
 
+/** A thread's writer of the ring that a shard shares among all threads. See native/src/ring/writer.rs. */
+export interface BatchRing {
+  put(
+    handle: number,
+    flags: number,
+    requestId: number,
+    batch: Uint8Array,
+    prefix?: number,
+  ): 'would-block' | 'too-large' | 'closed' | undefined;
+  stopWaiting(): void;
+}
+
 export interface BatchChannels {
-  readonly ring: RingWriter;
-  /** Copies a batch into the ring. */
-  readonly copy: CopyInto;
+  readonly ring: BatchRing;
   /** Carries batches that are too large for any ring. */
   readonly large: LargeBatches;
 }
@@ -31,6 +40,7 @@ export class Appends {
   readonly #counts = new Map<number, number>();
   /** Completed appends whose replies still occupy the reply ring. They count against the limit until the ring is freed. */
   #deliveredCount = 0;
+  #isWaitingForRing = false;
 
   constructor(channels: BatchChannels, countMax: number, nextRequestId: () => number) {
     this.#channels = channels;
@@ -40,34 +50,35 @@ export class Appends {
 
   /** `originFlags` marks a batch that no client may write. Such a batch must fit in the ring. */
   append(handle: number, batch: Uint8Array, done: Done, acks: Acks, originFlags = 0): AppendSubmitStatus {
-    const { ring, copy } = this.#channels;
-    const obstacle = this.#obstacleFor(handle);
-    if (obstacle !== undefined) return obstacle;
-    const claim = ring.claim(batch.length);
-    if (claim === claimError.tooLarge) return this.#appendLarge(handle, batch, done, acks);
-    if (claim < 0) return claim === claimError.closed ? 'closed' : 'full';
-    copy(ring.data, claim, batch);
-    ring.publish(claim, handle, originFlags | (acks === 'leader' ? acksLeaderFlag : 0), this.#expect(handle, done));
-    return 'accepted';
+    return this.#submit(handle, batch, done, acks, originFlags | (acks === 'leader' ? acksLeaderFlag : 0));
   }
 
   /** All the batches share one slot and one acknowledgement. */
   import(handle: number, batches: Uint8Array, done: Done, expectedEnd: number): AppendSubmitStatus {
-    const { ring, copy } = this.#channels;
-    const obstacle = this.#obstacleFor(handle);
-    if (obstacle !== undefined) return obstacle;
-    const claim = ring.claim(wordSize + batches.length);
-    if (claim === claimError.tooLarge) return this.#appendLarge(handle, batches, done, 'all', expectedEnd);
-    if (claim < 0) return claim === claimError.closed ? 'closed' : 'full';
-    new DataView(ring.data.buffer, ring.data.byteOffset).setBigUint64(claim, BigInt(expectedEnd), true);
-    copy(ring.data, claim + wordSize, batches);
-    ring.publish(claim, handle, importFlag, this.#expect(handle, done));
+    return this.#submit(handle, batches, done, 'all', importFlag, expectedEnd);
+  }
+
+  #submit(handle: number, batch: Uint8Array, done: Done, acks: Acks, flags: number, expectedEnd?: number): AppendSubmitStatus {
+    if (this.#channels.large.isInFlight(handle)) return 'blocked';
+    if (this.#waiting.size + this.#deliveredCount >= this.#countMax) return 'full';
+    const requestId = this.#nextRequestId();
+    const error = this.#channels.ring.put(handle, flags, requestId, batch, expectedEnd);
+    if (error === 'too-large') return this.#appendLarge(handle, batch, done, acks, expectedEnd);
+    if (error === 'closed') return error;
+    if (error === 'would-block') {
+      this.#isWaitingForRing = true;
+      return 'full';
+    }
+    this.#expect(handle, done, requestId);
     return 'accepted';
   }
 
-  #obstacleFor(handle: number): 'blocked' | 'full' | undefined {
-    if (this.#channels.large.isInFlight(handle)) return 'blocked';
-    return this.#waiting.size + this.#deliveredCount >= this.#countMax ? 'full' : undefined;
+  /** Lets the blocked callers retry. If none is blocked again, the ring's space that was reserved for them goes to other threads. */
+  retryBlocked(retry: () => void): void {
+    const wasWaiting = this.#isWaitingForRing;
+    this.#isWaitingForRing = false;
+    retry();
+    if (wasWaiting && !this.#isWaitingForRing) this.#channels.ring.stopWaiting();
   }
 
   /** An oversize batch goes by message port, where it could overtake earlier batches, so it waits for those. */
@@ -78,8 +89,7 @@ export class Appends {
     return 'unordered';
   }
 
-  #expect(handle: number, done: Done): number {
-    const requestId = this.#nextRequestId();
+  #expect(handle: number, done: Done, requestId = this.#nextRequestId()): number {
     this.#waiting.set(requestId, (result) => {
       this.#countDown(handle);
       this.#channels.large.completed(handle);

@@ -8,7 +8,6 @@ import type {
   AppendContext,
   Appended,
   AppendSubmitStatus,
-  CopyInto,
   FoundOffset,
   HeldRange,
   HeldRead,
@@ -28,7 +27,7 @@ import type { MemoryBudget } from '../memory-budget.js';
 import type { RingReader } from '../reader.js';
 import type { Sleeper } from '../wakeup.js';
 import { claimError, type RingWriter } from '../writer.js';
-import { Appends } from './appends.js';
+import { Appends, type BatchRing } from './appends.js';
 import { FileRegionChunk } from './file-region.js';
 import type { HotMemory, Slice } from './hot-memory.js';
 import type { LargeBatches, LargeRead } from './large-batches.js';
@@ -36,6 +35,7 @@ import {
   bytesMax,
   descriptionFlag,
   descriptionWords,
+  inRingSizeMax,
   isolationWord,
   linkLimits,
   linkRequestId,
@@ -81,14 +81,12 @@ interface Pending {
 }
 
 export interface GatewayRings {
-  readonly batches: RingWriter;
+  readonly batches: BatchRing;
   readonly requests: RingWriter;
   readonly requestWords: Float64Array;
   readonly replies: RingReader;
   readonly replyWords: Float64Array;
   readonly replyCapacity: number;
-  /** Copies a batch into its ring. */
-  readonly copy: CopyInto;
   readonly encodeMarker: (marker: TransactionMarker) => Uint8Array;
   readonly selectByKey: (indexId: number, query: KeyQuery, done: (read: KeyRead) => void) => void;
 }
@@ -138,11 +136,10 @@ export class GatewayEnd implements ShardPort, Sleeper {
     this.#largeReads = large.reads;
     this.#onRecall = large.onRecall;
     this.#limits = linkLimits(rings.replyCapacity);
-    const channels = { ring: rings.batches, copy: rings.copy, large: large.batches };
+    const channels = { ring: rings.batches, large: large.batches };
     this.#appends = new Appends(channels, this.#limits.appendsMax, () => this.#nextRequestId());
     large.batches.onRead((read) => this.#deliverLargeRead(read));
     this.transactions = new TransactionCalls({
-      replySizeMax: bytesMax(rings.replyCapacity),
       request: ({ kind, handle, words, replySize, decode }, done) => {
         const reply = ({ word, size }: ReplySlot, all: Float64Array) => done(decode(all.subarray(word, word + size / wordSize)));
         return this.#request(kind, handle, words, { done, reply, size: replySize });
@@ -314,12 +311,11 @@ export class GatewayEnd implements ShardPort, Sleeper {
   }
 
   producers(handle: number, done: Done<readonly KnownProducer[]>): SubmitStatus {
-    const size = Math.min(producersMax * producerWords * wordSize, bytesMax(this.#rings.replyCapacity));
+    const size = producersMax * producerWords * wordSize;
     const reply = (slot: ReplySlot, words: Float64Array) => {
       done(ok(decodeProducers(words.subarray(slot.word, slot.word + slot.size / wordSize))));
     };
-    const countMax = Math.floor(size / (producerWords * wordSize));
-    return this.#request(requestKind.producers, handle, [countMax], { done, reply, size });
+    return this.#request(requestKind.producers, handle, [producersMax], { done, reply, size });
   }
 
   watch(handle: number, tail: (tail: Tail) => void, done: Done<PartitionOffsets>): SubmitStatus {
@@ -354,6 +350,7 @@ export class GatewayEnd implements ShardPort, Sleeper {
     wait: { done: Done<T>; reply: Pending['reply']; size: number },
   ): SubmitStatus {
     if (this.#isClosed) return 'closed';
+    wait.size = Math.min(wait.size, inRingSizeMax(this.#rings.replyCapacity));
     if (!this.#hasCapacity(wait.size)) return 'full';
     const requestId = this.#nextRequestId();
     const status = this.#put(kind, handle, requestId, words);
@@ -445,10 +442,9 @@ export class GatewayEnd implements ShardPort, Sleeper {
     return JSON.parse(new TextDecoder().decode(this.#rings.replies.data.slice(offset, offset + size))) as Failure;
   }
 
-  #deliverLargeRead({ requestId, words, bytes, memory, aborted }: LargeRead): void {
-    const kind = bytes === undefined ? replyKind.slices : replyKind.bytes;
+  #deliverLargeRead({ kind, requestId, words, bytes, memory, aborted }: LargeRead): void {
     const slices = decodeSlices(kind, 0, words);
-    const slot = { handle: 0, kind, requestId, offset: 0, word: 0, size: 0, slices, bytes, memory, aborted };
+    const slot = { handle: 0, kind, requestId, offset: 0, word: 0, size: words.byteLength, slices, bytes, memory, aborted };
     this.#hot.lease(slices);
     this.#take(requestId).reply(slot, words);
     this.#hot.release();
@@ -466,11 +462,15 @@ export class GatewayEnd implements ShardPort, Sleeper {
   }
 
   #wakeWaiting(): void {
+    this.#appends.retryBlocked(this.#runWaiting);
+  }
+
+  readonly #runWaiting = () => {
     if (this.#waiting.length === 0) return;
     const waiting = this.#waiting;
     this.#waiting = [];
     for (const callback of waiting) callback();
-  }
+  };
 
   beforeSleep(): boolean {
     return this.#rings.replies.beforeSleep();
@@ -483,7 +483,6 @@ export class GatewayEnd implements ShardPort, Sleeper {
   /** Accepts no new requests. Those in flight still complete. */
   close(): void {
     this.#isClosed = true;
-    this.#rings.batches.end();
     this.#rings.requests.end();
     this.#wakeWaiting();
   }

@@ -19,12 +19,13 @@ export interface LargeAppend {
   readonly expectedEnd?: number | undefined;
 }
 
-/** A read result sent by message port, because it is too large for the reply ring or lists aborted transactions. */
+/** A reply sent by message port, because it is too large for the reply ring or lists aborted transactions. */
 export interface LargeRead {
+  readonly kind: number;
   readonly requestId: number;
   /** The header words, laid out as in a ring reply. */
   readonly words: Float64Array;
-  /** Absent if the words describe slices in ring memory. */
+  /** Present in a reply of the kind `bytes`. */
   readonly bytes?: Uint8Array;
   readonly aborted?: readonly AbortedTransaction[] | undefined;
   /** The index of the pooled reply buffer that holds the bytes. Absent for a dedicated buffer. */

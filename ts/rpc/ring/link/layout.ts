@@ -3,9 +3,9 @@
 //
 // ```
 //   slot      target     flags   request id                  payload
-//   request   handle     kind    sequence * 64 + gateway     words
+//   request   handle     kind    sequence * 65 + gateway     words
 //   reply     handle     kind    the request's; 0 for tail   words, then bytes
-//   batch     handle     acks    sequence * 64 + gateway     the batch; read by native code, which echoes the request id
+//   batch     handle     acks    sequence * 65 + gateway     the batch; read by native code, which echoes the request id
 // ```
 //
 // Words are 64-bit floats, which represent every offset exactly. A payload starts at a multiple of 32 bytes.
@@ -132,7 +132,7 @@ export const openTransactionsMax = 1000;
  * A request id modulo this value is the sending gateway, so a shard needs no lookup table. The last value stands for the
  * shard itself.
  */
-const gatewaysMax = 64;
+const gatewaysMax = ringLayout.leasesMax + 1;
 const shardItself = gatewaysMax - 1;
 
 /** The request id of a batch or a request. Both share one sequence, because a failure carries only the id. */
@@ -170,7 +170,12 @@ export function linkLimits(replyCapacity: number) {
   } as const;
 }
 
+/** A reply with more data than this goes by message port. The rings of a node with many threads are small. */
+export function inRingSizeMax(replyCapacity: number): number {
+  return replyCapacity / 16;
+}
+
 /** Maximum size of an ordinary read. A larger batch needs a `largeRead`. */
 export function bytesMax(replyCapacity: number): number {
-  return replyCapacity / 16;
+  return Math.max(inRingSizeMax(replyCapacity), 64 << 10);
 }

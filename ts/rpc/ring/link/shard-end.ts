@@ -9,6 +9,7 @@ import {
   appendedWords,
   failureSizeMax,
   fileRegionWords,
+  inRingSizeMax,
   readWords,
   replyKind,
   slicesMax,
@@ -137,7 +138,12 @@ export class ShardEnd {
   }
 
   respond(handle: number, requestId: number, words: ArrayLike<number>): void {
-    this.#reply(replyKind.result, handle, requestId, words);
+    if (this.#fitsInRing(words.length * wordSize)) this.#reply(replyKind.result, handle, requestId, words);
+    else this.#port.send({ kind: replyKind.result, requestId, words: Float64Array.from(words) }, []);
+  }
+
+  #fitsInRing(size: number): boolean {
+    return size <= inRingSizeMax(this.#rings.replyCapacity);
   }
 
   slices(
@@ -147,10 +153,10 @@ export class ShardEnd {
     batches: readonly Slice[],
     aborted?: readonly AbortedTransaction[],
   ): void {
-    if (aborted !== undefined) {
+    if (aborted !== undefined || !this.#fitsInRing(sliceReplySize(batches) * wordSize)) {
       const words = new Float64Array(sliceReplySize(batches));
       putSlices(words, 0, head, batches);
-      this.#port.send({ requestId, words, aborted }, []);
+      this.#port.send({ kind: replyKind.slices, requestId, words, aborted }, []);
       return;
     }
     const claim = this.#claim(sliceReplySize(batches) * wordSize);
@@ -192,7 +198,7 @@ export class ShardEnd {
       this.#sendDedicated(requestId, size, fill, aborted);
       return;
     }
-    if (size > reservedSize) {
+    if (size > reservedSize || !this.#fitsInRing(size)) {
       const buffer = allowPooledBuffer && size > 0 ? this.#pool.take(size) : undefined;
       if (buffer === undefined) this.#sendDedicated(requestId, size, fill);
       else this.#sendPooled(handle, requestId, buffer, size, fill);
@@ -214,7 +220,7 @@ export class ShardEnd {
     const bytes = new Uint8Array(size);
     const words = new Float64Array(readWords);
     putHead(words, 0, fill(bytes), size);
-    this.#port.send({ requestId, words, bytes, aborted }, [bytes.buffer]);
+    this.#port.send({ kind: replyKind.bytes, requestId, words, bytes, aborted }, [bytes.buffer]);
   }
 
   /**
@@ -233,7 +239,7 @@ export class ShardEnd {
     putHead(words, 0, fill(bytes), size);
     words[readWords] = buffer.index;
     if (buffer.isKnown) this.#reply(replyKind.pooledBuffer, handle, requestId, words);
-    else this.#port.send({ requestId, words, bytes, memory: buffer.index }, []);
+    else this.#port.send({ kind: replyKind.bytes, requestId, words, bytes, memory: buffer.index }, []);
   }
 
   /** Returns a reply buffer to the pool once the gateway has finished with it. */

@@ -19,8 +19,6 @@ export interface WordsRequest<T> {
 
 /** The part of a gateway's end of a ring that the transaction calls use. */
 export interface ShardRequests {
-  /** The most bytes that one reply may have. */
-  readonly replySizeMax: number;
   request<T>(request: WordsRequest<T>, done: Done<T>): SubmitStatus;
   appendMarker(handle: number, marker: TransactionMarker, flags: number, done: Done<Appended>): AppendSubmitStatus;
 }
@@ -62,10 +60,15 @@ export class TransactionCalls implements TransactionPort {
 
   openTransactions(done: Done<readonly OpenTransaction[]>): SubmitStatus {
     const size = openTransactionWords * wordSize;
-    const count = Math.min(openTransactionsMax, Math.floor(this.#shard.replySizeMax / size));
     const decode = (words: Float64Array) => ok(decodeOpenTransactions(words));
     return this.#shard.request(
-      { kind: requestKind.openTransactions, handle: 0, words: [count], replySize: count * size, decode },
+      {
+        kind: requestKind.openTransactions,
+        handle: 0,
+        words: [openTransactionsMax],
+        replySize: openTransactionsMax * size,
+        decode,
+      },
       done,
     );
   }

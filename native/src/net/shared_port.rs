@@ -1,0 +1,83 @@
+//! Spreads the connections of a port evenly over the threads that listen on it.
+//!
+//! SO_REUSEPORT picks a thread by a hash. With four connections for each of 32 threads, one gets about nine, and it limits the
+//! node. So the thread that has accepted a connection passes it to the one that has the fewest, before any byte is read. The
+//! kernel's choice breaks ties, because a fixed order would put every second connection of each client on the same threads.
+
+use crate::io::socket::{SocketId, SocketNumber, Sockets};
+use crate::io::{EventFd, IoResult};
+use std::collections::VecDeque;
+use std::net::SocketAddr;
+use std::os::fd::{AsRawFd, OwnedFd};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// A thread that has not taken this many passed connections may be stalled, and gets no more.
+const PASSED_MAX: usize = 16;
+
+pub(super) struct ListeningThread {
+    open_count: usize,
+    passed: VecDeque<(OwnedFd, SocketAddr)>,
+    /// Makes the thread's listener readable. It is edge-triggered, and never read.
+    event: EventFd,
+}
+
+/// A thread that has stopped listening leaves `None`.
+pub(super) type ListeningThreads = Arc<Mutex<Vec<Option<ListeningThread>>>>;
+
+/// One thread's part in a port.
+pub(super) struct SharedPort {
+    threads: ListeningThreads,
+    own: usize,
+}
+
+impl SharedPort {
+    pub fn join(threads: ListeningThreads, sockets: &mut impl Sockets, listener: SocketNumber) -> IoResult<Self> {
+        let event = EventFd::new()?;
+        sockets.watch(SocketId(event.as_raw_fd()), listener)?;
+        let mut all = threads.lock().unwrap_or_else(PoisonError::into_inner);
+        all.push(Some(ListeningThread { open_count: 0, passed: VecDeque::new(), event }));
+        Ok(Self { own: all.len() - 1, threads: Arc::clone(&threads) })
+    }
+
+    /// Like `Sockets::accept`, but `None` if the connection went to another thread.
+    pub fn accept(&self, sockets: &mut impl Sockets, listener: SocketId) -> IoResult<Option<(SocketId, SocketAddr)>> {
+        if let Some((descriptor, peer)) = self.change_own(|own| own.passed.pop_front()) {
+            // This fails if the peer has already reset the connection.
+            return Ok(sockets.adopt(descriptor).ok().map(|socket| (socket, peer)));
+        }
+        let (socket, peer) = sockets.accept(listener)?;
+        let mut threads = self.lock();
+        let (before, from_own) = threads.split_at_mut(self.own);
+        let responsive =
+            from_own.iter_mut().chain(before).flatten().enumerate().filter(|(_, each)| each.passed.len() < PASSED_MAX);
+        let Some((1.., other)) = responsive.min_by_key(|(_, each)| each.open_count + each.passed.len()) else {
+            return Ok(Some((socket, peer)));
+        };
+        other.passed.push_back((sockets.detach(socket).expect("a new socket has no TLS session"), peer));
+        other.event.signal();
+        Ok(None)
+    }
+
+    pub fn on_opened(&self) {
+        self.change_own(|own| own.open_count += 1);
+    }
+
+    pub fn on_closed(&self) {
+        self.change_own(|own| own.open_count -= 1);
+    }
+
+    fn change_own<T>(&self, change: impl FnOnce(&mut ListeningThread) -> T) -> T {
+        change(self.lock()[self.own].as_mut().expect("a thread listens until its port is dropped"))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Vec<Option<ListeningThread>>> {
+        self.threads.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for SharedPort {
+    /// Closes the connections that were passed to this thread, as closing a listener does with its backlog.
+    fn drop(&mut self) {
+        self.lock()[self.own] = None;
+    }
+}
