@@ -24,12 +24,13 @@ export function composed(text: string): string {
 /** Converts to composed lower case. German, Greek and Turkish have letters for which `toLowerCase` is not enough. */
 export function folded(text: string): string {
   const lower = text.toLowerCase();
-  if (!/[ß\u0131-\uffff]/.test(lower)) return lower;
+  // One character beyond Latin-1 in a pattern would double the memory for the program's source on every thread.
+  if (!/[\xdf\u0131-\uffff]/.test(lower)) return lower;
   return composed(
     lower
       .replaceAll('ß', 'ss')
       .replaceAll('ς', 'σ')
-      .replace(/ı|i\u0307/g, 'i'),
+      .replace(/\u0131|i\u0307/g, 'i'),
   );
 }
 

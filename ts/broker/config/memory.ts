@@ -1,6 +1,6 @@
 import { getHeapStatistics } from 'node:v8';
 
-// How `--memory` is divided. The process needs about 90 MiB on top of it for Node and the program, and 30 MiB for each further thread.
+// How `--memory` is divided. The process needs about 90 MiB on top of it for Node and the program, and 45 MiB for each further thread.
 // test/e2e/node/memory.long.test.ts checks this by flooding a node.
 //
 // ```
