@@ -19,7 +19,10 @@ it.each([
   [32, 128, 31, 7.75],
   [192, 1024, 64, 16],
 ])('%d cores and %d GiB get %d shards and %d GiB', (coresCount, hostGiB, shards, memoryGiB) => {
-  const [config, host] = [{ data: 'data', shards: undefined, memory: undefined }, { coresCount, memorySize: hostGiB * GiB }];
+  const [config, host] = [
+    { data: 'data', shards: undefined, memory: undefined },
+    { coresCount, memorySize: hostGiB * GiB },
+  ];
   expect([shardsOf(config, host), memoryOf(config, host) / GiB]).toEqual([shards, memoryGiB]);
 });
 

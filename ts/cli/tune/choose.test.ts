@@ -85,7 +85,7 @@ test('a single core still gets one shard', () => {
   expect(chosen({ topology: { ...server.topology, cores: [0], physicalCores: [0] } })).toMatchObject({ shards: 1 });
 });
 
-test('scales memory with the rings between threads, and limits shards when memory is short', () => {
+test('scales memory with the threads, and limits shards when memory is short', () => {
   const many = {
     cores: cores(0, 17),
     physicalCores: cores(0, 17),
@@ -94,7 +94,7 @@ test('scales memory with the rings between threads, and limits shards when memor
     nics: [],
   };
   expect(chosen({ topology: many, memorySize: 64 * GiB })).toMatchObject({ memory: '4096MiB' });
-  expect(chosen({ topology: many, memorySize: 8 * GiB })).toMatchObject({ shards: 11, memory: '1936MiB' });
+  expect(chosen({ topology: many, memorySize: 2 * GiB })).toMatchObject({ shards: 8, memory: '512MiB' });
 });
 
 test('rates a sync method by its worst mode, and keeps the default unless the other is significantly faster', () => {

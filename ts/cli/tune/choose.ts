@@ -1,4 +1,5 @@
-import { brokerSettings } from '../../model/config/broker-config.js';
+import { defaultMemory } from '../../broker/config/memory.js';
+import { shardsOf } from '../../broker/threads/thread-plan.js';
 import { formatCores } from '../../model/config/core-list.js';
 import type { ProfileSettings } from '../../model/config/hardware-profile.js';
 import { type Choice, significanceRatio } from './choice.js';
@@ -15,9 +16,10 @@ const million = 1e6;
  */
 export function choose(measurements: Measurements): readonly Choice[] {
   const localCores = coresNearDisk(measurements.topology);
-  const shardLimit = Math.min(brokerSettings.shards.max, Math.floor(Math.sqrt(memoryMax(measurements) / memoryPerThreadPair)));
+  const resources = { coresCount: localCores.length, memorySize: measurements.memorySize };
+  const shardLimit = shardsOf({ data: '.', shards: undefined, memory: undefined }, resources);
   const drivesCount = measurements.drives?.length ?? 1;
-  const shards = drivesCount * Math.max(1, Math.floor(Math.min(localCores.length - 1, shardLimit) / drivesCount));
+  const shards = drivesCount * Math.max(1, Math.floor(shardLimit / drivesCount));
   const sync = chooseSync(measurements.syncs);
   return [
     shardsChoice(measurements.topology, shards, drivesCount),
@@ -76,23 +78,9 @@ function coresChoice({ numaNodes, diskNode, nics }: Topology, localCores: readon
   return { setting: 'cores', value: formatCores(localCores.slice(-shards)), reason };
 }
 
-/** Ring memory per pair of threads. With less, the rings shrink to their minimum size and the node may fail to start. */
-const memoryPerThreadPair = 16 * MiB;
-
-/** At most a quarter of RAM. The rest is left for the page cache and other programs. */
-function memoryMax({ memorySize }: Measurements): number {
-  return memorySize / 4;
-}
-
 function memoryChoice({ memorySize }: Measurements, shards: number): Choice {
-  const defaultSize = Math.min(Math.max(memorySize / 8, 256 * MiB), 2048 * MiB);
-  const ringMemory = shards * shards * memoryPerThreadPair;
-  const value = `${Math.floor(Math.max(defaultSize, ringMemory) / MiB)}MiB`;
-  const reason =
-    ringMemory > defaultSize
-      ? `needed for the rings between ${shards * shards} pairs of threads`
-      : 'one eighth of RAM, at most 2 GiB';
-  return { setting: 'memory', value, reason };
+  const value = `${Math.floor(defaultMemory(memorySize, shards) / MiB)}MiB`;
+  return { setting: 'memory', value, reason: 'the default for this RAM and number of shards' };
 }
 
 /** The default limit on journal data that a restart has to replay. */
