@@ -68,7 +68,7 @@ test('1 -> 3 -> 5 -> 3 nodes under load, with the controller killed in mid-move:
   expect(await moving()).toBeGreaterThan(0);
   await cluster.start(controllerId);
   expect(await cli.out(['cluster', 'drain', '1', '--throttle', '0'])).toContain('node 1 is drained');
-  expect(await cli.out(['cluster', 'status'])).toMatch(/\n +1 +drained +learner +\d+ +0 +0 /);
+  expect(await cli.status()).toMatch(/\n +1 +drained +learner +\d+ +0 +0 /);
   expect(await cli.out(['cluster', 'remove', '1'])).toContain('node 1 is removed');
   expect(await cluster.node(1).exited).toBe(0);
   await progress();

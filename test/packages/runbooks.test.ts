@@ -20,7 +20,7 @@ function run(script: string): Promise<string> {
   const gateways = blocksOf('Before you start', page)
     .join()
     .replace(/-(\d)\.example:9080/g, (_, id) => `-${id}.example:${9079 + Number(id)}`);
-  return host.run(`. node-1/admin.env\n${gateways}\n${script}`);
+  return host.run(`. node-1/admin.env\n${gateways}\n${script.replace(/^millrace cluster status$/gm, '$& || [[ $? = [89] ]]')}`);
 }
 
 const startOther = (id: number) =>

@@ -216,7 +216,9 @@ export class GatewaySubsystem {
     registry.collect(() => driveMetrics(this.watch.view, this.#health.drives));
     registry.collect(() => topicMetrics(this.watch.view, this.#health.usage));
     registry.collect(() => clusterMetrics(this.watch.view, this.#health.controllerExceptionsCount));
-    registry.collect(() => healthMetrics({ ...this.#health, isReady: this.#health.isReady && !this.#clientRejection() }));
+    registry.collect(() =>
+      healthMetrics(this.watch.view, { ...this.#health, isReady: this.#health.isReady && !this.#clientRejection() }),
+    );
     registry.collect(() => groupLagMetrics(this.watch.view, this.groupLags));
     registry.collect(() => balanceMetrics(this.#health.balance));
     registry.collect(processMetrics);

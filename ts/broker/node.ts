@@ -43,13 +43,14 @@ import { transactionSettings } from './config/transaction-settings.js';
 import { DriveMonitor } from './drives/drive-monitor.js';
 import { DynamicSettings } from './dynamic-settings.js';
 import { ClientRedirector, hasReplicatedPartition } from './health/client-redirector.js';
-import { type GroupLagReport, GroupLags, ownLags } from './health/group-lags.js';
+import { GroupLags, ownLags } from './health/group-lags.js';
 import { LookupServer } from './health/log-lookups.js';
 import { MachineWatch } from './health/machine-watch.js';
 import { leaseExpired, MetadataLease } from './health/metadata-lease.js';
 import { HealthMonitor } from './health/node-health.js';
 import { ShardFailures } from './health/shard-failures.js';
 import { StallDetector } from './health/stall-detector.js';
+import { HealthVerdict } from './health/verdict.js';
 import { NodeHistory } from './history/node-history.js';
 import { readInitialUsers, storeInitialUsers } from './initial-users.js';
 import { exitForPortError, type NodeExit, type NodeStorage, openStorage } from './log-directory.js';
@@ -143,6 +144,7 @@ export class Node {
   readonly #cleaner: LogCleaner;
   readonly #repair: NodeRepair;
   readonly #history: NodeHistory;
+  readonly #verdict: HealthVerdict;
   readonly #nodeId: number;
   readonly #services: ServiceSupervisor;
   readonly #settings: DynamicSettings;
@@ -164,6 +166,7 @@ export class Node {
       nodeId === this.#nodeId ? this.#hostOf(0).call.callService(call) : this.#controlPlane.callService(nodeId, call),
     scrub: async (starts) => ok(await this.#repair.scrubCluster(starts)),
     describeHistory: (request) => this.#history.describe(request),
+    describeHealth: () => this.#verdict.describe().then(ok),
     decodeRecords: this.#records.decode,
     scanRecords: this.#records.scan,
     listConnections: async () => {
@@ -212,10 +215,12 @@ export class Node {
       dataThreads: () => this.#threads.map(({ send }) => send),
       deletedTopics: () => this.#controlPlane.image.deleted,
     });
+    const drivePaths = storage.drives.flatMap(({ path, shardsCount }) => Array<string>(shardsCount).fill(path));
     const { threads, machineMetricsBuffer, cleanerMetricsBuffer, repairMetricsBuffer, doorbells } = wire(
       plan,
       memory,
       this.#services.metricsBuffers,
+      drivePaths,
     );
     const { cores = [] } = config;
     keepAlive.push(connectionLimiter, ...doorbells);
@@ -269,6 +274,15 @@ export class Node {
       lookUpOn: async (shard, each) => (await this.#threads[shard]?.call.lookUp(each)) ?? [],
     });
     this.#history = this.#createHistory(clock, threads[0]?.metricsBuffers ?? []);
+    this.#verdict = new HealthVerdict({
+      clock,
+      facts,
+      history: this.#history,
+      metricsBuffers: threads[0]?.metricsBuffers ?? [],
+      stalledDrives: () => drivePaths.filter((_, shard) => this.#stallDetector.isStalled(shard)),
+      ask: (otherId) => this.#controlPlane.ask(otherId, 'health'),
+      onChange: () => this.#health.broadcast(),
+    });
     const options = controlPlaneOptions(config, storage, this.#drives.reports, peerTls);
     this.#controlPlane = new ControlPlane(
       { ...options, log: consensus.value, clock, time: clusterTime, random: systemRandom },
@@ -284,6 +298,7 @@ export class Node {
           const applied = Promise.all(this.#threads.map(({ call }) => call.applyView(change)));
           void applied.then(() => this.#controlPlane.viewApplied(change.version));
           this.#services.onView(change);
+          this.#verdict.onView(change);
         },
         onReady: () => this.#ready(),
         onWaiting: (reason) => this.#health.setWaiting(reason),
@@ -293,6 +308,7 @@ export class Node {
         onRepairRequest: (body, respond) => void this.#repair.respond(body).then(respond),
         onServiceCall: (call, respond) => void this.#hostOf(0).call.callService(call).then(respond),
         history: this.#history,
+        checkHealth: () => this.#verdict.check(),
         localSettings: () => ({ settings, logLevel: this.#health.logLevel }),
         isDiskSlow: () => this.#drives.isSlow,
         onIsolated: (isIsolated) => {
@@ -351,23 +367,30 @@ export class Node {
     );
     this.#machine = new MachineWatch(clock, machineMetricsBuffer);
     this.#stallDetector = new StallDetector(clock, threads[0]?.metricsBuffers ?? [], log, config['disk.stall.timeout.ms']);
-    let sentLags: GroupLagReport | undefined;
     const groupLags = new GroupLags({
       clock,
       topicOf: (name) => this.#controlPlane.image.byName.get(name),
       lookUp: (nodeId, each) => this.#controlPlane.lookUp(nodeId, each),
       onReport: (report) => {
         this.#history.sampler.setGroupLags(report);
-        if (!isDeepStrictEqual(report, sentLags)) for (const thread of this.#threads) thread.send.setGroupLags(report);
-        sentLags = report;
+        if (!isDeepStrictEqual(report, this.#verdict.groups))
+          for (const thread of this.#threads) thread.send.setGroupLags(report);
+        this.#verdict.groups = report;
       },
     });
     const broadcast = (health: NodeHealth) => {
       const { balanceCounts: balance, exceptionsCount: controllerExceptionsCount } = this.#controlPlane;
+      this.#verdict.node = health;
       const leaseRemainingMs = this.#lease.remainingMs;
       this.#broadcastLeaseEndMs = clock.monotonicMs() + (leaseRemainingMs ?? 0);
       for (const thread of this.#threads)
-        thread.send.setHealth({ ...health, balance, controllerExceptionsCount, leaseRemainingMs });
+        thread.send.setHealth({
+          ...health,
+          verdict: this.#verdict.exported,
+          balance,
+          controllerExceptionsCount,
+          leaseRemainingMs,
+        });
     };
     this.#lease = this.#createLease(config['security.max.isolation.ms'], clock);
     this.#health = new HealthMonitor(
@@ -404,7 +427,7 @@ export class Node {
       drives: () => this.#drives.statuses,
       topicName: (topicId) => this.#controlPlane.image.topics.get(topicId)?.name,
       nodeIds: () => this.#controlPlane.image.nodes.keys(),
-      ask: (otherId, query) => this.#controlPlane.askHistory(otherId, query),
+      ask: (otherId, query) => this.#controlPlane.ask(otherId, 'history', query),
       ownLags: ({ lags }) => {
         const { image, controllerId } = this.#controlPlane;
         const offsets = image.byName.get(offsetsTopic);
@@ -499,6 +522,7 @@ export class Node {
     void this.#history.start();
     this.#controlPlane.start();
     this.#controlPlane.publishLastKnown();
+    this.#verdict.start();
     if (peer !== undefined) {
       await releasePorts(claims.slice(-1));
       const listening = await this.#peerListener.listen(peer);
@@ -651,6 +675,7 @@ export class Node {
     this.#lease.stop();
     this.#redirector.setIsolated(false);
     this.#stallDetector.stop();
+    this.#verdict.stop();
     const cleanerStopped = this.#cleaner.stop();
     const repairStopped = this.#repair.stop();
     this.#health.drain();

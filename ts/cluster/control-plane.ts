@@ -31,6 +31,7 @@ import { ClusterLog, type ClusterLogLine } from './node/cluster-log.js';
 import { ClusterTime, type ClusterTimeOptions } from './node/cluster-time.js';
 import { DamagedReplicas } from './node/damaged-replicas.js';
 import {
+  healthCall,
   historyCall,
   lookupCall,
   requestLogEnds,
@@ -99,9 +100,11 @@ export interface ControlPlaneEvents {
     onRegistered(delta: Delta, index: number | undefined): void;
     /** Gets every later change. */
     onEntry(delta: Delta, index: number | undefined): void;
-    /** Answers what another node sends with `askHistory`. */
+    /** Answers what another node sends with `ask`. */
     respond(query: unknown): Promise<unknown>;
   };
+  /** What this node tells another that asks for its health. */
+  readonly checkHealth?: () => unknown;
   /** What this node tells another that asks for its settings. */
   readonly localSettings?: () => LocalSettings;
   /** Receives what another node sends with `callService`. */
@@ -211,8 +214,8 @@ export class ControlPlane {
       onFatal,
     });
     const { raft } = replica;
-    const { onRepairRequest, onServiceCall, isDiskSlow, localSettings, lookUp, history } = events;
-    const handlers = { onRepairRequest, onServiceCall, isDiskSlow, localSettings, lookUp, history };
+    const { onRepairRequest, onServiceCall, isDiskSlow, localSettings, lookUp, history, checkHealth } = events;
+    const handlers = { onRepairRequest, onServiceCall, isDiskSlow, localSettings, lookUp, history, checkHealth };
     const links: ControlLinks = new ControlLinks(peers?.network, clock, ticksIn(timeouts.sessionMs), {
       knowledge: () => this.#bootstrap.knowledge,
       onRaftMessage: (link, message) => this.#step(link, message),
@@ -343,9 +346,10 @@ export class ControlPlane {
     return requestService(this.#links.toNode(nodeId), call);
   }
 
-  /** Asks another node for its history. Resolves with `undefined` if that node cannot be reached. */
-  askHistory(nodeId: number, query: unknown): Promise<unknown> {
-    return new Promise((resolve) => this.#links.toNode(nodeId)?.request(historyCall, query, resolve) || resolve(undefined));
+  /** Asks another node for its history or its health. Resolves with `undefined` if that node cannot be reached. */
+  ask(nodeId: number, subject: 'history' | 'health', query: unknown = {}): Promise<unknown> {
+    const call = subject === 'history' ? historyCall : healthCall;
+    return new Promise((resolve) => this.#links.toNode(nodeId)?.request(call, query, resolve) || resolve(undefined));
   }
 
   /** `noNode` while this node knows no controller. */

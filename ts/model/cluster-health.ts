@@ -12,7 +12,6 @@ import {
 } from '@millrace/protocol/admin/cluster-status';
 import { replicationFactorOf, requiredIsrCount } from '@millrace/protocol/admin/reassignment';
 import { noNode, type PendingElection, type QuorumDescription } from './cluster.js';
-import { describeDrive } from './drives.js';
 import type { ClusterView, PartitionRoute, TopicRoute } from './ports.js';
 
 export const unhealthyMax = 100;
@@ -20,8 +19,16 @@ export const unhealthyMax = 100;
 function healthOf({ minInSyncReplicas }: TopicRoute, route: PartitionRoute): PartitionHealth {
   const { leader, replicas, isr, offlineReason } = route;
   if (leader === noNode || (offlineReason !== undefined && replicas.length === 1)) return 'offline';
-  if (isr.length < requiredIsrCount(route, minInSyncReplicas)) return 'under-min-isr';
+  const writableCount = isr.length - (replicas.length > 1 ? (route.fullReplicas?.length ?? 0) : 0);
+  if (writableCount < requiredIsrCount(route, minInSyncReplicas)) return 'under-min-isr';
   return isr.length < replicationFactorOf(route) ? 'under-replicated' : 'healthy';
+}
+
+/** Whether producers are rejected because the leader, or a follower that it cannot do without, is on a full disk. */
+export function isBlockedByFullDisk(topic: TopicRoute, route: PartitionRoute): boolean {
+  return (
+    route.fullReplicas !== undefined && (route.fullReplicas.includes(route.leader) || healthOf(topic, route) === 'under-min-isr')
+  );
 }
 
 export function partitionStatus(topic: TopicRoute, route: PartitionRoute): PartitionStatus {
@@ -68,14 +75,15 @@ export function clusterStatus(view: ClusterView, quorum: QuorumDescription | und
   };
 }
 
-/** A sentence for each drive that is not online, of the nodes that have several. A removed drive counts while it holds a replica. */
-export function driveProblems(view: ClusterView): readonly string[] {
+/** Each drive that is not online, of the nodes that have several. A removed drive counts while it holds a replica. */
+export function driveProblems(view: ClusterView) {
   const isUsed = (nodeId: number, id: number) =>
     [...view.topics()].some(({ partitions }) => partitions.some(({ drives }) => drives?.[nodeId]?.drive === id));
   return view.nodes.flatMap(({ nodeId, drives = [] }) =>
     drives
-      .filter(({ id, state }) => state !== 'online' && (state !== 'removed' || isUsed(nodeId, id)))
-      .map((drive) => describeDrive(nodeId, drive)),
+      .filter(({ state }) => state !== 'online')
+      .map((drive) => ({ nodeId, drive, isUsed: isUsed(nodeId, drive.id) }))
+      .filter((each) => each.drive.state !== 'removed' || each.isUsed),
   );
 }
 

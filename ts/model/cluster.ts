@@ -40,6 +40,7 @@ export interface ClusterNode {
   readonly departure?: Departure;
   /** Absent if there are none. They outlast a restart. */
   readonly failingLinks?: readonly FailingLink[];
+  readonly isDiskFull?: boolean;
   readonly rack: string | undefined;
   readonly shardsCount: number;
   /** The node's drives. Absent if the node has never had more than one data directory. */

@@ -10,6 +10,8 @@ export const exitCodes = {
   notFound: { code: 5, meaning: '`get`: the key has no value' },
   thresholdMissed: { code: 6, meaning: '`load`: the rate or the latency missed a threshold' },
   recordCheckFailed: { code: 7, meaning: '`load`: records were lost, duplicated or reordered' },
+  degraded: { code: 8, meaning: '`cluster status`: clients are at risk, or the health is unknown' },
+  unhealthy: { code: 9, meaning: '`cluster status`: clients fail or wait' },
   directoryInUse: { code: 10, meaning: 'another process has locked the data directory' },
   corruption: { code: 11, meaning: 'acknowledged data is corrupt, so the node did not start' },
   diskOffline: { code: 12, meaning: 'the disk failed and all log directories are offline' },

@@ -2,6 +2,7 @@ import type { Clock } from '@millrace/common/clock';
 import type { Result } from '@millrace/common/result';
 import type { ClockStatus } from '@millrace/protocol/admin/cluster-status';
 import type { AdminRequest, ConnectionUsage, SettingDescription } from '@millrace/protocol/admin/generated/api';
+import type { ClusterHealth } from '@millrace/protocol/admin/health';
 import type { ClusterHistory } from '@millrace/protocol/admin/history';
 import type { Reassignment } from '@millrace/protocol/admin/reassignment';
 import type { NodeScrubStatus } from '@millrace/protocol/admin/scrub';
@@ -72,6 +73,8 @@ export interface PartitionRoute {
    * that the topic requires.
    */
   readonly produceRejection?: Failure;
+  /** The in-sync replicas that are on full disks, if any. Coordinators can still write there, so their topics have none. */
+  readonly fullReplicas?: readonly number[];
 }
 
 export interface TopicRoute {
@@ -549,6 +552,7 @@ export interface NodeCommands {
   scrub(starts: boolean): Promise<Result<readonly NodeScrubStatus[], Failure>>;
   /** Merges the histories of all nodes. The events are not filtered by any permission. */
   describeHistory(request: HistoryRequest): Promise<Result<ClusterHistory, Failure>>;
+  describeHealth(): Promise<Result<ClusterHealth, Failure>>;
 }
 
 /** With a topic or a group, the points have only the figure of that subject. */

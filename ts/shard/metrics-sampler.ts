@@ -32,6 +32,7 @@ const gauges = [
   'heldAcks',
   'followerLagMax',
   'openTransactions',
+  'oldestTransactionAge',
   'lastStableLagMax',
   'journalBusy',
   'journalUsed',
@@ -50,6 +51,7 @@ export class MetricsSampler {
   readonly #counters: readonly (readonly [(typeof counted)[number], Counter])[];
   readonly #gauges: Readonly<Record<(typeof gauges)[number], Gauge>>;
   readonly #commitLatency: Histogram;
+  #oldestTransaction = { key: '', sinceMs: 0 };
   #usage: readonly TopicUsage[] = [];
   #lastSample = { atMs: 0, journalBusyTime: 0 };
 
@@ -91,9 +93,18 @@ export class MetricsSampler {
     this.#gauges.heldAcks.set(counters.heldAcks);
     this.#gauges.followerLagMax.set(this.#usage.reduce((most, { followerLagMax }) => Math.max(most, followerLagMax), 0));
     this.#gauges.openTransactions.set(sumOf(this.#usage, ({ openTransactions }) => openTransactions));
+    this.#sampleOldestTransaction(nowMs);
     this.#gauges.lastStableLagMax.set(this.#usage.reduce((most, { lastStableLagMax }) => Math.max(most, lastStableLagMax), 0));
     this.#gauges.dataSize.set(sumOf(this.#usage, ({ size }) => size));
     this.#gauges.segments.set(sumOf(this.#usage, ({ segmentsCount }) => segmentsCount));
+  }
+
+  /** A transaction is identified by its partition, producer and first offset. Its start time may come from a client's clock. */
+  #sampleOldestTransaction(nowMs: number): void {
+    const hasOpen = this.#usage.some(({ openTransactions }) => openTransactions > 0);
+    const key = hasOpen ? this.#store.transactions.open(1).slice(0, 4).join() : '';
+    if (key === '' || key !== this.#oldestTransaction.key) this.#oldestTransaction = { key, sinceMs: nowMs };
+    this.#gauges.oldestTransactionAge.set((nowMs - this.#oldestTransaction.sinceMs) / 1000);
   }
 
   /** Returns their sizes by topic ID. */

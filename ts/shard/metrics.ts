@@ -16,7 +16,7 @@ export const shardMetrics = {
   commitLatency: histogram(
     'shard_journal_write_duration',
     'seconds',
-    'Latency of journal writes from submission to acknowledgement: the minimum that a producer waits.',
+    'Latency of journal writes from submission to acknowledgement: the minimum that a producer waits. The label drive is the data directory.',
     latencyBounds,
   ),
   journalUsed: gauge(
@@ -44,6 +44,11 @@ export const shardMetrics = {
     'shard_follower_lag_max',
     'none',
     'The most offsets by which a connected follower is behind a partition that this shard leads.',
+  ),
+  oldestTransactionAge: gauge(
+    'shard_oldest_transaction_age',
+    'seconds',
+    'How long this shard has seen the same transaction as its oldest open one, whether or not a coordinator knows it.',
   ),
   openTransactions: gauge(
     'shard_open_transactions',

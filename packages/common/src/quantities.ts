@@ -113,3 +113,5 @@ export function settingValue(name: string, text: string): string {
     unitMs === undefined ? name.endsWith('.bytes') && parseSize(compact) : (parseDuration(compact) ?? Number.NaN) / unitMs;
   return Number.isInteger(number) ? String(number) : text.trim();
 }
+
+export const counted = (count: number, noun: string) => `${count} ${noun}${count === 1 ? '' : 's'}`;

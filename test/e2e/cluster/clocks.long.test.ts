@@ -1,12 +1,13 @@
 import { join } from 'node:path';
 import { type Client, connect } from '@millrace/client';
 import { afterEach, expect, test } from 'vitest';
+import { commandsAt } from '../../support/cli/command.js';
 import { ProcessCluster, reserveHost } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { FaultyClock } from '../../support/faulty-clock.mjs';
 import { metricsOf, valuesBy } from '../../support/metrics.js';
 import { killAll, startNode } from '../../support/node-process.mjs';
-import { initSecure, millrace, startInitialized } from '../../support/security/init.js';
+import { initSecure, startInitialized } from '../../support/security/init.js';
 
 // Node 1 has a wrong clock. It founds each cluster, so it is also the controller. Every topic has a partition on each node.
 
@@ -74,7 +75,7 @@ test.each([30, -30])(
     const sentence = `the clock of node 1 is 30 days 0 h ${days > 0 ? 'ahead of' : 'behind'} the cluster's time`;
     for (const nodeId of [1, 2]) {
       await expect.poll(() => cluster.node(nodeId).log.join(), patience).toContain(sentence);
-      expect(await millrace('cluster', 'status', '--bootstrap', cluster.node(nodeId).gateway)).toContain(sentence);
+      expect(await commandsAt(cluster.node(nodeId).gateway).status()).toContain(sentence);
     }
     expect([await problemsOn(1), await problemsOn(2)]).toEqual([['skewed'], []]);
 

@@ -63,7 +63,7 @@ test('a client and the commands leave a frozen node, and its late writes add no 
   await freeze(pid);
   await load.progress();
   expect(client.nodeId).not.toBe(frozenId);
-  const status = await commandsAt([gateway, ...cluster.gateways].join(',')).out(['cluster', 'status', '--json']);
+  const status = await commandsAt([gateway, ...cluster.gateways].join(',')).status('--json');
   expect(JSON.parse(status).nodes[frozenId - 1]).toMatchObject({ state: 'fenced' });
   process.kill(pid, 'SIGCONT');
   await untilHealthy();
@@ -88,7 +88,7 @@ test('an offline partition is described, and an unclean election warns and bring
   await expect.poll(partition, patience).toMatchObject({ health: 'offline', leaderId: 0 });
   expect(await cli.out(['topic', 'describe', 'pair'])).toMatch(/\n +0 +- .* offline\n/);
   const reason = `its running replicas lack records; waits for node ${first} or an unclean election`;
-  await expect.poll(() => cli.out(['cluster', 'status']), patience).toContain(reason);
+  await expect.poll(() => cli.status(), patience).toContain(reason);
   const { status, stdout, stderr } = await cli.run(['cluster', 'elect-leaders', '--unclean', '--topic', 'pair']);
   expect({ status, stderr }).toEqual({ status: 0, stderr: expect.stringContaining('lost for good') });
   expect(stdout).toMatch(new RegExp(`\\npair +0 +${second} +elected\\n`));

@@ -51,7 +51,7 @@ test('a producer, a consumer and its resume token carry on when their node, whic
 test('with the first address dead, the commands and the metrics show the fenced node and the shrunken in-sync replicas', async () => {
   await expect.poll(counts, patience).toMatchObject({ underReplicated: 3, underMinIsr: 0, offline: 0 });
   const [status, topic, list, level] = await Promise.all([
-    cli.out(['cluster', 'status']),
+    cli.status(),
     cli.out(['topic', 'describe', 't']),
     cli.out(['topic', 'list', '--tsv']),
     cli.run(['cluster', 'log-level']),
@@ -81,7 +81,7 @@ test('elect-leaders fails while the preferred leader is down, and returns its pa
 test('without a quorum, cluster status says so and names the nodes that are unreachable', async () => {
   await Promise.all([cluster.node(1).kill('SIGKILL'), cluster.node(2).kill('SIGKILL')]);
   await expect.poll(async () => (await client.admin.describeCluster()).controllerId, patience).toBe(0);
-  const status = await cli.out(['cluster', 'status']);
+  const status = await cli.status();
   expect(status).toContain('controller: none; node 3 cannot reach a majority of the voters');
   expect(status).toMatch(/\n +1 +(unreachable|fenced) .*\n +2 +(unreachable|fenced) .*\n +3 +active /);
 });

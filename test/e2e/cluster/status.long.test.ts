@@ -100,6 +100,6 @@ test('the status says how long a partition still waits for its other replica', {
   await Promise.all([client.destroy(), ...[first, second].map((nodeId) => cluster.node(nodeId).kill('SIGKILL'))]);
   await cluster.start(first);
   await expect
-    .poll(() => commandsAt(cluster.node(first).gateway).out(['cluster', 'status']), patience)
+    .poll(() => commandsAt(cluster.node(first).gateway).status(), patience)
     .toMatch(new RegExp(`\\nt +0 +offline .* have crashed; waits \\d min \\d+ s more for node ${second}\\n`));
 });

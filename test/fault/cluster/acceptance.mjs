@@ -111,7 +111,7 @@ class Operator {
     };
     const replicasCount = (await drives()).reduce((sum, drive) => sum + drive.replicasCount, 0);
     disk.fail();
-    await this.#awaitAlerts(`MillraceDriveOffline ${addressOf(victim, 'gateway')}`, 'MillraceUnderReplicated');
+    await this.#awaitAlerts(`MillraceDriveOffline ${victim}`, 'MillraceUnderReplicated');
     await checkOtherDrives();
     this.#expect(
       'the states of the drives',
@@ -276,7 +276,9 @@ class Operator {
   async #firing() {
     const alerts = await this.#prometheus?.series('ALERTS{alertstate="firing"}');
     if (alerts === undefined) throw new Error('Prometheus does not respond');
-    return alerts.map(({ metric }) => `${metric['alertname']} ${metric['group'] ?? metric['instance'] ?? ''}`.trim()).sort();
+    return alerts
+      .map(({ metric }) => `${metric['alertname']} ${metric['group'] ?? metric['instance'] ?? metric['node'] ?? ''}`.trim())
+      .sort();
   }
 
   /** @param {string} what @param {unknown} actual @param {unknown} expected */

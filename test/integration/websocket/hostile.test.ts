@@ -120,6 +120,7 @@ class Harness implements Socket {
       setLogLevel: async () => ok(undefined),
       listConnections: async () => ok([]),
       scrub: async () => ok([]),
+      describeHealth: async () => failed({ error: 'overloaded' } as const),
       describeHistory: async () => failed({ error: 'overloaded' } as const),
     };
     const groups = new Groups({ routing, commands: cluster, coordinators: [] });

@@ -48,7 +48,13 @@ export function commandsAt(gateway: string, login: readonly string[] = [], run =
     /** Runs a command that must succeed, and returns its stdout. */
     async out(args: readonly string[], input: string | Uint8Array = ''): Promise<string> {
       const { status, stdout, stderr } = await run([...args, ...at], input);
-      if (status !== 0) throw new Error(`${args.join(' ')} exited with ${status}: ${stderr}`);
+      if (status !== 0) throw new Error(`${args.join(' ')} exited with ${status}: ${stderr}${stdout}`);
+      return stdout;
+    },
+    /** Runs `cluster status`, and returns its stdout whatever the verdict is. */
+    async status(...options: string[]): Promise<string> {
+      const { status, stdout, stderr } = await run(['cluster', 'status', ...options, ...at], '');
+      if (![0, 8, 9].includes(status ?? 1)) throw new Error(`cluster status exited with ${status}: ${stderr}`);
       return stdout;
     },
   };

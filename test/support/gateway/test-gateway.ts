@@ -175,6 +175,7 @@ export class TestGateway {
         nodeCommands: {
           listConnections: async () => ok([]),
           scrub: async () => ok([]),
+          describeHealth: async () => failed({ error: 'overloaded' } as const),
           describeHistory: async () => failed({ error: 'overloaded' } as const),
           setLogLevel: async (level) => {
             this.logLevel = level;

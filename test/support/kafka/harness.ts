@@ -194,6 +194,7 @@ export class KafkaHarness implements Peer {
         setLogLevel: async () => ok(undefined),
         listConnections: async () => ok([]),
         scrub: async () => ok([]),
+        describeHealth: async () => failed({ error: 'overloaded' } as const),
         describeHistory: async () => failed({ error: 'overloaded' } as const),
       },
       ...quietLoginOperations(watch, commands, clock),

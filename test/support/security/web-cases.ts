@@ -209,6 +209,7 @@ export function httpCases(resources: Resources): readonly WebCase[] {
     needing('GET /api/v1/cluster/versions', onCluster('describe')),
     needing('GET /api/v1/cluster/ok-to-stop', onCluster('describe')),
     posting('PUT /api/v1/cluster/voters', { count: 3 }, onCluster('alter')),
+    needing('GET /api/v1/cluster/health', onCluster('describe')),
     needing('GET /api/v1/cluster/history', onCluster('describe')),
     needing(`GET ${path}/history`, onTopic(topic, 'describe')),
     needing(`GET /api/v1/groups/${group}/history`, onGroup(group, 'describe')),

@@ -72,7 +72,7 @@ export const clusterMetricDefinitions = {
   underMinIsr: gauge(
     'under_min_isr_partitions',
     'none',
-    'Partitions led by this node with fewer in-sync replicas than min.insync.replicas. They reject writes with acks=all.',
+    'Partitions led by this node with fewer in-sync replicas than min.insync.replicas, not counting those on full disks. They reject writes with acks=all.',
   ),
   reassigning: gauge('reassigning_partitions', 'none', 'Partitions led by this node that are being reassigned.'),
   moved: gauge(

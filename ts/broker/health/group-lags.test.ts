@@ -29,7 +29,11 @@ function setUp(leaders: readonly number[]) {
     await lags.update([{ commits, totalCount: commits.length }]);
     return report?.lags.map(({ group, records, seconds }) => [group, records, seconds]) ?? [];
   };
-  return { state, update, readsCount: () => state.asked.filter(({ offset }) => offset !== undefined).length };
+  const stuckAfter = async (seconds: number, commit: GroupCommits) => {
+    for (let left = seconds; left > 0; left -= 5) await update([commit]);
+    return report?.lags[0]?.stuck;
+  };
+  return { state, update, stuckAfter, readsCount: () => state.asked.filter(({ offset }) => offset !== undefined).length };
 }
 
 const committed = (group: string, ...offsets: readonly number[]): GroupCommits => {
@@ -78,4 +82,28 @@ test('3,000 groups share the high watermarks and take turns at reading, and thos
   await update(at(30));
   expect(new Set((await update(at(30))).map(([, , seconds]) => seconds))).toEqual(new Set([state.nowMs / 1000 - 30]));
   expect(readsCount()).toBe(0);
+});
+
+test('a group is stuck once one partition has waited for 90 seconds, although its others move', async () => {
+  const { stuckAfter } = setUp([1, 1]);
+  expect(await stuckAfter(85, committed('g', 0, 10, 1, 5))).toBeUndefined();
+  expect(await stuckAfter(10, committed('g', 0, 20, 1, 5))).toEqual({ partition: 1, offset: 5, sinceMs: 1_005_000 });
+  expect(await stuckAfter(5, committed('g', 0, 20, 1, 6))).toBeUndefined();
+});
+
+test.each([
+  ['has read everything', committed('g', 0, 100)],
+  ['has only a transaction marker left', committed('g', 0, 99)],
+  ['has no members', { ...committed('g', 0, 5), isIdle: true }],
+  ['is a queue with one postponed job', { ...committed('g', 0, 99), startOffsets: Float64Array.of(15) }],
+])('a group that %s is not stuck, and neither is a member that then starts', async (_, commit) => {
+  const { stuckAfter } = setUp([1]);
+  expect([await stuckAfter(600, commit), await stuckAfter(60, committed('g', 0, 5))]).toEqual([undefined, undefined]);
+});
+
+test('a group that has twice committed after ten minutes is stuck only after twenty', async () => {
+  const { stuckAfter } = setUp([1]);
+  for (const offset of [1, 2]) await stuckAfter(600, committed('g', 0, offset));
+  expect(await stuckAfter(1100, committed('g', 0, 3))).toBeUndefined();
+  expect(await stuckAfter(200, committed('g', 0, 3))).toBeDefined();
 });

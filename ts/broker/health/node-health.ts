@@ -160,6 +160,7 @@ export class HealthMonitor {
     this.#ports.broadcast({
       isReady: reasons.length === 0 && rejection === undefined,
       reasons,
+      isStarting: this.#isStarting,
       usage: [...this.#usage.values()].flatMap(({ topics }) => topics),
       skipped: [...this.#usage.values()].flatMap(({ skipped }) => skipped),
       ...this.diskUsage,

@@ -1,6 +1,7 @@
 import { counter, gauge, valuesOf } from '@millrace/common/metrics/definitions';
 import type { Collected, Sample } from '@millrace/common/metrics/registry';
 import { type ClockStatus, driveStates } from '@millrace/protocol/admin/cluster-status';
+import type { Failure } from '@millrace/protocol/errors';
 import type { TopicId } from '@millrace/protocol/ids';
 import { type SkippedTotal, skippedKeyOf } from '../../gateway/share/queue-events.js';
 import { countReplicas, type DriveStatus } from '../../model/drives.js';
@@ -12,6 +13,16 @@ import { loopDelay } from './loop-delay.js';
 // Metrics that are computed on each scrape of /metrics: series with dynamic labels, and process statistics.
 
 export const collectedMetrics = {
+  health: gauge(
+    'health',
+    'none',
+    "The verdict on the cluster's metadata and on this node: 0 healthy, 1 degraded or 2 unhealthy. The highest of all nodes is that of millrace cluster status.",
+  ),
+  problem: gauge(
+    'health_problem',
+    'none',
+    'A 1 for each health condition that holds, even during its grace period. The label problem names its alert, and node, drive, group, topic and reason say what it concerns.',
+  ),
   topicSize: gauge(
     'topic_data',
     'bytes',
@@ -64,7 +75,7 @@ export const collectedMetrics = {
   produceRejected: gauge(
     'produce_blocked',
     'none',
-    '1 while produce requests are rejected for this reason. See /readyz for details.',
+    '1 while produce requests are rejected for this reason, by the node or by a partition that it leads. See millrace cluster status.',
     valuesOf('reason', ['disk-full', 'storage-failed']),
   ),
   ready: gauge(
@@ -138,11 +149,11 @@ export function topicMetrics(view: ClusterView, usage: readonly TopicUsage[]): r
   ];
 }
 
-export function offlinePartitionCount(view: ClusterView): number {
+export function offlinePartitionCount(view: ClusterView, counts: (failure: Failure) => boolean = () => true): number {
   let count = 0;
   for (const { partitions } of view.topics())
-    for (const { offlineReason, produceRejection } of partitions)
-      if ((offlineReason ?? produceRejection) !== undefined) count += 1;
+    for (const { produceRejection, offlineReason = produceRejection } of partitions)
+      if (offlineReason !== undefined && counts(offlineReason)) count += 1;
   return count;
 }
 
@@ -181,12 +192,15 @@ export function driveMetrics(view: ClusterView, statuses: readonly DriveStatus[]
   ];
 }
 
-export function healthMetrics(health: NodeHealth): readonly Collected[] {
-  const { produceRejection, rejectedPeersCount = 0 } = health;
+export function healthMetrics(view: ClusterView, health: NodeHealth): readonly Collected[] {
+  const { produceRejection, verdict, rejectedPeersCount = 0 } = health;
   const rejectionSamples = collectedMetrics.produceRejected.series.map((labels) => {
-    return { labels, value: labels['reason'] === produceRejection?.error ? 1 : 0 };
+    const hasReason = (failure?: Failure) => failure?.error === labels['reason'];
+    return { labels, value: Number(hasReason(produceRejection) || offlinePartitionCount(view, hasReason) > 0) };
   });
   return [
+    { metric: collectedMetrics.health, samples: verdict ? [{ labels: {}, value: verdict.rank }] : [] },
+    { metric: collectedMetrics.problem, samples: verdict?.findings.map((labels) => ({ labels, value: 1 })) ?? [] },
     skippedMetric(health.skipped ?? []),
     { metric: collectedMetrics.diskStalled, samples: [{ labels: {}, value: Number(health.isDiskStalled === true) }] },
     { metric: collectedMetrics.produceRejected, samples: rejectionSamples },

@@ -162,6 +162,17 @@ export class NodeHistory {
     return this.#paced(query, () => this.#report(query));
   }
 
+  readonly forecasts = () => {
+    const { nodeId, clock, drives } = this.#ports;
+    return drives().map((drive) => forecast(nodeId, drive, this.#day.entries, clock.wallMs()));
+  };
+
+  /** When a node failed, if nothing has happened to it since. */
+  readonly failedAtMs = (nodeId: number): number | undefined => {
+    const last = this.#nodeEvents.entries.findLast((event) => event.nodeId === nodeId);
+    return last?.kind === 'failover' ? last.timeMs : undefined;
+  };
+
   #paced<T>(query: HistoryQuery, task: () => T): Promise<T | undefined> {
     return new Promise((resolve) => {
       if (!this.#work.add(isForCluster(query) ? 'cluster' : 'subject', () => resolve(task()))) resolve(undefined);
@@ -177,7 +188,6 @@ export class NodeHistory {
   }
 
   #report(query: HistoryQuery): HistoryReport {
-    const { nodeId, clock, drives } = this.#ports;
     const minutes = [...this.#day.entries, ...this.#openMinute];
     const eventLogs = [this.#nodeEvents, this.#changes];
     const oldestMs = minutes.reduce((least, { timeMs }) => Math.min(least, timeMs), Number.POSITIVE_INFINITY);
@@ -186,7 +196,7 @@ export class NodeHistory {
       ...(minutes.length > 0 && { oldestMs: this.#exactOldestMs(oldestMs) }),
       events: eventLogs.flatMap(({ entries }) => entries.filter((event) => isNeededFor(query, event))),
       eventsDroppedUntilMs: Math.max(...eventLogs.map(({ isFull, entries }) => (isFull ? (entries[0]?.timeMs ?? 0) : 0))),
-      drives: (isForCluster(query) ? drives() : []).map((drive) => forecast(nodeId, drive, this.#day.entries, clock.wallMs())),
+      drives: isForCluster(query) ? this.forecasts() : [],
     };
   }
 

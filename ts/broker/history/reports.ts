@@ -13,6 +13,7 @@ import {
   type HistoryPoint,
   historyDurationDefaultMs,
   historyPointsMax,
+  nodeEventKinds,
 } from '@millrace/protocol/admin/history';
 import type { DriveStatus } from '../../model/drives.js';
 import type { HistoryRequest } from '../../model/ports.js';
@@ -156,13 +157,19 @@ export function mergeReports(
   const recordedTimes = times.filter((timeMs) => timeMs + stepMs > (oldestMs ?? nowMs));
   const removedIds = events.flatMap(({ kind, nodeId = 0 }) => (kind === 'node-removed' ? nodeId : []));
   const nodeIds = [...new Set([...reports.keys(), ...removedIds])].filter(isChosen).sort((a, b) => a - b);
+  // An absent node has the lag of its groups until they moved away. A sum without them could look like no lag at all.
+  const leftAtMs = (nodeId: number) => {
+    const last = events.findLast((event) => event.nodeId === nodeId && nodeEventKinds.some((kind) => kind === event.kind));
+    return last === undefined || last.kind === 'node-started' || last.kind === 'node-returned' ? nowMs : last.timeMs;
+  };
+  const lagKnownFromMs = largest(nodeIds.filter((nodeId) => reports.get(nodeId) === undefined).map(leftAtMs)) ?? 0;
   const droppedUntilMs = largest(all.map((each) => each.eventsDroppedUntilMs)) ?? 0;
   return {
     fromMs,
     toMs,
     stepMs,
     oldestMs,
-    points: times.map((timeMs) => pointOf(timeMs, byTime.get(timeMs) ?? [], asked)),
+    points: times.map((timeMs) => pointOf(timeMs, byTime.get(timeMs) ?? [], asked, timeMs < lagKnownFromMs)),
     gaps: nodeIds.flatMap((nodeId) => gapsOf(nodeId, reports.get(nodeId), events, recordedTimes, oldestMs ?? 0, asked)),
     events: events.filter(({ timeMs }) => timeMs >= fromMs && timeMs <= toMs),
     ...(droppedUntilMs > fromMs && { eventsDroppedUntilMs: droppedUntilMs }),
@@ -171,7 +178,12 @@ export function mergeReports(
   };
 }
 
-function pointOf(timeMs: number, steps: readonly Step[], { stepMs, topic, group }: HistoryQuery): HistoryPoint {
+function pointOf(
+  timeMs: number,
+  steps: readonly Step[],
+  { stepMs, topic, group }: HistoryQuery,
+  lacksNode: boolean,
+): HistoryPoint {
   if (steps.length === 0) return { timeMs };
   // A node that ran for a part of the step counts for that part, because the other nodes served its clients for the rest.
   const coveredMs = ({ durationMs }: Step) => Math.min(durationMs, stepMs);
@@ -181,7 +193,7 @@ function pointOf(timeMs: number, steps: readonly Step[], { stepMs, topic, group 
   const values = steps.map(({ value }) => value);
   if (topic !== undefined) return { timeMs, appendedRate: values.includes(undefined) ? undefined : total('value') };
   if (group !== undefined) return { timeMs, lagRecords: largest(values) };
-  const isLagUnknown = total('lagRecords') === 0 && steps.some(({ isLagPartial }) => isLagPartial);
+  const isLagUnknown = lacksNode || (total('lagRecords') === 0 && steps.some(({ isLagPartial }) => isLagPartial));
   const counts = addCounts(steps.map(({ latencies }) => latencies));
   const cumulative = new Map<number, number>();
   let requestsCount = 0;

@@ -20,6 +20,7 @@ import type { LogLine } from './thread-log.js';
 /** The node's current health and usage. */
 export interface NodeHealth {
   readonly isReady: boolean;
+  readonly isStarting?: boolean;
   /** Why appends are rejected. Absent if they are accepted. */
   readonly produceRejection?: Failure;
   /** Human-readable reasons why the node is not ready, for /readyz, the console and the log. */
@@ -35,6 +36,8 @@ export interface NodeHealth {
   readonly logLevel: LogLevel;
   /** The records that share groups have skipped. Several threads may each have a total with the same labels. */
   readonly skipped?: readonly SkippedTotal[];
+  /** The labels of each health condition that holds, and the index of the node's verdict in `verdicts`. */
+  readonly verdict?: { readonly rank: number; readonly findings: readonly Readonly<Record<string, string>>[] } | undefined;
   readonly balance?: BalanceCounts;
   readonly controllerExceptionsCount?: number;
   readonly clocks?: ClockStatus | undefined;

@@ -85,7 +85,12 @@ export interface Wiring {
 }
 
 /** Allocates all rings, ports and metrics buffers for a thread plan. Called once, by the thread that outlives all others. */
-export function wire(plan: readonly ThreadPlan[], memory: MemoryPlan, serviceBuffers: readonly MetricsBuffer[] = []): Wiring {
+export function wire(
+  plan: readonly ThreadPlan[],
+  memory: MemoryPlan,
+  serviceBuffers: readonly MetricsBuffer[] = [],
+  driveOfShards: readonly string[] = [],
+): Wiring {
   const doorbells = plan.map(() => createDoorbell());
   const doorbellOf = (kind: 'gateways' | 'shards', number: number) => {
     const thread = plan.findIndex((thread) => thread[kind].includes(number));
@@ -98,7 +103,10 @@ export function wire(plan: readonly ThreadPlan[], memory: MemoryPlan, serviceBuf
     () => [ring(memory.batchRingCapacity, gateways.length), ring(memory.followerRingCapacity, gateways.length)] as const,
   );
   const links = gateways.map((gateway) => hotRings.map(([batches], shard) => createLink(gateway, shard, batches, memory)));
-  const shardBuffers = shards.map((shard) => createMetricsBuffer(shardMetrics, { shard: String(shard) }));
+  const shardBuffers = shards.map((shard) => ({
+    ...createMetricsBuffer(shardMetrics, { shard: String(shard) }),
+    labelsByMetric: { commitLatency: { drive: driveOfShards[shard] ?? '' } },
+  }));
   const groupsBuffers = shards.map((shard) => createMetricsBuffer(coordinatorMetrics, { shard: String(shard) }));
   const transactionsBuffers = shards.map((shard) => createMetricsBuffer(transactionMetrics, { shard: String(shard) }));
   const gatewayBuffers = gateways.map((gateway) => createMetricsBuffer(gatewayMetricDefinitions, { gateway: String(gateway) }));

@@ -28,7 +28,7 @@ export function printable(text: string): string {
   return text.replaceAll(/\p{Cc}/gu, ' ');
 }
 
-export const counted = (count: number, noun: string) => `${count} ${noun}${count === 1 ? '' : 's'}`;
+export { counted } from '@millrace/common/quantities';
 
 /** A leader's node id as a table cell. 0 means that there is none. */
 export const nodeIdText = (nodeId: number): Cell => (nodeId === 0 ? '-' : nodeId);

@@ -1,12 +1,14 @@
 import type { NodeReport } from '@millrace/client/admin';
 import { durationText } from '@millrace/common/quantities';
 import { type ClusterStatus, clockProblems, type NodeStatus } from '@millrace/protocol/admin/cluster-status';
+import { type ClusterHealth, problemText } from '@millrace/protocol/admin/health';
 import type { NodeScrubStatus } from '@millrace/protocol/admin/scrub';
 import { columns, counted, nodeIdText, sizeText } from '../client/columns.js';
 import { damageTable, droppedTable } from './scrub-page.js';
 
 /** What `millrace cluster status` has found. */
 export interface StatusReport {
+  readonly health: Pick<ClusterHealth, 'verdict' | 'problems'>;
   readonly cluster: ClusterStatus;
   /** The node that responded. */
   readonly node: NodeReport;
@@ -20,6 +22,7 @@ const unhealthyShownMax = 20;
 export function statusPage(report: StatusReport): string {
   const { cluster, node } = report;
   return [
+    healthLines(report),
     summary(report),
     nodeTable(report),
     unhealthyTable(cluster),
@@ -44,6 +47,16 @@ export function quorumCells({ controllerId, quorum }: ClusterStatus, nodeId: num
   const member = quorum?.members.find((each) => each.nodeId === nodeId);
   const role = member === undefined ? '-' : member.isVoter ? 'voter' : 'learner';
   return [nodeId === controllerId ? 'controller' : role, member?.lag ?? '-'];
+}
+
+function healthLines({ health: { verdict, problems } }: StatusReport): string {
+  const lines = problems.slice(0, unhealthyShownMax).map((problem) => {
+    const { severity, summary, sinceMs, alert } = problem;
+    const since = `since ${new Date(sinceMs).toISOString().slice(0, 19)}Z (${durationText(Math.max(0, Date.now() - sinceMs))})`;
+    return `  ${severity}: ${[summary, problemText(problem)].filter(Boolean).join(': ')}\n    ${since}; runbook: docs/OPERATING.md#${alert.toLowerCase()}\n`;
+  });
+  const more = problems.length > lines.length ? `  and ${problems.length - lines.length} more; see --json\n` : '';
+  return `health: ${verdict}\n${lines.join('')}${more}`;
 }
 
 function summary({ cluster, node }: StatusReport): string {

@@ -30,12 +30,12 @@ import { UsageError } from '../usage-error.js';
 const reachTimeoutMs = 3_000;
 
 export const clusterStatus = defineCommand({
-  summary: "Show the cluster's nodes, controller and unhealthy partitions, and the status of the node at --bootstrap",
+  summary: "Show the cluster's health, nodes and unhealthy partitions; exits with 8 if it is degraded, and 9 if it is unhealthy",
   example: 'millrace cluster status',
   options: {
     wait: {
       kind: 'flag',
-      help: 'first wait until every node is active and every replica is in sync, as between the steps of a rolling restart',
+      help: 'first wait until every node is active and every replica is in sync, as between the steps of a rolling restart; warnings then leave the exit code at 0',
     },
     ...tableOptions,
     ...clientOptions,
@@ -47,7 +47,12 @@ export const clusterStatus = defineCommand({
       const report = await requestReport(address);
       if (options.json) terminal.out(`${JSON.stringify(jsonOf(report))}\n`);
       else terminal.out(options.tsv ? plainRows(rowsOf(report)) : statusPage(report));
-      return 'done' as const;
+      const { verdict } = report.health;
+      return verdict === 'unhealthy'
+        ? verdict
+        : verdict === 'healthy' || options.wait
+          ? ('done' as const)
+          : ('degraded' as const);
     };
     return withGateway(options, terminal, show, { isForStatus: true });
   },
@@ -57,10 +62,20 @@ export const clusterStatus = defineCommand({
 async function requestReport(address: GatewayAddress): Promise<StatusReport> {
   const admin = adminAt(address);
   const cluster = await admin.describeCluster();
-  // A node of the previous release has no scrub.
-  const [node, { nodes: scrub }] = await Promise.all([admin.describeNode(), admin.describeScrub().catch(() => ({ nodes: [] }))]);
+  // A node of an earlier release has no scrub or no verdict.
+  const [node, { nodes: scrub }, health] = await Promise.all([
+    admin.describeNode(),
+    admin.describeScrub().catch(() => ({ nodes: [] })),
+    admin.describeHealth().catch(() => ({ verdict: 'unknown' as const, problems: [] })),
+  ]);
   const others = cluster.nodes.filter(({ nodeId }) => nodeId !== node.nodeId);
-  return { cluster, node, scrub, unreachable: cluster.controllerId === noNode ? await unreachableOf(others, address) : [] };
+  return {
+    cluster,
+    node,
+    scrub,
+    health,
+    unreachable: cluster.controllerId === noNode ? await unreachableOf(others, address) : [],
+  };
 }
 
 /** Only a controller can fence a node, so without one the metadata still shows dead nodes as active. */
@@ -74,11 +89,11 @@ async function unreachableOf(nodes: readonly NodeStatus[], { ssl }: GatewayAddre
   return (await Promise.all(found)).flat();
 }
 
-function jsonOf({ cluster, node, unreachable, scrub }: StatusReport) {
+function jsonOf({ cluster, node, unreachable, scrub, health }: StatusReport) {
   const { clusterId, controllerId, nodes, quorum = null, counts, unhealthy, clocks } = cluster;
   const damaged = scrub.flatMap(({ nodeId, status }) => (status?.damaged ?? []).map((replica) => ({ nodeId, ...replica })));
   const dropped = scrub.flatMap(({ nodeId, status }) => (status?.dropped ?? []).map((file) => ({ nodeId, ...file })));
-  return { clusterId, controllerId, nodes, quorum, ...counts, unhealthy, damaged, dropped, unreachable, clocks, node };
+  return { health, clusterId, controllerId, nodes, quorum, ...counts, unhealthy, damaged, dropped, unreachable, clocks, node };
 }
 
 /** One row per node. Readiness and disk usage are known only for the node that responded. */

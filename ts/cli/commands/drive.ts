@@ -203,7 +203,20 @@ export const driveRebalance = defineCommand({
         : `to move ${amount}, add --execute`;
       const plan = `${columns(['topic', 'partition', 'node', 'size', 'from', 'to'], rows)}${outcome}\n`;
       terminal.out(options.json ? `${JSON.stringify({ moves })}\n` : moves.length === 0 ? 'nothing to move\n' : plan);
-      return 'done';
+      const { drives } = await admin.describeDrives();
+      const stillFull = drives.filter(
+        ({ nodeId, path, state, replicasCount, leavingCount }) =>
+          state === 'full' &&
+          (request.node ?? nodeId) === nodeId &&
+          replicasCount > 0 &&
+          leavingCount === 0 &&
+          !moves.some((move) => move.nodeId === nodeId && move.from === path),
+      );
+      for (const drive of stillFull)
+        terminal.error(
+          `millrace: ${nameOf(drive)} stays full, because no move to another drive of that node would help. Its topics take ${sizeText(drive.dataSize ?? 0)} of ${sizeText(drive.totalSize)}: delete other files, or shorten the retention\n`,
+        );
+      return stillFull.length > 0 ? 'failed' : 'done';
     });
   },
 });

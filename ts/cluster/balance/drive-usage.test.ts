@@ -7,7 +7,15 @@ const GiB = 2 ** 30;
 function drive(path: string, totalSize: number, sizes: readonly number[], headroom = totalSize): DriveLoad {
   const movable = sizes.toSorted((a, b) => a - b).map((size, partition) => ({ topic: path, partition, size: size * GiB }));
   const size = movable.reduce((sum, replica) => sum + replica.size, 0);
-  return { path, totalSize: totalSize * GiB, headroomSize: headroom * GiB, size, count: sizes.length, movable };
+  return {
+    path,
+    totalSize: totalSize * GiB,
+    freeSize: totalSize * GiB - size,
+    headroomSize: headroom * GiB,
+    size,
+    count: sizes.length,
+    movable,
+  };
 }
 
 const repeat = (count: number, size: number) => new Array<number>(count).fill(size);
@@ -40,4 +48,10 @@ test('a replica stays if moving it would only swap the imbalance', () => {
 
 test('a drive gets no more than its headroom, and a full one gets nothing', () => {
   expect(outcome(drive('a', 100, repeat(9, 2)), drive('b', 100, [], 3), drive('c', 100, [], -1)).sizes).toEqual([16, 2, 0]);
+});
+
+test('a drive that another program has filled gives up as many replicas as it must, including empty ones', () => {
+  const filled = (sizes: readonly number[]) => ({ ...drive('a', 100, sizes, -1), freeSize: GiB });
+  expect(outcome(filled([0, 0, 0.01]), drive('b', 100, [0, 0, 0.01], 95)).counts).toEqual([0, 6]);
+  expect(outcome(filled(repeat(8, 5)), drive('b', 100, repeat(8, 5), 55)).counts).toEqual([5, 11]);
 });

@@ -75,6 +75,7 @@ interface SizedReplica {
 export interface DriveLoad {
   readonly path: string;
   readonly totalSize: number;
+  freeSize: number;
   /** Bytes that the drive can still take. It is negative for a drive that takes no replicas. */
   headroomSize: number;
   size: number;
@@ -107,9 +108,10 @@ export function planDriveMoves(
 function loadsOf({ topics }: Image, { nodeId, drives = [] }: NodeImage, report: UsageReport): readonly DriveLoad[] {
   const loads = new Map<number, DriveLoad>();
   for (const drive of drives.filter(({ state, isDraining }) => (state === 'online' || state === 'full') && !isDraining)) {
-    const { totalSize = 0, headroomSize = 0 } = report.drives?.find(({ id }) => id === drive.id) ?? {};
+    const { totalSize = 0, freeSize = 0, headroomSize = 0 } = report.drives?.find(({ id }) => id === drive.id) ?? {};
     const room = takesReplicas(drive) ? headroomSize : -1;
-    if (totalSize > 0) loads.set(drive.id, { path: drive.path, totalSize, headroomSize: room, size: 0, count: 0, movable: [] });
+    if (totalSize > 0)
+      loads.set(drive.id, { path: drive.path, totalSize, freeSize, headroomSize: room, size: 0, count: 0, movable: [] });
   }
   const sizes = new Map(Object.entries(report.sizes).map(([topicId, pairs]) => [topicId, new Map(pairs)]));
   for (const { topicId, topic, partition, state } of replicasOfNode(topics.values(), nodeId)) {
@@ -119,7 +121,7 @@ function loadsOf({ topics }: Image, { nodeId, drives = [] }: NodeImage, report: 
     load.size += size;
     load.count += 1;
     if (target === undefined) load.movable.push({ topic: topic.name, partition, size });
-    else load.headroomSize -= size;
+    else Object.assign(load, { headroomSize: load.headroomSize - size, freeSize: load.freeSize - size });
   }
   for (const { movable } of loads.values()) movable.sort((a, b) => a.size - b.size);
   return [...loads.values()];
@@ -132,18 +134,30 @@ type Move = Omit<PlannedDriveMove, 'nodeId'>;
 
 /**
  * Yields the moves that even out one node's drives, and applies them to `drives`. No replica moves twice.
- *   1. Each drive gets a share of the bytes in proportion to its size. Large replicas move first.
- *   2. The replica counts are evened out with the smallest replicas, for as long as the bytes stay even.
+ *   1. A full drive gives up replicas until it accepts records again. If another program has filled it, that may be all of them.
+ *   2. Each drive gets a share of the bytes in proportion to the space that other programs leave. Large replicas move first.
+ *   3. The replica counts are evened out with the smallest replicas, for as long as the bytes stay even.
  */
 export function* evenOutDrives(drives: readonly DriveLoad[]): Generator<Move> {
-  const sum = (field: 'size' | 'totalSize') => drives.reduce((total, drive) => total + drive[field], 0);
-  const fill = sum('size') / sum('totalSize');
-  const surplus = ({ size, totalSize }: DriveLoad) => size - fill * totalSize;
-  const tolerance = ({ totalSize }: DriveLoad) => Math.max(toleranceMin, (fill * totalSize) / 20);
+  const capacity = ({ size, freeSize }: DriveLoad) => Math.max(1, size + freeSize);
+  const sum = (select: (drive: DriveLoad) => number) => drives.reduce((total, drive) => total + select(drive), 0);
+  const fill = sum(({ size }) => size) / sum(capacity);
+  const surplus = (drive: DriveLoad) => drive.size - fill * capacity(drive);
+  const tolerance = (drive: DriveLoad) => Math.max(toleranceMin, (fill * capacity(drive)) / 20);
 
   yield* moveWhilePossible(
     drives,
-    ({ size, totalSize }) => size / totalSize,
+    ({ headroomSize }) => -headroomSize,
+    (from, to) => {
+      // The drives of a node keep the same share free. A full one resumes only with two percent more.
+      const wantedShare = (to.freeSize - to.headroomSize) / to.totalSize + 0.05;
+      const isFull = from.headroomSize < 0 && from.freeSize < wantedShare * from.totalSize;
+      return isFull ? from.movable.findLastIndex(({ size }) => size <= to.headroomSize) : -1;
+    },
+  );
+  yield* moveWhilePossible(
+    drives,
+    (drive) => drive.size / capacity(drive),
     (from, to) => {
       if (surplus(from) <= tolerance(from) && -surplus(to) <= tolerance(to)) return -1;
       const wanted = Math.min(surplus(from), -surplus(to), to.headroomSize);
@@ -151,7 +165,7 @@ export function* evenOutDrives(drives: readonly DriveLoad[]): Generator<Move> {
       if ((from.movable[largest]?.size ?? 0) > 0) return largest;
       // A replica that is larger than wanted still helps if the target ends up less full than the source was.
       const size = from.movable[largest + 1]?.size ?? Number.POSITIVE_INFINITY;
-      const isBetter = (to.size + size + tolerance(to)) / to.totalSize < from.size / from.totalSize;
+      const isBetter = (to.size + size + tolerance(to)) / capacity(to) < from.size / capacity(from);
       return size > 0 && size <= to.headroomSize && isBetter ? largest + 1 : -1;
     },
   );
@@ -183,8 +197,10 @@ function* moveWhilePossible(
     const { from, to, index } = cheapest(possible, [({ from, to }) => loadOf(to) - loadOf(from)]);
     const [replica] = from.movable.splice(index, 1) as [SizedReplica];
     from.size -= replica.size;
+    from.freeSize += replica.size;
     from.count -= 1;
     to.size += replica.size;
+    to.freeSize -= replica.size;
     to.count += 1;
     to.headroomSize -= replica.size;
     yield { ...replica, from: from.path, path: to.path };

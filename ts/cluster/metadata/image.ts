@@ -195,13 +195,14 @@ export function stayingNodes({ nodes }: Pick<Image, 'nodes'>): readonly NodeImag
 /** The nodes as shards and gateways see them, in order of their IDs. */
 export function clusterNodesOf({ nodes }: Image): readonly ClusterNode[] {
   return [...nodes.values()]
-    .map(({ departure, drives, failingLinks, ...node }) => {
+    .map(({ departure, drives, failingLinks, isDiskFull, ...node }) => {
       const { nodeId, brokerEpoch, state, rack, shardsCount, version, metadataVersions, peer, gateway, kafka } = node;
       return {
         nodeId,
         brokerEpoch,
         state,
         ...(departure && { departure }),
+        ...(isDiskFull && { isDiskFull }),
         ...(failingLinks && { failingLinks }),
         rack,
         shardsCount,

@@ -59,6 +59,7 @@ export interface RequestServerPorts {
   readonly localSettings: (() => LocalSettings) | undefined;
   readonly onRepairRequest: ((body: unknown, respond: (body: unknown) => void) => void) | undefined;
   readonly onServiceCall: ServiceCallHandler | undefined;
+  readonly checkHealth: (() => unknown) | undefined;
   readonly history: { respond(query: unknown): Promise<unknown> } | undefined;
 }
 
@@ -70,6 +71,8 @@ const publishWaitMs = 1000;
 /** Carries the requests of ts/broker/repair/peer-requests.ts, which has their schemas. */
 export const repairCall = { name: 'repair', request: anything, response: anything };
 
+/** ts/broker/health/verdict.ts has the schema of the response. */
+export const healthCall = { name: 'health', request: anything, response: anything };
 /** Carries the queries of ts/broker/history/reports.ts, which has their schemas. */
 export const historyCall = { name: 'history', request: anything, response: anything };
 
@@ -126,6 +129,7 @@ export const nodeCalls = [
   timeCall,
   lookupCall,
   historyCall,
+  healthCall,
   serviceCall,
   repairCall,
 ];
@@ -168,6 +172,7 @@ export function serveRequest(
     serves(linksCall, (_, done) => done(ports.links.report)) ||
     serves(witnessCall, ({ hasStoppedCleanly }, done) => done(ports.witness.vouchesFor(link.peer, hasStoppedCleanly))) ||
     serves(settingsCall, (_, done) => done(ports.localSettings?.())) ||
+    serves(healthCall, (_, done) => done(ports.checkHealth?.())) ||
     serves(usageCall, ({ detail }, done) => balancing.usage.report(detail, done)) ||
     serves(rebalanceStatusCall, (_, done) => done(balancing.status)) ||
     (time !== undefined && serves(timeCall, (_, done) => done(time.tell()))) ||

@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Failure } from '@millrace/protocol/errors';
 import type { PartitionName, TopicId } from '@millrace/protocol/ids';
+import { isCoordinatorTopic } from '@millrace/protocol/internal-topics';
 import { produceRulesOf } from '@millrace/protocol/produce-rules';
 import { minInSyncReplicasOf } from '@millrace/protocol/topic-config';
 import type { HostResult } from '../../model/assignment.js';
@@ -12,7 +13,7 @@ import type { PartitionRoute, TopicRoute } from '../../model/ports.js';
 import { securityChanges } from '../../model/security/tables.js';
 import { localShards, type NodeLayout } from '../assignments/layout.js';
 import { replicaShard, shardsOfTopic } from '../assignments/shard-of.js';
-import { fullFollowerRejection } from '../metadata/full-disks.js';
+import { fullFollowerRejection, isOnFullDisk } from '../metadata/full-disks.js';
 import { clusterNodesOf, emptyImage, type Image, type PartitionImage, type TopicImage } from '../metadata/image.js';
 import { type ChangedRoutes, type ViewChange, type ViewedCluster, type ViewedTopic, withRoutes } from '../view.js';
 
@@ -60,7 +61,9 @@ export class ViewPublisher {
       const leaderNode = image.nodes.get(leader);
       // Gateways can work out the leader's shard by themselves only if that node has a single drive.
       const shards = leaderNode?.drives ? { [leader]: replicaShard(shardOf, partition, state, leaderNode) } : state.shards;
+      const fullReplicas = isCoordinatorTopic(name) ? [] : isr.filter((each) => isOnFullDisk(image.nodes.get(each), state));
       const status = {
+        ...(fullReplicas.length > 0 && { fullReplicas }),
         ...(produceRejection && { produceRejection }),
         ...localStatus(result, leader === nodeId),
         ...(driveFailure && !hasShard && { offlineReason: driveFailure }),
@@ -120,7 +123,8 @@ export class ViewPublisher {
     const changed: ViewedTopic[] = [];
     const rerouted: ChangedRoutes[] = [];
     const removed: ViewChange['removed'][number][] = [];
-    for (const topicId of topicIds) {
+    const haveDisksChanged = image.nodes !== this.#sent.image.nodes && fullDisksOf(image) !== fullDisksOf(this.#sent.image);
+    for (const topicId of haveDisksChanged ? new Set([...topicIds, ...this.#topics.keys()]) : topicIds) {
       const topic = this.#viewedTopic(image, topicId);
       const known = this.#topics.get(topicId);
       if (topic !== undefined && known !== undefined && differOnlyInRoutes(known, topic)) {
@@ -190,6 +194,15 @@ function failureOfDrive({ nodes }: Image, nodeId: number, state: PartitionImage)
   const drive = driveOfReplica(nodes.get(nodeId), state);
   if (drive === undefined || drive.state === 'online') return undefined;
   return { error: drive.state === 'full' ? 'disk-full' : 'storage-failed', message: describeDrive(nodeId, drive) };
+}
+
+function fullDisksOf({ nodes }: Image): string {
+  return [...nodes.values()]
+    .flatMap(({ nodeId, isDiskFull, drives = [] }) => [
+      ...(isDiskFull ? [nodeId] : []),
+      ...drives.filter(({ state }) => state === 'full').map(({ id }) => id),
+    ])
+    .join();
 }
 
 function differOnlyInRoutes(a: ViewedTopic, b: ViewedTopic): boolean {

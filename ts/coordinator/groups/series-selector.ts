@@ -2,7 +2,7 @@
 export interface GroupTopic {
   readonly group: string;
   readonly topic: string;
-  /** Whether the group has no members. Idle groups have lower priority. */
+  /** Whether no member of the group subscribes to the topic. Idle groups have lower priority. */
   readonly isIdle: boolean;
 }
 

@@ -27,7 +27,7 @@ import { responseForMissingGroup } from './machine/missing.js';
 import type { DeletedTopic } from './machine/offsets.js';
 import { type GroupEvent, step } from './machine/step.js';
 import type { Effects, Now } from './machine/step-context.js';
-import { isActiveIn, readsTopic } from './machine/subscription.js';
+import { isActiveIn, isSubscribed, readsTopic } from './machine/subscription.js';
 import type { CoordinatorCounters, GroupCounts } from './metrics.js';
 import { matchesOf, subscriptionsOf } from './modern/subscriptions.js';
 import { encodeRecord, type GroupRecord, noOpRecord } from './records/record.js';
@@ -163,15 +163,16 @@ export class Serving {
   *commits(): Generator<CommittedTopic> {
     for (const { group } of this.#groups.values()) {
       const { groupId, stored } = group;
-      const isIdle = !hasMembers(group);
-      for (const [topic, offsets] of stored.offsets) yield { group: groupId, topic, isIdle, read: () => currentOffsets(offsets) };
+      const isRead = hasMembers(group) ? isSubscribed(group, this.#options.cluster) : () => false;
+      for (const [topic, offsets] of stored.offsets)
+        yield { group: groupId, topic, isIdle: !isRead(topic), read: () => currentOffsets(offsets) };
       for (const [topicId, { pairs, starts }] of stored.shares.lagOffsets()) {
         const topic = this.#options.cluster.topicById(topicId)?.name;
         if (topic !== undefined)
           yield {
             group: groupId,
             topic,
-            isIdle,
+            isIdle: !isRead(topic),
             read: () => ({ topicId, offsets: new Float64Array(pairs), startOffsets: new Float64Array(starts) }),
           };
       }

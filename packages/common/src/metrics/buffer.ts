@@ -7,6 +7,8 @@ export interface MetricsBuffer {
   readonly memory: SharedArrayBuffer;
   /** Labels added to every series, such as the shard or gateway number. */
   readonly labels: Readonly<Record<string, string>>;
+  /** Further labels of single metrics, by their keys in `definitions`. */
+  readonly labelsByMetric?: Readonly<Record<string, MetricsBuffer['labels']>>;
 }
 
 export function createMetricsBuffer(definitions: MetricDefinitions, labels: MetricsBuffer['labels'] = {}): MetricsBuffer {

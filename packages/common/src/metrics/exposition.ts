@@ -12,7 +12,11 @@ type Labels = Readonly<Record<string, string>>;
  */
 export function exposition(registry: MetricsRegistry): string {
   const families = new Map<string, string[]>();
-  for (const buffer of registry.buffers) addBuffer(families, buffer);
+  for (const { metric, labels, words } of registry.buffers.flatMap(storedSeries)) {
+    const lines = family(families, metric);
+    if (metric.kind === 'histogram') lines.push(...histogramLines(metric, labels, words));
+    else lines.push(line(fullName(metric), labels, words[0] ?? 0));
+  }
   for (const { metric, samples } of registry.collected()) {
     const lines = family(families, metric);
     for (const { labels, value } of samples) lines.push(line(fullName(metric), labels, value));
@@ -32,19 +36,22 @@ function family(families: Map<string, string[]>, metric: Metric): string[] {
   return header;
 }
 
-function addBuffer(families: Map<string, string[]>, { definitions, memory, labels }: MetricsBuffer): void {
-  const words = new Float64Array(memory);
+export interface StoredSeries {
+  readonly metric: Metric;
+  readonly labels: Labels;
+  /** A live view of the shared memory. */
+  readonly words: Float64Array;
+}
+
+export function storedSeries({ definitions, memory, labels, labelsByMetric }: MetricsBuffer): readonly StoredSeries[] {
   const { starts } = layoutOf(definitions);
-  for (const [key, metric] of Object.entries(definitions)) {
-    const lines = family(families, metric);
-    for (const [index, series] of metric.series.entries()) {
-      const start = (starts[key] ?? 0) + index * wordsPerSeries(metric);
-      const all = { ...labels, ...series };
-      if (metric.kind === 'histogram')
-        lines.push(...histogramLines(metric, all, words.subarray(start, start + wordsPerSeries(metric))));
-      else lines.push(line(fullName(metric), all, words[start] ?? 0));
-    }
-  }
+  return Object.entries(definitions).flatMap(([key, metric]) =>
+    metric.series.map((series, index) => ({
+      metric,
+      labels: { ...labels, ...labelsByMetric?.[key], ...series },
+      words: new Float64Array(memory, 8 * ((starts[key] ?? 0) + index * wordsPerSeries(metric)), wordsPerSeries(metric)),
+    })),
+  );
 }
 
 function histogramLines(metric: Metric, labels: Labels, words: Float64Array): readonly string[] {

@@ -1,9 +1,10 @@
 import type { ClusterStatus } from '@millrace/protocol/admin/cluster-status';
+import type { ClusterHealth } from '@millrace/protocol/admin/health';
 import { computed, type ReadonlySignal, signal } from '@preact/signals';
 import { hashOf, type Route, routeOf } from '../route.js';
 import type { Action } from '../shortcuts.js';
 import { GatewayConnection } from './gateway-connection.js';
-import { poll } from './http.js';
+import { follow, poll } from './http.js';
 import { isDenial, type Loaded, loadFailure, loading, ready } from './loaded.js';
 import { NodeMonitor } from './node-monitor.js';
 import { startPolling } from './polling.js';
@@ -16,6 +17,8 @@ const noticeMs = 8_000;
 /** Polls the cluster's status, as the console's node knows it. */
 class ClusterMonitor {
   readonly #status = signal<Loaded<ClusterStatus>>(loading);
+  /** Unlike the status, it is not kept after a failure, because an old verdict could say that all is well. */
+  readonly health = signal<Loaded<ClusterHealth>>(loading);
   /** The number of registered nodes, or 1 until it is known. */
   readonly nodesCount = computed(() => (this.#status.value.is === 'ready' ? this.#status.value.value.nodes.length : 1));
 
@@ -24,7 +27,13 @@ class ClusterMonitor {
   }
 
   start(): () => void {
-    return startPolling(pollIntervalMs, () => this.#poll());
+    const stops = [
+      startPolling(pollIntervalMs, () => this.#poll()),
+      follow(() => poll('describeHealth'), 2 * pollIntervalMs, this.health),
+    ];
+    return () => {
+      for (const stop of stops) stop();
+    };
   }
 
   async #poll(): Promise<void> {

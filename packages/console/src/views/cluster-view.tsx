@@ -2,7 +2,6 @@ import { type ClusterStatus, clockProblems, type NodeStatus } from '@millrace/pr
 import { type NodeScrubStatus, offsetsText } from '@millrace/protocol/admin/scrub';
 import { useSignal } from '@preact/signals';
 import { useEffect, useMemo } from 'preact/hooks';
-import { clusterProblems, scrubTotal } from '../format/cluster-problem.js';
 import { count } from '../format/numbers.js';
 import { BalanceMonitor } from '../live/balance-monitor.js';
 import { Fact, LoadStatus } from '../parts/basics.js';
@@ -13,6 +12,7 @@ import { Addresses, Nodes } from './cluster-nodes.js';
 import { useConsole } from './context.js';
 import { DrainDialog } from './drain.js';
 import { DriveProblems, Drives } from './drives.js';
+import { useVerdict } from './health.js';
 import { Reassignments } from './reassignments.js';
 import { RebalanceDialog, RunningRebalance } from './rebalance.js';
 
@@ -109,7 +109,7 @@ export function ClusterView() {
     <section aria-labelledby="cluster-title">
       <div class="bar">
         <h1 id="cluster-title">Cluster</h1>
-        {status.is === 'ready' && <Health status={status.value} scrubs={monitor.scrubs} />}
+        {status.is === 'ready' && <Health />}
         <span class="grow" />
         {mayRebalance && (
           <button type="button" onClick={() => app.open('rebalance')}>
@@ -143,11 +143,15 @@ export function ClusterView() {
   );
 }
 
-function Health({ status, scrubs }: StatusProps & { readonly scrubs: readonly NodeScrubStatus[] }) {
+function scrubTotal(nodes: readonly NodeScrubStatus[], key: 'damagedCount' | 'droppedCount'): number {
+  return nodes.reduce((sum, { status }) => sum + (status?.[key] ?? 0), 0);
+}
+
+function Health() {
   const isCurrent = useConsole().link.state.value !== 'reconnecting';
-  const { text = 'Healthy', severity = 'connected' } = clusterProblems(status, scrubs)[0] ?? {};
+  const { text, kind } = useVerdict();
   return (
-    <span class={`state ${isCurrent ? severity : 'reconnecting'}`} role="status" aria-label="Cluster health">
+    <span class={`state ${isCurrent ? kind : 'reconnecting'}`} role="status" aria-label="Cluster health">
       {isCurrent ? text : 'Last known state'}
     </span>
   );

@@ -7,12 +7,12 @@ import { duration } from '../format/times.js';
 import { GroupMonitor } from '../live/group-monitor.js';
 import { loading } from '../live/loaded.js';
 import { Empty, Fact, LoadStatus } from '../parts/basics.js';
-import { GroupState } from '../parts/states.js';
 import { actionsColumn, numeric, Table } from '../parts/table.js';
 import { hashOf } from '../route.js';
 import { ActionDialog } from './action-dialog.js';
 import { useConsole } from './context.js';
 import { DeadLetters } from './dead-letters.js';
+import { GroupProblems, GroupState } from './health.js';
 import { GroupLagChart } from './history-charts.js';
 import { RecordLink } from './record-context.js';
 import { ResetOffsets } from './reset-offsets.js';
@@ -53,7 +53,7 @@ export function GroupView({ groupId }: { readonly groupId: string }) {
     <section aria-labelledby="group-title">
       <div class="bar">
         <h1 id="group-title">{groupId}</h1>
-        {status && <GroupState state={status.state} />}
+        {status && <GroupState groupId={groupId} state={status.state} />}
         <span class="grow" />
         {isActive && <span class="muted">Stop all members to reset or delete the group.</span>}
         {status && (
@@ -67,6 +67,7 @@ export function GroupView({ groupId }: { readonly groupId: string }) {
           </>
         )}
       </div>
+      <GroupProblems groupId={groupId} />
       {loaded.is === 'failed' && loaded.code === 'group-id-not-found' ? (
         <Empty title={`Group ${groupId} does not exist`} isAlert>
           <p>

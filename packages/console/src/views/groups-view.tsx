@@ -6,11 +6,11 @@ import { count } from '../format/numbers.js';
 import { GroupsMonitor } from '../live/groups-monitor.js';
 import { isDenied, loading } from '../live/loaded.js';
 import { Empty, LoadStatus } from '../parts/basics.js';
-import { GroupState } from '../parts/states.js';
 import { numeric, Table } from '../parts/table.js';
 import { hashOf } from '../route.js';
 import { useConsole } from './context.js';
 import { FilterField, FilterHint } from './filter.js';
+import { GroupState } from './health.js';
 import { MissingGroups } from './record-context.js';
 
 const shownMax = 100;
@@ -95,7 +95,7 @@ function GroupRow({ group, status }: { readonly group: GroupSummary; readonly st
       </th>
       <td class="number">{count(totalLagOf(status?.partitions ?? []) ?? Number.NaN)}</td>
       <td>
-        <GroupState state={state} />
+        <GroupState groupId={groupId} state={state} />
       </td>
       <td class="number">{count(status?.members.length ?? Number.NaN)}</td>
       <td>{type}</td>

@@ -1,8 +1,8 @@
-import { clusterProblems } from '../format/cluster-problem.js';
 import type { ConnectionState } from '../live/gateway-connection.js';
 import { storedToken } from '../live/http.js';
 import { type Theme, themes } from '../live/theme.js';
 import { useConsole } from './context.js';
+import { useVerdict } from './health.js';
 
 const linkTexts: Readonly<Record<ConnectionState, string>> = {
   connecting: 'Connecting…',
@@ -130,14 +130,11 @@ function focusMain(): void {
 
 /** Shows a warning only while the cluster has a problem. The cluster view and the overview show problems themselves. */
 function ClusterHealth() {
-  const { cluster, route } = useConsole();
-  const status = cluster.status.value;
-  const problem =
-    status.is === 'ready' && !['cluster', 'overview'].includes(route.value.view) ? clusterProblems(status.value)[0] : undefined;
-  if (problem === undefined) return null;
+  const [{ route }, { worst, text, kind }] = [useConsole(), useVerdict()];
+  if (worst === undefined || ['cluster', 'overview'].includes(route.value.view)) return null;
   return (
-    <a class={`state ${problem.severity}`} href="#/cluster">
-      {problem.text}
+    <a class={`state ${kind}`} href="#/">
+      {text}
     </a>
   );
 }

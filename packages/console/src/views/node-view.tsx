@@ -1,11 +1,14 @@
 import type { NodeReport } from '@millrace/client/admin';
 import type { ComponentChildren } from 'preact';
 import { useEffect } from 'preact/hooks';
-import { count, size } from '../format/numbers.js';
+import { count, size, sizeRate } from '../format/numbers.js';
 import { duration } from '../format/times.js';
-import { Empty, Loading } from '../parts/basics.js';
+import { poll } from '../live/http.js';
+import { Empty, Loading, LoadStatus } from '../parts/basics.js';
+import { Table } from '../parts/table.js';
 import { useConsole } from './context.js';
 import { NodeCharts } from './history-charts.js';
+import { useLoaded } from './use-loaded.js';
 
 export function NodeView() {
   const { node } = useConsole();
@@ -27,6 +30,7 @@ export function NodeView() {
         </Empty>
       )}
       {facts.is === 'ready' && <Facts facts={facts.value} />}
+      {facts.is === 'ready' && <BusiestClients />}
     </section>
   );
 }
@@ -83,6 +87,35 @@ function Facts({ facts }: { readonly facts: NodeReport }) {
           <Row name="Disk free">{size(facts.diskFree)}</Row>
         </tbody>
       </table>
+    </div>
+  );
+}
+
+function BusiestClients() {
+  const loaded = useLoaded(() => poll('listConnections'), []);
+  return (
+    <div class="history">
+      <h2>Busiest clients</h2>
+      <LoadStatus loaded={loaded} what="connections" />
+      {loaded.is === 'ready' && (
+        <Table
+          label="Busiest clients"
+          frame="short"
+          columns={['Address', 'Protocol', 'User', 'Client', 'In', 'Out', 'Not reading for']}
+        >
+          {loaded.value.connections.map(({ address, protocol, principal, client, received, sent, blockedMs }) => (
+            <tr key={address}>
+              <th scope="row">{address}</th>
+              <td>{protocol}</td>
+              <td>{principal}</td>
+              <td>{client}</td>
+              <td>{sizeRate(received)}</td>
+              <td>{sizeRate(sent)}</td>
+              <td>{blockedMs > 0 && duration(blockedMs)}</td>
+            </tr>
+          ))}
+        </Table>
+      )}
     </div>
   );
 }

@@ -10,17 +10,16 @@ import {
   periodAround,
 } from '@millrace/protocol/admin/history';
 import { useMemo } from 'preact/hooks';
-import { clusterProblems } from '../format/cluster-problem.js';
 import { count, short, size } from '../format/numbers.js';
 import { dayAndTime, duration } from '../format/times.js';
-import { gatewayOrigins, poll } from '../live/http.js';
+import { poll } from '../live/http.js';
 import { Bar, LoadStatus } from '../parts/basics.js';
 import { Table } from '../parts/table.js';
 import { hashOf, type Query } from '../route.js';
 import { useConsole } from './context.js';
 import { DriveStateText } from './drives.js';
+import { NodeLoads, Problems } from './health.js';
 import { defaultRange, Events, HistoryChart, Omissions, RangeSelect, TrafficCharts, useHistory } from './history-charts.js';
-import { useLoaded } from './use-loaded.js';
 
 /** The query has `range`, the length of the period, and `at`, its middle. Without `at`, the period ends at the present. */
 export function Overview({ query = {} }: { readonly query: Query | undefined }) {
@@ -89,7 +88,7 @@ function Report({ status, period, show }: ReportProps) {
     });
   return (
     <>
-      <Problems status={status} drives={problem === undefined ? history?.drives : undefined} />
+      <Problems />
       <LoadStatus loaded={loaded} what="history" />
       {history && (
         <>
@@ -107,40 +106,11 @@ function Report({ status, period, show }: ReportProps) {
           </div>
         </>
       )}
+      <div class="history">
+        <h2>Load now</h2>
+        <NodeLoads />
+      </div>
     </>
-  );
-}
-
-function Problems({ status, drives }: { readonly status: ClusterStatus; readonly drives: readonly DriveForecast[] | undefined }) {
-  const scrubs = useLoaded(() => poll('describeScrub'), []);
-  const problems = clusterProblems(status, scrubs.is === 'ready' ? scrubs.value.nodes : [], drives);
-  if (problems.length === 0) {
-    const isComplete = scrubs.is === 'ready' && drives !== undefined;
-    return (
-      <p class={isComplete ? 'state connected' : 'state connecting'} role="status" aria-label="Current problems">
-        {isComplete ? 'No current problems' : 'Checking the nodes for problems…'}
-      </p>
-    );
-  }
-  return (
-    <ul class="problems" aria-label="Current problems">
-      {problems.map(({ text, severity, details, alert }) => (
-        <li key={text}>
-          <a class={`state ${severity}`} href="#/cluster">
-            {text}
-          </a>
-          <span class="grow muted">{details}</span>
-          <a
-            href={`${gatewayOrigins()[0]}/runbooks.html#${alert.toLowerCase()}`}
-            target="_blank"
-            rel="noreferrer"
-            aria-label={`Runbook: ${text}`}
-          >
-            Runbook
-          </a>
-        </li>
-      ))}
-    </ul>
   );
 }
 

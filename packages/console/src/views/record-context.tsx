@@ -10,10 +10,10 @@ import { quickAdmin } from '../live/http.js';
 import type { Loaded } from '../live/loaded.js';
 import { registry } from '../live/schemas.js';
 import { Empty, Fact, LoadStatus } from '../parts/basics.js';
-import { GroupState } from '../parts/states.js';
 import { numeric, Table } from '../parts/table.js';
 import { hashOf } from '../route.js';
 import type { RecordRow } from '../tail/row.js';
+import { GroupState } from './health.js';
 import { once, useLoaded } from './use-loaded.js';
 
 interface RecordPlace {
@@ -162,7 +162,7 @@ export function GroupsTab({ topic }: { readonly topic: string }) {
                 </th>
                 <td class="number">{count(lag)}</td>
                 <td>
-                  <GroupState state={state} />
+                  <GroupState groupId={groupId} state={state} />
                 </td>
                 <td>{type}</td>
               </tr>

@@ -7,11 +7,11 @@ import { count } from '../format/numbers.js';
 import { describeGroups } from '../live/groups-monitor.js';
 import { isDenied } from '../live/loaded.js';
 import { Empty, LoadStatus } from '../parts/basics.js';
-import { GroupState } from '../parts/states.js';
 import { numeric, Table } from '../parts/table.js';
 import { hashOf } from '../route.js';
 import { useConsole } from './context.js';
 import { GroupTabs } from './groups-view.js';
+import { GroupState } from './health.js';
 import { MissingGroups } from './record-context.js';
 import { useLoaded } from './use-loaded.js';
 
@@ -99,7 +99,7 @@ function ApplicationRow({ status, internalTopics }: Application) {
         <a href={hashOf({ view: 'group', groupId })}>{groupId}</a>
       </th>
       <td class="number">{count(totalLagOf(partitions) ?? Number.NaN)}</td>
-      <td>{members.length === 0 ? <span class="state">Stopped</span> : <GroupState state={state} />}</td>
+      <td>{members.length === 0 ? <span class="state">Stopped</span> : <GroupState groupId={groupId} state={state} />}</td>
       <td>
         {members.map(({ memberId, clientId, clientHost }) => (
           // The client ID of an instance of Millrace's library ends in the address at which it serves queries.

@@ -26,7 +26,10 @@ export const clusterHandlers = {
     const cluster = visibleCluster(access, await describeCluster(operations));
     const { view } = operations.routing;
     const links = linkProblems(view.nodes);
-    const problems = { ...ifAny(driveProblems(view)), ...(links.length > 0 && { linkProblems: links }) };
+    const problems = {
+      ...ifAny(driveProblems(view).map(({ nodeId, drive }) => describeDrive(nodeId, drive))),
+      ...(links.length > 0 && { linkProblems: links }),
+    };
     return ok({ ...cluster, nodes: withGatewaysFor(transport, cluster.nodes), clocks: operations.node.clocks(), ...problems });
   },
   describeVersions: (_, { operations }) => ok(clusterVersions(operations.routing.view)),

@@ -1,4 +1,5 @@
 import { failed } from '@millrace/common/result';
+import type { HealthProblem } from '@millrace/protocol/admin/health';
 import type { ClusterHistory, History, HistoryEvent } from '@millrace/protocol/admin/history';
 import { actions } from '@millrace/protocol/security/actions';
 import type { HistoryRequest } from '../../../model/ports.js';
@@ -33,7 +34,20 @@ function describeHistory(request: HistoryRequest, { operations, access }: AdminC
 /** The drives and the other groups are only for principals that may describe the cluster. */
 const withoutClusterFacts = ({ drives: _, worstGroup: __, ...history }: ClusterHistory): History => history;
 
+/** A principal that may not describe the group or the topic still learns that the problem exists. */
+function visibleProblem(access: Access, problem: HealthProblem): HealthProblem {
+  const { group, topic, details: _, ...anonymous } = problem;
+  return (group && !access.allows(actions.listGroup(group))) || (topic && !access.allows(actions.describeTopic(topic)))
+    ? anonymous
+    : problem;
+}
+
 export const historyHandlers = {
+  describeHealth: (_, { operations, access }) =>
+    mapped(operations.nodeCommands.describeHealth(), (health) => ({
+      ...health,
+      problems: health.problems.map((problem) => visibleProblem(access, problem)),
+    })),
   describeHistory,
   describeTopicHistory: (request, context) =>
     context.operations.routing.view.topic(request.topic) === undefined

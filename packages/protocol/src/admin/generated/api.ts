@@ -279,6 +279,45 @@ export interface NodeScrubStatus {
   readonly status?: ScrubStatus | undefined;
 }
 
+export interface HealthProblem {
+  /** The name of the alert and of its runbook, such as MillraceUnderMinIsr. */
+  readonly alert: string;
+  /** critical if clients fail or wait, and warning if they are at risk. A notice does not count yet. */
+  readonly severity: 'notice' | 'warning' | 'critical';
+  readonly summary: string;
+  /** Absent if the principal may not describe the group or topic. */
+  readonly details?: string | undefined;
+  /** When a running node first saw the problem. */
+  readonly sinceMs: number;
+  readonly nodeId?: number | undefined;
+  readonly drive?: string | undefined;
+  readonly group?: string | undefined;
+  readonly topic?: string | undefined;
+  readonly reason?: string | undefined;
+}
+
+export interface NodeLoad {
+  readonly nodeId: number;
+  /** The utilization of the node's cores by all programs, from 0 to 1. */
+  readonly coresBusy: number;
+  /** The utilization of its busiest data thread. */
+  readonly threadBusy: number;
+  readonly drives: ReadonlyArray<{
+    readonly path: string;
+    /** The mean time of a synced journal write in the last 30 seconds. Absent if there was none. */
+    readonly syncMeanMs?: number | undefined;
+  }>;
+}
+
+export interface ClusterHealth {
+  /** unhealthy with a critical problem, degraded with a warning, and unknown on a node that is starting. */
+  readonly verdict: 'healthy' | 'degraded' | 'unhealthy' | 'unknown';
+  /** The most serious first. */
+  readonly problems: ReadonlyArray<HealthProblem>;
+  /** The nodes that responded. */
+  readonly nodes: ReadonlyArray<NodeLoad>;
+}
+
 /** The figures of one step. A figure that is not known is absent. */
 export interface HistoryPoint {
   /** The start of the step. */
@@ -1330,6 +1369,8 @@ export interface AdminApi {
   startScrub(request?: Readonly<Record<string, never>>): Promise<{
     readonly nodes: ReadonlyArray<NodeScrubStatus>;
   }>;
+  /** Ask every node for its problems, and get the cluster's health verdict. */
+  describeHealth(request?: Readonly<Record<string, never>>): Promise<ClusterHealth>;
   /** Get the cluster's throughput, latency, lag, disk space and events for a period of the last day. */
   describeHistory(request?: {
     /** The end of the period, in milliseconds since 1970. The default is now. */
@@ -2171,6 +2212,7 @@ export const adminRoutes = {
   removeNode: {"method":"DELETE","path":"/api/v1/cluster/nodes/{node}","query":[],"hasBody":false,"isRepeatable":false},
   describeScrub: {"method":"GET","path":"/api/v1/cluster/scrub","query":[],"hasBody":false,"isRepeatable":true},
   startScrub: {"method":"POST","path":"/api/v1/cluster/scrub","query":[],"hasBody":false,"isRepeatable":true},
+  describeHealth: {"method":"GET","path":"/api/v1/cluster/health","query":[],"hasBody":false,"isRepeatable":true},
   describeHistory: {"method":"GET","path":"/api/v1/cluster/history","query":["toMs","durationMs","points","node"],"hasBody":false,"isRepeatable":true},
   describeTopicHistory: {"method":"GET","path":"/api/v1/topics/{topic}/history","query":["toMs","durationMs","points"],"hasBody":false,"isRepeatable":true},
   describeGroupHistory: {"method":"GET","path":"/api/v1/groups/{group}/history","query":["toMs","durationMs","points"],"hasBody":false,"isRepeatable":true},

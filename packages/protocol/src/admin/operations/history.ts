@@ -1,7 +1,8 @@
-// The last day of the main figures and events, for the cluster, a topic or a group.
+// The health verdict, and the last day of the main figures and events, for the cluster, a topic or a group.
 
 import { actions } from '../../security/actions.js';
 import { driveStates } from '../cluster-status.js';
+import { severities, verdicts } from '../health.js';
 import { historyDurationMaxMs, historyEventKinds, historyGapReasons, historyPointsMax } from '../history.js';
 import * as is from './schema.js';
 
@@ -70,7 +71,49 @@ const range = {
 
 const subjectHistory = is.named('History', history);
 
+const problem = is.named('HealthProblem', {
+  alert: is.string('The name of the alert and of its runbook, such as MillraceUnderMinIsr'),
+  severity: is.oneOf(
+    severities,
+    'critical if clients fail or wait, and warning if they are at risk. A notice does not count yet',
+  ),
+  summary: is.string(),
+  details: is.optional(is.string('Absent if the principal may not describe the group or topic')),
+  sinceMs: is.integer('When a running node first saw the problem'),
+  nodeId: is.optional(is.integer()),
+  drive: is.optional(is.string()),
+  group: is.optional(is.string()),
+  topic: is.optional(is.string()),
+  reason: is.optional(is.string()),
+});
+
+const nodeLoad = is.named('NodeLoad', {
+  nodeId: is.integer(),
+  coresBusy: is.number("The utilization of the node's cores by all programs, from 0 to 1"),
+  threadBusy: is.number('The utilization of its busiest data thread'),
+  drives: is.array(
+    is.object({
+      path: is.string(),
+      syncMeanMs: figure('The mean time of a synced journal write in the last 30 seconds. Absent if there was none'),
+    }),
+  ),
+});
+
 export const historyOperations: is.AdminOperations = {
+  describeHealth: {
+    route: 'GET /api/v1/cluster/health',
+    summary: "Ask every node for its problems, and get the cluster's health verdict",
+    access: () => [actions.describeCluster],
+    isStatus: true,
+    response: is.named('ClusterHealth', {
+      verdict: is.oneOf(
+        verdicts,
+        'unhealthy with a critical problem, degraded with a warning, and unknown on a node that is starting',
+      ),
+      problems: is.array(problem, 'The most serious first'),
+      nodes: is.array(nodeLoad, 'The nodes that responded'),
+    }),
+  },
   describeHistory: {
     route: 'GET /api/v1/cluster/history',
     summary: "Get the cluster's throughput, latency, lag, disk space and events for a period of the last day",

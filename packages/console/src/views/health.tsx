@@ -1,0 +1,119 @@
+// The cluster's health verdict, wherever the console shows it.
+
+import { type HealthProblem, problemText } from '@millrace/protocol/admin/health';
+import { latency } from '../format/numbers.js';
+import { dayAndTime, duration } from '../format/times.js';
+import { gatewayOrigins } from '../live/http.js';
+import { Bar } from '../parts/basics.js';
+import { Table } from '../parts/table.js';
+import { hashOf } from '../route.js';
+import { useConsole } from './context.js';
+
+const kinds = { notice: '', warning: 'warning', critical: 'bad' } as const;
+
+/** The verdict as the text and the class of a badge. `worst` is absent unless a problem counts. */
+export function useVerdict() {
+  const loaded = useConsole().cluster.health.value;
+  const { verdict = 'unknown', problems = [], nodes = [] } = loaded.is === 'ready' ? loaded.value : {};
+  const worst = problems.find(({ severity }) => severity !== 'notice');
+  const unknown =
+    loaded.is === 'loading'
+      ? 'Checking the nodes for problems…'
+      : `Health unknown: ${loaded.is === 'failed' ? loaded.why : 'the node is starting'}`;
+  const [text, kind] = worst
+    ? [worst.summary, kinds[worst.severity]]
+    : verdict === 'healthy'
+      ? ['Healthy', 'connected']
+      : [unknown, 'connecting'];
+  return { verdict, text, kind, worst, problems, nodes };
+}
+
+const headlines = {
+  healthy: 'No current problems',
+  degraded: 'Degraded: clients are at risk',
+  unhealthy: 'Unhealthy: clients fail or wait',
+};
+
+export function Problems() {
+  const { verdict, text, kind, problems } = useVerdict();
+  return (
+    <>
+      <p class={`verdict state ${kind}`} role="status" aria-label="Current problems">
+        {verdict === 'unknown' ? text : headlines[verdict]}
+      </p>
+      <ProblemList problems={problems} />
+    </>
+  );
+}
+
+export function GroupProblems({ groupId }: { readonly groupId: string }) {
+  return <ProblemList problems={useVerdict().problems.filter(({ group }) => group === groupId)} />;
+}
+
+function ProblemList({ problems }: { readonly problems: readonly HealthProblem[] }) {
+  if (problems.length === 0) return null;
+  return (
+    <ul class="problems" aria-label="Current problems">
+      {problems.map((problem) => {
+        const { alert, severity, summary, sinceMs, nodeId, drive, group, topic, reason } = problem;
+        return (
+          <li key={[alert, nodeId, drive, group, topic, reason].join()}>
+            <a class={`state ${kinds[severity]}`} href={group ? hashOf({ view: 'group', groupId: group }) : '#/cluster'}>
+              {summary}
+            </a>
+            <span class="grow muted">{problemText(problem)}</span>
+            <span>
+              since {dayAndTime(sinceMs)} ({duration(Math.max(0, Date.now() - sinceMs))})
+            </span>
+            <a
+              href={`${gatewayOrigins()[0]}/runbooks.html#${alert.toLowerCase()}`}
+              target="_blank"
+              rel="noreferrer"
+              aria-label={`Runbook: ${summary}`}
+            >
+              Runbook
+            </a>
+          </li>
+        );
+      })}
+    </ul>
+  );
+}
+
+const groupKinds: Readonly<Record<string, string>> = { Stable: 'connected', Empty: '' };
+
+/** A group's worst problem, or else its state under Kafka's name. Any state but Stable and Empty is part of a rebalance. */
+export function GroupState({ groupId, state }: { readonly groupId: string; readonly state: string }) {
+  const { verdict, problems } = useVerdict();
+  const problem = problems.find(({ group }) => group === groupId);
+  const kind = problem ? kinds[problem.severity] : verdict === 'unknown' ? '' : (groupKinds[state] ?? 'warning');
+  return <span class={`state ${kind}`}>{problem?.summary ?? state}</span>;
+}
+
+export function NodeLoads() {
+  const busy = (label: string, part: number) => (
+    <td>
+      <Bar label={label} part={part} isAlarming={part > 0.9}>
+        {Math.round(100 * part)} %
+      </Bar>
+    </td>
+  );
+  return (
+    <Table label="Load" frame="short" class="multiline" columns={['Node', 'CPU', 'Busiest thread', 'Sync time']}>
+      {useVerdict().nodes.map(({ nodeId, coresBusy, threadBusy, drives }) => (
+        <tr key={nodeId}>
+          <th scope="row">{nodeId}</th>
+          {busy(`CPU of node ${nodeId}`, coresBusy)}
+          {busy(`Busiest thread of node ${nodeId}`, threadBusy)}
+          <td>
+            {drives.map(({ path, syncMeanMs }) => (
+              <div key={path}>
+                {syncMeanMs === undefined ? 'No syncs' : latency(syncMeanMs / 1000)} <span class="muted">on {path}</span>
+              </div>
+            ))}
+          </td>
+        </tr>
+      ))}
+    </Table>
+  );
+}

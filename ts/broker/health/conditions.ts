@@ -1,0 +1,318 @@
+// Everything that can make a cluster less than healthy. This is the only place that has these rules: `cluster status`, the console
+// and the metrics show what it finds, and each alert in examples/alerts.yml selects one of its entries (decision 0184).
+//
+// An entry has the name of its runbook in docs/OPERATING.md. It is `critical` if clients fail or wait now, and a `warning` if they
+// are at risk. What routine work also causes, such as a rolling restart, counts only after `graceMs`.
+
+import { addToCount } from '@millrace/common/collections';
+import { counted, durationText } from '@millrace/common/quantities';
+import { clockProblems } from '@millrace/protocol/admin/cluster-status';
+import type { HealthProblem } from '@millrace/protocol/admin/health';
+import { type DriveForecast, forecastText, trendMinMs } from '@millrace/protocol/admin/history';
+import { noNode } from '../../model/cluster.js';
+import { countPartitions, driveProblems, isBlockedByFullDisk, linkProblems } from '../../model/cluster-health.js';
+import { describeDrive } from '../../model/drives.js';
+import type { ClusterView } from '../../model/ports.js';
+import { policyDifferences } from '../../model/security/node-policies.js';
+import type { NodeHealth } from '../threads/messages.js';
+import type { GroupLagReport } from './group-lags.js';
+import { type Readings, recentMs } from './readings.js';
+import { offlinePartitionCount } from './scrape-metrics.js';
+
+/** What a node knows when it checks the conditions. */
+export interface Facts {
+  readonly wallMs: number;
+  readonly view: ClusterView;
+  readonly partitions: ReturnType<typeof surveyPartitions>;
+  readonly node: NodeHealth;
+  readonly readings: Readings;
+  /** The groups that this node coordinates. */
+  readonly groups: GroupLagReport;
+  readonly forecasts: readonly DriveForecast[];
+  /** The drives with a shard whose thread or journal write does not move. */
+  readonly stalledDrives: readonly string[];
+  /** When a fenced node failed. Undefined if it was stopped on purpose. */
+  failedAtMs(nodeId: number): number | undefined;
+}
+
+/** A finding is the same from one check to the next while its node, drive, group, topic and reason are. */
+export type Finding = Pick<HealthProblem, 'summary'> & Partial<Omit<HealthProblem, 'alert'>> & { readonly graceMs?: number };
+
+export interface Condition {
+  readonly severity: 'warning' | 'critical';
+  readonly graceMs: number;
+  find(facts: Facts): Finding | false | readonly (Finding | false)[];
+}
+
+const [second, minute, hour, day] = [1000, 60_000, 3_600_000, 86_400_000];
+const critical = (graceMs: number, find: Condition['find']): Condition => ({ severity: 'critical', graceMs, find });
+const warning = (graceMs: number, find: Condition['find']): Condition => ({ severity: 'warning', graceMs, find });
+const ifAny = (count: number, noun: string, state: string) => count > 0 && { summary: `${counted(count, noun)} ${state}` };
+/** A single burst stays in the recent readings for about half of this time. */
+const lastingMs = 2 * recentMs;
+
+/** Visits every partition, so it runs only when the view has changed. */
+export function surveyPartitions(view: ClusterView) {
+  const [outOfSync, blockedBy] = [new Map<number, number>(), new Map<number, number>()];
+  let reassigning = 0;
+  for (const topic of view.topics()) {
+    for (const route of topic.partitions) {
+      const { leader, replicas, isr, reassignment, fullReplicas = [] } = route;
+      if (reassignment !== undefined) reassigning++;
+      for (const nodeId of leader === noNode ? [] : (reassignment?.original ?? replicas))
+        if (!isr.includes(nodeId)) addToCount(outOfSync, nodeId, 1);
+      if (isBlockedByFullDisk(topic, route)) for (const nodeId of fullReplicas) addToCount(blockedBy, nodeId, 1);
+    }
+  }
+  const [drives, unusableHere] = [driveProblems(view), offlinePartitionCount(view, ({ error }) => error !== 'disk-full')];
+  return { ...countPartitions(view), outOfSync, blockedBy, reassigning, drives, unusableHere };
+}
+
+/** Conditions that follow from the metadata, so that every node finds them. */
+export const clusterConditions: Readonly<Record<string, Condition>> = {
+  LeaderlessPartitions: critical(0, ({ partitions }) => ifAny(partitions.offline, 'partition', 'offline')),
+  ProduceBlocked: critical(0, ({ partitions: { blockedBy }, view }) =>
+    view.nodes.map(({ nodeId, isDiskFull = false }) => {
+      const details = `it has a full disk, which blocks ${counted(blockedBy.get(nodeId) ?? 0, 'partition')}`;
+      return (
+        (isDiskFull || blockedBy.has(nodeId)) && {
+          summary: `Node ${nodeId} rejecting writes`,
+          details,
+          nodeId,
+          reason: 'disk-full',
+        }
+      );
+    }),
+  ),
+  UnderMinIsr: critical(0, ({ partitions }) => ifAny(partitions.underMinIsr, 'partition', 'rejecting writes')),
+  LinkFailing: warning(0, ({ view }) =>
+    view.nodes.map(
+      (node) =>
+        !!node.failingLinks && { summary: 'Network failing', details: linkProblems([node]).join('; '), nodeId: node.nodeId },
+    ),
+  ),
+  NodeFenced: warning(minute, ({ view, failedAtMs }) =>
+    view.nodes
+      .filter(({ state }) => state === 'fenced')
+      .map(({ nodeId }) => {
+        const sinceMs = failedAtMs(nodeId);
+        return sinceMs === undefined
+          ? { summary: `Node ${nodeId} stopped`, nodeId }
+          : { summary: `Node ${nodeId} down`, nodeId, sinceMs, graceMs: 0 };
+      }),
+  ),
+  DriveFull: warning(0, (facts) => drivesIn(facts, ['full'])),
+  DriveOffline: warning(0, (facts) => drivesIn(facts, ['failed', 'missing', 'removed'])),
+  UnderReplicated: warning(minute, ({ partitions }) =>
+    [...partitions.outOfSync].map(([nodeId, count]) => ({ summary: `${counted(count, 'partition')} under-replicated`, nodeId })),
+  ),
+  LeaderImbalance: warning(hour, ({ partitions }) =>
+    ifAny(partitions.notOnPreferredLeader, 'partition', 'not on the preferred leader'),
+  ),
+  ReassignmentStuck: warning(day, ({ partitions }) => ifAny(partitions.reassigning, 'partition', 'moving')),
+  SecuritySettingsDiffer: warning(30 * minute, ({ view: { security, nodeConfigs, nodes } }) => {
+    const nodeIds = nodes.map(({ nodeId }) => nodeId);
+    return (
+      policyDifferences(security.tables, nodeConfigs, nodeIds).length > 0 && { summary: 'Security settings differ between nodes' }
+    );
+  }),
+};
+
+/** The drives of nodes that have several. A full one whose replicas have all moved away harms no client. */
+function drivesIn({ partitions }: Facts, states: readonly string[]): readonly Finding[] {
+  return partitions.drives
+    .filter(({ drive }) => states.includes(drive.state))
+    .map(({ nodeId, drive, isUsed }) => ({
+      summary: `Drive ${drive.state}`,
+      nodeId,
+      drive: drive.path,
+      details: describeDrive(nodeId, drive),
+      ...(drive.state === 'full' && !isUsed && { severity: 'notice' as const, details: `${drive.path} holds no replicas` }),
+    }));
+}
+
+export const syncTimes = (readings: Readings) => readings.latencies('shard_journal_write_duration', 'drive', 0.1);
+
+function groupsWhere(
+  { groups }: Facts,
+  summary: string,
+  holds: (lag: GroupLagReport['lags'][number]) => boolean,
+): readonly Finding[] {
+  return groups.lags.filter(holds).map(({ group, topic, records = 0, seconds = 0, stuck }) => {
+    const lag = `is ${counted(records, 'record')} and ${durationText(1000 * seconds)} behind on topic ${topic}`;
+    const where = stuck ? `, and does not get past offset ${stuck.offset} of partition ${stuck.partition}` : '';
+    return { summary, details: `group ${group} ${lag}${where}`, group, topic, ...(stuck && { sinceMs: stuck.sinceMs }) };
+  });
+}
+
+function recentByReason(increases: ReadonlyMap<string, number>, countMax: number, summary: string): readonly Finding[] {
+  return [...increases].filter(([, count]) => count > countMax).map(([reason]) => ({ summary, details: reason, reason }));
+}
+
+const ofBothProtocols = ({ readings }: Facts, event: string, windowMs: number, reason: string) =>
+  readings.increase(`gateway_kafka_connections_${event}`, windowMs, 'reason', [reason]) +
+  readings.increase(`gateway_websocket_connections_${event}`, windowMs, 'reason', [reason]);
+
+/** Conditions that only the node concerned can find. */
+export const nodeConditions: Readonly<Record<string, Condition>> = {
+  NoController: critical(5 * second, ({ view }) => view.controllerId === noNode && { summary: 'No controller' }),
+  // The controller may be unable to record a full disk.
+  ProduceBlocked: critical(0, ({ node: { produceRejection: failure }, view }) => {
+    return !!failure && { summary: `Node ${view.nodeId} rejecting writes`, details: failure.message, reason: failure.error };
+  }),
+  DiskFailed: critical(0, ({ node: { drives } }) =>
+    drives.map(
+      ({ path, state, problem }) =>
+        state === 'failed' &&
+        drives.every((each) => each.state !== 'online') && { summary: 'Disk failed', details: problem, drive: path },
+    ),
+  ),
+  Stalled: critical(0, ({ node, stalledDrives }) =>
+    node.drives
+      .filter(({ path, state }) => state === 'stalled' || stalledDrives.includes(path))
+      .map(({ path }) => ({ summary: 'Drive or data thread stalled', details: path, drive: path })),
+  ),
+  OfflinePartitions: critical(recentMs, ({ partitions, readings }) => {
+    const unloaded = readings.sum('coordinator_offline_partitions') + readings.sum('transaction_coordinator_offline_partitions');
+    return ifAny(partitions.unusableHere + unloaded, 'partition', 'unusable');
+  }),
+  ConsumerStuck: critical(0, (facts) => groupsWhere(facts, 'Consumer stuck', ({ stuck }) => stuck !== undefined)),
+  BatchesRejected: critical(lastingMs, ({ readings }) =>
+    recentByReason(readings.increasesBy('gateway_batches_rejected', 'error'), recentMs / second, 'Batches rejected'),
+  ),
+  ConnectionsRejected: critical(0, (facts) =>
+    ifAny(ofBothProtocols(facts, 'rejected', recentMs, 'too-many-connections'), 'connection', 'rejected'),
+  ),
+  TransactionStuck: critical(0, ({ readings }) => {
+    const ageMs = 1000 * Math.max(readings.max('transaction_oldest_age'), readings.max('shard_oldest_transaction_age'));
+    return ageMs > 15 * minute && { summary: `A transaction has been open for ${durationText(ageMs)}` };
+  }),
+  SlowDrive: warning(recentMs + 10 * second, ({ readings }) =>
+    syncTimes(readings)
+      .filter(({ slowShare }) => slowShare > 0.5)
+      .map(({ value: drive, meanMs = 0 }) => ({
+        summary: 'Drive slow',
+        details: `a sync on ${drive} takes ${Math.round(meanMs)} ms`,
+        drive,
+      })),
+  ),
+  SlowProduce: warning(lastingMs, ({ readings }) =>
+    readings
+      .latencies('gateway_produce_duration', '', 0.5)
+      .map(({ slowShare }) => slowShare > 0.01 && { summary: `${Math.round(100 * slowShare)} % of writes take over 500 ms` }),
+  ),
+  RecordsDropped: warning(0, ({ readings }) => ifAny(readings.sum('dropped_record_files'), 'file', 'of dropped records')),
+  DamagedReplicas: warning(0, ({ readings }) => ifAny(readings.sum('damaged_replicas'), 'replica', 'damaged')),
+  // Repaired damage is a reason to check the disk, but it harms no client.
+  DamageFound: warning(
+    Infinity,
+    ({ readings }) => readings.increase('damage_found', hour) > 0 && { summary: 'Damage found in the last hour' },
+  ),
+  ClockWrong: warning(10 * second, ({ node: { clocks } }) => {
+    const skewed = clocks?.skewed.filter(({ nodeId }) => nodeId === clocks.nodeId) ?? [];
+    const details = clocks && clockProblems(clocks.isConfirmed ? { ...clocks, skewed } : clocks).join('; ');
+    return !!details && { summary: 'Clocks not in agreement', details, reason: skewed.length > 0 ? 'skewed' : 'unconfirmed' };
+  }),
+  DiskFullSoon: warning(0, ({ forecasts }) =>
+    forecasts
+      .filter(({ state, trendMs, fullInMs = day }) => state === 'online' && trendMs >= trendMinMs && fullInMs < day)
+      .map((drive) => ({ summary: 'Drive full soon', details: `${drive.path} in ${forecastText(drive)}`, drive: drive.path })),
+  ),
+  ConsumerLag: warning(20 * minute, (facts) =>
+    groupsWhere(
+      facts,
+      'Consumer far behind',
+      ({ records = 0, seconds = Infinity, isUnused }) => records > 100_000 && (isUnused ?? seconds > 60),
+    ),
+  ),
+  ConsumerDelayed: warning(5 * minute, (facts) =>
+    groupsWhere(facts, 'Consumer delayed', ({ seconds = 0, isUnused }) => !isUnused && seconds > 900),
+  ),
+  ConsumerLagMissing: warning(minute, ({ groups: { lags, omittedCount } }) => [
+    lags.some(({ records }) => records === undefined) && { summary: 'Consumer lag unknown', reason: 'no-leader' },
+    omittedCount > 0 && { summary: 'Too many groups to check', reason: 'limit' },
+  ]),
+  QueueSkipping: warning(0, ({ node, readings }) => {
+    const totals = new Map<string, number>();
+    for (const { count, ...subject } of node.skipped ?? []) addToCount(totals, JSON.stringify(subject), count);
+    return [...readings.increasesOf('skipped', totals, 15 * minute)].map(([key, count]) => {
+      const subject: Pick<Finding, 'group' | 'topic' | 'reason'> = JSON.parse(key);
+      const details = `group ${subject.group} on topic ${subject.topic}: ${subject.reason}`;
+      return count > 0 && { summary: `${counted(count, 'job')} skipped in the last 15 minutes`, details, ...subject };
+    });
+  }),
+  DeadLettersFailing: warning(
+    lastingMs,
+    ({ readings }) =>
+      readings.increase('gateway_dead_letter_write_failures') > 0 && { summary: 'Dead letters cannot be written' },
+  ),
+  IsrFlapping: warning(hour, ({ readings }) => {
+    const shrinks =
+      readings.increase('shard_isr_shrinks', 15 * minute) - readings.increase('shard_isr_stall_shrinks', 15 * minute);
+    return shrinks > 0 && { summary: 'Followers keep falling out of sync' };
+  }),
+  JournalFull: warning(
+    5 * minute,
+    ({ readings }) => readings.max('shard_journal_used') > 0.8 && { summary: 'Journal nearly full' },
+  ),
+  Busy: warning(15 * minute, ({ readings }) => readings.max('thread_busy') > 0.9 && { summary: 'Data thread saturated' }),
+  StalledReaders: warning(30 * minute, (facts) =>
+    ifAny(ofBothProtocols(facts, 'closed', 10 * minute, 'stalled'), 'client', 'closed for not reading'),
+  ),
+  TieredStorageFailing: warning(3 * minute, ({ readings }) =>
+    recentByReason(readings.increasesBy('tier_errors', 'reason', 2 * minute), 0, 'Tiered storage failing'),
+  ),
+  BucketStalled: warning(lastingMs, ({ readings }) => {
+    const stalls = (name: string) => readings.increase(name, recentMs, 'reason', ['stalled']);
+    return stalls('tier_errors') + stalls('backup_request_errors') > 0 && { summary: 'Bucket stalled' };
+  }),
+  TieredStorageBehind: warning(
+    hour,
+    ({ readings }) => readings.sum('tier_upload_lag') > 10 * 2 ** 30 && { summary: 'Uploads over 10 GiB behind' },
+  ),
+  BackupOverdue: warning(
+    minute,
+    ({ readings }) => readings.max('backup_age') > 2 * readings.max('backup_interval') && { summary: 'Backup overdue' },
+  ),
+  MirrorStopped: warning(0, ({ readings }) =>
+    ifAny(readings.sum('mirror_stopped_partitions'), 'partition', 'no longer mirrored'),
+  ),
+  MirrorFailing: warning(minute, ({ readings }) => readings.sum('mirror_failures') > 0 && { summary: 'Mirror failing' }),
+  UncleanablePartitions: warning(minute, ({ readings }) =>
+    ifAny(readings.sum('cleaner_uncleanable_partitions'), 'partition', 'cannot be compacted'),
+  ),
+  OrphanedFiles: warning(minute, ({ readings }) =>
+    ifAny(readings.sum('shard_orphaned_partitions'), 'deleted partition', 'still on disk'),
+  ),
+  SchemaRegistryNearlyFull: warning(
+    0,
+    ({ readings }) =>
+      readings.max('registry_used') > 0.8 * readings.max('registry_capacity') && { summary: 'Schema registry nearly full' },
+  ),
+  CertificateExpiresSoon: warning(0, ({ node: { tls, peerTls }, wallMs }) => {
+    const leftMs = Math.min(tls?.expiresAtMs ?? Infinity, peerTls?.expiresAtMs ?? Infinity) - wallMs;
+    if (leftMs <= 0) return { summary: 'Certificate expired', severity: 'critical' };
+    return leftMs < 14 * day && { summary: `Certificate expires in ${durationText(leftMs)}` };
+  }),
+  CertificateReloadFailed: warning(
+    10 * second,
+    ({ node: { tls, peerTls } }) => [tls, peerTls].some((each) => each?.hasReloadFailed) && { summary: 'TLS files unusable' },
+  ),
+  FailedLogins: warning(
+    5 * minute,
+    ({ readings }) =>
+      readings.increase('gateway_logins', minute, 'outcome', ['failed', 'throttled']) > 10 && { summary: 'Logins keep failing' },
+  ),
+  AuditEventsDropped: warning(0, ({ readings }) =>
+    ifAny(readings.increase('gateway_audit_events_dropped', 15 * minute), 'audit event', 'dropped'),
+  ),
+};
+
+/** While these are in their grace period, they are shown as notices. The others would only be noise. */
+export const noticeable: ReadonlySet<string> = new Set([
+  'NoController',
+  'NodeFenced',
+  'UnderReplicated',
+  'ReassignmentStuck',
+  'DamageFound',
+]);

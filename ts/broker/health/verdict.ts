@@ -1,0 +1,221 @@
+// Each node checks the conditions every few seconds, and remembers since when each finding has held. The node that is asked for the
+// verdict checks again, and so do all others for it. A running node that does not respond is itself a problem, so "healthy" always
+// means that every node has checked.
+
+import { isDeepStrictEqual } from 'node:util';
+import { sleep } from '@millrace/common/async';
+import type { Clock } from '@millrace/common/clock';
+import type { MetricsBuffer } from '@millrace/common/metrics/buffer';
+import { type ClusterHealth, type HealthProblem, type NodeLoad, severities, verdicts } from '@millrace/protocol/admin/health';
+import { offsetsTopic } from '@millrace/protocol/internal-topics';
+import { type StaticViewInfo, View, type ViewChange } from '../../cluster/view.js';
+import { array, count, matches, number, object, oneOf, optional, type TypeOf, text, typed } from '../../rpc/schema.js';
+import type { NodeHealth } from '../threads/messages.js';
+import {
+  type Condition,
+  clusterConditions,
+  type Facts,
+  type Finding,
+  nodeConditions,
+  noticeable,
+  surveyPartitions,
+  syncTimes,
+} from './conditions.js';
+import { type GroupLagReport, ownLags } from './group-lags.js';
+import { Readings } from './readings.js';
+
+export interface VerdictPorts {
+  readonly clock: Clock;
+  readonly facts: StaticViewInfo;
+  readonly metricsBuffers: readonly MetricsBuffer[];
+  readonly history: Pick<Facts, 'failedAtMs'> & { forecasts(): Facts['forecasts'] };
+  stalledDrives(): Facts['stalledDrives'];
+  /** Calls `check` on another node. Resolves with `undefined` if that node cannot be reached. */
+  ask(nodeId: number): Promise<unknown>;
+  /** Called when `exported` has changed. */
+  onChange(): void;
+}
+
+const problemSchema = typed<HealthProblem>({
+  alert: text,
+  severity: oneOf(...severities),
+  summary: text,
+  details: optional(text),
+  sinceMs: count,
+  nodeId: optional(count),
+  drive: optional(text),
+  group: optional(text),
+  topic: optional(text),
+  reason: optional(text),
+});
+const drive = object({ path: text, syncMeanMs: optional(number) });
+const reportSchema = object({
+  ofCluster: array(problemSchema),
+  ofNode: array(problemSchema),
+  load: typed<NodeLoad>({ nodeId: count, coresBusy: number, threadBusy: number, drives: array(drive) }),
+});
+type Report = TypeOf<typeof reportSchema>;
+
+const [intervalMs, responseWaitMs, askAgainMs] = [5000, 2000, 200];
+/** The most findings of one condition on one node. One more then counts the rest. */
+const findingsMax = 50;
+const alertPrefix = 'Millrace';
+
+const keyOf = ({ alert, nodeId, drive, group, topic, reason }: Omit<Finding, 'summary'> & { readonly alert: string }) =>
+  JSON.stringify([alert, nodeId, drive, group, topic, reason]);
+const rankOf = ({ severity }: HealthProblem) => severities.indexOf(severity);
+const worstRankOf = (problems: readonly HealthProblem[]) => problems.reduce((worst, each) => Math.max(worst, rankOf(each)), 0);
+
+/** Runs on the cluster thread. */
+export class HealthVerdict {
+  /** What /metrics shows: the findings that this node has, even in their grace period, and the rank of the worst. */
+  exported: NodeHealth['verdict'];
+  groups: GroupLagReport = { lags: [], omittedCount: 0 };
+  node: NodeHealth | undefined;
+  readonly #ports: VerdictPorts;
+  readonly #view: View;
+  readonly #readings: Readings;
+  #partitions: Facts['partitions'] | undefined;
+  /** When each present finding was first made. */
+  #since = new Map<string, { readonly wallMs: number; readonly monotonicMs: number }>();
+  #round: Promise<ClusterHealth> | undefined;
+  #cancelTimer: (() => void) | undefined;
+
+  constructor(ports: VerdictPorts) {
+    this.#ports = ports;
+    this.#view = new View(ports.facts);
+    this.#readings = new Readings(ports.metricsBuffers, () => ports.clock.monotonicMs());
+  }
+
+  get #isStarting(): boolean {
+    return this.node?.isStarting !== false;
+  }
+
+  start(): void {
+    this.#cancelTimer = this.#ports.clock.after(intervalMs, () => this.start());
+    this.check();
+  }
+
+  stop(): void {
+    this.#cancelTimer?.();
+  }
+
+  onView(change: ViewChange): void {
+    this.#view.apply(change);
+    this.#partitions = undefined;
+  }
+
+  /** Returns `undefined` until the node has its first health report. */
+  check(): Report | undefined {
+    const { clock, history, stalledDrives, onChange } = this.#ports;
+    const { forecasts, failedAtMs } = history;
+    const [view, node, readings] = [this.#view, this.node, this.#readings];
+    if (node === undefined) return undefined;
+    const now = { wallMs: Math.floor(clock.wallMs()), monotonicMs: clock.monotonicMs() };
+    this.#partitions ??= surveyPartitions(view);
+    const groups = { ...this.groups, lags: ownLags(view, view.topic(offsetsTopic), this.groups.lags) ?? [] };
+    const drives = { forecasts: forecasts(), stalledDrives: stalledDrives() };
+    const facts: Facts = { ...now, ...drives, view, node, readings, groups, failedAtMs, partitions: this.#partitions };
+    const [before, labels] = [this.#since, new Map<string, Record<string, string>>()];
+    this.#since = new Map();
+    const findAll = (conditions: Readonly<Record<string, Condition>>, nodeId?: number) =>
+      Object.entries(conditions).flatMap(([name, condition]) =>
+        findingsOf(condition, facts).flatMap(({ graceMs = condition.graceMs, ...finding }) => {
+          const problem = { alert: alertPrefix + name, severity: condition.severity, nodeId, ...finding };
+          const key = keyOf(problem);
+          const since = before.get(key) ?? now;
+          this.#since.set(key, since);
+          if (finding.severity !== 'notice') labels.set(key, labelsOf(name, problem));
+          const isDue = now.monotonicMs - since.monotonicMs >= graceMs;
+          if (!isDue && !noticeable.has(name)) return [];
+          return {
+            ...problem,
+            severity: isDue ? problem.severity : 'notice',
+            sinceMs: Math.floor(finding.sinceMs ?? since.wallMs),
+          };
+        }),
+      );
+    // The metadata of a node that is starting is out of date.
+    const [ofCluster, ofNode] = [this.#isStarting ? [] : findAll(clusterConditions), findAll(nodeConditions, view.nodeId)];
+    const exported = { rank: worstRankOf([...ofCluster, ...ofNode]), findings: [...labels.values()] };
+    if (!isDeepStrictEqual(exported, this.exported)) {
+      this.exported = exported;
+      onChange();
+    }
+    const busy = { coresBusy: readings.max('machine_cores_busy'), threadBusy: readings.max('thread_busy') };
+    const syncs = syncTimes(readings).map(({ value, meanMs }) => ({ path: value, syncMeanMs: meanMs }));
+    return { ofCluster, ofNode, load: { nodeId: view.nodeId, ...busy, drives: syncs } };
+  }
+
+  /** Every node works for this, so concurrent requests share one round. */
+  describe(): Promise<ClusterHealth> {
+    this.#round ??= this.#askAll().finally(() => {
+      this.#round = undefined;
+    });
+    return this.#round;
+  }
+
+  async #askAll(): Promise<ClusterHealth> {
+    const { nodeId: ownId, nodes } = this.#view;
+    const others = this.#isStarting ? [] : nodes.filter(({ nodeId }) => nodeId !== ownId && this.#isActive(nodeId));
+    const responses = await Promise.all(others.map(async ({ nodeId }) => ({ nodeId, response: await this.#ask(nodeId) })));
+    const own = this.check();
+    const reports = [own, ...responses.map(({ response }) => response)].filter((each) => matches(reportSchema, each));
+    const unchecked = responses.flatMap(({ nodeId, response }): HealthProblem[] => {
+      if (matches(reportSchema, response) || !this.#isActive(nodeId)) return [];
+      const [severity, summary] =
+        response === undefined ? (['warning', 'not responding'] as const) : (['notice', 'runs an older release'] as const);
+      const [details, sinceMs] = ['its drives and groups were not checked', Math.floor(this.#ports.clock.wallMs())];
+      return [{ alert: 'MillraceDown', severity, summary: `Node ${nodeId} ${summary}`, details, sinceMs, nodeId }];
+    });
+    const problems = [...merged(own?.ofCluster ?? [], reports), ...unchecked].sort((a, b) => rankOf(b) - rankOf(a));
+    const rank = worstRankOf(problems);
+    const isUnknown = rank === 0 && this.#isStarting;
+    return {
+      verdict: (!isUnknown && verdicts[rank]) || 'unknown',
+      problems,
+      nodes: reports.map(({ load }) => load).sort((a, b) => a.nodeId - b.nodeId),
+    };
+  }
+
+  #isActive(nodeId: number): boolean {
+    return this.#view.nodes.some((node) => node.nodeId === nodeId && node.state === 'active');
+  }
+
+  /** Keeps trying, because a node that has just started may have no link yet. */
+  async #ask(nodeId: number): Promise<unknown> {
+    const { clock, ask } = this.#ports;
+    const [endMs, waiting] = [clock.monotonicMs() + responseWaitMs, new AbortController()];
+    const deadline = sleep(clock, responseWaitMs, waiting.signal);
+    for (; ; await sleep(clock, askAgainMs)) {
+      const response = await Promise.race([ask(nodeId), deadline]);
+      if (response === undefined && this.#isActive(nodeId) && clock.monotonicMs() + askAgainMs < endMs) continue;
+      waiting.abort();
+      return response;
+    }
+  }
+}
+
+function findingsOf({ find }: Condition, facts: Facts): readonly Finding[] {
+  const all = [find(facts)].flat().filter((finding) => finding !== false);
+  const more = all.splice(findingsMax);
+  return more[0] === undefined ? all : [...all, { summary: more[0].summary, details: `and ${more.length} more` }];
+}
+
+function labelsOf(problem: string, { nodeId, drive, group, topic, reason }: Finding): Record<string, string> {
+  const labels = Object.entries({ problem, node: nodeId, drive, group, topic, reason });
+  return Object.fromEntries(labels.filter(([, value]) => value !== undefined).map(([label, value]) => [label, `${value}`]));
+}
+
+/** This node's metadata decides which problems the cluster has, but a node that has run for longer knows better since when. */
+function merged(ofCluster: readonly HealthProblem[], reports: readonly Report[]): readonly HealthProblem[] {
+  const problems = new Map(ofCluster.map((problem) => [keyOf(problem), problem]));
+  for (const other of reports.flatMap((report) => report.ofCluster)) {
+    const known = problems.get(keyOf(other));
+    if (known !== undefined && other.sinceMs < known.sinceMs && rankOf(other) >= rankOf(known))
+      problems.set(keyOf(other), { ...known, severity: other.severity, sinceMs: other.sinceMs });
+  }
+  for (const problem of reports.flatMap((report) => report.ofNode))
+    if (!problems.has(keyOf(problem))) problems.set(keyOf(problem), problem);
+  return [...problems.values()];
+}
