@@ -34,12 +34,12 @@ export const settings = {
 export const largeReadSizeMax = 15 << 20;
 
 /** Starts one gateway's link to one shard, on this thread and over the real log. It is closed after the test. */
-export async function startLink(memory = 64 << 20) {
+export async function startLink(memory = 64 << 20, gatewaysCount = 1) {
   const clock = systemClock();
   const data = await newDirectory();
   const directory = openDirectory(data, { batchSizeMax: 8 << 20 });
   const topic = opened(directory.ensureTopic('t', 2, settings));
-  const plan = planMemory(memory, 1, 1);
+  const plan = planMemory(memory, gatewaysCount, 1);
   const { threads, doorbells } = wire([{ gateways: [0], shards: [0] }], plan);
   const [thread, doorbell] = [threads[0], doorbells[0]];
   if (thread?.shards[0] === undefined || thread.gateways[0] === undefined || doorbell === undefined) throw new Error('no thread');

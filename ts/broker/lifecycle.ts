@@ -8,6 +8,7 @@ import { createSharedTime, systemClock } from './clock.js';
 import type { NodeExit } from './log-directory.js';
 import { Node } from './node.js';
 import { writeNodeFile } from './node-file.js';
+import { memoryOf, shardsOf } from './threads/thread-plan.js';
 
 export interface NodeTerminal {
   out(text: string): void;
@@ -51,7 +52,7 @@ export async function runUntilSignal(
     return started.error.reason;
   }
   const node = started.value;
-  if (node.addresses !== undefined) await announce(node, terminal, log, stopping);
+  if (node.addresses !== undefined) await announce(node, config, terminal, log, stopping);
   await stopping;
   log.info('stopping');
   notifySupervisor('STOPPING=1');
@@ -65,14 +66,14 @@ export async function runUntilSignal(
 }
 
 /** A refill can take hours, which a supervisor's start timeout does not allow. Only the printed line waits for it, as /readyz does. */
-async function announce(node: Node, terminal: NodeTerminal, log: Logger, stopping: Promise<void>) {
+async function announce(node: Node, config: BrokerConfig, terminal: NodeTerminal, log: Logger, stopping: Promise<void>) {
   const ready = { ready: true, pid: process.pid, ...node.addresses };
   for (const data of node.dataDirectories) writeNodeFile(data, ready, log);
   notifySupervisor('READY=1');
   const isSettled = node.whenSettled().then(() => true);
   if (!(await Promise.race([isSettled, stopping.then(() => false)]))) return;
   terminal.out(`${JSON.stringify(ready)}\n`);
-  log.info({ ...ready, clusterId: node.clusterId }, 'ready');
+  log.info({ ...ready, clusterId: node.clusterId, shards: shardsOf(config), memory: memoryOf(config) }, 'ready');
 }
 
 /** A node with peers writes a log file on another thread, because its cluster thread must keep running while that disk hangs. */

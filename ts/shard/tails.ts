@@ -1,5 +1,4 @@
 import type { LogStore, Tail, TailRequest } from '../native/log.js';
-import { slicesMax } from '../rpc/ring/link/layout.js';
 import type { ShardEnd } from '../rpc/ring/link/shard-end.js';
 import type { Partition } from './partition.js';
 import { headOf } from './reads.js';
@@ -44,7 +43,7 @@ export class Tails {
     const { logStart, highWatermark, lastStable } = tail;
     if (highWatermark < from) return;
     partition.logStart = logStart;
-    const isComplete = tail.slices.length <= slicesMax && tail.slices.at(-1)?.next === highWatermark;
+    const isComplete = gateways[0]?.fitsInTail(tail.slices) && tail.slices.at(-1)?.next === highWatermark;
     const slices = isComplete ? tail.slices : [];
     const head = headOf(tail, partition, slices, this.#rings);
     head.isCommitted = tail.isCommitted;

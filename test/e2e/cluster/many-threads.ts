@@ -48,7 +48,6 @@ export async function checkForwarding(cluster: ProcessCluster, threads: number):
   await Promise.all([queue.close(), running]);
   // Each thread of the two other nodes has up to four proxy connections, four links beside them, and one link for its replicas.
   const accepted = acceptedOn(cluster.addressesOf(2).peer);
-  console.log(accepted);
   expect(accepted).toBeGreaterThan(threads);
   expect(accepted).toBeLessThanOrEqual(2 * 9 * threads);
 }

@@ -31,7 +31,7 @@ test('a secured node without a quorum shows its status to those who may see it a
   const expectOnlyStatus = async (reason: string) => {
     expect((await rest(url, admin, 'GET /metrics')).body).toMatch(/millrace_controller_known 0\n[\s\S]*millrace_ready 0\n/);
     expect(await rest(url, admin, 'GET /readyz')).toEqual({ status: 503, body: expect.stringContaining(reason) });
-    expect(await cli('cluster', 'status')).toMatch(
+    await expect(cli('cluster', 'status')).rejects.toThrow(
       new RegExp(`3 nodes[\\s\\S]*controller: none[\\s\\S]*unreachable[\\s\\S]*${reason}`),
     );
     await expect(cli('topic', 'list')).rejects.toThrow(`the node at ${gateway} is not ready;`);

@@ -178,7 +178,6 @@ test.for(incidents)('with %s the cluster is %s until the runbook has been follow
   for (const { cause } of faults) await cause(scene);
   await expect.poll(found, patience).toEqual(expect.arrayContaining([verdict, ...names]));
   const { status, stdout } = await scene.cli.run(['cluster', 'status']);
-  console.log(stdout.split('\nnode ')[0]);
   expect([status, stdout.split('\n')[0]]).toEqual([verdict === 'degraded' ? 8 : 9, `health: ${verdict}`]);
   const metrics = (await Promise.all(scene.running().map(async ({ url }) => (await fetch(`${url}/metrics`)).text()))).join();
   for (const name of names) expect(metrics).toContain(`millrace_health_problem{problem="${name}"`);

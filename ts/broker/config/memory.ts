@@ -1,6 +1,6 @@
 import { getHeapStatistics } from 'node:v8';
 
-// How `--memory` is divided. The process needs about 90 MiB on top of it for Node and the program, and 45 MiB for each further thread.
+// How `--memory` is divided. The process needs about 60 MiB on top of it, and 45 MiB for each data thread's heap and code.
 // test/e2e/node/memory.long.test.ts checks this by flooding a node.
 //
 // ```
@@ -25,8 +25,8 @@ import { getHeapStatistics } from 'node:v8';
 // batches being decoded. A thread also holds one batch at a time that decompresses to more than 4 MiB.
 // Share groups take up to 1/4 on top, for their share partitions. The subscriptions of visitors may count for another 1/4.
 //
-// Ring capacities are rounded down to a power of two, so a ring may get as little as half of its share, but never more than
-// its share.
+// Ring capacities are rounded down to a power of two, so a ring may get as little as half of its share, and more only
+// with over 40 threads that have the least memory.
 //
 // In a cluster, the queues and windows of proxy connections are sized from the first two shares and come on top of them. They
 // fill only while another node stalls (ts/gateway/proxy/budgets.ts).

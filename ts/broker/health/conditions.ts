@@ -73,7 +73,9 @@ export const clusterConditions: Readonly<Record<string, Condition>> = {
   LeaderlessPartitions: critical(0, ({ partitions }) => ifAny(partitions.offline, 'partition', 'offline')),
   ProduceBlocked: critical(0, ({ partitions: { blockedBy }, view }) =>
     view.nodes.map(({ nodeId, isDiskFull = false }) => {
-      const details = `it has a full disk, which blocks ${counted(blockedBy.get(nodeId) ?? 0, 'partition')}`;
+      const details = blockedBy.has(nodeId)
+        ? `a full disk blocks ${counted(blockedBy.get(nodeId) ?? 0, 'partition')}`
+        : 'its disk is full';
       return (
         (isDiskFull || blockedBy.has(nodeId)) && {
           summary: `Node ${nodeId} rejecting writes`,

@@ -61,7 +61,7 @@ export class Readings {
   /** The increases of any totals that were 0 when the process started. `key` identifies them from one call to the next. */
   increasesOf(key: string, totals: ByLabel, windowMs = recentMs): ByLabel {
     const atMs = this.#monotonicMs();
-    const samples = this.#windows.get(`${key} ${windowMs}`) ?? [{ atMs: -Infinity, totals: new Map() }];
+    const samples = this.#windows.get(`${key} ${windowMs}`) ?? [{ atMs: -Infinity, totals: new Map() as ByLabel }];
     this.#windows.set(`${key} ${windowMs}`, samples);
     if (atMs - (samples.at(-1)?.atMs ?? 0) >= windowMs / samplesPerWindow) samples.push({ atMs, totals });
     while ((samples[1]?.atMs ?? atMs) <= atMs - windowMs) samples.shift();

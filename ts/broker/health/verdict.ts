@@ -157,7 +157,7 @@ export class HealthVerdict {
 
   async #askAll(): Promise<ClusterHealth> {
     const { nodeId: ownId, nodes } = this.#view;
-    const others = this.#isStarting ? [] : nodes.filter(({ nodeId }) => nodeId !== ownId && this.#isActive(nodeId));
+    const others = this.#isStarting ? [] : nodes.filter(({ nodeId }) => nodeId !== ownId);
     const responses = await Promise.all(others.map(async ({ nodeId }) => ({ nodeId, response: await this.#ask(nodeId) })));
     const own = this.check();
     const reports = [own, ...responses.map(({ response }) => response)].filter((each) => matches(reportSchema, each));
@@ -168,7 +168,13 @@ export class HealthVerdict {
       const [details, sinceMs] = ['its drives and groups were not checked', Math.floor(this.#ports.clock.wallMs())];
       return [{ alert: 'MillraceDown', severity, summary: `Node ${nodeId} ${summary}`, details, sinceMs, nodeId }];
     });
-    const problems = [...merged(own?.ofCluster ?? [], reports), ...unchecked].sort((a, b) => rankOf(b) - rankOf(a));
+    // A node that is not active serves no clients, but its drives may be the reason.
+    const relevant = reports.map((each) =>
+      each === own || this.#isActive(each.load.nodeId)
+        ? each
+        : { ...each, ofCluster: [], ofNode: each.ofNode.filter((problem) => problem.drive) },
+    );
+    const problems = [...merged(own?.ofCluster ?? [], relevant), ...unchecked].sort((a, b) => rankOf(b) - rankOf(a));
     const rank = worstRankOf(problems);
     const isUnknown = rank === 0 && this.#isStarting;
     return {

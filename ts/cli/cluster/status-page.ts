@@ -53,7 +53,7 @@ function healthLines({ health: { verdict, problems } }: StatusReport): string {
   const lines = problems.slice(0, unhealthyShownMax).map((problem) => {
     const { severity, summary, sinceMs, alert } = problem;
     const since = `since ${new Date(sinceMs).toISOString().slice(0, 19)}Z (${durationText(Math.max(0, Date.now() - sinceMs))})`;
-    return `  ${severity}: ${[summary, problemText(problem)].filter(Boolean).join(': ')}\n    ${since}; runbook: docs/OPERATING.md#${alert.toLowerCase()}\n`;
+    return `  ${severity}: ${summary}${problem.details ? ':' : ''}${` ${problemText(problem)}`.trimEnd()}\n    ${since}; runbook: docs/OPERATING.md#${alert.toLowerCase()}\n`;
   });
   const more = problems.length > lines.length ? `  and ${problems.length - lines.length} more; see --json\n` : '';
   return `health: ${verdict}\n${lines.join('')}${more}`;

@@ -21,7 +21,7 @@ import { mergeStaticSettings, reconcileSettings } from './topic-defaults.js';
 
 /** What a starting node tells the controller. Plain JSON data. */
 export interface NodeRegistration
-  extends Omit<ClusterNode, 'brokerEpoch' | 'state' | 'drives' | 'failingLinks'>,
+  extends Omit<ClusterNode, 'brokerEpoch' | 'state' | 'drives' | 'failingLinks' | 'isDiskFull'>,
     Pick<NodeImage, 'directoryId' | 'memberId' | 'runId' | 'startCount'> {
   /** The node's drives. Absent if the node has never had more than one data directory. */
   readonly drives?: readonly DriveReport[] | undefined;

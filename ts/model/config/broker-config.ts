@@ -146,7 +146,7 @@ export const brokerSettings = {
     kind: 'size',
     value: 'SIZE',
     min: 64 * 2 ** 20,
-    help: 'Total memory for buffers and caches. The process itself needs about 60 MiB more, and 45 MiB for each shard. Defaults to an eighth of the memory of the host or cgroup, or a quarter if the shards need it, and at most 2GiB or 256MiB for each shard.',
+    help: 'Total memory for buffers and caches. The process itself needs about 60 MiB more, and 45 MiB for each shard. Defaults to an eighth of the memory of the host or cgroup, or a quarter if the shards need it, and at most 2GiB or 256MiB per shard, whichever is more.',
   },
   'latest-values-memory': {
     kind: 'size',

@@ -13,7 +13,7 @@ const directory = DataDirectory.open({ data, shards: 1, journalSize: 1 << 20, ba
 if (!directory.ok) throw new Error(directory.error.message);
 const store = loadAddon().openStore(directory.value.id, 0, 0, 0, false);
 if (!('attachRing' in store)) throw new Error(store.message);
-(() => store.attachRing(ringBytes(allocateRing(initialiseRing, { capacity: 1 << 16 }))))();
+(() => store.attachRing(ringBytes(allocateRing(initialiseRing, { capacity: 1 << 16 })), []))();
 for (let round = 0; round < 10; round++) {
   await new Promise((resolve) => setImmediate(resolve));
   globalThis.gc?.();

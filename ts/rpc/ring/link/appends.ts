@@ -38,8 +38,6 @@ export class Appends {
   readonly #waiting = new Map<number, Done>();
   /** In-flight appends by partition. An oversize batch waits until the earlier ones have completed. */
   readonly #counts = new Map<number, number>();
-  /** Completed appends whose replies still occupy the reply ring. They count against the limit until the ring is freed. */
-  #deliveredCount = 0;
   #isWaitingForRing = false;
 
   constructor(channels: BatchChannels, countMax: number, nextRequestId: () => number) {
@@ -60,7 +58,7 @@ export class Appends {
 
   #submit(handle: number, batch: Uint8Array, done: Done, acks: Acks, flags: number, expectedEnd?: number): AppendSubmitStatus {
     if (this.#channels.large.isInFlight(handle)) return 'blocked';
-    if (this.#waiting.size + this.#deliveredCount >= this.#countMax) return 'full';
+    if (this.#waiting.size >= this.#countMax) return 'full';
     const requestId = this.#nextRequestId();
     const error = this.#channels.ring.put(handle, flags, requestId, batch, expectedEnd);
     if (error === 'too-large') return this.#appendLarge(handle, batch, done, acks, expectedEnd);
@@ -119,13 +117,7 @@ export class Appends {
     const done = this.#waiting.get(requestId);
     assert(done !== undefined, () => `append ${requestId} was completed twice`);
     this.#waiting.delete(requestId);
-    this.#deliveredCount += 1;
     done(result);
-  }
-
-  /** Called when the delivered replies have been freed from the ring. */
-  onRepliesFreed(): void {
-    this.#deliveredCount = 0;
   }
 }
 

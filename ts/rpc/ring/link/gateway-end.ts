@@ -105,7 +105,7 @@ const repliesPerTick = 1024;
 /**
  * A gateway's end of its link to one shard.
  *
- * Runs on the gateway's thread. Space for every reply is reserved before the request is sent, so the shard never waits.
+ * Runs on the gateway's thread. Space for a request's result is reserved before it is sent, so the shard never waits.
  */
 export class GatewayEnd implements ShardPort, Sleeper {
   readonly transactions: TransactionPort;
@@ -382,7 +382,6 @@ export class GatewayEnd implements ShardPort, Sleeper {
     const hasMore = slots.length === repliesPerTick;
     const { replyWords } = this.#rings;
     if (slots.length > 0) this.#deliverAll(slots, replyWords);
-    this.#appends.onRepliesFreed();
     this.#delivered.requests = 0;
     this.#delivered.readSize = 0;
     this.#wakeWaiting();

@@ -159,12 +159,12 @@ const replySizeMax = 256;
 /** Maximum size of an encoded failure. Longer messages are truncated. */
 export const failureSizeMax = replySizeMax - ringLayout.slotHeaderSize;
 
-/** Limits on a gateway's in-flight work that guarantee space for every reply, so that a shard never waits for a gateway. */
+/** Limits on a gateway's in-flight work that guarantee space for the result of every request. */
 export function linkLimits(replyCapacity: number) {
   return {
-    /** Append replies take at most a quarter of the ring, even if all appends fail. */
-    appendsMax: Math.floor(replyCapacity / 4 / replySizeMax),
-    /** Read data takes at most another quarter. */
+    /** An append may wait long for followers, so a small ring must not lower this. Its reply queues if necessary. */
+    appendsMax: Math.max(1024, replyCapacity / 4 / replySizeMax),
+    /** Read data takes at most a quarter. */
     readSizeMax: replyCapacity / 4,
     requestsMax: Math.floor(replyCapacity / 8 / replySizeMax),
   } as const;

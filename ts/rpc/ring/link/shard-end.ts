@@ -67,14 +67,14 @@ export interface ReadSize {
   readonly aborted?: readonly AbortedTransaction[] | undefined;
 }
 
-/** Maximum acknowledgements sent in one slot. */
-const appendsPerReply = 512;
+/** Maximum acknowledgements sent in one slot. They take a sixteenth of the smallest ring. */
+const appendsPerReply = 64;
 
 /**
  * A shard's end of its link to one gateway.
  *
- * Runs on the shard's thread. Replies never wait, because the gateway reserves space for them (`linkLimits`). Unsolicited
- * notifications can find the ring full, which `tail` reports.
+ * Runs on the shard's thread. The results of requests never wait, because the gateway reserves half of the ring for them
+ * (`linkLimits`). Acknowledgements and failures queue for the other half. Notifications can find the ring full, which `tail` reports.
  */
 export class ShardEnd {
   readonly #rings: ShardRings;
@@ -82,6 +82,9 @@ export class ShardEnd {
   readonly #pool: ReplyBufferPool;
   readonly #appends = new Float64Array(appendsPerReply * appendedWords);
   #appendsCount = 0;
+  /** Bounded by what the gateway may have in flight. */
+  readonly #unsent: { readonly kind: number; readonly handle: number; readonly requestId: number; readonly bytes: Uint8Array }[] =
+    [];
 
   constructor(rings: ShardRings, port: ShardLinkPort, poolSizeMax: number) {
     this.#rings = rings;
@@ -123,18 +126,26 @@ export class ShardEnd {
 
   /** Sends the acknowledgements collected in this tick. */
   flush(): void {
-    if (this.#appendsCount === 0) return;
-    const size = this.#appendsCount * appendedWords;
-    this.#reply(replyKind.appended, 0, 0, this.#appends.subarray(0, size));
-    this.#appendsCount = 0;
+    if (this.#appendsCount > 0) {
+      const bytes = new Uint8Array(this.#appends.buffer, 0, this.#appendsCount * appendedWords * wordSize);
+      this.#unsent.push({ kind: replyKind.appended, handle: 0, requestId: 0, bytes: bytes.slice() });
+      this.#appendsCount = 0;
+    }
+    const { replies, replyCapacity } = this.#rings;
+    for (let next = this.#unsent[0]; next !== undefined; next = this.#unsent[0]) {
+      // The gateway wakes this thread once there is space.
+      const claim = replies.claim(next.bytes.length, replyCapacity / 2);
+      if (claim < 0) return;
+      replies.data.set(next.bytes, claim);
+      replies.publish(claim, next.handle, next.kind, next.requestId);
+      this.#unsent.shift();
+    }
   }
 
   failed(handle: number, requestId: number, failure: Failure): void {
     this.flush();
-    const bytes = failureBytes(failure);
-    const claim = this.#claim(bytes.length);
-    this.#rings.replies.data.set(bytes, claim);
-    this.#rings.replies.publish(claim, handle, replyKind.failed, requestId);
+    this.#unsent.push({ kind: replyKind.failed, handle, requestId, bytes: failureBytes(failure) });
+    this.flush();
   }
 
   respond(handle: number, requestId: number, words: ArrayLike<number>): void {
@@ -245,6 +256,11 @@ export class ShardEnd {
   /** Returns a reply buffer to the pool once the gateway has finished with it. */
   releaseBuffer(index: number): void {
     this.#pool.release(index);
+  }
+
+  /** A longer list might not fit beside the reserve for replies, even in an empty ring. */
+  fitsInTail(batches: readonly Slice[]): boolean {
+    return batches.length <= slicesMax && this.#fitsInRing(sliceReplySize(batches) * wordSize);
   }
 
   /**
