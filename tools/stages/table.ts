@@ -131,7 +131,7 @@ const toolsByPath: readonly (readonly [RegExp, OptionalTool])[] = [
   [/e2e\/(browser\/|node\/tracing\.long)/, 'chromium'],
   [/e2e\/(cli\/readme|cluster\/sdk-transactions\.long|examples\/)/, 'curl'],
   [/e2e\/cli\/readme\.long/, 'kcat'],
-  [/e2e\/cluster\/clocks/, 'faketime'],
+  [/e2e\/cluster\/clocks|fault\/disk\/health/, 'faketime'],
   [/fault\/disk\//, 'disks'],
   [/fault\/disk\/hung\.long/, 'clusterFaults'],
   [/fault\/network\//, 'tc'],

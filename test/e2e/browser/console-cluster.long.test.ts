@@ -91,7 +91,7 @@ test("the console shows a topic's replicas, points to the other nodes when its o
   const nodes = page.getByRole('table', { name: 'Nodes' });
   await expect.poll(() => column(nodes, 'Replicas'), patience).toEqual(cluster.nodeIds.map(replicasOn).map(String));
   expect([...(await column(nodes, 'Quorum'))].sort()).toEqual(['Controller', 'Voter', 'Voter']);
-  expect(await health.textContent()).toBe('Healthy');
+  await expect.poll(() => health.textContent(), patience).toBe('Healthy');
 
   const lostCount = replicasOn(1);
   await cluster.node(1).kill('SIGKILL');

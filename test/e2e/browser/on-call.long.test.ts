@@ -246,7 +246,7 @@ test('a failover is on the overview of a survivor, and on that of the node once 
   await page.getByRole('row', { name: `${victim} Unknown: the node does not respond` }).waitFor();
   const [runbook] = await Promise.all([
     page.waitForEvent('popup'),
-    page.getByRole('link', { name: 'Runbook: 1 node down' }).click(),
+    page.getByRole('link', { name: `Runbook: Node ${victim} down` }).click(),
   ]);
   expect(await runbook.locator(':target').textContent()).toBe('MillraceNodeFenced');
 

@@ -184,7 +184,8 @@ test.for([
   const labels = new RegExp(links.map(([from, to]) => `from="${from}",to="${to}"`).join('|'));
   await expect.poll(problems, patience).toContainEqual(expect.stringMatching(sentence));
   await expect.poll(failingLinks, patience).toContainEqual(expect.stringMatching(labels));
-  expect((await commandsAt(witness.gateway).run(['cluster', 'status'])).stdout).toMatch(sentence);
+  const status = await commandsAt(witness.gateway).status();
+  for (const expected of [sentence, /warning: Network failing/]) expect(status).toMatch(expected);
   await progress('after the report');
 
   await heal();

@@ -88,6 +88,7 @@ test.each<[string, string, number, string?]>([
 test.each<[string, object]>([
   ['CertificateExpiresSoon', { peerTls: { expiresAtMs: 13 * 86_400_000 } }],
   ['CertificateReloadFailed', { tls: { expiresAtMs: 15 * 86_400_000, hasReloadFailed: true } }],
+  ['DiskFailed', { drives: [{ path: '/data', state: 'failed' }] }],
   ['QueueSkipping', { skipped: [{ group: 'g', topic: 't', reason: 'rejected', count: 1 }] }],
 ])("%s follows from the node's report", (name, report) => {
   const { verdict, pass } = setUp();

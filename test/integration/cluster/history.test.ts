@@ -109,6 +109,8 @@ test('a node that is down is a stated gap, and its figures return with it', asyn
   nodes.run(90_000);
   const without = await nodes.describe({ durationMs: 3 * minuteMs, points: 3 });
   expect(without.points.map(({ receivedRate }) => receivedRate)).toEqual([3000, 3000, 3000]);
+  // Node 3 may have coordinated a group that was far behind.
+  expect(without.points.map(({ lagRecords }) => lagRecords)).toEqual([undefined, undefined, undefined]);
   expect(without.gaps).toEqual([{ nodeId: 3, reason: 'no-response', fromMs: startMs, toMs: startMs + 3 * minuteMs }]);
   await nodes.start(3);
   nodes.run(minuteMs);

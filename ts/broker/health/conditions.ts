@@ -142,7 +142,7 @@ function groupsWhere(
 ): readonly Finding[] {
   return groups.lags.filter(holds).map(({ group, topic, records = 0, seconds = 0, stuck }) => {
     const lag = `is ${counted(records, 'record')} and ${durationText(1000 * seconds)} behind on topic ${topic}`;
-    const where = stuck ? `, and does not get past offset ${stuck.offset} of partition ${stuck.partition}` : '';
+    const where = stuck ? `, at offset ${stuck.offset} of partition ${stuck.partition}` : '';
     return { summary, details: `group ${group} ${lag}${where}`, group, topic, ...(stuck && { sinceMs: stuck.sinceMs }) };
   });
 }
@@ -230,7 +230,14 @@ export const nodeConditions: Readonly<Record<string, Condition>> = {
   ConsumerDelayed: warning(5 * minute, (facts) =>
     groupsWhere(facts, 'Consumer delayed', ({ seconds = 0, isUnused }) => !isUnused && seconds > 900),
   ),
-  ConsumerLagMissing: warning(minute, ({ groups: { lags, omittedCount } }) => [
+  ConsumerLagMissing: warning(minute, ({ groups: { lags, omittedCount, uncommitted = [] } }) => [
+    // Some applications keep their offsets elsewhere.
+    ...uncommitted.map((group) => ({
+      severity: 'notice' as const,
+      summary: 'Progress unknown',
+      details: `group ${group} has committed no offset`,
+      group,
+    })),
     lags.some(({ records }) => records === undefined) && { summary: 'Consumer lag unknown', reason: 'no-leader' },
     omittedCount > 0 && { summary: 'Too many groups to check', reason: 'limit' },
   ]),

@@ -107,3 +107,14 @@ test('a group that has twice committed after ten minutes is stuck only after twe
   expect(await stuckAfter(1100, committed('g', 0, 3))).toBeUndefined();
   expect(await stuckAfter(200, committed('g', 0, 3))).toBeDefined();
 });
+
+test('a new coordinator finds a stuck group within seconds, and knows since when', async () => {
+  const commit = { ...committed('g', 0, 5), committedAtMs: Float64Array.of(500_000) };
+  expect(await setUp([1]).stuckAfter(15, commit)).toMatchObject({ sinceMs: 500_000 });
+});
+
+test('a consumer that keeps crashing on one record is stuck', async () => {
+  const { stuckAfter } = setUp([1]);
+  for (const isIdle of [false, true, false, true]) await stuckAfter(isIdle ? 40 : 5, { ...committed('g', 0, 5), isIdle });
+  expect(await stuckAfter(5, committed('g', 0, 5))).toMatchObject({ offset: 5 });
+});

@@ -17,15 +17,12 @@ import { isIsolated } from '../../model/cluster-health.js';
 import { partitionOfGroup } from '../../model/groups/partition-of-group.js';
 import { type LogLookup, type LookupResult, lookupsPerRequestMax, noRecord } from '../../model/log-lookup.js';
 import type { ClusterView } from '../../model/ports.js';
+import { GroupProgress, type Progress } from './group-progress.js';
 
-export interface GroupLag extends Pick<GroupTopic, 'group' | 'topic'> {
+export interface GroupLag extends Pick<GroupTopic, 'group' | 'topic'>, Progress {
   /** Undefined if a partition's end is unknown, because a sum over only some partitions would hide lag. */
   readonly records: number | undefined;
   readonly seconds: number | undefined;
-  /** A partition in which a record has been waiting for unusually long, although the group has members. */
-  readonly stuck?: { readonly partition: number; readonly offset: number; readonly sinceMs: number };
-  /** No member reads the topic, and no record has arrived since the group's last commit was seen. */
-  readonly isUnused?: true;
 }
 
 export interface GroupLagReport {
@@ -34,6 +31,7 @@ export interface GroupLagReport {
   readonly omittedCount: number;
   /** Whether groups are missing because a coordinator has not loaded its log. */
   readonly isLoading?: true;
+  readonly uncommitted?: readonly string[];
 }
 
 export interface GroupLagPorts {
@@ -51,20 +49,6 @@ const readsPerUpdateMax = 1000;
 /** A group that waits for its turn keeps its previous lag in seconds for this long. */
 const secondsKeptMs = 300_000;
 
-/** Longer than the default commit intervals of Kafka's consumers, Streams and Connect, which are at most a minute. */
-const stuckAfterMs = 90_000;
-
-/** An offset at which a group has stayed while records were waiting. */
-interface Stay {
-  readonly offset: number;
-  /** The partition's end when the stay began. */
-  readonly end: number;
-  readonly startMs: number;
-  readonly startWallMs: number;
-  /** The lengths of the two stays before. A group that always commits rarely is stuck only after twice its usual time. */
-  readonly previousMs: readonly [number, number];
-}
-
 /** The timestamp of the first record from `offset` on, which was looked up while the partition ended at `end`. */
 interface FoundTime {
   readonly offset: number;
@@ -78,8 +62,7 @@ interface Series {
   /** By partition. */
   readonly times: Map<number, FoundTime>;
   lastTurnMs: number;
-  /** By partition. They start again when the group loses its last member or gets its first. */
-  stays?: { readonly isIdle: boolean; readonly byPartition: ReadonlyMap<number, Stay> };
+  progress?: GroupProgress;
   measured?: { readonly seconds: number; readonly atMs: number } | undefined;
 }
 
@@ -87,7 +70,7 @@ interface Series {
 interface Measurement extends Pick<GroupLag, 'group' | 'topic' | 'records'> {
   readonly series: Series;
   /** The partitions with lag. `progress` is the offset, or in a queue a count that rises with every finished job. */
-  readonly behind: readonly Readonly<Record<'partition' | 'offset' | 'end' | 'progress', number>>[];
+  readonly behind: readonly Readonly<Record<'partition' | 'offset' | 'end' | 'progress' | 'committedAtMs', number>>[];
 }
 
 /** A lookup, with its topic's name and what to do with a result. */
@@ -139,6 +122,7 @@ export class GroupLags {
         seconds: this.#secondsOf(each),
         ...this.#progressOf(each, commits[index] as GroupCommits),
       })),
+      uncommitted: reported.flatMap(({ uncommitted = [] }) => uncommitted),
       omittedCount: reported.reduce((sum, { totalCount }) => sum + totalCount, 0) - chosen.length,
       ...(reported.some(({ isLoading }) => isLoading) && { isLoading: true }),
     });
@@ -165,34 +149,14 @@ export class GroupLags {
     await Promise.all([...byLeader].map(askLeader));
   }
 
-  #progressOf(
-    { series, records, behind }: Measurement,
-    { isIdle, startOffsets }: GroupCommits,
-  ): Pick<GroupLag, 'stuck' | 'isUnused'> {
+  #progressOf({ series, records, behind }: Measurement, { isIdle, startOffsets }: GroupCommits): Progress {
     if (records === undefined) return {};
-    const [startMs, startWallMs] = [this.#ports.clock.monotonicMs(), this.#ports.clock.wallMs()];
-    const [before, byPartition] = [
-      series.stays?.isIdle === isIdle ? series.stays.byPartition : undefined,
-      new Map<number, Stay>(),
-    ];
-    series.stays = { isIdle, byPartition };
-    let [stuck, hasGrown] = [undefined as GroupLag['stuck'], false];
-    for (const each of behind) {
-      const { partition, offset, progress, end } = each;
-      const [known, timestampMs] = [before?.get(partition), timeAt(series, each)];
-      // Only transaction markers are left.
-      if (timestampMs === noRecord) continue;
-      const previousMs = [startMs - (known?.startMs ?? startMs), known?.previousMs[0] ?? 0] as const;
-      const stay = known?.offset === progress ? known : { offset: progress, end, startMs, startWallMs, previousMs };
-      byPartition.set(partition, stay);
-      hasGrown ||= end > stay.end;
-      // A queue's unfinished jobs may be postponed, so it is stuck only if newer ones wait too.
-      const isWaiting = timestampMs !== undefined && (startOffsets === undefined || end > stay.end);
-      if (isWaiting && startMs - stay.startMs >= Math.max(stuckAfterMs, 2 * Math.min(...stay.previousMs)))
-        if (stay.startWallMs < (stuck?.sinceMs ?? Infinity)) stuck = { partition, offset, sinceMs: stay.startWallMs };
-    }
-    if (isIdle) return hasGrown ? {} : { isUnused: true };
-    return stuck === undefined ? {} : { stuck };
+    const timed = behind.map((each) => ({ ...each, timestampMs: timeAt(series, each) }));
+    series.progress ??= new GroupProgress(this.#ports.clock, startOffsets !== undefined);
+    return series.progress.update(
+      timed.filter(({ timestampMs }) => timestampMs !== noRecord),
+      !isIdle,
+    );
   }
 
   #secondsOf({ series, records, behind }: Measurement): number | undefined {
@@ -238,7 +202,13 @@ function measure(commits: GroupCommits, series: Series, ends: ReadonlyMap<number
     if (end === undefined) return { group, topic, series, records: undefined, behind: [] };
     if (end <= offset) continue;
     records += end - offset;
-    behind.push({ partition, offset: startOffsets?.[at / 2] ?? offset, end, progress: offset });
+    behind.push({
+      partition,
+      offset: startOffsets?.[at / 2] ?? offset,
+      end,
+      progress: offset,
+      committedAtMs: commits.committedAtMs?.[at / 2] ?? Infinity,
+    });
   }
   return { group, topic, series, records, behind };
 }

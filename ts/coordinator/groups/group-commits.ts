@@ -8,6 +8,8 @@ export interface GroupCommits extends GroupTopic {
   readonly topicId: TopicId | undefined;
   /** Flat pairs of partition and offset. */
   readonly offsets: Float64Array;
+  /** When each of these offsets was committed. A share group has none. */
+  readonly committedAtMs?: Float64Array;
   /** For a share group, the offset of the oldest unfinished record in each of these partitions. */
   readonly startOffsets?: Float64Array;
 }
@@ -17,19 +19,27 @@ export interface ReportedCommits {
   readonly commits: readonly GroupCommits[];
   /** The number of pairs of group and topic, including those that were left out. */
   readonly totalCount: number;
+  /** Some of the consumer groups that have members but no offsets, so that their lag is unknown. */
+  readonly uncommitted?: readonly string[];
   /** Whether groups are missing because a coordinator has not loaded its log. */
   readonly isLoading?: boolean;
 }
 
 /** Maximum number of group-topic pairs that a node reports. Each becomes two metric series. */
 export const groupCommitsMax = 10_000;
+export const uncommittedMax = 10;
 
 /** A coordinator that took over just after a topic was deleted may still hold offsets of the old topic with that name. */
-export function currentOffsets(committed: ReadonlyMap<number, CommittedOffset>): Pick<GroupCommits, 'topicId' | 'offsets'> {
+export function currentOffsets(
+  committed: ReadonlyMap<number, CommittedOffset>,
+): Pick<GroupCommits, 'topicId' | 'offsets' | 'committedAtMs'> {
   let newest: CommittedOffset | undefined;
   for (const each of committed.values()) if (newest === undefined || each.committedAtMs > newest.committedAtMs) newest = each;
   const topicId = newest?.topicId;
-  const pairs: number[] = [];
-  for (const [partition, each] of committed) if ((each.topicId ?? topicId) === topicId) pairs.push(partition, each.offset);
-  return { topicId, offsets: new Float64Array(pairs) };
+  const current = [...committed].filter(([, each]) => (each.topicId ?? topicId) === topicId);
+  const [offsets, committedAtMs] = [new Float64Array(2 * current.length), new Float64Array(current.length)];
+  current.forEach(([partition, each], at) => {
+    [offsets[2 * at], offsets[2 * at + 1], committedAtMs[at]] = [partition, each.offset, each.committedAtMs];
+  });
+  return { topicId, offsets, committedAtMs };
 }

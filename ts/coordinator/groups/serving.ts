@@ -27,7 +27,7 @@ import { responseForMissingGroup } from './machine/missing.js';
 import type { DeletedTopic } from './machine/offsets.js';
 import { type GroupEvent, step } from './machine/step.js';
 import type { Effects, Now } from './machine/step-context.js';
-import { isActiveIn, isSubscribed, readsTopic } from './machine/subscription.js';
+import { isActiveIn, isConsumerGroup, isSubscribed, readsTopic } from './machine/subscription.js';
 import type { CoordinatorCounters, GroupCounts } from './metrics.js';
 import { matchesOf, subscriptionsOf } from './modern/subscriptions.js';
 import { encodeRecord, type GroupRecord, noOpRecord } from './records/record.js';
@@ -60,7 +60,7 @@ export interface ServingOptions extends GuardedPorts {
 
 /** A group's committed offsets for one topic. Only some topics are reported, so the offsets are read on demand. */
 export interface CommittedTopic extends GroupTopic {
-  read(): Pick<GroupCommits, 'topicId' | 'offsets' | 'startOffsets'>;
+  read(): Pick<GroupCommits, 'topicId' | 'offsets' | 'committedAtMs' | 'startOffsets'>;
 }
 
 interface Entry {
@@ -160,9 +160,11 @@ export class Serving {
    * Yields the committed offsets of all groups, including empty ones, because a group whose members have all died also
    * accumulates lag. A share group has the offsets from which its lag counts.
    */
-  *commits(): Generator<CommittedTopic> {
+  *commits(onUncommitted?: (groupId: string) => void): Generator<CommittedTopic> {
     for (const { group } of this.#groups.values()) {
       const { groupId, stored } = group;
+      if (stored.offsets.size === 0 && hasMembers(group) && (typeOf(group) === 'consumer' || isConsumerGroup(group)))
+        onUncommitted?.(groupId);
       const isRead = hasMembers(group) ? isSubscribed(group, this.#options.cluster) : () => false;
       for (const [topic, offsets] of stored.offsets)
         yield { group: groupId, topic, isIdle: !isRead(topic), read: () => currentOffsets(offsets) };
