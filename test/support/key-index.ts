@@ -57,17 +57,18 @@ export async function indexed(data: string, topicId: string, end: number): Promi
 
 /** The bytes that the nodes read for some work: what the kernel counts for their index readers, and the records that they decode. */
 export async function costOf(nodes: readonly { readonly pid: number; readonly url: string }[], work: () => Promise<unknown>) {
+  // The latest count of each node and thread. An idle reader ends, and its count must not drop out of the total.
+  const sizes = new Map<string, number>();
   const total = async () => {
-    let size = 0;
     for (const { pid, url } of nodes) {
-      size += totalOf('millrace_gateway_filter_scanned_bytes_total', await currentMetricsOf(url));
+      sizes.set(url, totalOf('millrace_gateway_filter_scanned_bytes_total', await currentMetricsOf(url)));
       for (const task of readdirSync(`/proc/${pid}/task`)) {
-        // Other threads come and go.
         const read = (name: string) => readFile(`/proc/${pid}/task/${task}/${name}`, 'utf8').catch(() => '');
-        if ((await read('comm')) === 'key-reader\n') size += Number(/rchar: (\d+)/.exec(await read('io'))?.[1]);
+        const match = (await read('comm')) === 'key-reader\n' && /rchar: (\d+)/.exec(await read('io'));
+        if (match) sizes.set(task, Number(match[1]));
       }
     }
-    return size;
+    return [...sizes.values()].reduce((sum, size) => sum + size, 0);
   };
   const before = await total();
   await work();

@@ -13,12 +13,13 @@ use super::event_abi::exact;
 use super::failure::{BindingFailure, FailureCode};
 use super::guarded;
 use super::handover::MovedPartitions;
+use super::key_index::KeyIndexThreads;
 use super::trace::BindingTrace;
 use super::tuning::BindingTuning;
 use crate::consensus::Consensus;
 use crate::io::disk::task::{block_on, Files};
 use crate::io::disk::trace::{Trace, TraceIo};
-use crate::io::{is_directory, open_io, ErrorPathIo, Io, IoChoice, IoError, IoResult, PageCache, SyncMethod};
+use crate::io::{is_directory, open_io, ErrorPathIo, Io, IoChoice, IoError, IoResult, IoThreads, PageCache, SyncMethod};
 use crate::storage::journal::space::JOURNAL_START;
 use crate::storage::journal::writer::JournalConfig;
 use crate::storage::log::config::LogConfig;
@@ -140,9 +141,11 @@ pub(super) struct Directory {
     pub node_shards_count: u32,
     pub store: StoreConfig,
     pub choice: IoChoice,
-    pub writes_inline: bool,
+    writes_inline: bool,
     pub page_cache: PageCache,
     pub trace: Option<Trace>,
+    io_threads: IoThreads,
+    pub key_index_threads: KeyIndexThreads,
 }
 
 /// A recovered shard waiting to be moved to the thread that will own it.
@@ -182,9 +185,20 @@ impl Directory {
         work(locked(&self.io).0.as_mut())
     }
 
+    /// Opens a shard's `Io` on the calling thread.
+    pub fn open_shard_io(&self) -> Result<Box<dyn Io>, BindingFailure> {
+        let (io, _) = open_traced(self.choice, self.page_cache, self.trace.as_ref(), |io| {
+            io.share_threads(&self.io_threads);
+            if !self.writes_inline {
+                io.forbid_inline_writes();
+            }
+        })?;
+        Ok(io)
+    }
+
     /// Replaces an `Io` whose operations may never complete. The old one is leaked, and holds the lock until the process exits.
     pub fn replace_io(&self) -> Result<(), BindingFailure> {
-        let (io, _) = open_traced(self.choice, PageCache::Buffered, false, self.trace.as_ref())?;
+        let (io, _) = open_traced(self.choice, PageCache::Buffered, self.trace.as_ref(), Io::forbid_inline_writes)?;
         std::mem::forget(std::mem::replace(&mut locked(&self.io).0, io));
         Ok(())
     }
@@ -247,7 +261,7 @@ pub fn open_data_directory(
 pub fn metadata_sequence(data: String) -> Either<f64, BindingFailure> {
     guarded(|| {
         let directory = DataPaths::new(Path::new(&data)).metadata();
-        let sequence = open_traced(IoChoice::Fallback, PageCache::Buffered, false, None)
+        let sequence = open_traced(IoChoice::Fallback, PageCache::Buffered, None, |_| ())
             .and_then(|(mut io, _)| Ok(Consensus::last_sequence_in(io.as_mut(), &directory)?));
         match sequence {
             Ok(sequence) => Either::A(exact(sequence.unwrap_or(0))),
@@ -259,7 +273,7 @@ pub fn metadata_sequence(data: String) -> Either<f64, BindingFailure> {
 fn open(options: &BindingOpenOptions, trace: Option<Trace>) -> Result<BindingDataDirectory, BindingFailure> {
     let choice = io_choice(&options.io)?;
     let core = core_options(options)?;
-    let (mut io, why_not_uring) = open_traced(choice, PageCache::Buffered, false, trace.as_ref())?;
+    let (mut io, why_not_uring) = open_traced(choice, PageCache::Buffered, trace.as_ref(), Io::forbid_inline_writes)?;
     if options.node_id == Some(0) {
         return Err(BindingFailure::new(FailureCode::WrongSetting, "the node id must be at least 1"));
     }
@@ -275,6 +289,8 @@ fn open(options: &BindingOpenOptions, trace: Option<Trace>) -> Result<BindingDat
     let directory = Arc::new(Directory {
         shards: Mutex::new(shards.into_iter().map(|shard| Some(SendableShard(shard))).collect()),
         io: Mutex::new(LockedIo(io)),
+        io_threads: IoThreads::default(),
+        key_index_threads: KeyIndexThreads::default(),
         moved: Mutex::default(),
         shards_count: core.shards,
         node_shards_count: options.node_shards.unwrap_or(0).max(core.shards),
@@ -364,13 +380,11 @@ async fn create_each(files: &Files, missing: Vec<PathBuf>) -> IoResult<()> {
 pub(super) fn open_traced(
     choice: IoChoice,
     page_cache: PageCache,
-    writes_inline: bool,
     trace: Option<&Trace>,
+    configure: impl FnOnce(&mut (dyn Io + 'static)),
 ) -> Result<(Box<dyn Io>, String), BindingFailure> {
     let mut opened = open_io(choice, page_cache).map_err(|why| BindingFailure::new(FailureCode::NoIo, why))?;
-    if !writes_inline {
-        opened.io.forbid_inline_writes();
-    }
+    configure(opened.io.as_mut());
     let io: Box<dyn Io> = match trace {
         Some(trace) => Box::new(TraceIo::new(opened.io, trace)),
         None => opened.io,

@@ -111,7 +111,7 @@ fn run_inspection(
     report: &Sender<Outcome<InspectionReport>>,
     incoming: &Receiver<BatchRequest>,
 ) {
-    let opened = io_choice(&options.io).and_then(|choice| open_traced(choice, PageCache::Buffered, true, None));
+    let opened = io_choice(&options.io).and_then(|choice| open_traced(choice, PageCache::Buffered, None, |_| ()));
     let mut io = match opened {
         Ok((io, _)) => CancellableIo::new(io, watch.clone()),
         Err(failure) => return drop(report.send(Err(failure))),

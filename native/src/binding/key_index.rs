@@ -6,8 +6,8 @@ use super::cursors::BindingBatchRange;
 use super::guarded;
 use super::registry::Registry;
 use super::store::BindingStore;
-use crate::io::{open_background_io, open_lookup_io, Instant};
-use crate::key_index::{delete_files, Found, KeyIndex, Limits, LogView, Query, Selected, Shared, Workers};
+use crate::io::{open_background_io, open_lookup_io, Instant, JobQueue, Steps, Workers};
+use crate::key_index::{delete_files, Found, KeyIndex, Limits, LogView, Query, Selected, Shared};
 use crate::protocol::records::key_set::KeySet;
 use crate::storage::types::Offset;
 use napi::bindgen_prelude::{Function, Uint8Array};
@@ -20,31 +20,48 @@ use std::time::Duration;
 
 const IS_SIMULATED: bool = cfg!(feature = "simulation");
 /// Selects mostly wait for the drive, and one with very many keys should not hold up the others.
-const READERS_MAX: usize = 4;
+const READERS_PER_SHARD_MAX: usize = 4;
+const READERS_PER_DRIVE_MAX: usize = 32;
+const INDEXERS_PER_DRIVE_MAX: usize = if IS_SIMULATED { 0 } else { 16 };
 
 static INDEXES: LazyLock<Registry<OpenIndex>> = LazyLock::new(Registry::default);
 
 struct OpenIndex {
     index: KeyIndex,
-    readers: Arc<Workers>,
+    readers: Arc<JobQueue<Steps>>,
+}
+
+/// The threads for the indexes of one drive.
+pub(super) struct KeyIndexThreads {
+    indexers: Arc<Workers<Steps>>,
+    readers: Arc<Workers<Steps>>,
+}
+
+impl Default for KeyIndexThreads {
+    fn default() -> Self {
+        Self {
+            indexers: Workers::new("key-indexer", INDEXERS_PER_DRIVE_MAX),
+            readers: Workers::new("key-reader", READERS_PER_DRIVE_MAX),
+        }
+    }
 }
 
 /// The indexes of one store.
 pub(super) struct KeyIndexes {
     shared: Arc<Shared>,
-    /// One thread, so that the work on a directory stays in order.
-    indexer: Workers,
-    readers: Arc<Workers>,
+    /// One job at a time, so that the work on a directory stays in order.
+    indexer: JobQueue<Steps>,
+    readers: Arc<JobQueue<Steps>>,
     /// By partition handle, each with its id.
     open: BTreeMap<u32, (u32, Arc<OpenIndex>)>,
 }
 
-impl Default for KeyIndexes {
-    fn default() -> Self {
+impl KeyIndexes {
+    pub fn new(threads: &KeyIndexThreads) -> Self {
         Self {
             shared: Shared::new(if IS_SIMULATED { Limits::SMALL } else { Limits::DEFAULT }),
-            indexer: Workers::new("key-indexer", usize::from(!IS_SIMULATED)),
-            readers: Arc::new(Workers::new("key-reader", READERS_MAX)),
+            indexer: threads.indexers.queue(1),
+            readers: Arc::new(threads.readers.queue(READERS_PER_SHARD_MAX)),
             open: BTreeMap::new(),
         }
     }
@@ -85,7 +102,7 @@ impl BindingStore {
             });
             if open.index.update(log, now_ms as u64) {
                 let open = Arc::clone(open);
-                indexer.run(move || guarded(|| open.index.step(&mut open_background_io())));
+                indexer.push(Box::new(move || guarded(|| open.index.step(&mut open_background_io()))));
             }
             let (size, unindexed_size) = open.index.sizes();
             Some(BindingKeyIndexStatus { id: *id, size: size as i64, unindexed_size: unindexed_size as i64 })
@@ -98,10 +115,10 @@ impl BindingStore {
         guarded(|| {
             self.key_indexes.open.remove(&partition).into_iter().for_each(|(_, open)| open.index.close());
             if let Some(log) = self.enter().filter(|_| deletes_files).and_then(|store| LogView::of(&store, partition)) {
-                self.key_indexes.indexer.run(move || {
+                self.key_indexes.indexer.push(Box::new(move || {
                     guarded(|| delete_files(&mut open_background_io(), &log));
                     false
-                });
+                }));
             }
         });
     }
@@ -182,10 +199,10 @@ pub fn select_by_key(id: u32, request: BindingKeyQuery, done: Function<BindingKe
         }
         // This fails only while the thread is ending.
         let done = done.build_threadsafe_function().weak::<true>().build().ok()?;
-        readers.run(move || {
+        readers.push(Box::new(move || {
             done.call(guarded(&select), ThreadsafeFunctionCallMode::NonBlocking);
             false
-        });
+        }));
         None
     })
 }

@@ -9,12 +9,12 @@
 use super::borrowed_array::BorrowedArray;
 use super::cleaning::Passes;
 use super::clocks::Clocks;
-use super::data_directory::{log_config, open_traced, take_shard, BindingTopicConfig, Directory};
+use super::data_directory::{log_config, take_shard, BindingTopicConfig, Directory};
 use super::event_abi::{encode, exact, EVENT_WORDS, HEADER_WORDS};
 use super::failure::{BindingFailure, FailureCode};
 use super::fast_path::DriverSlot;
 use super::guarded;
-use super::key_index::KeyIndexes;
+use super::key_index::{KeyIndexThreads, KeyIndexes};
 use super::partition::{describe, new_partition, parse_operation, BindingEpochEnd, BindingNewPartition, BindingPartition};
 use super::read_abi::{encode_read, failed_read, put_extent, put_tail};
 use super::replica::{BindingIsrProposal, BindingNodeEpoch, BindingRole};
@@ -82,7 +82,7 @@ pub fn open_store(
 
 fn open(directory: u32, shard: u32, clocks: Clocks, needs_roles: bool) -> Result<BindingStore, BindingFailure> {
     let (directory, recovered) = take_shard(directory, shard)?;
-    let (io, _) = open_traced(directory.choice, directory.page_cache, directory.writes_inline, directory.trace.as_ref())?;
+    let io = directory.open_shard_io()?;
     // Three quarters of the file descriptors go to clients (`connection_limiter.rs`). The shards share the rest, less a small reserve. A
     // file written with direct I/O needs two descriptors. A lower limit costs a sync whenever a recently written segment is
     // closed to open another.
@@ -98,7 +98,7 @@ fn open(directory: u32, shard: u32, clocks: Clocks, needs_roles: bool) -> Result
         driver: DriverSlot::default(),
         replication: ReplicationSlot::default(),
         passes: Passes::default(),
-        key_indexes: KeyIndexes::default(),
+        key_indexes: KeyIndexes::new(&directory.key_index_threads),
         directory: Some(directory),
         shard,
         events: VecDeque::new(),
@@ -667,7 +667,8 @@ impl BindingStore {
         guarded(|| {
             self.native_calls += 1;
             self.reads.clear();
-            (self.passes, self.key_indexes) = Default::default();
+            self.passes = Passes::default();
+            self.key_indexes = KeyIndexes::new(&KeyIndexThreads::default());
             *self.driver.borrow_mut() = None;
             *self.store.borrow_mut() = None;
             self.directory = None;

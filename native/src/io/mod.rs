@@ -28,6 +28,7 @@ pub use disk::page_cache::PageCache;
 pub use disk::read_ahead::{ReadAheadOp, Verifier};
 pub use disk::read_buffers::ReadBuffers;
 pub use disk::shared_file::{FileSpan, SharedFile};
+pub use disk::threads::IoThreads;
 pub use disk::uring::UringIo;
 pub use error::{IoError, IoResult};
 pub use os::affinity::pin_thread_to_core;
@@ -38,6 +39,7 @@ pub use os::exit::exit_immediately;
 pub use os::large_pages::{prefer_large_pages, LARGE_PAGE_SIZE};
 pub use os::prefetch::{prefetch, prefetch_next_slot};
 pub use os::supervisor::notify_supervisor;
+pub use os::workers::{JobQueue, Steps, Workers};
 pub use shared_slice::SharedSlice;
 
 // Everything through which a node reaches its machine. The cluster simulator's addon has simulated machines instead.
@@ -242,6 +244,8 @@ pub trait Io {
     }
     /// Stops doing small buffered writes on the calling thread. They save a context switch, but block it if the disk hangs.
     fn forbid_inline_writes(&mut self) {}
+    /// Runs blocking calls on a drive's threads, instead of threads of its own. Call before the first operation.
+    fn share_threads(&mut self, _threads: &IoThreads) {}
     /// Operations submitted and not yet returned by `poll` or `wait`.
     fn in_flight(&self) -> usize;
     /// A descriptor that is readable when completions are available. A late signal can also make it readable spuriously; the

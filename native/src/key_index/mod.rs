@@ -28,12 +28,10 @@ mod select;
 #[cfg(test)]
 mod tests;
 mod tree;
-mod workers;
 
 pub use log_view::LogView;
 pub use plan::Query;
 pub use select::{Found, Selected};
-pub use workers::Workers;
 
 use crate::io::{Io, IoError};
 use crate::storage::types::Offset;

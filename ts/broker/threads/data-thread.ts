@@ -175,9 +175,8 @@ export class DataThread {
   }
 
   /**
-   * Pins this thread to a core. This must happen after the shards have started their I/O threads, so that those do not
-   * inherit the affinity. It must also happen before the rings are touched, because the kernel allocates their pages on the
-   * NUMA node of the first writer.
+   * Pins this thread to a core. This must happen before the rings are touched, because the kernel allocates their pages on
+   * the NUMA node of the first writer.
    */
   #pinToCore(core: number): void {
     const problem = pinToCore(core);

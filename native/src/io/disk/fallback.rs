@@ -1,4 +1,4 @@
-//! An `Io` that runs blocking system calls on a small thread pool, for machines that forbid io_uring. Results and wake-ups
+//! An `Io` that runs blocking system calls on a thread pool, for machines that forbid io_uring. Results and wake-ups
 //! are the same as with io_uring.
 
 use super::busy_time::BusyTime;
@@ -6,17 +6,14 @@ use super::check::file_of;
 use super::cold::{self, Locks};
 use super::file_table::FileTable;
 use super::threads::{Call, FileTarget, Finished, Job, Pool};
-use crate::io::{Completion, DirEntry, EventFd, FileId, Io, IoResult, Op, OpenMode, PageCache, SharedFile, Token};
+use crate::io::{Completion, DirEntry, EventFd, FileId, Io, IoResult, IoThreads, Op, OpenMode, PageCache, SharedFile, Token};
 use std::cell::Cell;
 use std::os::fd::{AsRawFd, RawFd};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Enough threads to keep a device busy with a journal write, its sync and a few reads, alongside two read-aheads.
-const THREADS: usize = 6;
-
-/// Used on the shard thread. Owns `THREADS` worker threads, which stop when it is dropped.
+/// Used on the shard thread.
 pub struct FallbackIo {
     pool: Pool,
     event_fd: Arc<EventFd>,
@@ -39,7 +36,7 @@ impl FallbackIo {
     pub fn new() -> IoResult<Self> {
         let event_fd = Arc::new(EventFd::new()?);
         Ok(Self {
-            pool: Pool::new("io", THREADS, Arc::clone(&event_fd))?,
+            pool: Pool::new(&IoThreads::default(), Arc::clone(&event_fd)),
             event_fd,
             has_watcher: Cell::new(false),
             files: FileTable::new(),
@@ -51,7 +48,7 @@ impl FallbackIo {
             synced: Vec::new(),
             sync_busy: BusyTime::default(),
             locks: Locks::default(),
-            system_calls: 1 + THREADS as u64,
+            system_calls: 1,
         })
     }
 
@@ -63,6 +60,7 @@ impl FallbackIo {
     }
 
     fn start(&mut self, token: Token, op: Op) -> IoResult<()> {
+        self.pool.ensure_started()?;
         let file = file_of(&self.files, &op)?;
         if let Op::Close { file } = op {
             if self.files.begin_close(file, token) {
@@ -184,6 +182,10 @@ impl Io for FallbackIo {
 
     fn caches_bulk_write(&self, size: u64) -> bool {
         self.page_cache.caches_bulk_write(size)
+    }
+
+    fn share_threads(&mut self, threads: &IoThreads) {
+        self.pool = Pool::new(threads, Arc::clone(&self.event_fd));
     }
 
     fn open_shared(&mut self, path: &Path) -> Option<SharedFile> {

@@ -17,7 +17,7 @@ pub struct OpenedIo {
 }
 
 /// Opens an `Io`. Returns an error message if io_uring was required but is unavailable, or if the fallback cannot create its
-/// threads and descriptors.
+/// eventfd.
 pub fn open_io(choice: IoChoice, page_cache: PageCache) -> Result<OpenedIo, String> {
     match choice {
         IoChoice::Uring => Ok(OpenedIo { io: uring(page_cache)?, why_not_uring: None }),
@@ -53,6 +53,6 @@ fn uring(page_cache: PageCache) -> Result<Box<dyn Io>, String> {
 fn fallback(page_cache: PageCache) -> Result<Box<dyn Io>, String> {
     match FallbackIo::new() {
         Ok(io) => Ok(Box::new(io.with_page_cache(page_cache))),
-        Err(error) => Err(format!("cannot start the fallback I/O threads: {error}")),
+        Err(error) => Err(format!("cannot create an eventfd for the fallback I/O: {error}")),
     }
 }

@@ -9,3 +9,4 @@ pub(super) mod large_pages;
 pub(super) mod prefetch;
 pub(super) mod supervisor;
 pub(super) mod timer;
+pub(super) mod workers;

@@ -86,6 +86,14 @@ impl Call {
         Self::Write { descriptor, position, slices, is_linked, flags }
     }
 
+    /// Whether this is a write that includes its sync: a journal write or a direct append.
+    pub fn is_synced(&self) -> bool {
+        match self {
+            Self::Write { is_linked, flags, .. } => *is_linked || flags & libc::RWF_DSYNC != 0,
+            call => matches!(call, Self::DirectAppend { .. }),
+        }
+    }
+
     /// Runs the call, blocking the thread. Adds the number of system calls made to `count`. `iovecs` is scratch space.
     pub(super) fn run(&self, bounce_buffers: &BounceBuffers, iovecs: &mut Vec<libc::iovec>, count: &mut u64) -> IoResult<u64> {
         let mut call = |attempt: &dyn Fn() -> libc::ssize_t| retry_on_eintr(count, attempt);

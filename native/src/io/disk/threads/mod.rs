@@ -7,4 +7,5 @@ mod pool;
 
 pub(in crate::io) use bounce_buffers::BOUNCE_BUFFER_COUNT;
 pub(in crate::io) use call::{Call, FileTarget};
+pub use pool::IoThreads;
 pub(in crate::io) use pool::{Finished, Job, Pool};

@@ -1,10 +1,29 @@
 use super::bounce_buffers::BounceBuffers;
 use super::call::Call;
-use crate::io::os::affinity::unpin_from_core;
+use crate::io::os::workers::{JobQueue, Work, Workers};
 use crate::io::{EventFd, FileId, IoResult, OpenMode, Token};
-use std::collections::VecDeque;
+use std::cell::RefCell;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
-use std::thread::{Builder, JoinHandle};
+
+/// Enough for 32 shards that each have three journal writes in flight (`journal-writes-max`) while they extend their journals.
+const SYNCED_PER_DRIVE_MAX: usize = 128;
+/// A shard's journal writes, the extension of its journal and a few direct appends.
+const SYNCED_PER_SHARD_MAX: usize = 10;
+const OTHERS_PER_DRIVE_MAX: usize = 64;
+/// Two read-aheads and two direct writes. Without io_uring, two read-aheads and four other calls.
+const OTHERS_PER_SHARD_MAX: usize = 6;
+
+/// The I/O threads of one drive. Synced writes have their own, so that they never queue behind background work.
+pub struct IoThreads {
+    synced: Arc<Workers<Submitted>>,
+    others: Arc<Workers<Submitted>>,
+}
+
+impl Default for IoThreads {
+    fn default() -> Self {
+        Self { synced: Workers::new("commit", SYNCED_PER_DRIVE_MAX), others: Workers::new("io", OTHERS_PER_DRIVE_MAX) }
+    }
+}
 
 pub(in crate::io) struct Job {
     pub token: Token,
@@ -21,81 +40,78 @@ pub(in crate::io) struct Finished {
     pub system_calls: u64,
 }
 
+struct Submitted(Job, Arc<Shared>);
+
+impl Work for Submitted {
+    fn run(self) -> Option<Self> {
+        thread_local!(static IOVECS: RefCell<Vec<libc::iovec>> = const { RefCell::new(Vec::new()) });
+        let (Self(job, owner), mut system_calls) = (self, 0);
+        let result = IOVECS.with_borrow_mut(|iovecs| job.call.run(&owner.bounce_buffers, iovecs, &mut system_calls));
+        owner.finish(Finished { job, result, system_calls });
+        None
+    }
+}
+
 #[derive(Default)]
-struct Queues {
-    /// Bounded by the owner's number of operations in flight.
-    jobs: VecDeque<Job>,
+struct Results {
     finished: Vec<Finished>,
-    /// Indices of the sleeping threads. The last one is woken first, because its CPU cache is still warm.
-    idle: Vec<usize>,
-    is_stopping: bool,
     has_watcher: bool,
     is_owner_waiting: bool,
 }
 
 struct Shared {
-    queues: Mutex<Queues>,
-    /// One condition variable per thread.
-    job_available: Vec<Condvar>,
+    results: Mutex<Results>,
     job_finished: Condvar,
     bounce_buffers: BounceBuffers,
     event_fd: Arc<EventFd>,
 }
 
-/// A thread pool that starts jobs in FIFO order. Jobs may complete in any order.
+/// Sends the jobs of one `Io` to `IoThreads`, and collects their results in any order. The `Io` waits for its jobs before it
+/// drops this.
 pub(in crate::io) struct Pool {
     shared: Arc<Shared>,
-    threads: Vec<JoinHandle<()>>,
+    synced: JobQueue<Submitted>,
+    others: JobQueue<Submitted>,
+    is_started: bool,
 }
 
 impl Pool {
-    /// Starts threads named `name` plus an index. If the system allows fewer than requested, the pool runs with those; it
-    /// fails only if none can start.
-    pub fn new(name: &str, threads: usize, event_fd: Arc<EventFd>) -> IoResult<Self> {
+    pub fn new(threads: &IoThreads, event_fd: Arc<EventFd>) -> Self {
         let shared = Shared {
-            queues: Mutex::new(Queues::default()),
-            job_available: (0..threads).map(|_| Condvar::new()).collect(),
+            results: Mutex::default(),
             job_finished: Condvar::new(),
             bounce_buffers: BounceBuffers::default(),
             event_fd,
         };
-        let mut pool = Self { shared: Arc::new(shared), threads: Vec::new() };
-        for number in 0..threads {
-            let shared = Arc::clone(&pool.shared);
-            let work = move || {
-                unpin_from_core();
-                shared.work(number);
-            };
-            match Builder::new().name(format!("{name}-{number}")).spawn(work) {
-                Ok(thread) => pool.threads.push(thread),
-                Err(error) if pool.threads.is_empty() => return Err(error.into()),
-                Err(_) => break,
-            }
+        let (synced, others) = (threads.synced.queue(SYNCED_PER_SHARD_MAX), threads.others.queue(OTHERS_PER_SHARD_MAX));
+        Self { shared: Arc::new(shared), synced, others, is_started: false }
+    }
+
+    /// Must succeed before the first job is sent. Fails if the system does not allow one thread of each kind.
+    pub fn ensure_started(&mut self) -> IoResult<()> {
+        if !self.is_started {
+            self.synced.ensure_started()?;
+            self.others.ensure_started()?;
+            self.is_started = true;
         }
-        Ok(pool)
+        Ok(())
     }
 
     pub fn send(&self, jobs: &mut Vec<Job>) {
-        if jobs.is_empty() {
-            return;
-        }
-        let count = jobs.len();
-        self.shared.lock().jobs.extend(jobs.drain(..));
-        for _ in 0..count {
-            // No thread is idle. Busy threads check the queue before they sleep.
-            let Some(number) = self.shared.lock().idle.pop() else { return };
-            self.shared.job_available[number].notify_one();
+        for job in jobs.drain(..) {
+            let queue = if job.call.is_synced() { &self.synced } else { &self.others };
+            queue.push(Submitted(job, Arc::clone(&self.shared)));
         }
     }
 
     /// Blocks until a job has finished.
     pub fn wait(&self) {
-        let mut queues = self.shared.lock();
-        queues.is_owner_waiting = true;
-        while queues.finished.is_empty() {
-            queues = self.shared.job_finished.wait(queues).expect("the queue lock is not poisoned");
+        let mut results = self.shared.lock();
+        results.is_owner_waiting = true;
+        while results.finished.is_empty() {
+            results = self.shared.job_finished.wait(results).expect("the queue lock is not poisoned");
         }
-        queues.is_owner_waiting = false;
+        results.is_owner_waiting = false;
     }
 
     pub fn has_finished(&self) -> bool {
@@ -108,68 +124,66 @@ impl Pool {
 
     /// Starts signalling the eventfd for finished jobs. Pass `is_ready` if the owner has completions of its own waiting.
     pub fn watch(&self, is_ready: bool) {
-        let mut queues = self.shared.lock();
-        queues.has_watcher = true;
-        if is_ready || !queues.finished.is_empty() {
+        let mut results = self.shared.lock();
+        if !std::mem::replace(&mut results.has_watcher, true) && (is_ready || !results.finished.is_empty()) {
             self.shared.event_fd.signal();
         }
     }
 }
 
-impl Drop for Pool {
-    fn drop(&mut self) {
-        self.shared.lock().is_stopping = true;
-        self.shared.job_available.iter().for_each(Condvar::notify_one);
-        for thread in self.threads.drain(..) {
-            // A thread that panicked left its job unfinished, but there is no owner left to notify.
-            let _ = thread.join();
-        }
-    }
-}
-
 impl Shared {
-    fn lock(&self) -> MutexGuard<'_, Queues> {
-        self.queues.lock().expect("the queue lock is not poisoned")
-    }
-
-    fn work(&self, number: usize) {
-        let mut iovecs = Vec::new();
-        while let Some(job) = self.next(number) {
-            let mut system_calls = 0;
-            let result = job.call.run(&self.bounce_buffers, &mut iovecs, &mut system_calls);
-            self.finish(Finished { job, result, system_calls });
-        }
-    }
-
-    /// Waits for the next job. Returns `None` when the pool is stopping.
-    fn next(&self, number: usize) -> Option<Job> {
-        let mut queues = self.lock();
-        loop {
-            if let Some(job) = queues.jobs.pop_front() {
-                return Some(job);
-            }
-            if queues.is_stopping {
-                return None;
-            }
-            queues.idle.push(number);
-            queues = self.job_available[number].wait(queues).expect("the queue lock is not poisoned");
-            // The wake-up may have been spurious.
-            queues.idle.retain(|idle| *idle != number);
-        }
+    fn lock(&self) -> MutexGuard<'_, Results> {
+        self.results.lock().expect("the queue lock is not poisoned")
     }
 
     /// Queues a finished job. The eventfd is signalled once for all jobs that finish before the owner collects them, and not
     /// at all while the owner is blocked in `wait`.
     fn finish(&self, one: Finished) {
-        let mut queues = self.lock();
-        queues.finished.push(one);
-        let (is_first, is_awaited, is_watched) = (queues.finished.len() == 1, queues.is_owner_waiting, queues.has_watcher);
+        let mut results = self.lock();
+        results.finished.push(one);
+        let (is_first, is_awaited, is_watched) = (results.finished.len() == 1, results.is_owner_waiting, results.has_watcher);
         // Unlock first, because the woken thread needs the lock immediately.
-        drop(queues);
+        drop(results);
         if is_awaited {
             self.job_finished.notify_one();
         } else if is_watched && is_first {
             self.event_fd.signal();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::io::disk::calls::c_string;
+    use crate::io::disk::suite::{finish, patterned, Fixture};
+    use crate::io::{Blocking, Op, SyncMethod, BLOCK_SIZE};
+
+    #[test]
+    fn a_shard_syncs_and_closes_while_the_background_calls_of_other_shards_hang() {
+        for fixture in [Fixture::uring(), Fixture::fallback()] {
+            let drive = IoThreads::default();
+            let shard_of = |fixture: &Fixture| {
+                let mut io = fixture.io();
+                io.share_threads(&drive);
+                io
+            };
+            let (mut io, fifo, buffer) = (shard_of(&fixture), fixture.path("fifo"), patterned(BLOCK_SIZE, 1));
+            let file = Blocking::new(&mut *io).open(&fixture.path("journal"), OpenMode::Direct).unwrap();
+            // SAFETY: the path is a valid C string.
+            assert_eq!(unsafe { libc::mkfifo(c_string(&fifo).unwrap().as_ptr(), 0o600) }, 0);
+            let mut hung: Vec<_> = (0..=OTHERS_PER_DRIVE_MAX).map(|_| shard_of(&Fixture::fallback())).collect();
+            for other in &mut hung {
+                // This blocks until the FIFO has a writer.
+                other.submit(0, Op::Open { path: fifo.clone(), mode: OpenMode::Read });
+                other.flush();
+            }
+            for method in [SyncMethod::Linked, SyncMethod::Dsync] {
+                Blocking::new(&mut *io).write(file, 0, &[buffer.io_slice(0, BLOCK_SIZE)], Some(method)).unwrap();
+            }
+            drop(io);
+            let _writer = std::fs::File::options().write(true).open(&fifo).unwrap();
+            assert!(hung.iter_mut().all(|other| finish(&mut **other)[0].result.is_ok()));
         }
     }
 }

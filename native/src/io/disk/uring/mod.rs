@@ -19,7 +19,7 @@ use super::inline::InlineWrites;
 use super::page_cache::Purpose;
 use super::threads::{Call, FileTarget, Finished, Job};
 use crate::io::{
-    descriptors_max, Completion, DirEntry, FileId, Io, IoError, IoResult, Op, OpenMode, PageCache, SharedFile, Token,
+    descriptors_max, Completion, DirEntry, FileId, Io, IoError, IoResult, IoThreads, Op, OpenMode, PageCache, SharedFile, Token,
 };
 use in_flight::{InFlight, InFlightTable, Retained, Stage};
 use io_uring::squeue::{Entry, Flags};
@@ -98,7 +98,7 @@ impl UringIo {
         let mut ring = Ring::new(setup_result.ring, setup_result.is_deferred)?;
         // Without ftruncate in the ring, we need ordinary descriptors that we can truncate directly.
         let slots = if setup_result.can_set_size { register_slots(&mut ring) } else { 0 };
-        let threaded = Threaded::new(ring.event_fd());
+        let threaded = Threaded::new(&IoThreads::default(), ring.event_fd());
         Ok(Self {
             ring,
             files: FileTable::new(),
@@ -553,6 +553,10 @@ impl Io for UringIo {
 
     fn forbid_inline_writes(&mut self) {
         self.inline.forbid();
+    }
+
+    fn share_threads(&mut self, threads: &IoThreads) {
+        self.threaded = Threaded::new(threads, self.ring.event_fd());
     }
 
     fn open_shared(&mut self, path: &Path) -> Option<SharedFile> {
