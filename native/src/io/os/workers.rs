@@ -97,9 +97,11 @@ impl<J: Work> JobQueue<J> {
     }
 
     pub fn push(&self, mut job: J) {
-        while self.workers.threads_max == 0 {
-            let Some(unfinished) = job.run() else { return };
-            job = unfinished;
+        if self.workers.threads_max == 0 {
+            while let Some(unfinished) = job.run() {
+                job = unfinished;
+            }
+            return;
         }
         let mut state = lock(&self.workers.state);
         lock(&self.backlog).jobs.push_back(job);
