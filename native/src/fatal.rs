@@ -15,6 +15,9 @@ pub enum ExitCode {
     ThresholdMissed = 6,
     /// `load` found lost, duplicated or reordered records.
     RecordCheckFailed = 7,
+    /// The verdicts of `cluster status`.
+    Degraded = 8,
+    Unhealthy = 9,
     DirectoryInUse = 10,
     Corruption = 11,
     DiskOffline = 12,
