@@ -28,8 +28,8 @@ import type { SharePartitions } from './share/share-partitions.js';
 import { TrafficSampler } from './sockets/traffic.js';
 import type { Subscriptions } from './subscriptions/subscriptions.js';
 
-/** The time between sweeps. The slack lets a sweep share a wake-up with a request, such as a commit that comes once a second. */
-const sweepMs = { min: 900, max: 1_080 };
+/** The time between sweeps. The slack lets a sweep share a wake-up with a request, such as a queue worker's keep-alive every 850 ms. */
+const sweepMs = { min: 800, max: 1_080 };
 
 /**
  * Entry point of the gateway subsystem, which serves Kafka, WebSocket and HTTP clients. Creates its parts, which
