@@ -109,6 +109,7 @@ export const registry: readonly CommandEntry[] = [
   { commandName: 'drive abandon', load: async () => (await import('./commands/drive.js')).driveAbandon },
   { commandName: 'doctor', load: async () => (await import('./commands/doctor.js')).command },
   { commandName: 'tune', load: async () => (await import('./commands/tune.js')).command },
+  { commandName: 'qualify', load: async () => (await import('./commands/qualify.js')).command },
   { commandName: 'load', load: async () => (await import('./commands/load.js')).command },
   { commandName: 'load compare', load: async () => (await import('./commands/load.js')).loadCompare },
   { commandName: 'load qualify', load: async () => (await import('./commands/load.js')).loadQualify },

@@ -85,11 +85,12 @@ const withoutNode = [
  * clients. `bench save-baseline` writes into the source tree, so bench/report/subcommands.test.ts runs it with another
  * destination. `tune` measures for half a minute, so it has its own test below. security.long.test.ts runs
  * the commands that need a secured node, and reassignment.long.test.ts the one that needs several nodes. load.long.test.ts
- * runs the `load` commands.
+ * runs the `load` commands, and qualify.long.test.ts runs `qualify`.
  */
 const elsewhere = [
   'start',
   'tune',
+  'qualify',
   'reassignment start',
   'bench',
   'bench save-baseline',

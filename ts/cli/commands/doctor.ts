@@ -1,13 +1,10 @@
-import { statSync } from 'node:fs';
 import { checkTableOptions, tableOptions } from '../client/bootstrap.js';
 import { plainRows } from '../client/columns.js';
 import { defineCommand } from '../command.js';
-import { layoutRows } from '../doctor/directory-verdicts.js';
-import { type Facts, gatherFacts } from '../doctor/facts.js';
+import { checkHost } from '../doctor/check-host.js';
 import { type Row, table } from '../doctor/format.js';
-import { canRun, evaluateChecks } from '../doctor/verdicts.js';
+import { canRun } from '../doctor/verdicts.js';
 import { dataDefault, requestedDirectories } from '../settings.js';
-import { diskOf } from '../tune/topology.js';
 
 export const command = defineCommand({
   summary: 'Check whether this machine can run a node, and suggest performance improvements',
@@ -22,13 +19,7 @@ export const command = defineCommand({
       terminal.error(`Millrace requires Linux, but this platform is ${process.platform}.\n`);
       return 'failed';
     }
-    const all: Facts[] = [];
-    for (const data of requestedDirectories(options.data)) all.push(await gatherFacts(data));
-    const [facts, ...furtherDrives] = all as [Facts, ...Facts[]];
-    const locations = all.map(({ dataDirectory: path, probedDirectory }) => {
-      return { path, disk: diskOf(probedDirectory), isOnRootFilesystem: statSync(probedDirectory).dev === statSync('/').dev };
-    });
-    const checks = [...evaluateChecks(facts, ...furtherDrives), ...layoutRows(locations)];
+    const { checks, facts } = await checkHost(requestedDirectories(options.data));
     const isRunnable = canRun(checks);
     const shown = () => (options.tsv ? plainRows(checks.map(plainRow)) : table(checks));
     terminal.out(options.json ? `${JSON.stringify({ canRun: isRunnable, checks, facts })}\n` : shown());

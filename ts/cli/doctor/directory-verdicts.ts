@@ -5,7 +5,7 @@ import type { Mount } from './proc.js';
 export function directoryRows(facts: Facts): readonly Row[] {
   const writable = writableRow(facts);
   if (writable.verdict === 'fail') return [writable, filesystemRow(facts.mount)];
-  return [writable, filesystemRow(facts.mount), directRow(facts), freeRow(facts)];
+  return [writable, filesystemRow(facts.mount), ...writeCacheRows(facts), directRow(facts), freeRow(facts)];
 }
 
 function writableRow({ dataDirectory, probedDirectory, directory }: Facts): Row {
@@ -34,6 +34,19 @@ function filesystemRow(mount: Mount | undefined): Row {
     return row(check, value, 'warn', 'this filesystem is in memory, so data does not survive a reboot');
   if (measuredFilesystems.includes(type)) return row(check, value);
   return row(check, value, 'warn', `Millrace is only benchmarked on ${measuredFilesystems.join(' and ')}`);
+}
+
+function writeCacheRows({ devices }: Facts): readonly Row[] {
+  const check = 'write cache';
+  if (devices.length === 0) return [row(check, 'unknown, because this filesystem does not name its devices')];
+  const advice =
+    'each sync waits for a cache flush, and acknowledged records survive a power cut only if the device honours it; prefer drives with power-loss protection';
+  return devices.map(({ name, model, writeCache = 'unknown' }) => {
+    const device = model ? `${name} (${model})` : name;
+    return writeCache === 'write back'
+      ? row(check, `${device}: volatile (write back)`, 'warn', advice)
+      : row(check, `${device}: ${writeCache}`);
+  });
 }
 
 const blockSize = 4096;

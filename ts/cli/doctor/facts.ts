@@ -14,6 +14,7 @@ import {
   probeUring,
 } from '../../native/doctor.js';
 import { type ServerLibrary, serverLibrary } from '../../native/server-library.js';
+import { type Device, devicesAt } from '../tune/topology.js';
 import { findMount, type Limit, type Mount, mayLockMemory, parseLimit, parseStatusNumber } from './proc.js';
 
 /** Raw facts about this machine. verdicts.ts evaluates them. */
@@ -42,6 +43,8 @@ export interface Facts {
   /** Where the probes ran: the data directory, or its nearest existing ancestor. */
   readonly probedDirectory: string;
   readonly mount: Mount | undefined;
+  /** The physical devices under the directory. Empty if the filesystem names none, as in a container's overlay. */
+  readonly devices: readonly Device[];
   readonly directory: BindingDirectory;
   readonly syncs: readonly SyncFact[];
 }
@@ -83,6 +86,7 @@ export async function gatherFacts(data: string): Promise<Facts> {
     dataDirectory,
     probedDirectory,
     mount: findMount(read('/proc/self/mountinfo') ?? '', probedDirectory),
+    devices: devicesAt(probedDirectory),
     directory,
     syncs: directory.error === '' ? await measureSyncs(probedDirectory, uring.error === '' ? 'uring' : 'fallback') : [],
   };

@@ -27,6 +27,7 @@ const healthy: Facts = {
   dataDirectory: '/srv/data',
   probedDirectory: '/srv/data',
   mount: { point: '/srv', type: 'xfs', source: '/dev/nvme0n1', options: ['rw', 'noatime'] },
+  devices: [{ name: 'nvme0n1', model: 'Some SSD', writeCache: 'write through' }],
   directory: {
     error: '',
     freeSize: 2 ** 40,
@@ -69,6 +70,7 @@ const oldGlibc = "Error: /lib/libc.so.6: version `GLIBC_2.38' not found (require
 const musl = 'Error: Error loading shared library ld-linux-x86-64.so.2: No such file or directory';
 
 test.each<[string, Partial<Facts>, string, string]>([
+  ['a volatile cache', { devices: [{ name: 'sda', model: '', writeCache: 'write back' }] }, 'write cache', 'power cut'],
   ['an old kernel', { kernel: '5.15.0' }, 'kernel', '6.1 or newer'],
   ['io_uring disabled', { uring: forbidden, uringDisabled: 2 }, 'io_uring', 'sysctl -w kernel.io_uring_disabled=0'],
   ['io_uring restricted to a group', { uring: forbidden, uringDisabled: 1 }, 'io_uring', 'kernel.io_uring_group'],

@@ -1,9 +1,9 @@
-// Measures the workloads that `millrace tune` predicts, for `millrace load qualify` and `millrace tune --verify`.
+// Measures the workloads that `millrace tune` predicts, for `millrace qualify`, `load qualify` and `tune --verify`.
 
 import { openDriver } from '../../load/generator.js';
 import { type LoadResult, msText, percentText } from '../../load/result.js';
 import { Threads } from '../../load/run.js';
-import { problemsOf, warningsOf } from '../../load/summary.js';
+import { problemsOf, type Table, warningsOf } from '../../load/summary.js';
 import { countText, defaultWorkload, type Workload } from '../../load/workload.js';
 import type { HardwareProfile } from '../../model/config/hardware-profile.js';
 import type { ExitReason } from '../../model/exit-codes.js';
@@ -18,7 +18,7 @@ import { interruption, runWithProgress, tableText, verdictOf } from './output.js
 
 /** The predictions are for one client thread, one replica and no consumer. Reading the records afterwards is the catch-up workload. */
 const common = { ...defaultWorkload, replicationFactor: 1, durability: 'fsync', subscriptions: 0, warmupSeconds: 1 } as const;
-const workloads: readonly Workload[] = [
+const predictedWorkloads: readonly Workload[] = [
   { ...common, name: 'steady', rate: steady.ratePerSecond, recordSize: steady.valueSize, partitions: 1 },
   {
     ...common,
@@ -29,6 +29,15 @@ const workloads: readonly Workload[] = [
     sizeMax: 2 * ingest.sizeMax,
   },
 ];
+
+/** A workload, by default with one client thread and the cluster's own protocol. */
+export interface Load {
+  readonly workload: Workload;
+  readonly threadsCount?: number;
+  readonly target?: Cluster['target'];
+}
+
+export const predictedLoads: readonly Load[] = predictedWorkloads.map((workload) => ({ workload }));
 
 /** One predicted figure, beside its measured value. */
 interface Figure {
@@ -59,6 +68,7 @@ export async function qualify(
   predictions: readonly Prediction[],
   seconds: number,
   terminal: Terminal,
+  loads = predictedLoads,
 ): Promise<{ readonly qualification: Qualification; readonly results: readonly LoadResult[] } | ExitReason> {
   const driver = openDriver(cluster.target, { onFailure: () => undefined, onNote: () => undefined });
   const { nodesCount } = await driver.describeCluster().finally(() => driver.close());
@@ -66,11 +76,12 @@ export async function qualify(
     throw new UsageError(`the predictions are for a single node on this machine, but the cluster has ${nodesCount}`);
   const signal = interruption(terminal);
   const results: LoadResult[] = [];
-  for (const workload of workloads) {
+  for (const { workload, threadsCount = 1, target = cluster.target } of loads) {
     const test = {
       workload: { ...workload, durationSeconds: seconds },
       label: workload.name,
-      threads: new Threads(1),
+      threads: new Threads(threadsCount),
+      target,
       signal,
     };
     const result = await runWithProgress({ ...cluster, ...test }, terminal);
@@ -98,13 +109,16 @@ function figuresOf(prediction: Prediction, results: readonly LoadResult[]): read
   });
 }
 
-export function qualificationText({ figures, warnings }: Qualification): string {
+export function figuresTable({ figures }: Qualification): Table {
   const rows = figures.map(({ workload, figure, predicted, measured }) => [
     workload,
     { rate: 'records/s', p50Ms: 'p50', p99Ms: 'p99' }[figure],
     ...[predicted, measured].map(figure === 'rate' ? countText : msText),
     percentText(measured / predicted),
   ]);
-  const table = tableText([['workload', 'figure', 'predicted', 'measured', 'measured / predicted'], ...rows]);
-  return `${table}${warnings.map((line) => `${line}\n`).join('')}`;
+  return [['workload', 'figure', 'predicted', 'measured', 'measured / predicted'], ...rows];
+}
+
+export function qualificationText(qualification: Qualification): string {
+  return `${tableText(figuresTable(qualification))}${qualification.warnings.map((line) => `${line}\n`).join('')}`;
 }

@@ -81,6 +81,10 @@ test("with two NUMA nodes, pins data threads to separate physical cores on the d
   expect(chosen({ topology })).toMatchObject({ shards: 3, cores: '5-7' });
 });
 
+test("the cgroup's CPU quota limits the shards", () => {
+  expect(chosen({ coresCount: 3 })).toMatchObject({ shards: 2 });
+});
+
 test('a single core still gets one shard', () => {
   expect(chosen({ topology: { ...server.topology, cores: [0], physicalCores: [0] } })).toMatchObject({ shards: 1 });
 });

@@ -16,13 +16,14 @@ const million = 1e6;
  */
 export function choose(measurements: Measurements): readonly Choice[] {
   const localCores = coresNearDisk(measurements.topology);
-  const resources = { coresCount: localCores.length, memorySize: measurements.memorySize };
+  const coresCount = Math.min(localCores.length, measurements.coresCount ?? localCores.length);
+  const resources = { coresCount, memorySize: measurements.memorySize };
   const shardLimit = shardsOf({ data: '.', shards: undefined, memory: undefined }, resources);
   const drivesCount = measurements.drives?.length ?? 1;
   const shards = drivesCount * Math.max(1, Math.floor(shardLimit / drivesCount));
   const sync = chooseSync(measurements.syncs);
   return [
-    shardsChoice(measurements.topology, shards, drivesCount),
+    shardsChoice(measurements.topology, shards, drivesCount, coresCount < localCores.length ? coresCount : undefined),
     coresChoice(measurements.topology, localCores, shards),
     memoryChoice(measurements, shards),
     journalChoice(measurements.segmentWrites),
@@ -56,9 +57,15 @@ function coresNearDisk({ physicalCores, numaNodes, diskNode }: Topology): readon
   return node === undefined ? physicalCores : physicalCores.filter((core) => node.cores.includes(core));
 }
 
-function shardsChoice({ physicalCores, numaNodes }: Topology, shards: number, drivesCount: number): Choice {
+function shardsChoice(
+  { physicalCores, numaNodes }: Topology,
+  shards: number,
+  drivesCount: number,
+  quota: number | undefined,
+): Choice {
   const perDrive = drivesCount > 1 ? `, and the same number for each of ${drivesCount} drives` : '';
-  const where = numaNodes.length < 2 ? `${physicalCores.length} cores` : `the cores of one of ${numaNodes.length} NUMA nodes`;
+  const cores = numaNodes.length < 2 ? `${physicalCores.length} cores` : `the cores of one of ${numaNodes.length} NUMA nodes`;
+  const where = quota === undefined ? cores : `the cgroup's quota of ${quota} cores`;
   return { setting: 'shards', value: shards, reason: `${where}, leaving one for the kernel and the cluster thread${perDrive}` };
 }
 

@@ -26,12 +26,15 @@ function makeBatch(): BatchWriter {
 
 async function withSink<T>(measure: (url: string) => Promise<T>): Promise<T> {
   const child = spawn(process.execPath, [sink], { stdio: ['pipe', 'pipe', 'inherit'] });
+  const closed = new Promise((resolve) => child.once('close', resolve));
   try {
     const port = await firstLine(child);
     if (port === undefined) throw new Error('the sink process did not start');
     return await measure(`ws://127.0.0.1:${port}`);
   } finally {
     child.kill('SIGKILL');
+    // Until the child has ended, its CPU time counts as another program's.
+    await closed;
   }
 }
 

@@ -1,12 +1,6 @@
-import { totalmem } from 'node:os';
 import type { HardwareProfile } from '../../model/config/hardware-profile.js';
-import { coresAllowed } from '../../native/cores.js';
+import { availableResources, type Resources } from '../../native/resources.js';
 import { sizeText } from '../client/columns.js';
-
-export interface Machine {
-  readonly coresCount: number;
-  readonly memorySize: number;
-}
 
 /** Relative tolerance for the memory size, because kernels reserve slightly different amounts. */
 const memoryTolerance = 0.1;
@@ -15,7 +9,7 @@ const memoryTolerance = 0.1;
  * Describes how this machine differs from the one that a profile was measured on. Returns undefined if it does not differ,
  * or the profile does not record a machine.
  */
-export function machineChange({ measured }: HardwareProfile, now = thisMachine()): string | undefined {
+export function machineChange({ measured }: HardwareProfile, now = availableResources()): string | undefined {
   const previous = { ...now, ...parseMachine(measured) };
   const isSame = previous.coresCount === now.coresCount && Math.abs(previous.memorySize / now.memorySize - 1) < memoryTolerance;
   return isSame ? undefined : `${machineText(previous)} then, ${machineText(now)} now`;
@@ -25,16 +19,16 @@ export function machineChange({ measured }: HardwareProfile, now = thisMachine()
  * Reads the machine description that `millrace tune` writes. It may have been edited by hand and nothing else depends on
  * it, so malformed fields are ignored.
  */
-function parseMachine(measured: HardwareProfile['measured']): Partial<Machine> {
-  const { topology, memorySize } = (measured ?? {}) as { topology?: { cores?: unknown }; memorySize?: unknown };
-  const cores = topology?.cores;
-  return { ...(Array.isArray(cores) && { coresCount: cores.length }), ...(typeof memorySize === 'number' && { memorySize }) };
+function parseMachine(measured: HardwareProfile['measured']): Partial<Resources> {
+  const { topology, coresCount, memorySize } = (measured ?? {}) as {
+    topology?: { cores?: unknown };
+    coresCount?: unknown;
+    memorySize?: unknown;
+  };
+  const count = coresCount ?? (Array.isArray(topology?.cores) && topology.cores.length);
+  return { ...(typeof count === 'number' && { coresCount: count }), ...(typeof memorySize === 'number' && { memorySize }) };
 }
 
-function thisMachine(): Machine {
-  return { coresCount: coresAllowed().length, memorySize: totalmem() };
-}
-
-function machineText({ coresCount, memorySize }: Machine): string {
+function machineText({ coresCount, memorySize }: Resources): string {
   return `${coresCount} ${coresCount === 1 ? 'core' : 'cores'} and ${sizeText(memorySize)} of memory`;
 }

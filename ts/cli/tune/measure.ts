@@ -1,11 +1,10 @@
-import { totalmem } from 'node:os';
-import { setImmediate as nextTick, setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate as nextTick } from 'node:timers/promises';
 import { codecLoaders } from '@millrace/client/internal/core/compression/loaders';
 import { brokerSettings } from '../../model/config/broker-config.js';
 import { crc32c } from '../../native/codec.js';
 import { copierOf } from '../../native/copy.js';
-import { coresAllowed, coresTime } from '../../native/cores.js';
 import { measureDisk, measureRoundTrip, measureSend, probeDirectory, probeUring } from '../../native/doctor.js';
+import { availableResources } from '../../native/resources.js';
 import { directAppendSizes } from './choose-segments.js';
 import { measureClient, measureEcho } from './client-pace.js';
 import { toDistribution } from './distribution.js';
@@ -61,11 +60,10 @@ export class MachineProbe {
     this.#onProgress = onProgress;
   }
 
-  async all(): Promise<Measurements> {
+  async all(): Promise<Omit<Measurements, 'backgroundLoad'>> {
     return {
       topology: topologyAt(this.#directory),
-      memorySize: totalmem(),
-      backgroundLoad: await this.backgroundLoad(),
+      ...availableResources(),
       io: this.#io,
       syncs: await this.#syncs(),
       segmentWrites: await this.#segmentWrites(),
@@ -95,16 +93,6 @@ export class MachineProbe {
     );
     const fill = await this.#step(`${path}, segments`, () => this.#fill('direct'));
     return { path, disk: diskOf(this.#directory), syncP50Us: sync[0]?.p50Us, syncP99Us: sync[0]?.p99Us, rate: fill?.rate };
-  }
-
-  /** Measures the CPU used by other programs, in cores, while this process is idle. */
-  async backgroundLoad(): Promise<number> {
-    this.#onProgress('background load');
-    const cores = coresAllowed();
-    const before = coresTime(cores);
-    await sleep(1000);
-    const { busy, all } = coresTime(cores);
-    return all === before.all ? 0 : (cores.length * (busy - before.busy)) / (all - before.all);
   }
 
   async #step<T>(label: string, measure: () => T | Promise<T>): Promise<T> {

@@ -8,12 +8,18 @@ import { type WorkloadName, workloadTexts } from './workloads.js';
 
 const million = 1e6;
 
-/** Formats the measurements, one row per subject. */
 export function measurementsText(measurements: Measurements): string {
+  const rows = measurementRows(measurements);
+  const width = Math.max(...rows.map(([name]) => name.length));
+  return rows.map(([name, text]) => `  ${name.padEnd(width)}  ${text}\n`).join('');
+}
+
+/** Formats the measurements, one row per subject. */
+export function measurementRows(measurements: Measurements): readonly (readonly [string, string])[] {
   const { topology, roundTrip } = measurements;
   const sends = measurements.sends.map(({ method, rate: sent }) => `, file transfer by ${method} ${rate(sent)}`);
   const nodes = topology.numaNodes.length;
-  const rows: readonly (readonly [string, string])[] = [
+  return [
     [
       'cores',
       `${topology.physicalCores.length}, ${nodes} NUMA ${nodes === 1 ? 'node' : 'nodes'}; other programs used ${measurements.backgroundLoad.toFixed(1)} cores`,
@@ -32,8 +38,6 @@ export function measurementsText(measurements: Measurements): string {
       measurements.codecs.map(({ name, rate: packed, ratio }) => `${name} ${rate(packed)} to ${percent(ratio)}`).join(', '),
     ],
   ];
-  const width = Math.max(...rows.map(([name]) => name.length));
-  return rows.map(([name, text]) => `  ${name.padEnd(width)}  ${text}\n`).join('');
 }
 
 function driveText({ path, syncP50Us, syncP99Us = 0, rate: written }: DrivePoint): string {

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { trafficOfCards } from '../../native/network.js';
-import { topologyAt, topologyIn } from './topology.js';
+import { devicesBelow, topologyAt, topologyIn } from './topology.js';
 
 let sys: string;
 beforeEach(() => {
@@ -116,4 +116,27 @@ test('assumes one NUMA node with all cores when /sys is unreadable', () => {
 
 test('finds at least one core on this machine', () => {
   expect(topologyAt(tmpdir()).cores.length).toBeGreaterThan(0);
+});
+
+test('finds each physical device and its write cache once, through dm, md and partitions', () => {
+  const files = {
+    'dm-0/queue/write_cache': 'write through',
+    'md0/md0p1/partition': '1',
+    'sda/sda1/partition': '1',
+    'sda/sda2/partition': '2',
+    'sda/queue/write_cache': 'write back',
+    'sda/device/model': 'Some SSD  ',
+    'sdb/queue/write_cache': 'write through',
+  };
+  write(files, {
+    'dm-0/slaves/md0p1': '../../md0/md0p1',
+    'dm-0/slaves/sda2': '../../sda/sda2',
+    'md0/slaves/sda1': '../../sda/sda1',
+    'md0/slaves/sdb': '../../sdb',
+  });
+  expect(devicesBelow(join(sys, 'dm-0'))).toEqual([
+    { name: 'sda', model: 'Some SSD', writeCache: 'write back' },
+    { name: 'sdb', writeCache: 'write through' },
+  ]);
+  expect(devicesBelow(join(sys, '0:42'))).toEqual([]);
 });

@@ -58,8 +58,33 @@ function deviceOf(directory: string): string {
 export function diskOf(directory: string): string {
   const link = join('/sys/dev/block', deviceOf(directory));
   if (!existsSync(link)) return `device ${basename(link)}`;
+  return basename(wholeDisk(link));
+}
+
+function wholeDisk(link: string): string {
   const folder = realpathSync(link);
-  return basename(existsSync(join(folder, 'partition')) ? dirname(folder) : folder);
+  return existsSync(join(folder, 'partition')) ? dirname(folder) : folder;
+}
+
+export interface Device {
+  readonly name: string;
+  readonly model: string | undefined;
+  /** `write back` if the device reports a volatile cache, and otherwise `write through`. */
+  readonly writeCache: string | undefined;
+}
+
+export function devicesAt(directory: string): readonly Device[] {
+  return devicesBelow(join('/sys/dev/block', deviceOf(directory)));
+}
+
+/** Follows a block device's sysfs link through partitions, md and dm, down to the physical devices. */
+export function devicesBelow(link: string): readonly Device[] {
+  if (!existsSync(link)) return [];
+  const disk = wholeDisk(link);
+  const members = tryListDirectory(join(disk, 'slaves')).flatMap((name) => devicesBelow(join(disk, 'slaves', name)));
+  if (members.length > 0) return [...new Map(members.map((device) => [device.name, device])).values()];
+  const [model, writeCache] = ['device/model', 'queue/write_cache'].map((file) => tryReadText(join(disk, file)));
+  return [{ name: basename(disk), model, writeCache }];
 }
 
 /** Finds a block device's NUMA node. A partition's directory is inside its disk's, and the disk links to its controller. */

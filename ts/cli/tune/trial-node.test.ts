@@ -10,7 +10,7 @@ import { startTrialNode } from './trial-node.js';
 
 let folder: string;
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'millrace-trial-'));
+  folder = mkdtempSync(join(tmpdir(), "millrace-trial's "));
 });
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
@@ -18,18 +18,18 @@ const profile: HardwareProfile = { name: 'p', about: '', isVerified: false, sett
 
 test('reports why a node failed to start', async () => {
   const broken = { ...profile, settings: { shards: 0 } };
-  await expect(startTrialNode(folder, broken)).rejects.toThrow(/shards/);
+  await expect(startTrialNode([folder], broken)).rejects.toThrow(/shards/);
   expect(readdirSync(folder)).toEqual([]);
 });
 
-test('a trial node exits and removes its data when its parent is killed', async () => {
+test('a trial node exits and removes its data on every drive when its parent is killed', async () => {
   const module = new URL('../../../dist/cli/tune/trial-node.js', import.meta.url).href;
   const script = `const { startTrialNode } = await import('${module}');
-    const node = await startTrialNode(${JSON.stringify(folder)}, ${JSON.stringify(profile)});
+    const node = await startTrialNode(${JSON.stringify([folder, folder])}, ${JSON.stringify({ ...profile, settings: { ...profile.settings, shards: 2 } })});
     console.log(node.gateway);`;
   const starter = spawn(process.execPath, ['--input-type=module', '-e', script], { stdio: ['ignore', 'pipe', 'inherit'] });
   await once(starter.stdout, 'data');
-  expect(readdirSync(folder)).toHaveLength(1);
+  expect(readdirSync(folder)).toHaveLength(2);
   starter.kill('SIGKILL');
   await vi.waitFor(() => expect(readdirSync(folder)).toEqual([]), { timeout: 30_000 });
 });

@@ -34,7 +34,7 @@ export function loadPage(results: readonly LoadResult[]): string {
   return documentOf('Load tests compared', comparisonSections(results));
 }
 
-function resultSections(result: LoadResult): Content {
+export function resultSections(result: LoadResult): Content {
   const { timeline, search, nodes } = result;
   const percentileLines = latencyKinds.flatMap((kind, index) =>
     percentileLine(result, kind, latencyNames[kind], colourAt(index)),

@@ -30,7 +30,7 @@ export interface TemporaryNode {
  * from this process, which closes however this process ends. The shell then kills the node and deletes the directory. `$0` is the
  * directory, and `$@` the node's command line. The shell closes its own output, so that it cannot die of SIGPIPE before it is done.
  */
-const supervisor = `
+const supervisor = (otherDirectories: readonly string[]) => `
 exec 3<&0
 "$@" 3<&- &
 node=$!
@@ -40,9 +40,11 @@ watcher=$!
 wait $node
 status=$?
 kill $watcher
-rm -rf "$0"
+rm -rf "$0" ${otherDirectories.map(quoted).join(' ')}
 exit $status
 `;
+
+const quoted = (word: string) => `'${word.replaceAll("'", "'\\''")}'`;
 
 /** The shell's exit status for a command that SIGKILL has ended. */
 const killedStatus = 137;
@@ -53,6 +55,8 @@ export async function startTemporaryNode(
   command: readonly string[],
   directory: string,
   settings: BrokerSettings,
+  /** These are deleted too. */
+  otherDirectories: readonly string[] = [],
 ): Promise<TemporaryNode> {
   const given = Object.entries(settings).map(([name, value]) => [name.replaceAll('.', '-'), value] as const);
   const all = new Map([['gateway', '127.0.0.1:0'], ['kafka', '127.0.0.1:0'], ['log-level', 'warn'], ...given]);
@@ -60,7 +64,7 @@ export async function startTemporaryNode(
   // The node must not inherit the settings of this machine's own node, or this process's loaders and debugger.
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(MILLRACE_|NODE_OPTIONS$)/.test(name)));
   // It is detached so that Ctrl-C, or a signal to this process's group, does not end the shell before it has cleaned up.
-  const shell = spawn('/bin/sh', ['-c', supervisor, directory, ...command, 'start', ...options], {
+  const shell = spawn('/bin/sh', ['-c', supervisor(otherDirectories), directory, ...command, 'start', ...options], {
     cwd: directory,
     env,
     detached: true,
