@@ -1,5 +1,6 @@
 import { defaultMemory } from '../../broker/config/memory.js';
 import { shardsOf } from '../../broker/threads/thread-plan.js';
+import { brokerSettings } from '../../model/config/broker-config.js';
 import { formatCores } from '../../model/config/core-list.js';
 import type { ProfileSettings } from '../../model/config/hardware-profile.js';
 import { type Choice, significanceRatio } from './choice.js';
