@@ -73,7 +73,7 @@ export const command = defineCommand({
 /** The workloads that `tune` predicts, and three presets of `millrace load` whose clients get up to half of the cores. */
 function standardLoads(kafka: string, coresCount: number | undefined, sizeMax: number): readonly Load[] {
   const preset = (name: keyof typeof presets): Load => ({
-    workload: { ...defaultWorkload, ...presets[name], name, durability: 'fsync', warmupSeconds: 1 },
+    workload: { ...defaultWorkload, ...presets[name], name, durability: 'fsync' },
     threadsCount: Math.min(8, Math.ceil((coresCount ?? 1) / 2)),
   });
   const throughput: Load = { ...preset('throughput'), target: { protocol: 'kafka', bootstrap: [kafka] } };

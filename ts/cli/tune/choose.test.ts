@@ -189,7 +189,7 @@ test('produces a valid profile for a very large machine', () => {
   const all = cores(0, 64);
   const topology = { ...server.topology, cores: all, physicalCores: all, numaNodes: [{ node: 0, cores: all }] };
   const settings = chosen({ topology, memorySize: 512 * GiB });
-  expect(settings.shards).toBe(32);
+  expect(settings.shards).toBe(63);
   expect(readProfile('p.json', { name: 'large', about: 'a test', isVerified: false, settings })).toMatchObject({ ok: true });
 });
 

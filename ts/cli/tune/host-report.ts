@@ -49,11 +49,14 @@ export function withoutNames({ checks, measurements, qualification, results, war
       ...(drives && { drives: drives.map((drive, index) => ({ ...drive, path: `drive ${index + 1}` })) }),
     },
     results: loads,
-    qualification: {
-      ...qualification,
-      warnings: loads.flatMap((load) => warningsOf(load).map((text) => `${load.label}: ${text}`)),
-    },
+    qualification: { ...qualification, warnings: groupedWarnings(loads) },
   };
+}
+
+/** States each warning once, after the names of the loads that have it. */
+function groupedWarnings(loads: readonly LoadResult[]): readonly string[] {
+  const labelsOf = (text: string) => loads.filter((load) => warningsOf(load).includes(text)).map(({ label }) => label);
+  return [...new Set(loads.flatMap(warningsOf))].map((text) => `${labelsOf(text).join(', ')}: ${text}`);
 }
 
 function hostText({ measurements: { coresCount = 1, memorySize, drives }, qualification: { date } }: HostReport): string {
