@@ -75,7 +75,7 @@ export function hostPage(report: HostReport): string {
   const { checks, measurements, qualification, results, warnings } = report;
   const soft = (text: string) => tag('div', { class: 'soft' }, text);
   const checkRows = checks.map(({ check, verdict, value, advice }) => [
-    check,
+    tag('span', { class: 'verdict' }, check),
     tag('span', { class: `verdict ${verdict === 'ok' ? 'met' : 'missed'}` }, verdict),
     [value, soft(advice)],
   ]);
