@@ -15,7 +15,7 @@ import { type Measured, resultsOf } from './report/results.js';
 import { writeResults } from './report/results-file.js';
 import { baselineOf, type ResultStore, subcommands, writePage } from './report/subcommands.js';
 import { tableOf } from './report/table.js';
-import { buildComparison } from './scenarios/produce-scenarios.js';
+import { buildComparison } from './scenarios/node-scenarios.js';
 import { scenarios } from './scenarios/table.js';
 
 // The compiled file is two directories below the repository root.

@@ -1,10 +1,8 @@
-import assert from 'node:assert/strict';
 import { expect, test } from 'vitest';
 import { atLeast, atMost, type Goal, hold, type Scenario } from '../scenarios/definition.js';
-import { scenarios } from '../scenarios/table.js';
 import { isFailure, judge, outcomeOf } from './goals.js';
 import type { Measurement } from './measurement.js';
-import { type PlannedCase, planCases } from './plan.js';
+import type { PlannedCase } from './plan.js';
 
 const ratio = atMost('cpu_ratio', 1.3);
 const held = hold(atMost('first_ack_s', 1));
@@ -52,8 +50,10 @@ test('a held goal is nearly met up to 15 % beyond its bound, in either direction
   expect([8, 6.9, 6.7].map((rate_ratio) => verdictOf(hold(rate), { rate_ratio }))).toEqual(['met', 'nearly met', 'missed']);
 });
 
-test('a median that meets a goal by less than the spread of its runs is not shown', () => {
+test('a median that meets or misses a goal by less than the spread of its runs is not shown', () => {
   expect([0.01, 13.37].map((spread) => outcomeOf(ratio, 0.89, spread))).toEqual(['met', 'not shown']);
+  expect([0.01, 0.2].map((spread) => outcomeOf(ratio, 1.4, spread))).toEqual(['missed', 'not shown']);
+  expect(outcomeOf(atMost('lost', 0), 1, 5)).toBe('missed');
 });
 
 test('a lower bound is met by equal or higher values', () => {
@@ -111,15 +111,4 @@ test('no measurement is expected when the client that drives Millrace is not ins
     misses: ['java is not installed'],
   });
   expect(judge(plannedCaseOf([ratio]), [{ ...empty, texts: {} }])[0]).toMatchObject({ verdict: 'failed' });
-});
-
-test('the highest fan-out rate must be sustained by all variants in every run', () => {
-  const [run] = planCases(scenarios, { names: ['fan-out/1000 highest'], coresAwake: 'both' });
-  assert(typeof run === 'object');
-  const numbers = { ours_cpu_per_million: 1, cpu_ratio: 0.9, ours_missing: 0, bare_missing: 0 };
-  const verdictAt = (runs_not_sustained: number) => {
-    const measurement = { ...measurementOf({ ...numbers, runs_not_sustained }), scenario: 'fan-out', case: run.case };
-    return judge(run, [measurement])[0]?.verdict;
-  };
-  expect([0, 1].map(verdictAt)).toEqual(['met', 'missed']);
 });

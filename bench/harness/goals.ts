@@ -6,7 +6,7 @@ import { findMeasurement, type PlannedCase } from './plan.js';
 import { formatSpread, spreadOf } from './statistics.js';
 
 /**
- * `not shown`: the median meets a goal, but by less than the spread of the runs. `nearly met`: a goal was missed within its
+ * `not shown`: the median is closer to the goal than the spread of the runs. `nearly met`: a goal was missed within its
  * tolerance. `failed`: an expected measurement is missing. `no peer`: the system to compare with is not available on this machine.
  */
 export type Verdict = 'met' | 'not shown' | 'nearly met' | 'missed' | 'failed' | 'no peer' | 'no goal';
@@ -51,7 +51,9 @@ export function outcomeOf({ bound, value, tolerance = 0 }: Goal, number: number 
   // NaN fails every comparison, so test that the bound holds instead of testing that it is violated.
   if (number === undefined || !Number.isFinite(number)) return 'failed';
   const holds = (margin: number) => (bound === 'at most' ? number <= value * (1 + margin) : number >= value * (1 - margin));
-  if (holds(0)) return Math.abs(number * spread) > Math.abs(value - number) ? 'not shown' : 'met';
+  // A bound of 0, such as for lost records, allows no doubt.
+  if (value > 0 && Math.abs(number * spread) > Math.abs(value - number)) return 'not shown';
+  if (holds(0)) return 'met';
   return holds(tolerance) ? 'nearly met' : 'missed';
 }
 

@@ -43,7 +43,7 @@ usage: npm run bench [-- OPTIONS]
   report                    print the table again and write the HTML report next to the file
   save-baseline             merge a summary of the results into the baseline for this hardware
 
-example: npm run bench -- --quick --scenario idle-topics,http-endpoints/readyz
+example: npm run bench -- --quick --scenario http-endpoints
 
 How to read the results: bench/README.md
 `;

@@ -10,36 +10,29 @@ const namesOf = (choice: CaseSelection) => {
 
 test('plans every case of every scenario once', () => {
   const names = namesOf(all);
-  expect(names).toContain('kafka-many-partitions/10000');
+  expect(names).toContain('cluster/kill');
   expect(new Set(names).size).toBe(names.length);
 });
 
 test('selects a scenario or a single case by name', () => {
-  expect(namesOf({ ...all, names: ['pipes'] })).toEqual(['pipes/produce', 'pipes/consume']);
-  expect(namesOf({ ...all, names: ['many-groups/100', 'idle-topics'] })).toHaveLength(2);
+  expect(namesOf({ ...all, names: ['cluster'] })).toEqual(['cluster/produce 1 KiB', 'cluster/kill']);
+  expect(namesOf({ ...all, names: ['cluster/kill', 'cold-start'] })).toHaveLength(2);
 });
 
 test('rejects an unknown name, even next to a valid one', () => {
-  expect(namesOf({ ...all, names: ['idle-topics', 'idle-topcis'] })).toMatch(/^unknown scenario idle-topcis:/);
+  expect(namesOf({ ...all, names: ['cold-start', 'cold-strat'] })).toMatch(/^unknown scenario cold-strat:/);
 });
 
 test('plans only the chosen cores-awake mode, and keeps cases that have no cores-awake mode', () => {
-  const runs = planCases(scenarios, { names: ['many-groups/1', 'idle-topics'], coresAwake: 'on' });
+  const runs = planCases(scenarios, { names: ['many-groups/1', 'cold-start'], coresAwake: 'on' });
   expect(typeof runs === 'string' ? runs : runs.map(({ coresAwake }) => coresAwake)).toEqual([['none'], ['on']]);
 });
 
 test('plans cases with durable acknowledgements both with sleeping cores and with cores kept awake', () => {
-  const names = [
-    'kafka-produce/100 B',
-    'kafka-produce-synced/1 partition',
-    'kafka-partitions',
-    'websocket-produce/synced',
-    'websocket-shapes/64 synced producers',
-    'kafka-shapes/1 MiB synced records',
-  ];
+  const names = ['kafka-produce/100 B', 'many-groups'];
   const runs = planCases(scenarios, { ...all, names });
   expect(typeof runs === 'string' ? runs : runs.map(({ coresAwake }) => coresAwake)).toEqual(names.map(() => ['off', 'on']));
-  const unsynced = planCases(scenarios, { ...all, names: ['websocket-produce/page cache'] });
+  const unsynced = planCases(scenarios, { ...all, names: ['fan-out'] });
   expect(typeof unsynced === 'string' ? unsynced : unsynced.map(({ coresAwake }) => coresAwake)).toEqual([['none']]);
 });
 

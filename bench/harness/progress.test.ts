@@ -3,8 +3,8 @@ import { scenarios } from '../scenarios/table.js';
 import { type PlannedCase, planCases } from './plan.js';
 import { expectedSeconds, formatDuration, progressLine, secondsLeft } from './progress.js';
 
-const [run] = planCases(scenarios, { names: ['many-groups/100'], coresAwake: 'both' }) as [PlannedCase];
-const durations = { 'quick many-groups/100': { seconds: 42, date: '' } };
+const [run] = planCases(scenarios, { names: ['many-groups/1'], coresAwake: 'both' }) as [PlannedCase];
+const durations = { 'quick many-groups/1': { seconds: 42, date: '' } };
 
 test('estimates a case from its last duration, and keeps quick and full durations apart', () => {
   expect(expectedSeconds(run, true, durations)).toBe(42);
@@ -14,7 +14,7 @@ test('estimates a case from its last duration, and keeps quick and full duration
 });
 
 test('estimates a new case from the longest of its scenario, capped by the default estimate', () => {
-  const short = { 'quick many-groups/1': { seconds: 2, date: '' }, 'quick many-groups/1000': { seconds: 1, date: '' } };
+  const short = { 'quick many-groups/10': { seconds: 2, date: '' }, 'quick many-groups/1000': { seconds: 1, date: '' } };
   expect(expectedSeconds(run, true, short)).toBe(2);
   const long = { ...short, 'quick many-groups/1000': { seconds: 9000, date: '' } };
   expect(expectedSeconds(run, true, long)).toBe(expectedSeconds(run, true, {}));
@@ -24,7 +24,7 @@ test('the remaining time never drops below the estimate for the later cases', ()
   const seconds = [10, 20, 30];
   expect(secondsLeft({ index: 1, seconds, elapsed: 5 })).toBe(45);
   expect(secondsLeft({ index: 1, seconds, elapsed: 500 })).toBe(30);
-  expect(progressLine(run, { index: 1, seconds, elapsed: 5 })).toBe('2/3 many-groups, 100: 5 s of about 20 s; about 45 s left');
+  expect(progressLine(run, { index: 1, seconds, elapsed: 5 })).toBe('2/3 many-groups, 1: 5 s of about 20 s; about 45 s left');
 });
 
 test('formats durations in seconds, minutes or hours', () => {

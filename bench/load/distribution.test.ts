@@ -1,13 +1,5 @@
 import { expect, test } from 'vitest';
-import { histogramOf, mergeDistributions } from './distribution.js';
-
-test('uses the same buckets as native/src/latencies.rs', () => {
-  expect(histogramOf([4, 1, 4, 2])).toEqual([
-    [0.8611, 1],
-    [1.7222, 1],
-    [3.4443, 2],
-  ]);
-});
+import { mergeDistributions } from './distribution.js';
 
 test('merging adds the counts of equal buckets and concatenates the time series', () => {
   const first = {

@@ -10,19 +10,6 @@ export type Bucket = readonly [ms: number, count: number];
 /** The start of the interval in seconds, and its latency percentiles in milliseconds. */
 export type TimeSeriesPoint = readonly [second: number, p50: number, p99: number, max: number];
 
-const bucketsPerDoubling = 4;
-
-/** Builds a histogram with the same bucket bounds as the native load generator. */
-export function histogramOf(latenciesMs: readonly number[]): readonly Bucket[] {
-  const counts = new Map<number, number>();
-  for (const ms of latenciesMs) {
-    const bucket = Math.floor(Math.log2(Math.max(ms * 1000, 1)) * bucketsPerDoubling);
-    counts.set(bucket, (counts.get(bucket) ?? 0) + 1);
-  }
-  const sorted = [...counts].sort(([a], [b]) => a - b);
-  return sorted.map(([bucket, count]) => [Number((2 ** (bucket / bucketsPerDoubling) / 1000).toFixed(4)), count]);
-}
-
 /** Merges the distributions of all runs of a variant. All histograms share the same bucket bounds. */
 export function mergeDistributions(runs: readonly Distribution[]): Distribution {
   const counts = new Map<number, number>();

@@ -8,8 +8,6 @@ import { meter, type Pids } from '../harness/meters/processes.js';
 import { type ResourceUsage, usageNumbers } from '../harness/meters/usage.js';
 import { perRun } from '../harness/statistics.js';
 import { type Distribution, mergeDistributions } from './distribution.js';
-import { meterUntilFlushed } from './kafka/variant.js';
-import type { LoadSpec } from './wires.js';
 
 /** The result of one run, as the native load generator prints it. */
 export interface LoadRun {
@@ -38,17 +36,6 @@ export async function meterRun(pid: Pids, load: LoadGenerator, work: () => Promi
   return { ...run, server: server(), client: { ...client(), wallSeconds: run.wall_s + run.drained_s } };
 }
 
-/** Like `meterRun`, for a run that writes. The server's cost is counted until all data is on disk. */
-export async function meterWriteRun(
-  pid: number,
-  directory: string,
-  load: LoadGenerator,
-  work: () => Promise<LoadRun>,
-): Promise<MeteredRun> {
-  const { result, ...spent } = await meterUntilFlushed(pid, directory, () => meterRun(pid, load, work));
-  return { ...result, ...spent };
-}
-
 /**
  * Metrics of fixed-rate runs: resource usage of both ends, and the client's send delay, which shows whether the client was
  * the bottleneck.
@@ -59,73 +46,6 @@ export function pacedNumbers(variant: string, runs: readonly MeteredRun[]): Numb
     [`${variant}_send_delay_ms`]: Math.max(...runs.map(({ send_delay_ms }) => send_delay_ms)),
     [`${variant}_send_delay_p99_ms`]: perRun(runs, ({ send_delay_p99_ms }) => send_delay_p99_ms),
   };
-}
-
-/** The result of reading existing data with a single-threaded client. */
-export interface ReadResult {
-  readonly seconds: number;
-  readonly megabytesPerSecond: number;
-  readonly serverPerGigabyte: number;
-  readonly clientPerGigabyte: number;
-  /** The client's CPU usage as a share of one core. */
-  readonly clientShare: number;
-}
-
-/** Describes a read: the client program, the server and the amount of data. */
-export interface ReadJob {
-  readonly program: string;
-  /** The server's process id. */
-  readonly pid: number;
-  readonly wire: LoadSpec;
-  /** Bytes to read, starting at the beginning of the log. */
-  readonly size: number;
-}
-
-export async function readOnce({ program, pid, wire, size }: ReadJob): Promise<ReadResult> {
-  const load = await LoadGenerator.start(program, wire.args);
-  const { delivered, wall_s, server, client } = await meterRun(pid, load, () => load.read(size));
-  await load.end();
-  if (delivered < size) throw new Error(`read back only ${delivered} of ${size} bytes`);
-  const gigabytes = size / 1e9;
-  return {
-    seconds: wall_s,
-    megabytesPerSecond: (gigabytes * 1e3) / wall_s,
-    serverPerGigabyte: server.cpuSeconds / gigabytes,
-    clientPerGigabyte: client.cpuSeconds / gigabytes,
-    clientShare: client.cpuSeconds / wall_s,
-  };
-}
-
-export type ConcurrentReadResult = Pick<ReadResult, 'megabytesPerSecond' | 'clientShare'>;
-
-/** Repeats the read for the duration of a run. Returns the mean throughput and client CPU share. */
-export async function readConcurrently(reader: ReadJob, run: Promise<unknown>): Promise<ConcurrentReadResult> {
-  const readings = await repeatDuring(run, () => readOnce(reader));
-  const mean = (number: (reading: ReadResult) => number) =>
-    readings.reduce((sum, reading) => sum + number(reading), 0) / readings.length;
-  return {
-    megabytesPerSecond: mean(({ megabytesPerSecond }) => megabytesPerSecond),
-    clientShare: mean(({ clientShare }) => clientShare),
-  };
-}
-
-/**
- * Repeats `once` until the run ends. A repetition that outlasts the run had the machine to itself at the end, so it is
- * dropped unless it is the only one.
- */
-export async function repeatDuring<Value>(run: Promise<unknown>, once: () => Promise<Value>): Promise<readonly Value[]> {
-  let isOver = false;
-  const end = () => {
-    isOver = true;
-  };
-  void run.then(end, end);
-  const values = [await once()];
-  while (!isOver) {
-    const value = await once();
-    if (!isOver) values.push(value);
-  }
-  await run;
-  return values;
 }
 
 /** Merges the latencies of all runs of a variant. */
@@ -168,16 +88,6 @@ export class LoadGenerator {
   /** Publishes at a fixed rate in an open loop. The same seed gives the same send times, and seed 0 spaces them evenly. */
   deliver(rate: number, seconds: number, seed = 0): Promise<LoadRun> {
     return this.#runCommand(`deliver ${rate} ${seconds} ${seed}`);
-  }
-
-  /** Sends `count` requests in a closed loop, with up to `window` in flight. */
-  produce(count: number, window: number): Promise<LoadRun> {
-    return this.#runCommand(`produce ${count} ${window}`);
-  }
-
-  /** Reads `size` bytes of existing batches. In the result, `delivered` counts bytes too. */
-  read(size: number): Promise<LoadRun> {
-    return this.#runCommand(`read ${size}`);
   }
 
   async end(): Promise<void> {

@@ -16,7 +16,7 @@ export interface NatsServer extends Server {
 }
 
 /** The JetStream stream, its subject, and the subject to which its consumer delivers. */
-export const stream = { name: 'bench', subject: 'stream.bench', delivered: 'delivered.bench' } as const;
+const stream = { name: 'bench', subject: 'stream.bench', delivered: 'delivered.bench' } as const;
 
 const replySecondsMax = 10;
 export const natsVersion = 'v2.15.2';

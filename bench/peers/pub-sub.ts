@@ -14,7 +14,7 @@ export interface PubSubPeer {
 /** Servers that push to live subscribers and store nothing, like bare uWebSockets.js. They may be unavailable on a machine. */
 export const pubSubPeers: readonly PubSubPeer[] = [
   // NATS uses its native protocol, which is cheaper for it than WebSocket.
-  { name: 'nats', start: startNats, wire: (options) => natsWire(options, options.topic) },
+  { name: 'nats', start: startNats, wire: natsWire },
   { name: 'centrifugo', start: startCentrifugo, wire: centrifugoWire },
 ];
 

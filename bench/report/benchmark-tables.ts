@@ -18,15 +18,12 @@ const recordRates = { 'Millrace k records/s': 'ours_krecords_per_s', 'Kafka k re
 
 const produce: Table = {
   title: 'Produce, against Apache Kafka',
-  description: 'Kafka’s `ProducerPerformance` with `acks=all`, `linger.ms=5` and 64 KiB batches (16 KiB for 2000 partitions).',
+  description: 'Kafka’s `ProducerPerformance` with `acks=all`, `linger.ms=5` and 64 KiB batches.',
   columns: { ...ratios, ...recordRates },
   rows: {
     'kafka-produce/100 B': '100 B, 8 partitions',
     'kafka-produce/1 KiB on empty page cache': '1 KiB, 8 partitions',
     'kafka-produce/1 KiB on full page cache': '1 KiB, 8 partitions, memory full',
-    'kafka-partitions/2000': '100 B, 2000 partitions',
-    'kafka-produce-synced/8 partitions': '1 KiB, 8 partitions, both synced',
-    'kafka-produce-synced/1 partition': '1 KiB, 1 partition, both synced',
   },
 };
 
@@ -37,8 +34,6 @@ const consume: Table = {
   rows: {
     'kafka-consume/100 B first read': '100 B, first reader',
     'kafka-consume/1 KiB first read': '1 KiB, first reader',
-    'kafka-consume/100 B': '100 B, from the page cache',
-    'kafka-consume/1 KiB': '1 KiB, from the page cache',
   },
 };
 
@@ -46,105 +41,28 @@ export const tables: readonly Table[] = [
   produce,
   consume,
   {
-    title: 'Other kinds of batches, against Apache Kafka',
-    description:
-      'A native client replays one prepared batch, so that the broker is the bottleneck. Records have 100 B unless stated.',
-    columns: { ...ratios, ...recordRates },
-    rows: {
-      'kafka-shapes/100 B records': '64 KiB batches',
-      'kafka-shapes/1 MiB records': '1 MiB records',
-      'kafka-shapes/lz4': 'lz4',
-      'kafka-shapes/zstd': 'zstd',
-      'kafka-shapes/small keyed batches': '5 records per batch',
-      'kafka-shapes/small synced batches': '5 records per batch, both synced',
-      'kafka-shapes/64 synced producers': '64 producers, both synced',
-    },
-  },
-  {
-    title: 'End-to-end latency, against Apache Kafka',
-    description: 'From the scheduled send time of a 100 B record to its arrival at a consumer.',
-    columns: {
-      ...{ 'p50 ratio': 'p50_ratio', 'p99 ratio': 'p99_ratio', 'CPU ratio': 'cpu_ratio' },
-      ...{ 'Millrace p50 ms': 'ours_p50_ms', 'Millrace p99 ms': 'ours_p99_ms' },
-    },
-    rows: {
-      'kafka-end-to-end/1000 buffered': '1000 records/s',
-      'kafka-end-to-end/50000 buffered': '50,000 records/s',
-      'kafka-end-to-end-synced/1000 fsync': '1000 records/s, both synced',
-      'kafka-end-to-end-synced/50000 fsync': '50,000 records/s, both synced',
-    },
-  },
-  {
-    title: 'WebSocket latency at several rates, against NATS',
-    description:
-      'From the scheduled send time of a 100 B record to its arrival, in ms, with a native client. NATS core stores nothing, and JetStream does not sync.',
-    columns: {
-      ...{
-        p50: 'ours_p50_ms',
-        'Synced: p50': 'synced_p50_ms',
-        'NATS core: p50': 'nats_p50_ms',
-        'JetStream: p50': 'jetstream_p50_ms',
-      },
-      ...{
-        p99: 'ours_p99_ms',
-        'Synced: p99': 'synced_p99_ms',
-        'NATS core: p99': 'nats_p99_ms',
-        'JetStream: p99': 'jetstream_p99_ms',
-      },
-    },
-    rows: Object.fromEntries([100, 1000, 10_000, 50_000].map((rate) => [`end-to-end-rates/${rate}`, `${rate} records/s`])),
-  },
-  {
-    title: 'WebSocket fan-out, against bare uWebSockets.js',
+    title: 'WebSocket fan-out, against NATS core, Centrifugo and bare uWebSockets.js',
     description: 'One publisher sends 100 B records to many subscribers. CPU is in seconds per million deliveries.',
     columns: {
-      ...{ 'CPU ratio': 'cpu_ratio', 'Millrace CPU': 'ours_cpu_per_million', 'uWebSockets.js CPU': 'bare_cpu_per_million' },
+      ...{
+        'CPU ratio to uWebSockets.js': 'cpu_ratio',
+        'Millrace CPU': 'ours_cpu_per_million',
+        'uWebSockets.js CPU': 'bare_cpu_per_million',
+      },
       ...{ 'NATS core CPU': 'nats_cpu_per_million', 'Centrifugo CPU': 'centrifugo_cpu_per_million' },
     },
     rows: {
       'fan-out/1000 at 50': '1000 subscribers, 50 records/s',
-      'fan-out/1000 highest': '1000 subscribers, highest common rate',
-      'fan-out/5000 at 50': '5000 subscribers, 50 records/s',
-      'fan-out-growth/1': '1 subscriber, 20,000 records/s',
     },
-  },
-  {
-    title: 'With TLS, SCRAM and ACLs, against Apache Kafka',
-    description:
-      'The same tools move 1 GiB in 1 KiB records, with TLS 1.3 and AES-128-GCM. The ACL column compares Millrace with itself.',
-    columns: { ...ratios, 'CPU with 10,000 ACLs': 'acls_cpu_ratio' },
-    rows: { 'kafka-secured/produce 1 KiB': 'produce', 'kafka-secured/consume 1 KiB': 'consume, first reader' },
-  },
-  {
-    title: "Compaction, against Apache Kafka's cleaner",
-    description: 'Megabytes of log cleaned per CPU-second and per second. A higher ratio is better.',
-    columns: {
-      ...{ 'MB per CPU-s': 'ours_mb_per_cpu_s', 'Kafka: MB per CPU-s': 'kafka_mb_per_cpu_s', Ratio: 'efficiency_ratio' },
-      ...{ 'MB/s': 'ours_mb_per_s', 'Kafka: MB/s': 'kafka_mb_per_s' },
-    },
-    rows: { 'compaction/100 B': '100 B', 'compaction/100 B zstd': '100 B, zstd' },
   },
   {
     title: 'Other workloads',
     description: 'The ratio is that of the two medians. Lower is better, except for rates.',
     rows: {
       'cold-start/new directory': 'Start to first durable ack, against Kafka',
-      'crash-start/2 GB': 'The same after `kill -9` with 2 GB stored',
       'many-groups/1': 'Offset commits of 1 group, against Kafka',
-      'many-groups/1000': 'Offset commits of 1000 groups, against Kafka',
-      'kafka-connection-storm/5000': '5000 Kafka clients connect, against Kafka',
-      'backup/upload': 'Backup to S3, against rclone',
-      'backup/restore': 'Restore from S3, against rclone',
-      'tiered-read/0 ms': 'Cold read from tiered storage, against rclone',
-      'tiered-read/30 ms': 'The same with 30 ms of delay',
-      'pipes/produce': '`millrace produce`, against kcat with Kafka',
-      'end-to-end/buffered': 'WebSocket latency at 1000 records/s, against NATS core',
-      'websocket-produce/page cache': 'WebSocket produce, against a bare server that writes to a file',
-      'websocket-produce/synced': 'The same, and only Millrace syncs',
-      'idle-subscribers/10000': 'Memory per idle subscriber, against bare uWebSockets.js',
-      'stalled-subscribers/10000': 'Latency with 10,000 stalled subscribers, against none stalled',
-      'catch-up-with-subscribers/Kafka protocol': 'Latency while a consumer catches up, against no such consumer',
-      'idle-topics/1000': 'Idle node with 1000 topics',
+      'http-endpoints/produce a record': 'REST: produce a record, against a bare server’s five-byte response',
+      'http-endpoints/read 100 records': 'REST: read 100 records, against the same',
     },
   },
   {
@@ -178,45 +96,6 @@ export const shardCounts: Table = {
   },
 };
 
-export const mirroring: Table = {
-  title: 'Mirroring: a link, against MirrorMaker 2',
-  description:
-    'Both copy 8 prefilled partitions from one Millrace node to another, which syncs its writes. CPU is that of the destination and MirrorMaker together, after a warm-up. MirrorMaker is tuned for throughput.',
-  columns: { ...ratios, ...recordRates },
-  rows: { 'mirror/100 B lz4': '100 B, lz4', 'mirror/1 KiB': '1 KiB, not compressed' },
-};
-
-/** Shown for any baseline that has its cases. */
-export const streams: Table = {
-  title: 'Streams: Nexmark, against Kafka Streams',
-  description:
-    'Both libraries process JSON from 4 partitions of the same Millrace node, on one thread, and commit every second. The rate is in thousands of input records per CPU-second of the application, after a warm-up, so a higher ratio is better. Memory is the peak resident size in MiB; the JVM has a heap of at most 512 MiB. Resume is the time in ms from a restart after `kill -9` to the first record processed.',
-  columns: {
-    ...{ Rate: 'ours_krecords_per_cpu_s', 'Kafka: rate': 'kafka_krecords_per_cpu_s', 'Rate ratio': 'efficiency_ratio' },
-    ...{ Memory: 'ours_peak_mib', 'Memory ratio': 'memory_ratio', Resume: 'ours_resume_ms', 'Kafka: resume': 'kafka_resume_ms' },
-  },
-  rows: {
-    'nexmark/q1': 'Convert every price',
-    'nexmark/q2': 'Filter bids',
-    'nexmark/q5': 'Most bids, hopping windows',
-    'nexmark/q7': 'Highest bid, tumbling windows',
-    'nexmark/q8': 'New sellers, join within 10 s',
-    'nexmark/q8-large exactly-once': 'The same join keeps all 1.5 million records, exactly once',
-  },
-};
-
-export const changeDataCapture: Table = {
-  title: 'Connect: change data capture, against Debezium',
-  description:
-    "Both workers drain the same changes from PostgreSQL into the same Millrace node, as JSON without schemas, after a warm-up. Millrace delivers exactly once, and Debezium at least once with enlarged batches. The rate is in thousands of changes per second. CPU and peak memory in MiB are the worker's; the JVM has the heap limit of Kafka's start script, 2 GiB.",
-  columns: {
-    ...{ Rate: 'ours_krecords_per_s', 'Debezium: rate': 'debezium_krecords_per_s', 'Rate ratio': 'rate_ratio' },
-    ...{ 'CPU ratio': 'cpu_ratio', Memory: 'ours_peak_mib', 'Memory ratio': 'memory_ratio' },
-  },
-  rows: { 'cdc/drain': 'One million inserts, updates and deletes, 100 per transaction' },
-};
-
-/** These tables are shown for every baseline that has results for their cases. */
 function serviceColumns(peer: string, phase = ''): Readonly<Record<string, string>> {
   const metrics = Object.entries({ p50: 'p50_ms', p99: 'p99_ms', CPU: 'cpu_per_million' });
   return Object.fromEntries([
@@ -268,22 +147,6 @@ const serviceTables: readonly Table[] = [
       'request-reply/32 in flight on 3 nodes': '32 requests at a time, three nodes',
     },
   }),
-  {
-    title: 'Deploying a service, against NATS core',
-    description:
-      'The longest delay of a short request in each step, in ms, beside NATS with a queue group and `drain()`. Three nodes with default settings have one server each. A caller sends 200 requests/s to 6 partitions. Handlers take 1 ms, except for three per second that take 3 s. A request fails if its reply is 10 s late, and then does not count towards the delay. The load continues for 8 s after each step, and NATS loses requests to a frozen server for all that time. "Repeated" counts extra handler runs. Each step is measured once.',
-    columns: {
-      ...{ Delay: 'ours_delay_max_ms', Failed: 'ours_requests_failed', Repeated: 'ours_runs_repeated' },
-      ...{ 'NATS: delay': 'nats_delay_max_ms', 'NATS: failed': 'nats_requests_failed', 'NATS: repeated': 'nats_runs_repeated' },
-    },
-    rows: {
-      'deploy/roll': 'Replace the three servers in turn',
-      'deploy/add': 'Add a fourth server',
-      'deploy/remove': 'Remove one of three servers',
-      'deploy/freeze': 'SIGSTOP of a server',
-      'deploy/kill': '`kill -9` of a server and its node, the group’s coordinator',
-    },
-  },
 ];
 
 export const sdkTables: readonly Table[] = [
@@ -331,20 +194,7 @@ export const sdkTables: readonly Table[] = [
     },
     rows: {
       'live-data/1000 tables': '1000 tables, each with its own key prefix',
-      'live-data/100 equal tables': '100 tables with the same keys',
     },
-  },
-  {
-    title: 'Live data: a table on a link of 400 kbit/s',
-    description:
-      '200 keys get 1000 updates/s for 12 s, which is more than twice what the link carries. The age of a value in the table is the time in ms since it was written. Even an unlimited link would show up to 200 ms. The proxy that slows the link queues without limit, so neither server sees TCP back-pressure.',
-    columns: {
-      Oldest: 'ours_age_max_ms',
-      Median: 'ours_p50_ms',
-      'NATS: oldest': 'nats_age_max_ms',
-      'NATS: median': 'nats_p50_ms',
-    },
-    rows: { 'live-data/slow link': '1 partition', 'live-data/slow link with 8 partitions': '8 partitions' },
   },
   {
     title: 'Live data: tables reconnect after their node is killed',
@@ -374,7 +224,7 @@ export const sdkTables: readonly Table[] = [
     description:
       'The p99 of the producer, divided by its usual value. The hostile client sends requests that are throttled or rejected, and then the largest that are exempt from the element quota. Memory is a share of the documented bound.',
     columns: { Throttled: 'p99_ratio', Exempt: 'exempt_p99_ratio', Memory: 'memory_share' },
-    rows: { 'hostile-client/empty token': 'A token that permits nothing', 'hostile-client/user': 'A user' },
+    rows: { 'hostile-client/user': 'A user' },
   },
 ];
 
@@ -388,21 +238,12 @@ export const clusterTables: readonly Table[] = [
       ...{ ...ratios, '`buffered` CPU ratio': 'buffered_cpu_ratio', '`buffered` rate ratio': 'buffered_rate_ratio' },
       ...recordRates,
     },
-    rows: { 'cluster/produce 100 B': '100 B', 'cluster/produce 1 KiB': '1 KiB' },
-  },
-  {
-    title: 'Three nodes: end-to-end latency',
-    description: 'From the scheduled send time of a 100 B record to its arrival at a consumer, with three replicas.',
-    columns: {
-      ...{ 'p50 ratio': 'p50_ratio', 'p99 ratio': 'p99_ratio', '`buffered` p50 ratio': 'buffered_p50_ratio' },
-      ...{ '`buffered` p99 ratio': 'buffered_p99_ratio', 'Millrace p50 ms': 'ours_p50_ms', 'Millrace p99 ms': 'ours_p99_ms' },
-    },
-    rows: { 'cluster/latency': '1000 records/s' },
+    rows: { 'cluster/produce 1 KiB': '1 KiB' },
   },
   {
     title: 'Three nodes: failover',
     description:
-      'The longest gap between acknowledgements in any partition, in ms, as the median over the faults. The node that is killed or frozen leads a third of the partitions, is the controller, and is the one that the SDK is connected to. Clients have default settings, except that "tuned" sets `topic.metadata.refresh.interval.ms=100`. A rolling restart stops and starts each node in turn.',
+      'The longest gap between acknowledgements in any partition, in ms, as the median over the faults. The node that is killed leads a third of the partitions, is the controller, and is the one that the SDK is connected to. Clients have default settings, except that "tuned" sets `topic.metadata.refresh.interval.ms=100`.',
     columns: {
       ...{ SDK: 'sdk_gap_ms', 'SDK, worst': 'sdk_worst_gap_ms', Java: 'java_gap_ms', 'Java, worst': 'java_worst_gap_ms' },
       ...{ librdkafka: 'librdkafka_gap_ms', 'librdkafka, tuned': 'tuned_gap_ms', 'Failed sends': 'sends_failed' },
@@ -411,63 +252,6 @@ export const clusterTables: readonly Table[] = [
     },
     rows: {
       'cluster/kill': '`kill -9`, 6 partitions',
-      'cluster/kill with 1000 partitions': '`kill -9`, 1000 partitions',
-      'cluster/freeze': 'SIGSTOP, 6 partitions',
-      'cluster/rolling restart': 'Rolling restart, 6 partitions',
     },
-  },
-  {
-    title: 'Three nodes: transactions',
-    description:
-      'One Java producer commits transactions of 100 records of 100 B in three partitions, one after another. Times are medians in ms, and CPU is in seconds per million records. Millrace syncs every write; Kafka does not.',
-    columns: {
-      ...{ Commit: 'ours_commit_p50_ms', 'Kafka: commit': 'kafka_commit_p50_ms', 'Commit ratio': 'p50_ratio' },
-      ...{ CPU: 'ours_cpu_per_million', 'Kafka: CPU': 'kafka_cpu_per_million', 'CPU ratio': 'cpu_ratio' },
-    },
-    rows: { 'cluster/transactions': '100 records, 3 replicas' },
-  },
-  {
-    title: 'Three nodes: group rebalance',
-    description:
-      'Time in ms from the join of a second member to its first record. Millrace has SDK members and 100 joins per run. Kafka has Java members with `group.protocol=consumer`, its default heartbeat interval of 5 s, and 4 joins per run.',
-    columns: { p50: 'ours_p50_ms', p99: 'ours_p99_ms', 'Kafka: p50': 'kafka_p50_ms' },
-    rows: { 'cluster/rebalance': '6 partitions, 3 replicas' },
-  },
-  {
-    title: 'Three nodes: reassignment',
-    description:
-      'End-to-end p99 latency in ms of a topic with three replicas at 1000 records/s, while another topic moves between two nodes. The slowdown divides it by the p99 without a move.',
-    columns: {
-      ...{ p99: 'ours_p99_ms', Slowdown: 'ours_slowdown_ratio', 'Copied MB/s': 'ours_mb_per_s' },
-      ...{ 'Kafka: p99': 'kafka_p99_ms', 'Kafka: slowdown': 'kafka_slowdown_ratio', 'Kafka: MB/s': 'kafka_mb_per_s' },
-    },
-    rows: { 'cluster/reassignment': '5 GB, throttled to 100 MB/s' },
-  },
-  {
-    title: 'Three nodes: refilling an empty node',
-    description:
-      'A node starts without its data, and copies a topic from the disk of another, unthrottled. The rate counts from its registration until it is in sync. Meanwhile a producer sends 1000 records/s to a topic on all three nodes. The slowdown divides its p99 latency, in ms, by that without a refill.',
-    columns: {
-      ...{ 'Rate ratio': 'rate_ratio', 'MB/s': 'ours_mb_per_s', p99: 'ours_p99_ms', Slowdown: 'ours_slowdown_ratio' },
-      ...{ 'Kafka: MB/s': 'kafka_mb_per_s', 'Kafka: p99': 'kafka_p99_ms', 'Kafka: slowdown': 'kafka_slowdown_ratio' },
-    },
-    rows: { 'cluster/refill': '5 GB' },
-  },
-  {
-    title: 'Three nodes: idle',
-    description: 'CPU per node without clients, in percent of one core.',
-    columns: { Millrace: 'ours_core_percent', Kafka: 'kafka_core_percent', 'CPU ratio': 'cpu_ratio' },
-    rows: { 'cluster/idle': '1000 partitions, 3 replicas' },
   },
 ];
-
-export const driveFailure: Table = {
-  title: 'Three nodes: one of two drives fails',
-  description:
-    'The longest gap between acknowledgements of the Java client, in ms, in the partitions that the node leads on each drive. The drives are ext4 filesystems in memory. Kafka loses the one of its `log.dirs` that does not hold its metadata log.',
-  columns: {
-    ...{ 'Failed drive': 'ours_failed_gap_ms', 'Other drive': 'ours_other_gap_ms', 'Before the failure': 'ours_calm_gap_ms' },
-    ...{ 'Kafka: failed drive': 'kafka_failed_gap_ms', 'Kafka: other drive': 'kafka_other_gap_ms' },
-  },
-  rows: { 'drive-failure/one of two': '500 records/s for each drive' },
-};

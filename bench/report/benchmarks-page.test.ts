@@ -24,8 +24,8 @@ test('a row shows the guarantees, the ratios, the verdict, the date and the case
 });
 
 test('lists a missed goal even if no table shows its case', () => {
-  const page = benchmarksPage([baselineOf(summaryOf('kafka-shapes/acks 0', 1.2))], '');
-  expect(page).toContain('| `kafka-shapes/acks 0` | CPU <= 1.00 | 1.20 ±5% | missed |');
+  const page = benchmarksPage([baselineOf(summaryOf('kafka-produce/100 B, cores awake', 1.2))], '');
+  expect(page).toContain('| `kafka-produce/100 B, cores awake` | CPU <= 0.700 | 1.20 ±5% | missed |');
 });
 
 test('the first ten seconds are shown only for a case that measured them, without a verdict', () => {
@@ -62,6 +62,6 @@ test('the most complete baseline has every metric that the tables show', () => {
 test('the cluster tables show every cluster case, for any baseline that has it', () => {
   const names = [...scenarioByName.keys()].filter((name) => name.startsWith('cluster/'));
   expect(clusterTables.flatMap(({ rows }) => Object.keys(rows)).toSorted()).toEqual(names.toSorted());
-  const page = benchmarksPage([baselineOf(), baselineOf(summaryOf('cluster/produce 100 B', 0.3))], '');
-  expect(page).toContain('| 100 B | fsync / page cache | **0.30** ±5% | **1.30** |');
+  const page = benchmarksPage([baselineOf(), baselineOf(summaryOf('cluster/produce 1 KiB', 0.3))], '');
+  expect(page).toContain('| 1 KiB | fsync / page cache | **0.30** ±5% | **1.30** |');
 });

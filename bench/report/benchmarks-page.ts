@@ -8,17 +8,7 @@ import { spreadSuffix } from '../harness/statistics.js';
 import type { Goal, Scenario } from '../scenarios/definition.js';
 import { scenarios } from '../scenarios/table.js';
 import type { Baseline, Summary } from './baseline.js';
-import {
-  changeDataCapture,
-  clusterTables,
-  driveFailure,
-  mirroring,
-  sdkTables,
-  shardCounts,
-  streams,
-  type Table,
-  tables,
-} from './benchmark-tables.js';
+import { clusterTables, sdkTables, shardCounts, type Table, tables } from './benchmark-tables.js';
 import { formatNumber, nameOf } from './results.js';
 import { readBaseline } from './results-file.js';
 import { describeGoals } from './table.js';
@@ -40,7 +30,7 @@ const introduction = `Each result compares Millrace, one node unless stated, wit
   so expect the ratios to carry over to other hardware better than the absolute numbers.
 - **Ack** is what an acknowledgement guarantees, for Millrace / for the peer: \`fsync\` means on stable media, and
   \`page cache\` means written but not synced. By default Millrace syncs and Kafka does not.
-- A goal is **not shown** if the median meets it by less than that spread.
+- A goal is **not shown** if the median meets or misses it by less than that spread.
 - † marks a result in which a client was the bottleneck, so its rate or latency understates the server.
 - The tables show normal runs. Synced cases are also run with the cores kept out of idle states ("cores awake").
 - To **reproduce** a row, run \`npm run bench -- --scenario 'CASE'\`. [bench/README.md](../bench/README.md) has the details.`;
@@ -57,7 +47,7 @@ export function committedBaselines(): readonly Baseline[] {
   return baselines.toSorted((a, b) => b.measurements.length - a.measurements.length);
 }
 
-const allTables = [...tables, shardCounts, ...sdkTables, ...clusterTables, driveFailure, streams, changeDataCapture, mirroring];
+const allTables = [...tables, shardCounts, ...sdkTables, ...clusterTables];
 
 /** Shows every saved result. */
 export function benchmarksPage(

@@ -55,7 +55,7 @@ test('prints one aligned line per expected measurement, with the spread after ea
     'missed',
   ]);
   expect(['Millrace', 'CPU ratio', 'verdict'].map((title) => cellAt(lineOf('  100 B  '), title))).toEqual(['-', '-', 'failed']);
-  expect(lines.join('\n')).toContain('cpu_ratio 1.456, at most 0.5');
+  expect(lines.join('\n')).toContain('cpu_ratio 1.456, at most 0.7');
 });
 
 test('prints the ack guarantees of both variants once above their lines, within the terminal width', () => {
@@ -86,7 +86,7 @@ test('lists server and client resource usage below a comparison, or warns that i
   const consumed = {
     ...measurement,
     scenario: 'kafka-consume',
-    case: '1 KiB',
+    case: '1 KiB first read',
     coresAwake: 'none' as const,
     numbers: { ...numbers, ...usage },
   };
@@ -103,7 +103,7 @@ test('the results contain every number, including those not in the table, and ro
   expect(measurements).toHaveLength(2);
   expect(measurements[0]).toMatchObject({ coresAwake: 'off', verdict: 'failed', numbers: {}, conditions });
   expect(measurements[1]).toMatchObject({ numbers: { cpu_ratio: 1.456 }, texts: { ack: 'stable media' }, verdict: 'missed' });
-  expect(measurements[1]?.goals).toContainEqual({ metric: 'cpu_ratio', bound: 'at most', value: 0.5, tolerance: 0.15 });
+  expect(measurements[1]?.goals).toContainEqual({ metric: 'cpu_ratio', bound: 'at most', value: 0.7, tolerance: 0.15 });
 });
 
 test('the written file matches the schema and keeps each number array on one line', () => {

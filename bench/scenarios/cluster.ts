@@ -1,32 +1,18 @@
 // Three Millrace nodes against three Apache Kafka nodes. The cases share the two clusters, because Kafka takes half a minute
 // to start and longer to warm up.
 // ```
-// node dist/bench/scenarios/cluster.js --directory DIR --case "produce 100 B,kill" --native PROGRAM --cache DIR [--quick]
+// node dist/bench/scenarios/cluster.js --directory DIR --case "produce 1 KiB,kill" --native PROGRAM --cache DIR [--quick]
 // ```
 import { parseScenarioContext, printMeasurement } from '../harness/scenario.js';
 import { kafkaJars } from '../peers/kafka.js';
 import { isAvailable } from '../peers/outcome.js';
 import { type ClusterCase, Clusters } from './cluster/clusters.js';
-import { measureFreeze, measureKill, measureRollingRestart } from './cluster/failover.js';
-import { measureReassignment } from './cluster/reassignment.js';
-import { measureRebalance } from './cluster/rebalance.js';
-import { measureRefill } from './cluster/refill.js';
-import { measureIdle, measureLatency, measureProduceRate } from './cluster/steady-state.js';
-import { measureTransactions } from './cluster/transactions.js';
+import { measureKill } from './cluster/failover.js';
+import { measureProduceRate } from './cluster/produce.js';
 
 const measurements = new Map<string, ClusterCase>([
-  ['produce 100 B', (clusters) => measureProduceRate(clusters, 100)],
   ['produce 1 KiB', (clusters) => measureProduceRate(clusters, 1024)],
-  ['latency', measureLatency],
-  ['idle', measureIdle],
-  ['transactions', measureTransactions],
-  ['rebalance', measureRebalance],
-  ['reassignment', measureReassignment],
   ['kill', (clusters) => measureKill(clusters, { partitions: 6, rounds: 20 })],
-  ['freeze', measureFreeze],
-  ['rolling restart', measureRollingRestart],
-  ['kill with 1000 partitions', (clusters) => measureKill(clusters, { partitions: 1000, rounds: 5 })],
-  ['refill', measureRefill],
 ]);
 
 const context = parseScenarioContext();

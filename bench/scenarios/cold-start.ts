@@ -11,22 +11,15 @@ import { type ResourceUsage, usageNumbers } from '../harness/meters/usage.js';
 import { guarantees, startMillrace } from '../harness/node.js';
 import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext, sleep } from '../harness/scenario.js';
 import { interleave, perRun } from '../harness/statistics.js';
-import { batchOf } from '../load/batches.js';
 import { produceDurably, startToAck } from '../load/first-ack.js';
-import { LoadGenerator } from '../load/generator.js';
 import { secondsToAck } from '../load/kafka/first-ack.js';
-import { kafkaProduceWire, type LoadSpec, natsWire } from '../load/wires.js';
 import { startKafka } from '../peers/kafka.js';
-import { startNats, storeOne, stream } from '../peers/nats.js';
+import { startNats, storeOne } from '../peers/nats.js';
 import { isAvailable, type Peer } from '../peers/outcome.js';
 import { startUws } from '../peers/uws.js';
 
 const idleMs = 1000;
 const recordsCount = 50_000;
-const recordSize = 12;
-/** Records per batch when filling Kafka, as its clients would batch them. */
-const recordsPerBatch = 500;
-const window = 64;
 
 interface Start {
   readonly server: Pick<Server, 'pid' | 'readyMs' | 'end'>;
@@ -45,12 +38,11 @@ interface Variant {
   readonly runs: Run[];
 }
 
-/** Prepares a variant and returns its start function. Each start uses a new directory, or the one left by a clean shutdown. */
-type PrepareVariant = (context: ScenarioContext, isNew: boolean) => Promise<Peer<Variant['start']>>;
+/** Prepares a variant and returns its start function. Each start uses a new directory. */
+type PrepareVariant = (context: ScenarioContext) => Promise<Peer<Variant['start']>>;
 
 /**
- * Each variant's first start is not measured. It compiles code, loads files into the page cache and writes the existing
- * data.
+ * Each variant's first start is not measured. It compiles code and loads files into the page cache.
  */
 const starts: readonly (readonly [Variant['prefix'], PrepareVariant])[] = [
   ['', prepareMillrace],
@@ -59,27 +51,25 @@ const starts: readonly (readonly [Variant['prefix'], PrepareVariant])[] = [
   ['bare_', prepareBare],
 ];
 
-async function prepareMillrace({ directory }: ScenarioContext, isNew: boolean): Promise<Peer<Variant['start']>> {
+async function prepareMillrace({ directory }: ScenarioContext): Promise<Peer<Variant['start']>> {
   const data = join(directory, 'data');
   const warm = await startMillrace(data);
   await produceDurably(warm, recordsCount);
   await warm.end();
   const start = async () => {
-    if (isNew) rmSync(data, { recursive: true });
+    rmSync(data, { recursive: true });
     const { node, ackSeconds } = await startToAck(data);
     return { server: node, ackSeconds };
   };
   return { value: start };
 }
 
-async function prepareKafka(context: ScenarioContext, isNew: boolean): Promise<Peer<Variant['start']>> {
+async function prepareKafka(context: ScenarioContext): Promise<Peer<Variant['start']>> {
   const directoryOf = (runIndex: number) => join(context.directory, `kafka-${runIndex}`);
   const warm = await startKafka(context.cache, directoryOf(0));
   if (!isAvailable(warm)) return warm;
   const { value: broker } = warm;
-  await secondsToAck(broker, true);
-  const target = { directory: join(context.directory, 'wires'), port: Number(broker.address.split(':')[1]), topic: 'first' };
-  await fill(context, kafkaProduceWire(target, batchOf(recordsPerBatch, recordSize)), recordsCount / recordsPerBatch);
+  await secondsToAck(broker);
   await broker.end();
   let runIndex = 0;
   const startNew = async () => {
@@ -89,22 +79,19 @@ async function prepareKafka(context: ScenarioContext, isNew: boolean): Promise<P
     return started.value;
   };
   const start = async () => {
-    const server = await (isNew ? startNew() : broker.restart());
-    return { server, ackSeconds: await secondsToAck(server, isNew) };
+    const server = await startNew();
+    return { server, ackSeconds: await secondsToAck(server) };
   };
   return { value: start };
 }
 
-async function prepareNats(context: ScenarioContext, isNew: boolean): Promise<Peer<Variant['start']>> {
+async function prepareNats(context: ScenarioContext): Promise<Peer<Variant['start']>> {
   const data = join(context.directory, 'nats');
   const warm = await startNats(context.cache, data);
   if (!isAvailable(warm)) return warm;
-  const { port, end } = warm.value;
-  const target = { directory: join(context.directory, 'wires'), port, topic: stream.subject, subscribers: 0, recordSize };
-  await fill(context, natsWire(target, stream.delivered, 'acknowledged'), recordsCount);
-  await end();
+  await warm.value.end();
   const start = async () => {
-    if (isNew) rmSync(data, { recursive: true });
+    rmSync(data, { recursive: true });
     const startTime = performance.now();
     const server = await startNats(context.cache, data, true);
     if (!isAvailable(server)) throw new Error(server.unavailable);
@@ -114,21 +101,14 @@ async function prepareNats(context: ScenarioContext, isNew: boolean): Promise<Pe
   return { value: start };
 }
 
-async function prepareBare({ directory }: ScenarioContext): Promise<Peer<Variant['start']>> {
+async function prepareBare(): Promise<Peer<Variant['start']>> {
   const start = async () => {
     const startTime = performance.now();
-    const server = await startUws('publish', directory);
+    const server = await startUws();
     await (await fetch(`http://127.0.0.1:${server.port}/`)).text();
     return { server, ackSeconds: (performance.now() - startTime) / 1000 };
   };
   return { value: start };
-}
-
-async function fill({ native }: ScenarioContext, wire: LoadSpec, count: number): Promise<void> {
-  const load = await LoadGenerator.start(native, wire.args);
-  const { delivered } = await load.produce(count, window);
-  await load.end();
-  if (delivered !== count) throw new Error(`only ${delivered} of ${count} requests were acknowledged`);
 }
 
 async function runOnce({ start, runs }: Variant): Promise<void> {
@@ -154,7 +134,7 @@ const context = parseScenarioContext();
 const variants: Variant[] = [];
 const unavailable: string[] = [];
 for (const [prefix, prepare] of starts) {
-  const variant = await prepare(context, context.case === 'new directory');
+  const variant = await prepare(context);
   if (isAvailable(variant)) variants.push({ prefix, start: variant.value, runs: [] });
   else unavailable.push(variant.unavailable);
 }

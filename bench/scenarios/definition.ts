@@ -62,15 +62,6 @@ export const atLeast = (metric: string, value: number): Goal => ({ metric, bound
 /** Marks a goal that holds an earlier result. Results vary from day to day, so only a miss by more than 15 % is a regression. */
 export const hold = (goal: Goal): Goal => ({ ...goal, tolerance: 0.15 });
 
-/** The goals of a workload in which the peer does the same work with the same guarantee. */
-export const noWorseThanPeer: readonly Goal[] = [atMost('cpu_ratio', 1), atLeast('rate_ratio', 1)];
-
-/** Remarks for the servers that peers/logs.ts measures. */
-export const otherLogs: readonly Remark[] = [
-  remark('jetstream_krecords_per_s', 'k/s NATS JetStream'),
-  remark('redis_krecords_per_s', 'k/s Redis'),
-];
-
 /** With `--count-syscalls`, lists the most frequent calls by name. */
 export const systemCalls = (variant: string, name: string, unit: string): Remark =>
   remark(`${variant}_top_calls_per_${unit}`, `per ${unit.replaceAll('_', ' ')} by ${name}`);

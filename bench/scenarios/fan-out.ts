@@ -1,14 +1,12 @@
-// Fan-out of 100-byte records from one publisher to many live subscribers: at a low rate, at the highest rate that all
-// variants sustain, and at a fixed number of deliveries spread over more and more subscribers.
+// Fan-out of 100-byte records from one publisher to many live subscribers, at a fixed rate.
 // ```
 // node dist/bench/scenarios/fan-out.js --directory DIR --case "1000 at 50" --native PROGRAM [--quick]
 // ```
 import { join } from 'node:path';
-import { highestSustained, lowerUntilSustained } from '#ts/load/sustained-rate';
 import type { Fields, Numbers } from '../harness/measurement.js';
 import { systemCallsOf } from '../harness/meters/system-calls.js';
 import { copiedAt, createTopic, guarantees, metricOf, startMillrace } from '../harness/node.js';
-import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext, sleep } from '../harness/scenario.js';
+import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../harness/scenario.js';
 import { interleave, perRun, ratiosPerRun } from '../harness/statistics.js';
 import { LoadGenerator, type LoadRun, latenciesOf, type MeteredRun, meterRun, pacedNumbers } from '../load/generator.js';
 import { millraceWire, uwsWire } from '../load/wires.js';
@@ -17,20 +15,7 @@ import { type PubSubPeer, pubSubPeers, pubSubPeersDescription } from '../peers/p
 import { startUws } from '../peers/uws.js';
 
 const recordSize = 100;
-/** Total delivery rate for cases that name no rate, so that only the number of subscribers varies. */
-const deliveriesPerSecond = 20_000;
 const topic = 'fan-out';
-/** The p99 limit for a sustained rate. Delivering a single record to 10,000 subscribers already takes 100 ms. */
-const p99MsMaxOf = (subscribers: number) => (subscribers > 5000 ? 500 : 100);
-/**
- * The search for the highest rate starts at this total delivery rate, and ends at `searchedRange` times as much, which no
- * publisher reaches.
- */
-const deliveriesMin = 25_000;
-const searchedRange = 16_384;
-/** Cap on the starting rate, because a single publisher sends each record separately. */
-const lowestRateMax = 1000;
-const settleMs = 1500;
 
 /** A server with its subscribers and its runs so far. */
 interface Variant {
@@ -47,7 +32,6 @@ interface Variant {
 /** CPU seconds per million deliveries, or NaN for a run that delivered nothing. */
 const perMillion = (seconds: number, { delivered, drained }: LoadRun) =>
   delivered === 0 ? Number.NaN : (seconds / (delivered + drained)) * 1e6;
-const isSustained = ({ delivered, expected, p99_ms }: LoadRun) => delivered === expected && p99_ms < p99MsMaxOf(subscribers);
 
 async function startNode({ directory, native }: ScenarioContext, subscribers: number): Promise<Variant> {
   const limits = ['--connections-max', '20000', '--idle-seconds-max', '3600', '--requests-max', '65536'];
@@ -63,7 +47,7 @@ async function startNode({ directory, native }: ScenarioContext, subscribers: nu
 }
 
 async function startBare({ directory, native }: ScenarioContext, subscribers: number): Promise<Variant> {
-  const server = await startUws('publish', directory);
+  const server = await startUws();
   const wire = uwsWire({ directory: join(directory, 'bare'), port: server.port, subscribers, topic, recordSize });
   const load = await LoadGenerator.start(native, wire.args);
   return { name: 'bare', pid: server.pid, load, runs: [], end: () => load.end().then(() => server.end()) };
@@ -82,64 +66,6 @@ async function startPubSubPeer(
   return { value: { name, pid, load, runs: [], end: () => load.end().then(() => end()) } };
 }
 
-interface Highest {
-  readonly rate: number;
-  /** The clients' share of one core at the lowest failing rate. Near 1, the clients were the bottleneck. */
-  readonly clientShare: number;
-}
-
-/** Finds the highest rate at which every subscriber receives every record in time. */
-async function highestRate({ pid, load }: Variant, rateMin: number): Promise<Highest> {
-  const clientShares = new Map<number, number>();
-  const { rate, tooMuch } = await highestSustained(rateMin, rateMin * searchedRange, async (tried) => {
-    const run = await meterRun(pid, load, () => load.deliver(tried, 1));
-    if (isSustained(run)) return true;
-    clientShares.set(tried, run.client.cpuSeconds / run.client.wallSeconds);
-    // Let late deliveries finish, so that they do not affect the next attempt.
-    await sleep(settleMs);
-    return false;
-  });
-  return { rate, clientShare: clientShares.get(tooMuch) ?? 0 };
-}
-
-interface Measured {
-  readonly rate: number;
-  readonly highest: Numbers;
-}
-
-async function measureAt(rate: number, variants: readonly Variant[], context: ScenarioContext): Promise<void> {
-  for (const variant of variants) variant.runs.length = 0;
-  await interleave(variants, runCountOf(context), async ({ pid, load, runs }) => {
-    runs.push(await meterRun(pid, load, () => load.deliver(rate, context.isQuick ? 2 : 3)));
-  });
-}
-
-async function measure(context: ScenarioContext, variants: readonly Variant[], pace: string): Promise<Measured> {
-  for (const variant of variants) await variant.load.deliver(25, 2);
-  if (pace !== 'highest') {
-    await measureAt(Number(pace), variants, context);
-    return { rate: Number(pace), highest: {} };
-  }
-  const rateMin = Math.min(deliveriesMin / subscribers, lowestRateMax);
-  const found: Highest[] = [];
-  for (const variant of variants) found.push(await highestRate(variant, rateMin));
-  // If even the lowest rate is not sustained, the machine is busy with other load. The cost ratio is still valid at that rate.
-  const highest = Math.max(Math.min(...found.map((one) => one.rate)), rateMin);
-  const countUnsustained = () => variants.flatMap(({ runs }) => runs).filter((run) => !isSustained(run)).length;
-  const rate = await lowerUntilSustained(highest, async (one) => {
-    await sleep(settleMs);
-    await measureAt(one, variants, context);
-    return countUnsustained() === 0;
-  });
-  const numbers = variants.map(({ name }, index) => highestNumbers(name, found[index]));
-  return { rate, highest: Object.assign({ runs_not_sustained: countUnsustained() }, ...numbers) };
-}
-
-function highestNumbers(name: string, highest: Highest | undefined): Numbers {
-  if (highest === undefined) return {};
-  return { [`${name}_highest_per_s`]: highest.rate, [`${name}_busiest_client_thread`]: highest.clientShare };
-}
-
 const server = (measured: MeteredRun) => perMillion(measured.server.cpuSeconds, measured);
 
 function numbersOf({ name, runs }: Variant): Numbers {
@@ -153,16 +79,16 @@ function numbersOf({ name, runs }: Variant): Numbers {
 }
 
 const context = parseScenarioContext();
-const [, count = '', given] = /^(\d+)(?: (?:at )?(\d+|highest))?$/.exec(context.case) ?? [];
-const subscribers = Number(count);
-if (!(subscribers > 0))
-  throw new Error(`unknown case "${context.case}": expected a form like "1000 at 50", "1000 highest" or "1000"`);
-const pace = given ?? String(deliveriesPerSecond / subscribers);
+const [subscribers, rate] = [1000, 50];
 const [ours, other] = [await startNode(context, subscribers), await startBare(context, subscribers)];
 const optionalPeers: Peer<Variant>[] = [];
 for (const pubSubPeer of pubSubPeers) optionalPeers.push(await startPubSubPeer(context, subscribers, pubSubPeer));
 const variants = [ours, other, ...optionalPeers.filter(isAvailable).map(({ value }) => value)];
-const { rate, highest } = await measure(context, variants, pace);
+for (const { load } of variants) await load.deliver(25, 2);
+await interleave(variants, runCountOf(context), async ({ pid, load, runs }) => {
+  runs.push(await meterRun(pid, load, () => load.deliver(rate, context.isQuick ? 2 : 3)));
+});
+const nats = variants.find(({ name }) => name === 'nats');
 const all = variants.flatMap(({ runs }) => runs);
 const calls: Fields[] = [];
 for (const { name, pid, load } of variants)
@@ -174,10 +100,10 @@ printMeasurement(context.scenario, context.case, {
   ack: guarantees.buffered,
   peer: `uWebSockets.js publish, ${pubSubPeersDescription}: no log, at-most-once delivery`,
   rate_per_s: rate,
-  ...highest,
   runs: ours.runs.length,
   ...Object.assign({}, ...variants.map(numbersOf), ...calls),
   cpu_ratio: ratiosPerRun(ours.runs, other.runs, server),
+  ...(nats && { nats_cpu_ratio: ratiosPerRun(ours.runs, nats.runs, server) }),
   latencies: Object.fromEntries(variants.map(({ name, runs }) => [name, latenciesOf(runs)])),
   ...copies,
   client_send_delay_ms: Math.max(...all.map(({ send_delay_ms }) => send_delay_ms)),

@@ -3,7 +3,7 @@
 // A first node without quotas gets each inflated request once, to find those that delay the most records. A second node with default
 // settings gets the worst of each protocol in a loop. Runs with and without them alternate. That node rejects the worst Kafka and
 // WebSocket requests, so they are also sent at the largest size that it accepts. The inflated HTTP bodies have fewer
-// elements. A last loop uses the largest size that is never throttled, and does not count towards the goal.
+// elements. A last loop uses the largest size that is never throttled.
 // ```
 // node dist/bench/scenarios/hostile-client.js --directory DIR --case user --native PROGRAM [--quick]
 // ```
@@ -78,7 +78,7 @@ function runAttacker(plan: Plan): void {
   });
 }
 
-async function startVictim(home: string, isUser: boolean, ...options: readonly string[]) {
+async function startVictim(home: string, ...options: readonly string[]) {
   const program = cliMain;
   execFileSync(process.execPath, [program, 'init', '--secure', '--dir', home]);
   const listeners = ['--kafka=SASL_SSL://127.0.0.1:0', '--gateway=https://127.0.0.1:0'];
@@ -116,14 +116,13 @@ async function startVictim(home: string, isUser: boolean, ...options: readonly s
     ),
     ...(['group', 'transactional-id'] as const).map((resourceType) => ({ ...granted, resourceType, operation: 'all' }) as const),
   ]);
-  const { token } = await client.admin.issueToken({ scope: [], allowKafka: true });
   const kafka = await KafkaConnection.open(victim.kafka, undefined, login);
   const { topics } = await kafka.request(metadata, 12, { topics: [{ name: topic }] });
   kafka.close();
   const [response] = await once(get(`${victim.url}/openapi.json`, { ca }), 'response');
   const plan: Plan = {
     victim,
-    credentials: isUser ? { username: 'mallory', password } : { token },
+    credentials: { username: 'mallory', password },
     scene: { topic, topicId: topics[0]?.topicId ?? '', prefix: 'app-', elementsMax },
     openApi: (await json(response)) as hostile.OpenApi,
   };
@@ -161,9 +160,9 @@ const p99 = (sorted: readonly number[]) => sorted[Math.floor(sorted.length * 0.9
 const longest = (sorted: readonly number[]) => sorted.at(-1) ?? 0;
 
 /** Returns the name of each protocol's request that delays the most records to more than twice their usual p99. */
-async function findWorst({ directory, isQuick }: ScenarioContext, isUser: boolean): Promise<readonly string[]> {
+async function findWorst({ directory, isQuick }: ScenarioContext): Promise<readonly string[]> {
   const unpaced = ['--quota-request-element-rate=1000000000', '--quota-default-request-percentage=10000'];
-  const node = await startVictim(join(directory, 'first'), isUser, ...unpaced);
+  const node = await startVictim(join(directory, 'first'), ...unpaced);
   await node.produceUntil(sleep(1000));
   const slowMs = 2 * p99(await node.produceUntil(sleep(isQuick ? 500 : 5000)));
   const send = async (name: string) => {
@@ -190,14 +189,13 @@ async function findWorst({ directory, isQuick }: ScenarioContext, isUser: boolea
 }
 
 async function measure(context: ScenarioContext): Promise<void> {
-  const isUser = context.case === 'user';
   // Longer than the wait between two of a client's largest requests.
   const seconds = context.isQuick ? 1 : 22;
   // These are the limits in docs/operating/quotas.md.
-  const exemptSize = 1000 + (isUser ? 8 * partitionsCount : 0);
+  const exemptSize = 1000 + 8 * partitionsCount;
   const acceptedSize = exemptSize + 10_000;
-  const names = await findWorst(context, isUser);
-  const node = await startVictim(join(context.directory, 'second'), isUser);
+  const names = await findWorst(context);
+  const node = await startVictim(join(context.directory, 'second'));
   const peak = peakResidentMeter(node.pid);
   await node.produceUntil(sleep(2000));
   const loopOf = (name: string, size: number, seconds: number) => ({ name, size, seconds, attacked: [] as number[][] });

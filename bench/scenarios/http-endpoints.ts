@@ -20,8 +20,6 @@ const produced = {
 } as const;
 
 const endpoints = new Map<string, HttpRequest>([
-  ['readyz', { path: '/readyz' }],
-  ['metrics', { path: '/metrics' }],
   ['produce a record', produced],
   ['read 100 records', { path: `/api/v1/topics/${topic}/partitions/0/records?from=0&limit=100` }],
 ]);
@@ -38,7 +36,7 @@ async function measure(context: ScenarioContext, endpoint: HttpRequest): Promise
   const seconds = context.isQuick ? 1 : 5;
   const node = await startMillrace(join(context.directory, 'data'));
   await createTopic(node, topic, 'buffered');
-  const uws = await startUws('publish', context.directory);
+  const uws = await startUws();
   const ours: Variant = { name: 'ours', pid: node.pid, port: node.port, endpoint, runs: [] };
   const bare: Variant = { name: 'bare', pid: uws.pid, port: uws.port, endpoint: { path: '/' }, runs: [] };
   // Produce first, so that there are records to read.

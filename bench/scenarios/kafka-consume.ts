@@ -1,7 +1,7 @@
 // Kafka's consumer performance tool reads what its producer tool wrote, from Millrace's Kafka listener and from Apache
-// Kafka.
+// Kafka. Each run reads a fresh topic for the first time.
 // ```
-// node dist/bench/scenarios/kafka-consume.js --directory DIR --case "100 B" --cache DIR [--quick]
+// node dist/bench/scenarios/kafka-consume.js --directory DIR --case "100 B first read" --cache DIR [--quick]
 // ```
 import { join } from 'node:path';
 import { freeSizeOf, untilFreed } from '../harness/free-space.js';
@@ -10,11 +10,10 @@ import { type ResourceUsage, serverSeconds, usageNumbers } from '../harness/mete
 import { guarantees, startMillrace } from '../harness/node.js';
 import { parseScenarioContext, printMeasurement, runCountOf, type ScenarioContext } from '../harness/scenario.js';
 import { interleave, perRun, ratiosPerRun } from '../harness/statistics.js';
-import { fetchedNumbers, readWorkCounters } from '../load/kafka/copies.js';
 import type { PersistentTool } from '../load/kafka/java.js';
 import { type PerfConsumed, perfConsume, perfProduce, startProducer, writePayloads } from '../load/kafka/perf-tools.js';
 import { createTopic, deleteTopic } from '../load/kafka/topics.js';
-import { type BrokerVariant, meterUntilFlushed, synced, unsynced } from '../load/kafka/variant.js';
+import { type BrokerVariant, meterUntilFlushed, synced } from '../load/kafka/variant.js';
 import { kafkaJars, startKafka } from '../peers/kafka.js';
 import { isAvailable } from '../peers/outcome.js';
 
@@ -27,20 +26,11 @@ type ConsumeVariant = BrokerVariant<ConsumeRun>;
 interface TopicContents {
   readonly recordSize: number;
   readonly partitions: number;
-  /**
-   * If set, each run reads a fresh topic for the first time, synced as in the kafka-produce scenario. Otherwise all runs
-   * read one topic from the page cache.
-   */
-  readonly isFirstRead?: true;
 }
 
 const cases = new Map<string, TopicContents>([
-  ['100 B first read', { recordSize: 100, partitions: 8, isFirstRead: true }],
-  ['1 KiB first read', { recordSize: 1024, partitions: 8, isFirstRead: true }],
-  ['100 B', { recordSize: 100, partitions: 8 }],
-  ['1 KiB', { recordSize: 1024, partitions: 8 }],
-  // More partitions than fit into one fetch response at the consumer's default size per partition.
-  ['1 KiB of 32 partitions', { recordSize: 1024, partitions: 32 }],
+  ['100 B first read', { recordSize: 100, partitions: 8 }],
+  ['1 KiB first read', { recordSize: 1024, partitions: 8 }],
 ]);
 const writtenSize = 3 * 2 ** 30;
 const quickWrittenSize = 96 << 20;
@@ -98,7 +88,7 @@ function numbersOf({ name, runs }: ConsumeVariant): Numbers {
 }
 
 async function measure(context: ScenarioContext, written: TopicContents): Promise<void> {
-  const { recordSize, isFirstRead = false } = written;
+  const { recordSize } = written;
   const jars = kafkaJars(context.cache);
   if (!isAvailable(jars)) return printMeasurement('kafka-consume', context.case, { unavailable: jars.unavailable });
   // Neither broker delays a group's first rebalance.
@@ -108,7 +98,7 @@ async function measure(context: ScenarioContext, written: TopicContents): Promis
   const ours: ConsumeVariant = {
     name: 'ours',
     broker: { pid: node.pid, address: node.kafka },
-    configs: isFirstRead ? synced : unsynced,
+    configs: synced,
     runs: [],
   };
   const kafkaVariant: ConsumeVariant = { name: 'kafka', broker: kafka.value, configs: {}, runs: [] };
@@ -120,14 +110,12 @@ async function measure(context: ScenarioContext, written: TopicContents): Promis
   for (const variant of variants) await fill(work, variant, topic);
   // Both brokers need about half a minute of JIT warm-up.
   await interleave(variants, context.isQuick ? 0 : 4, async (variant) => void (await consumeOnce(work, variant, topic)));
-  const before = await readWorkCounters(node);
   await interleave(variants, runCountOf(context), async (variant) => {
-    variant.runs.push(await (isFirstRead ? consumeFreshTopic(work, variant) : consumeOnce(work, variant, topic)));
+    variant.runs.push(await consumeFreshTopic(work, variant));
   });
-  const after = await readWorkCounters(node);
   producer.stop();
   printMeasurement('kafka-consume', context.case, {
-    ack: isFirstRead ? guarantees.fsync : guarantees.buffered,
+    ack: guarantees.fsync,
     peer: `Apache Kafka: ${guarantees.buffered}`,
     runs: ours.runs.length,
     ...numbersOf(ours),
@@ -135,8 +123,6 @@ async function measure(context: ScenarioContext, written: TopicContents): Promis
     rate_ratio: ratiosPerRun(ours.runs, kafkaVariant.runs, rate),
     cpu_ratio: ratiosPerRun(ours.runs, kafkaVariant.runs, cpu),
     process_cpu_ratio: ratiosPerRun(ours.runs, kafkaVariant.runs, processCpu),
-    // The node's counters do not separate the fetches from the produce requests between them.
-    ...(isFirstRead ? {} : fetchedNumbers(before, after)),
   });
   await Promise.all([node.end(), kafka.value.end()]);
 }

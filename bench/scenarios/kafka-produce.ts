@@ -31,46 +31,24 @@ import {
 } from '../load/kafka/produce-runs.js';
 import { synced, unsynced } from '../load/kafka/variant.js';
 import { kafkaJars, startKafka } from '../peers/kafka.js';
-import { noOtherLogs, type OtherLogs, startOtherLogs } from '../peers/logs.js';
 import { isAvailable } from '../peers/outcome.js';
 
 const quickFillSize = 1 << 30;
 const quickFirstSize = 16 << 20;
 
+const scenario = 'kafka-produce';
+/** Size of the first calibration run: about what the slowest variant handles in a few seconds. */
+const firstSize = 1 << 28;
+
 interface Workload {
-  readonly scenario: 'kafka-produce' | 'kafka-produce-synced';
   readonly recordSize: number;
-  readonly partitions: number;
   readonly memory: 'as it is' | 'empty' | 'full';
-  readonly theirs: ProduceVariant['configs'];
-  readonly peer: string;
-  /** Size of the first calibration run: about what the slowest variant handles in a few seconds. */
-  readonly firstSize: number;
 }
 
-const defaults = {
-  scenario: 'kafka-produce',
-  partitions: 8,
-  memory: 'as it is',
-  theirs: {},
-  peer: 'Apache Kafka: page cache, 1 of 1 replicas',
-  firstSize: 1 << 28,
-} as const;
-const bothSynced = {
-  scenario: 'kafka-produce-synced',
-  recordSize: 1024,
-  memory: 'as it is',
-  theirs: synced,
-  peer: 'Apache Kafka with flush.messages=1: stable media, 1 of 1 replicas',
-  firstSize: 1 << 27,
-} as const;
-
 const loads = new Map<string, Workload>([
-  ['100 B', { ...defaults, recordSize: 100 }],
-  ['1 KiB on empty page cache', { ...defaults, recordSize: 1024, memory: 'empty' }],
-  ['1 KiB on full page cache', { ...defaults, recordSize: 1024, memory: 'full' }],
-  ['1 partition', { ...bothSynced, partitions: 1 }],
-  ['8 partitions', { ...bothSynced, partitions: 8 }],
+  ['100 B', { recordSize: 100, memory: 'as it is' }],
+  ['1 KiB on empty page cache', { recordSize: 1024, memory: 'empty' }],
+  ['1 KiB on full page cache', { recordSize: 1024, memory: 'full' }],
 ]);
 
 /** Returns a function that puts the page cache into the required state, or the reason why that is not possible. */
@@ -87,13 +65,8 @@ function memoryPreparation(
   return unavailable === undefined ? { prepare: () => void emptyPageCache() } : { unavailable };
 }
 
-/** The other logs are left out when memory must be full, because Redis keeps its records in memory. */
-async function otherLogsOf(context: ScenarioContext, { scenario, recordSize, memory }: Workload): Promise<OtherLogs> {
-  return memory === 'full' ? noOtherLogs : startOtherLogs(context, { recordSize, isSynced: scenario === 'kafka-produce-synced' });
-}
-
 async function measure(context: ScenarioContext, load: Workload): Promise<void> {
-  const { scenario, recordSize, partitions } = load;
+  const { recordSize } = load;
   const jars = kafkaJars(context.cache);
   const memory = memoryPreparation(load, context);
   const unavailable = isAvailable(jars) ? memory.unavailable : jars.unavailable;
@@ -104,15 +77,15 @@ async function measure(context: ScenarioContext, load: Workload): Promise<void> 
   const broker = { pid: node.pid, address: node.kafka };
   const ours: ProduceVariant = { name: 'ours', broker, configs: synced, runs: [] };
   const unsyncedVariant: ProduceVariant = { name: 'buffered', broker, configs: unsynced, runs: [] };
-  const kafkaVariant: ProduceVariant = { name: 'kafka', broker: kafka.value, configs: load.theirs, runs: [] };
+  const kafkaVariant: ProduceVariant = { name: 'kafka', broker: kafka.value, configs: {}, runs: [] };
   const variants = [ours, unsyncedVariant, kafkaVariant] as const;
   const produceLoad: ProduceLoad = {
     producer: await startProducer(jars.value),
     directory: context.directory,
     payloads: writePayloads(context.directory, recordSize),
-    partitions,
+    partitions: 8,
     ...(memory.prepare === undefined ? {} : { prepare: memory.prepare }),
-    firstCount: Math.ceil((context.isQuick ? quickFirstSize : load.firstSize) / (recordSize + 100)),
+    firstCount: Math.ceil((context.isQuick ? quickFirstSize : firstSize) / (recordSize + 100)),
     runSeconds: context.isQuick ? 1 : 30,
     // Use at most half the free space, because a node rejects records before its disk is full.
     countMax: Math.floor(freeSizeOf(context.directory) / 2 / recordSize),
@@ -120,19 +93,16 @@ async function measure(context: ScenarioContext, load: Workload): Promise<void> 
   };
   const paces = await warmUp(variants, produceLoad);
   await inEachMode(context.native, context.coresAwake, async (coresAwake) => {
-    const others = await otherLogsOf(context, load);
-    await measureProduce(paces, produceLoad, others.steps);
+    await measureProduce(paces, produceLoad);
     printMeasurement(scenario, context.case, {
       coresAwake,
       ack: guarantees.fsync,
       sync: syncMethod,
-      peer: [load.peer, ...others.descriptions].join('; '),
+      peer: `Apache Kafka: ${guarantees.buffered}`,
       page_cache: load.memory,
       ...compared(variants),
       ...producedNumbers(await readWorkCounters(node)),
-      ...others.numbers(),
     });
-    await others.end();
   });
   produceLoad.producer.stop();
   await Promise.all([node.end(), kafka.value.end()]);

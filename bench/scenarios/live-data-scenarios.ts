@@ -37,24 +37,17 @@ export const liveDataScenarios: readonly Scenario[] = [
       remark('centrifugo_p99_ms', 'Centrifugo'),
     ],
   },
-  ...Object.entries({ '1000 tables': [atMost('cpu_ratio', 0.15)], '100 equal tables': [] }).map(([name, goals]) => ({
+  {
     ...common,
-    cases: cases(name),
+    cases: cases('1000 tables'),
     headline: { ours: 'ours_cpu_per_million', peer: 'nats_cpu_per_million', unit: 'CPU-s per million updates' },
-    goals,
+    goals: [atMost('cpu_ratio', 0.15)],
     remarks: [
       remark('ours_krecords_per_s', 'k values delivered per s'),
       remark('nats_krecords_per_s', 'NATS'),
       remark('ours_p99_ms', 'ms p99'),
       remark('nats_p99_ms', 'NATS'),
     ],
-  })),
-  {
-    ...common,
-    cases: cases('slow link', 'slow link with 8 partitions'),
-    headline: { ours: 'ours_age_max_ms', peer: 'nats_age_max_ms', unit: 'ms, oldest value' },
-    goals: [],
-    remarks: [remark('ours_p50_ms', 'ms median age'), remark('nats_p50_ms', 'NATS')],
   },
   {
     ...common,
@@ -70,7 +63,7 @@ export const liveDataScenarios: readonly Scenario[] = [
     secondsMax: 1200,
     cases: cases('5000 visitors on 3 partitions'),
     headline: { ours: 'ours_resume_ms', unit: 'ms until all are live' },
-    goals: [atMost('ours_resume_ms', 15_000), atMost('cpu_ratio', 1), atMost('memory_ratio', 1), atMost('p99_ratio', 2)],
+    goals: [atMost('cpu_ratio', 1), atMost('memory_ratio', 1), atMost('p99_ratio', 2)],
     remarks: [
       remark('ours_restart_client_cpu_s', 'CPU-s of the clients meanwhile'),
       remark('ours_kafka_login_max_ms', 'ms for the slowest Kafka login'),

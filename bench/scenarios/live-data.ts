@@ -48,13 +48,13 @@ interface Variant<Run> extends System {
 
 const addressOf = ({ port }: { readonly port: number }) => `127.0.0.1:${port}`;
 
-function millrace(client: ClientName, durability: Durability, partitions = 1, keyIndex = 'auto'): System {
+function millrace(client: ClientName, durability: Durability, keyIndex = 'auto'): System {
   const name = keyIndex === 'off' ? 'plain' : 'ours';
   let hasTopic = false;
   const start = async () => {
     const node = await startMillrace(join(directory, name));
     const creator = await sdk.connect(node.address);
-    if (!hasTopic) await creator.admin.createTopic(topic, { partitions, configs: { durability, 'key.index': keyIndex } });
+    if (!hasTopic) await creator.admin.createTopic(topic, { partitions: 1, configs: { durability, 'key.index': keyIndex } });
     hasTopic = true;
     await creator.close();
     return { value: node };
@@ -176,7 +176,7 @@ async function measureLoading(kind: 'first' | 'later' | 'history'): Promise<Fiel
 async function measureIndexing(): Promise<Fields> {
   const count = scaled(1_000_000);
   const fields = await compare<MeteredRun>('million', {
-    systems: ['on', 'off'].map((keyIndex) => millrace('table', 'fsync', 1, keyIndex)),
+    systems: ['on', 'off'].map((keyIndex) => millrace('table', 'fsync', keyIndex)),
     keys: { groupsCount: 10_000, keysPerGroup: 10 },
     prepare: ({ load }) => load.write(count / 10),
     run: ({ load, server }) =>
@@ -252,40 +252,6 @@ async function measureTables(shape: Omit<SteadyLoad, 'keysPerGroup' | 'rate'>): 
 }
 
 /**
- * Samples the time since each value in a table was written. Each key changes every 200 ms, so even an unlimited link would show
- * up to that much.
- */
-async function measureSlowLink(partitions: number): Promise<Fields> {
-  const [rate, warmUpMs, sampleIntervalMs] = [1000, 1500, 20];
-  const count = rate * (isQuick ? 3 : 12);
-  const fields = await compare<MeteredRun & { readonly agesMs: readonly number[] }>('million', {
-    systems: [millrace('table', 'buffered', partitions), nats],
-    keys: { groupsCount: 1, keysPerGroup: 200 },
-    prepare: ({ load }) => load.write(200),
-    async run({ load, server }) {
-      const link = await startSlowLink(addressOf(server));
-      link.bytesPerSecond = 400_000 / 8;
-      await load.subscribe({ address: link.address });
-      const measured = await meterWork(server.pid, async () => {
-        const [agesMs, endMs] = [[] as number[], nowMs() + (count / rate) * 1000];
-        const writing = load.write(count, rate);
-        for (await sleep(warmUpMs); nowMs() < endMs; await sleep(sampleIntervalMs)) agesMs.push(...load.agesMs());
-        await writing;
-        return { count, agesMs };
-      });
-      link.bytesPerSecond = Number.POSITIVE_INFINITY;
-      await load.verify();
-      await load.unsubscribe();
-      link.close();
-      return measured;
-    },
-    metrics: { age_max_ms: ({ agesMs }) => percentile(agesMs, 1), p50_ms: ({ agesMs }) => median(agesMs) },
-    ratios: { age: ({ agesMs }) => percentile(agesMs, 1) },
-  });
-  return { ack: guarantees.buffered, peer: natsWatches, ...fields };
-}
-
-/**
  * The time from `kill -9` of a node until all of its tables are live on the other two. The node also leads one of the topic's
  * three partitions. The writer continues meanwhile.
  */
@@ -348,10 +314,6 @@ const cases: Readonly<Record<string, () => Promise<Fields>>> = {
   indexing: measureIndexing,
   'one key each': measureKeySubscribers,
   '1000 tables': () => measureTables({ groupsCount: scaled(1000), subscribersCount: scaled(1000), seconds: 3 }),
-  // With 1000 watches of the same keys, NATS on two cores needs minutes to acknowledge the updates of a few seconds.
-  '100 equal tables': () => measureTables({ groupsCount: 1, subscribersCount: scaled(100), seconds: 2 }),
-  'slow link': () => measureSlowLink(1),
-  'slow link with 8 partitions': () => measureSlowLink(8),
   reconnect: measureReconnect,
 };
 

@@ -18,7 +18,7 @@ import { interleave, median } from '../harness/statistics.js';
 import { perfEndToEnd, perfProduce, startProducer, writePayloads } from '../load/kafka/perf-tools.js';
 import { createTopic, deleteTopic } from '../load/kafka/topics.js';
 import { unsynced } from '../load/kafka/variant.js';
-import { kafkaTarget, measureLoad } from '../load/paced.js';
+import { kafkaTarget, measureLoad } from '../load/millrace-load.js';
 import { kafkaJars } from '../peers/kafka.js';
 import { isAvailable } from '../peers/outcome.js';
 

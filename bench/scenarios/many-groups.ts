@@ -13,7 +13,6 @@ import { interleave, perRun, ratiosPerRun } from '../harness/statistics.js';
 import { Groups } from '../load/kafka/groups.js';
 import { createTopic } from '../load/kafka/topics.js';
 import { type Broker, type BrokerVariant, meterUntilFlushed, unsynced } from '../load/kafka/variant.js';
-import { untilCompiled } from '../load/servers/warm-up.js';
 import { startKafka } from '../peers/kafka.js';
 import { isAvailable } from '../peers/outcome.js';
 
@@ -78,8 +77,12 @@ async function measure(context: ScenarioContext, count: number): Promise<void> {
   const ours = await createVariant('ours', { pid: node.pid, address: node.kafka }, unsynced, count);
   const peers = isAvailable(kafka) ? [await createVariant('kafka', kafka.value, {}, count)] : [];
   const variants = [ours, ...peers];
-  for (const variant of variants)
-    await untilCompiled(context, variant === ours ? 'ours' : 'kafka', () => variant.groups.commit(commits / 10));
+  for (const variant of variants) {
+    // Under load, JIT compilation takes half a minute for Java and a few seconds for JavaScript.
+    const warmAtMs = performance.now() + (variant === ours ? 5000 : 30_000);
+    do await variant.groups.commit(commits / 10);
+    while (!context.isQuick && performance.now() < warmAtMs);
+  }
   await inEachMode(context.native, context.coresAwake, async (coresAwake) => {
     for (const { runs } of variants) runs.splice(0);
     await interleave(

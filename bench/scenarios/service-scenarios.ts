@@ -14,15 +14,9 @@ const ratiosAtMost = (p50: number, p99: number, cpu: number): readonly Goal[] =>
 const sendToArrival = [
   { names: casesOf('leader', 200, 1000), goals: ratiosAtMost(0.5, 0.7, 0.5) },
   { names: [...casesOf('follower', 200, 1000), ...optionCases], goals: ratiosAtMost(0.8, 1, 0.6) },
-  { names: [...casesOf('leader', 10_000), ...casesOf('follower', 10_000)], goals: [] },
 ];
 
 export const sendToArrivalCases = sendToArrival.flatMap(({ names }) => names);
-
-const deploy = [
-  { names: ['roll', 'add', 'remove'], goal: atMost('ours_runs_repeated', 0) },
-  { names: ['freeze', 'kill'], goal: atMost('ours_delay_max_ms', 5000) },
-];
 
 const shared = { coresAwake: ['none'], sharesProcess: true, secondsMax: 240 } as const;
 
@@ -66,20 +60,4 @@ export const serviceScenarios: readonly Scenario[] = [
     goals: [atMost('p50_ratio', 2)],
     remarks: remarksOf('nats', 'NATS'),
   },
-  ...deploy.map(
-    ({ names, goal }): Scenario => ({
-      ...shared,
-      name: 'deploy',
-      program: 'deploy.js',
-      cases: cases(...names),
-      headline: { ours: 'ours_delay_max_ms', peer: 'nats_delay_max_ms', unit: 'ms, longest delay' },
-      goals: [atMost('ours_requests_failed', 0), goal],
-      remarks: [
-        remark('ours_requests_failed', 'failed requests'),
-        remark('nats_requests_failed', 'with NATS'),
-        remark('ours_runs_repeated', 'repeated handler runs'),
-        remark('nats_runs_repeated', 'with NATS'),
-      ],
-    }),
-  ),
 ];

@@ -5,7 +5,6 @@ import { sleep } from '../../harness/scenario.js';
 
 export interface WorkCounters {
   readonly received: number;
-  readonly sent: number;
   readonly copied: Readonly<Record<CopySite, number>>;
   /** Calls from JavaScript into the native socket layer and into the native log. */
   readonly socketCrossings: number;
@@ -14,8 +13,6 @@ export interface WorkCounters {
   readonly copyCrossings: number;
   /** Wake-ups of JavaScript by the native event loop. */
   readonly wakes: number;
-  /** Bytes copied from files into send buffers. */
-  readonly readCopied: number;
   /** Bytes copied into bounce buffers for direct I/O, replacing the kernel's copy into the page cache. */
   readonly staged: number;
 }
@@ -32,12 +29,10 @@ export async function readWorkCounters(node: MillraceNode): Promise<WorkCounters
   return {
     copied,
     received: await metricOf(node, 'millrace_gateway_kafka_received_bytes_total'),
-    sent: await metricOf(node, 'millrace_gateway_kafka_sent_bytes_total'),
     socketCrossings: await metricOf(node, 'millrace_gateway_kafka_native_calls_total'),
     logCrossings: await metricOf(node, 'millrace_shard_native_calls_total'),
     copyCrossings: await metricOf(node, 'millrace_thread_copy_calls_total'),
     wakes: await metricOf(node, 'millrace_thread_wakeups_total'),
-    readCopied: await metricOf(node, 'millrace_shard_read_copied_bytes_total'),
     staged: await metricOf(node, 'millrace_shard_bounce_buffer_copied_bytes_total'),
   };
 }
@@ -60,19 +55,5 @@ function crossingsPer(megabytes: number, { socketCrossings, logCrossings, copyCr
     log_crossings_per_mb: logCrossings / megabytes,
     copy_crossings_per_mb: copyCrossings / megabytes,
     wakes_per_mb: wakes / megabytes,
-  };
-}
-
-export function fetchedNumbers(before: WorkCounters, after: WorkCounters) {
-  const sent = after.sent - before.sent;
-  const copied = sites.reduce((sum, site) => sum + after.copied[site] - before.copied[site], 0);
-  return {
-    copies_per_byte: (copied + after.readCopied - before.readCopied) / sent,
-    ...crossingsPer(sent / 1e6, {
-      socketCrossings: after.socketCrossings - before.socketCrossings,
-      logCrossings: after.logCrossings - before.logCrossings,
-      copyCrossings: after.copyCrossings - before.copyCrossings,
-      wakes: after.wakes - before.wakes,
-    }),
   };
 }

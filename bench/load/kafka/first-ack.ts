@@ -21,9 +21,9 @@ const retryDelayMs = 5;
  * Returns the seconds from a freshly started broker's exec to its first durable acknowledgement. Formatting a new directory
  * with Kafka's storage tool happens earlier and is not counted.
  */
-export async function secondsToAck({ address, readyMs }: KafkaBroker, isNew: boolean): Promise<number> {
+export async function secondsToAck({ address, readyMs }: KafkaBroker): Promise<number> {
   const startTime = performance.now();
-  if (isNew) await createTopic(address, { name: topic, partitions: 1, configs: synced });
+  await createTopic(address, { name: topic, partitions: 1, configs: synced });
   const connection = await KafkaConnection.open(address);
   while (retriableErrors.has(await produceOne(connection))) await sleep(retryDelayMs);
   connection.close();

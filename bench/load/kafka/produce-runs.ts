@@ -29,7 +29,6 @@ export interface ProduceLoad extends RunLength {
   readonly directory: string;
   readonly payloads: string;
   readonly partitions: number;
-  readonly properties?: Readonly<Record<string, string>>;
   /** Record count of each variant's first run, when its rate is still unknown. */
   readonly firstCount: number;
   readonly runs: number;
@@ -38,15 +37,6 @@ export interface ProduceLoad extends RunLength {
 }
 
 export type ProduceVariant = BrokerVariant<ProduceRun, Brokers>;
-
-/**
- * Producer settings that spread records round-robin over many partitions. Batch buffers are allocated at full size, so with
- * more than the default of 16 KiB, 2000 of them would not fit in the producer's memory.
- */
-export const roundRobinProperties = {
-  'partitioner.class': 'org.apache.kafka.clients.producer.RoundRobinPartitioner',
-  'batch.size': String(16 << 10),
-} as const;
 
 type Paces = ReadonlyMap<ProduceVariant, Pace>;
 
@@ -60,28 +50,24 @@ export async function warmUp(variants: readonly ProduceVariant[], load: ProduceL
 
 /**
  * Measures the variants in alternating runs, replacing any earlier runs, and verifies that every acknowledged record is
- * stored. Each entry of `others` performs one run of a variant that is measured differently and joins the rotation.
+ * stored.
  */
-export async function measureProduce(
-  paces: Paces,
-  load: ProduceLoad,
-  others: readonly (() => Promise<void>)[] = [],
-): Promise<void> {
+export async function measureProduce(paces: Paces, load: ProduceLoad): Promise<void> {
   for (const { runs } of paces.keys()) runs.splice(0);
   const steps = [...paces].map(([variant, pace]) => async () => {
     variant.runs.push(await pace.fullRun((counts) => produceOnce(variant, load, counts)));
   });
-  await interleave([...steps, ...others], load.runs, (step) => step());
+  await interleave(steps, load.runs, (step) => step());
 }
 
 async function produceOnce(variant: ProduceVariant, load: ProduceLoad, { count, warmUpCount }: Counts): Promise<ProduceAttempt> {
-  const { producer, directory, payloads, partitions, properties = {} } = load;
+  const { producer, directory, payloads, partitions } = load;
   const { address } = variant.broker;
   const topic = `produced-${variant.name}-${randomUUID()}`;
   await createTopic(address, { name: topic, partitions, configs: variant.configs });
   load.prepare?.();
   const { result, ...spent } = await meterUntilFlushed(variant.broker.pid, directory, () =>
-    perfProduce(producer, { address, topic, count, warmUpCount, payloads, properties }),
+    perfProduce(producer, { address, topic, count, warmUpCount, payloads }),
   );
   const stored = (await recordCounts(address, topic, partitions)).reduce((sum, one) => sum + one, 0);
   if (stored !== count) throw new Error(`${variant.name} acknowledged ${count} records but stores ${stored}`);

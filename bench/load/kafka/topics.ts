@@ -1,5 +1,4 @@
 import { listOffsets } from '@millrace/protocol/kafka/schema/02-list-offsets';
-import { incrementalAlterConfigs } from '@millrace/protocol/kafka/schema/configs';
 import { createTopics, deleteTopics } from '@millrace/protocol/kafka/schema/topics';
 import { sleep } from '../../harness/scenario.js';
 import { KafkaConnection } from './connection.js';
@@ -8,7 +7,7 @@ import { KafkaConnection } from './connection.js';
 // `address` lists all nodes separated by commas, and a topic gets a replica on each.
 
 /** Versions that both brokers support. */
-const versions = { createTopics: 5, deleteTopics: 4, alterConfigs: 1, listOffsets: 6 } as const;
+const versions = { createTopics: 5, deleteTopics: 4, listOffsets: 6 } as const;
 const timeoutMs = 60_000;
 const endOfLog = -1;
 const servedSecondsMax = 180;
@@ -68,17 +67,6 @@ export async function deleteTopic(address: string, name: string): Promise<void> 
   connection.close();
   const rejected = responses.find(({ errorCode }) => errorCode !== 0);
   if (rejected !== undefined) throw new Error(`failed to delete topic ${name}: ${rejected.errorCode}`);
-}
-
-export async function setTopicConfig(address: string, topic: string, name: string, value: string): Promise<void> {
-  const connection = await KafkaConnection.open(address);
-  const [topicResource, set] = [2, 0];
-  const { responses } = await connection.request(incrementalAlterConfigs, versions.alterConfigs, {
-    resources: [{ resourceType: topicResource, resourceName: topic, configs: [{ name, configOperation: set, value }] }],
-    validateOnly: false,
-  });
-  connection.close();
-  if (responses[0]?.errorCode !== 0) throw new Error(`failed to set ${name} of topic ${topic}: ${responses[0]?.errorCode}`);
 }
 
 /** Returns the record count of each partition, assuming that no records were deleted. */

@@ -77,12 +77,6 @@ export class LiveLoad {
     return slowestMs;
   }
 
-  /** The age of every value that the subscribers hold. */
-  agesMs(): readonly number[] {
-    const atMs = nowMs();
-    return this.#subscribers.flatMap(({ received }) => received.dueTimesMs.map((dueMs) => atMs - dueMs));
-  }
-
   /** Waits until every subscriber holds the latest value of each of its keys. Throws if any has received a wrong value. */
   async verify(secondsMax = catchUpSecondsMax): Promise<void> {
     const endMs = nowMs() + secondsMax * 1000;

@@ -35,7 +35,6 @@ export class Received {
   readonly #maySkip: boolean;
   /** The latest update of each key of the group. It is negative until there is one. */
   readonly #updates: number[];
-  readonly dueTimesMs: number[];
   #problem: string | undefined;
 
   /** With `maySkip`, the subscriber may miss values that have been replaced. */
@@ -44,7 +43,6 @@ export class Received {
     this.#group = group;
     this.#maySkip = maySkip;
     this.#updates = Array.from({ length: keys.keysPerGroup }, (_, index) => index * keys.groupsCount + group - countKeys(keys));
-    this.dueTimesMs = this.#updates.map(() => 0);
   }
 
   /** Returns the time at which the value was due to be written. */
@@ -63,7 +61,6 @@ export class Received {
     )
       this.#problem ??= `a subscriber of group ${this.#group} received update ${update} for ${key} after update ${previous}`;
     this.#updates[index] = update;
-    this.dueTimesMs[index] = dueMs;
     return dueMs;
   }
 

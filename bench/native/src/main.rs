@@ -9,14 +9,13 @@ use millrace_native::io::probe::Spinners;
 use std::io::Read;
 use std::process::ExitCode;
 
-const USAGE: &str = "usage: millrace-bench clients|kafka-reader|keep-cores-awake [ARGUMENTS]";
+const USAGE: &str = "usage: millrace-bench clients|keep-cores-awake [ARGUMENTS]";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     raise_descriptor_limit();
     let outcome = match arguments.split_first().map(|(command, args)| (command.as_str(), args)) {
         Some(("clients", args)) => clients::run(args),
-        Some(("kafka-reader", args)) => clients::kafka::reader::run(args),
         Some(("keep-cores-awake", [])) => keep_cores_awake(),
         _ => Err(USAGE.to_owned()),
     };

@@ -20,11 +20,11 @@ test('the report contains every plot and no scripts or external resources', () =
   expect(page).not.toMatch(/NaN|undefined|Infinity/);
 });
 
-test('plots workload shapes as curves and server counters as bars', () => {
+test('plots server counters as bars', () => {
   const [measurement = expect.fail()] = results.measurements;
-  const shaped = (name: string, rate: number) => ({
+  const counted = (name: string, rate: number) => ({
     ...measurement,
-    scenario: 'websocket-shapes',
+    scenario: 'fan-out',
     case: name,
     coresAwake: 'none' as const,
     numbers: {
@@ -33,18 +33,7 @@ test('plots workload shapes as curves and server counters as bars', () => {
     },
     latencies: {},
   });
-  const measurements = [
-    shaped('100 B records', 5000),
-    shaped('8 producers', 4000),
-    shaped('1 KiB records', 6000),
-    shaped('gzip', 1),
-  ];
-  const page = pageOf({ ...results, measurements });
-  expect(page.match(/<h3>websocket-shapes, by [^<]*/g)).toEqual([
-    '<h3>websocket-shapes, by bytes per record',
-    '<h3>websocket-shapes, by producers',
-  ]);
-  expect(page).toContain('Millrace: 1: 328, 8: 262');
+  const page = pageOf({ ...results, measurements: [counted('1000 at 50', 5000)] });
   expect(page).toContain('aria-label="Bars, system calls per batch"');
   expect(page).toContain('aria-label="Bars, context switches per GB"');
   expect(page).toContain('aria-label="Bars, MiB"');

@@ -12,7 +12,6 @@ import { costLegend, costPlots } from './costs.js';
 import { growthPlots } from './growth.js';
 import { latencyPlots } from './latencies.js';
 import type { Plot } from './plot.js';
-import { shapePlots } from './shapes.js';
 import { systemCallPlots, throughputPlots, usagePlots } from './throughput.js';
 
 interface Section {
@@ -90,14 +89,6 @@ function sectionsOf(measurements: readonly Result[]): readonly Section[] {
         measurements.filter(({ growsWith }) => growsWith !== undefined),
       ),
       plots: growthPlots(measurements),
-    },
-    {
-      id: 'shapes',
-      title: 'Produce workloads',
-      description:
-        'Batches of 64 KiB produced over each protocol and then read back, by record size, partition count and producer count.',
-      legend: legendBy(/_batches_per_s$/),
-      plots: shapePlots(measurements),
     },
     {
       id: 'system-calls',

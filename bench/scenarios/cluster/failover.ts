@@ -1,4 +1,4 @@
-// The longest gap between acknowledgements while a node fails or restarts. Several clients measure each fault at once.
+// The longest gap between acknowledgements while a node fails. Several clients measure each fault at once.
 // Kafka's gaps are set by its timeouts and vary little, so it gets fewer faults.
 
 import { type Cluster, ofNode } from '../../harness/cluster.js';
@@ -44,34 +44,11 @@ export async function measureKill(clusters: Clusters, size: Pick<Trial, 'partiti
   return compare(clusters, { fault, clients: kafkaClients, ...size }, 3);
 }
 
-/** Only the SDK is measured, because Kafka clients wait for their own request timeouts. */
-export async function measureFreeze(clusters: Clusters): Promise<Fields> {
-  const fault: Fault = async (cluster, controller) => {
-    const { pid } = cluster.server(controller);
-    process.kill(pid, 'SIGSTOP');
-    return () => process.kill(pid, 'SIGCONT');
-  };
-  return { peer: '', ...(await compare(clusters, { fault, clients: [], partitions: 6, rounds: 5 }, 0)) };
-}
-
-/** Each node is restarted once the previous one is back in sync and has its leaderships again. */
-export async function measureRollingRestart(clusters: Clusters): Promise<Fields> {
-  const fault: Fault = async (cluster) => {
-    for (const { nodeId } of cluster.nodes) {
-      await cluster.server(nodeId).end('SIGTERM');
-      await cluster.restart(nodeId);
-      await settle(cluster);
-    }
-    return undefined;
-  };
-  return compare(clusters, { fault, clients: kafkaClients, partitions: 6, rounds: 3 }, 1);
-}
-
 async function compare(clusters: Clusters, full: Trial, kafkaRounds: number): Promise<Numbers> {
   const trial = clusters.context.isQuick ? { ...full, partitions: Math.min(full.partitions, 30), rounds: 1 } : full;
   const ours = await runTrial(await clusters.ours(), { ...trial, clients: ['sdk', ...trial.clients] }, '');
   const rounds = Math.min(kafkaRounds, trial.rounds);
-  const kafka = rounds === 0 ? {} : await runTrial(await clusters.kafka(), { ...trial, rounds }, 'peer_');
+  const kafka = await runTrial(await clusters.kafka(), { ...trial, rounds }, 'peer_');
   return { runs: trial.rounds, ...ours, ...kafka };
 }
 
@@ -114,7 +91,7 @@ async function runTrial(cluster: Cluster, { fault, clients, partitions, rounds }
 }
 
 /** One producer process per client, each writing to all the given partitions in turn. */
-export class Producers {
+class Producers {
   readonly gaps: AckGaps;
   failedCount = 0;
   readonly #programs: WorkloadPrograms;

@@ -12,7 +12,7 @@ const stdoutMarker = '-';
 export const command = defineCommand({
   summary:
     'Benchmark a node against Apache Kafka and other servers, or against another build (requires a clone of the repository)',
-  example: 'millrace bench --quick --scenario idle-topics,http-endpoints/readyz',
+  example: 'millrace bench --quick --scenario http-endpoints',
   options: {
     scenario: { kind: 'list', value: 'NAME,…', help: 'run only these scenarios, or single cases given as SCENARIO/CASE' },
     quick: { kind: 'flag', help: 'fewer, smaller runs: a smoke test whose numbers should not be quoted' },

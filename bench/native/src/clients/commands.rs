@@ -1,6 +1,6 @@
 use crate::arrivals::Arrivals;
 use std::io::BufRead;
-use std::sync::mpsc::{channel, Receiver, RecvTimeoutError, TryRecvError};
+use std::sync::mpsc::{channel, Receiver, TryRecvError};
 use std::thread;
 use std::time::Duration;
 
@@ -32,12 +32,6 @@ impl Pace {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Command {
     Deliver(Pace),
-    Produce {
-        count: u64,
-        window: u64,
-    },
-    /// Read this many bytes of batches.
-    Read(u64),
     End,
 }
 
@@ -68,21 +62,6 @@ impl Commands {
             Err(TryRecvError::Disconnected) => Some(Command::End),
         }
     }
-
-    pub fn wait_for_end(&self) {
-        while self.wait() != Command::End {}
-    }
-
-    #[must_use]
-    pub fn wait(&self) -> Command {
-        loop {
-            match self.0.recv_timeout(Duration::from_secs(3600)) {
-                Ok(command) => return command,
-                Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => return Command::End,
-            }
-        }
-    }
 }
 
 fn parse(line: &str) -> Option<Command> {
@@ -92,8 +71,6 @@ fn parse(line: &str) -> Option<Command> {
             let pace = Pace { rate: rate.parse().ok()?, seconds: seconds.parse().ok()?, seed: seed.parse().ok()? };
             (pace.rate > 0.0 && pace.count() > 0).then_some(Command::Deliver(pace))
         }
-        ["read", size] => Some(Command::Read(size.parse().ok()?)),
-        ["produce", count, window] => Some(Command::Produce { count: count.parse().ok()?, window: window.parse().ok()? }),
         _ => None,
     }
 }
@@ -107,8 +84,6 @@ mod tests {
         let pace = Pace { rate: 50.0, seconds: 2.0, seed: 0 };
         assert_eq!(parse("deliver 50 2 0"), Some(Command::Deliver(pace)));
         assert_eq!(pace.count(), 100);
-        assert_eq!(parse("produce 10 4"), Some(Command::Produce { count: 10, window: 4 }));
-        assert_eq!(parse("read 1000"), Some(Command::Read(1000)));
         assert_eq!(parse("deliver 0 2 0"), None);
         assert_eq!(parse("deliver"), None);
     }

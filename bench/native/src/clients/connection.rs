@@ -1,9 +1,7 @@
 use super::centrifugo;
-use super::kafka::frames;
 use super::millrace;
 use super::nats;
 use super::options::{Options, Protocol};
-use super::redis;
 use super::socket::Socket;
 use super::websocket::{self, put_header, BINARY, PONG};
 
@@ -31,7 +29,7 @@ impl Connection {
     /// Returns a message if connecting or sending the upgrade request fails.
     pub fn open(options: &Options, protocol: Protocol) -> Result<Self, String> {
         let is_upgraded = !is_websocket(protocol);
-        let socket = Socket::open(options.port, options.is_stalled)?;
+        let socket = Socket::open(options.port)?;
         let mut connection = Self { socket, protocol, is_upgraded, responses: 0, consumed: 0 };
         if !is_upgraded {
             connection.socket.send(&websocket::upgrade(options.port, &options.path, options.subprotocol.as_deref()), &[])?;
@@ -87,9 +85,6 @@ impl Connection {
         }
         match self.protocol {
             Protocol::Nats => self.parse_nats(input, on_incoming),
-            Protocol::Kafka => self.parse_kafka(input, on_incoming, frames::read_produced),
-            Protocol::KafkaBootstrap => self.parse_kafka(input, on_incoming, |_| Ok(())),
-            Protocol::Redis => Ok(self.complete_response(redis::split(input)?, on_incoming)),
             Protocol::CentrifugoApi => Ok(self.complete_response(centrifugo::split_response(input)?, on_incoming)),
             Protocol::Raw | Protocol::Millrace | Protocol::Centrifugo => self.parse_frame(input, record_size, on_incoming),
         }
@@ -144,18 +139,6 @@ impl Connection {
             nats::Frame::Ping => self.socket.send(b"PONG\r\n", &[])?,
             nats::Frame::Other => {}
         }
-        Ok(Some(used))
-    }
-
-    fn parse_kafka(
-        &mut self,
-        input: &[u8],
-        on_incoming: &mut impl FnMut(Incoming),
-        read: impl Fn(&[u8]) -> Result<(), String>,
-    ) -> Result<Option<usize>, String> {
-        let Some((frame, used)) = frames::split(input) else { return Ok(None) };
-        read(frame)?;
-        self.count_response(on_incoming);
         Ok(Some(used))
     }
 

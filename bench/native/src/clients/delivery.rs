@@ -1,5 +1,4 @@
 use super::commands::Pace;
-use super::kafka::batches::read_timestamps;
 use crate::json::format_number;
 use crate::latencies::Latencies;
 use std::time::{Duration, Instant};
@@ -42,13 +41,6 @@ impl Delivery {
         ];
         let fields = numbers.map(|(name, value)| format!("\"{name}\":{}", format_number(value)));
         println!("{{{},\"latencies\":{}}}", fields.join(","), self.latencies.to_json());
-    }
-
-    /// Builds the result of a read run. The counts are bytes, and the latencies are the gaps between consecutive pushes or
-    /// responses.
-    #[must_use]
-    pub fn of_reading(expected: u64, delivered: u64, latencies: Latencies, wall: Duration) -> Self {
-        Self { published: 0, expected, delivered, latencies, send_delay: Latencies::default(), wall, drained: Drained::default() }
     }
 
     #[must_use]
@@ -103,18 +95,12 @@ pub enum Framing {
     Records,
     /// Length-prefixed batches of one record each. Batches of any other size do not belong to this workload.
     Batches,
-    /// Batches with any number of records, which must be decoded.
-    FullBatches,
 }
 
 impl RecordLayout {
     /// Passes the timestamp of each record to the callback.
     pub fn read(self, bytes: &[u8], on_timestamp: impl FnMut(u64)) {
-        if self.framing != Framing::FullBatches {
-            return self.timestamps(bytes).for_each(on_timestamp);
-        }
-        // Records that cannot be decoded show up as missing deliveries in the result.
-        let _ = read_timestamps(bytes, 0, on_timestamp);
+        self.timestamps(bytes).for_each(on_timestamp);
     }
 
     fn timestamps(self, bytes: &[u8]) -> impl Iterator<Item = u64> + '_ {

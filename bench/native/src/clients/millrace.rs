@@ -47,27 +47,6 @@ fn check_produce_reply(reply: &[u8]) -> Result<(), String> {
     Ok(())
 }
 
-/// Encodes a produce request with one batch for partition 0. It is acknowledged once it is stored at the topic's durability.
-#[must_use]
-pub fn produce(request_id: u32, topic: &str, batch: &[u8]) -> Vec<u8> {
-    let mut entry = Vec::with_capacity(topic.len() + batch.len() + 16);
-    put_bytes(0x0a, topic.as_bytes(), &mut entry);
-    put_bytes(0x1a, batch, &mut entry);
-    // The acks field is omitted, because it defaults to `all`.
-    let mut request = Vec::with_capacity(entry.len() + 8);
-    put_bytes(0x22, &entry, &mut request);
-    let mut message = Vec::with_capacity(request.len() + 16);
-    put_request_id(request_id, &mut message);
-    put_bytes((PRODUCE << 3) as u8 | 2, &request, &mut message);
-    message
-}
-
-fn put_bytes(tag: u8, bytes: &[u8], output: &mut Vec<u8>) {
-    output.push(tag);
-    put_varint(bytes.len() as u64, output);
-    output.extend(bytes);
-}
-
 /// Encodes a credit message for subscription 1.
 #[must_use]
 pub fn credit(size: u64) -> Vec<u8> {
@@ -106,11 +85,6 @@ mod tests {
         // produce { results { base_offset 5 } }, then { results { error {} } }
         assert!(read(&[0x08, 1, 0x52, 4, 0x0a, 2, 0x10, 5]).is_ok());
         assert!(read(&[0x08, 1, 0x52, 4, 0x0a, 2, 0x0a, 0]).is_err());
-    }
-
-    #[test]
-    fn encodes_a_produce_request() {
-        assert_eq!(produce(7, "t", b"batch"), *b"\x08\x07\x52\x0c\x22\x0a\x0a\x01t\x1a\x05batch");
     }
 
     #[test]

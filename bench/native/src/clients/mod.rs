@@ -1,12 +1,10 @@
 //! The socket load generator. Many subscribers and the publishers share one process, so that both ends of a delivery use one
 //! clock. bench/load/generator.ts starts it and sends one command per line, and it responds with lines of JSON.
 
-mod batcher;
 mod centrifugo;
 mod commands;
 mod connection;
 mod delivery;
-pub mod kafka;
 mod millrace;
 mod nats;
 mod options;
@@ -14,7 +12,6 @@ mod poll;
 mod pool;
 mod protobuf;
 mod publication;
-mod redis;
 mod socket;
 mod websocket;
 
@@ -31,15 +28,9 @@ pub fn run(args: &[String]) -> Result<(), String> {
     let mut clients = ClientPool::open(&options)?;
     println!("{{\"ready\":true}}");
     let commands = Commands::listen();
-    if options.is_stalled {
-        commands.wait_for_end();
-        return Ok(());
-    }
     loop {
         match commands.next() {
             Some(Command::Deliver(pace)) => clients.deliver(pace)?.print(),
-            Some(Command::Produce { count, window }) => clients.produce(count, window)?.print(),
-            Some(Command::Read(size)) => clients.read(size)?.print(),
             Some(Command::End) => return Ok(()),
             None => clients.idle()?,
         }

@@ -1,4 +1,4 @@
-use super::publication::{Prefixes, Publication};
+use super::publication::Publication;
 use std::fs;
 
 /// The wire protocol that carries the records.
@@ -8,11 +8,6 @@ pub enum Protocol {
     Raw,
     Millrace,
     Nats,
-    /// Pre-encoded frames, for publishing only. The same applies to Redis.
-    Kafka,
-    /// Kafka clients that only connect and send their first requests. Responses are only counted.
-    KafkaBootstrap,
-    Redis,
     Centrifugo,
     /// Centrifugo's HTTP API, for publishing only.
     CentrifugoApi,
@@ -27,12 +22,6 @@ impl Protocol {
             other => other,
         }
     }
-
-    /// Clients of these protocols have no batches. They buffer requests and write them together.
-    #[must_use]
-    pub fn is_pipelined(self) -> bool {
-        matches!(self, Self::Nats | Self::Redis)
-    }
 }
 
 pub struct Options {
@@ -42,20 +31,14 @@ pub struct Options {
     pub subprotocol: Option<String>,
     pub subscribers: usize,
     pub publishers: usize,
-    /// Subscribers stop reading once they have subscribed.
-    pub is_stalled: bool,
     /// Credit is returned after this many bytes of batches have been read.
     pub credit_size: u64,
     /// For protocols with one record per message: a message of any other size is a response.
     pub record_size: usize,
     pub subscriber: Handshake,
     pub publisher: Handshake,
-    /// Only the last request of each publisher is acknowledged, which confirms all earlier ones.
-    pub is_unacknowledged: bool,
     /// The request to publish, or `None` to only subscribe.
     pub publication: Option<Publication>,
-    /// If set, records that are due at the same time are sent to this topic together.
-    pub batched_topic: Option<String>,
 }
 
 /// The messages that a new connection sends, and the number of responses that it waits for.
@@ -76,16 +59,13 @@ impl Options {
             subprotocol: None,
             subscribers: 0,
             publishers: 1,
-            is_stalled: false,
             credit_size: u64::MAX,
             record_size: usize::MAX,
             subscriber: Handshake::default(),
             publisher: Handshake::default(),
-            is_unacknowledged: false,
             publication: None,
-            batched_topic: None,
         };
-        let (mut publication, mut prefixes, mut last_prefixes) = (None, Vec::new(), Vec::new());
+        let mut publication = None;
         let (mut stamp_at, mut batch_at) = (None, None);
         let mut args = args.iter();
         while let Some(arg) = args.next() {
@@ -97,7 +77,6 @@ impl Options {
                 "--subprotocol" => options.subprotocol = Some(value()?.to_owned()),
                 "--subscribers" => options.subscribers = number(value()?)?,
                 "--publishers" => options.publishers = number(value()?)?,
-                "--stalled" => options.is_stalled = true,
                 "--credit-size" => options.credit_size = number(value()?)?,
                 "--record-size" => options.record_size = number(value()?)?,
                 "--subscriber-handshake" => options.subscriber.messages = messages(&read(value()?)?)?,
@@ -105,10 +84,6 @@ impl Options {
                 "--publisher-handshake" => options.publisher.messages = messages(&read(value()?)?)?,
                 "--publisher-responses" => options.publisher.responses = number(value()?)?,
                 "--publication" => publication = Some(read(value()?)?),
-                "--prefixes" => prefixes = messages(&read(value()?)?)?,
-                "--last-prefixes" => last_prefixes = messages(&read(value()?)?)?,
-                "--batched-topic" => options.batched_topic = Some(value()?.to_owned()),
-                "--unacknowledged" => options.is_unacknowledged = true,
                 "--stamp-at" => stamp_at = Some(number(value()?)?),
                 "--batch-at" => batch_at = Some(number(value()?)?),
                 _ => return Err(format!("unknown option {arg}")),
@@ -117,8 +92,7 @@ impl Options {
         if options.publishers == 0 {
             return Err("--publishers must be at least 1".to_owned());
         }
-        let prefixes = Prefixes::new(prefixes, last_prefixes);
-        options.publication = publication.map(|bytes| Publication::new(prefixes, bytes, stamp_at, batch_at)).transpose()?;
+        options.publication = publication.map(|bytes| Publication::new(bytes, stamp_at, batch_at)).transpose()?;
         Ok(options)
     }
 }
@@ -136,11 +110,8 @@ fn protocol(name: &str) -> Result<Protocol, String> {
         "raw" => Ok(Protocol::Raw),
         "millrace" => Ok(Protocol::Millrace),
         "nats" => Ok(Protocol::Nats),
-        "kafka" => Ok(Protocol::Kafka),
-        "kafka-bootstrap" => Ok(Protocol::KafkaBootstrap),
-        "redis" => Ok(Protocol::Redis),
         "centrifugo" => Ok(Protocol::Centrifugo),
-        _ => Err(format!("unknown protocol {name}: expected raw, millrace, nats, kafka, kafka-bootstrap, redis or centrifugo")),
+        _ => Err(format!("unknown protocol {name}: expected raw, millrace, nats or centrifugo")),
     }
 }
 

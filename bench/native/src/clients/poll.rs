@@ -1,9 +1,8 @@
-//! What the standard library lacks: epoll, and connecting with a small receive buffer.
+//! What the standard library lacks: epoll.
 #![allow(unsafe_code)]
 
 use super::socket::Socket;
 use std::io::{Error, Result};
-use std::net::TcpStream;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
 use std::time::Duration;
 
@@ -73,52 +72,5 @@ impl Poll {
         };
         ready.clear();
         ready.extend(self.events.iter().take(count.max(0) as usize).map(|event| event.u64 as usize));
-    }
-}
-
-/// Receive buffer size and TCP segment size of a connection that will stop reading. The sender's kernel sizes its send
-/// buffer by the segment size, and on loopback that buffer would otherwise absorb megabytes before the server noticed the
-/// stall.
-const STALLED_RECEIVE_SIZE: i32 = 4096;
-const STALLED_SEGMENT_SIZE: i32 = 536;
-
-/// Connects to a local port.
-///
-/// # Errors
-/// Returns the operating system's error.
-pub fn connect(port: u16, will_stall: bool) -> Result<TcpStream> {
-    if !will_stall {
-        return TcpStream::connect(("127.0.0.1", port));
-    }
-    let address = libc::sockaddr_in {
-        sin_family: libc::AF_INET as u16,
-        sin_port: port.to_be(),
-        sin_addr: libc::in_addr { s_addr: u32::from_ne_bytes([127, 0, 0, 1]) },
-        sin_zero: [0; 8],
-    };
-    // SAFETY: the stream takes ownership of the new descriptor immediately, and the address outlives the call.
-    unsafe {
-        let raw = libc::socket(libc::AF_INET, libc::SOCK_STREAM | libc::SOCK_CLOEXEC, 0);
-        if raw < 0 {
-            return Err(Error::last_os_error());
-        }
-        let stream = TcpStream::from_raw_fd(raw);
-        // Set both before connecting, because they are announced in the TCP handshake.
-        set_option(raw, libc::SOL_SOCKET, libc::SO_RCVBUF, STALLED_RECEIVE_SIZE)?;
-        set_option(raw, libc::IPPROTO_TCP, libc::TCP_MAXSEG, STALLED_SEGMENT_SIZE)?;
-        if libc::connect(raw, (&raw const address).cast(), size_of::<libc::sockaddr_in>() as u32) != 0 {
-            return Err(Error::last_os_error());
-        }
-        Ok(stream)
-    }
-}
-
-fn set_option(socket: RawFd, level: i32, name: i32, value: i32) -> Result<()> {
-    // SAFETY: the value outlives the call.
-    let outcome = unsafe { libc::setsockopt(socket, level, name, (&raw const value).cast(), size_of::<i32>() as u32) };
-    if outcome == 0 {
-        Ok(())
-    } else {
-        Err(Error::last_os_error())
     }
 }

@@ -1,6 +1,5 @@
 //! All connections of the load generator, served by one thread.
 
-use super::batcher::{wake_up_gap, Batcher};
 use super::commands::Pace;
 use super::connection::{Connection, Incoming};
 use super::delivery::{Delivery, Drained, Framing, RecordLayout, TimestampClock};
@@ -9,8 +8,6 @@ use super::options::{Handshake, Options, Protocol};
 use super::poll::Poll;
 use super::publication::Publication;
 use super::socket::error_message;
-use crate::latencies::Latencies;
-use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 /// Connections opened at a time: few enough for any server's listen backlog.
@@ -20,9 +17,6 @@ const OPEN_SECONDS_MAX: u64 = 60;
 const LATE_MAX: Duration = Duration::from_secs(2);
 const DRAIN_QUIET_TIME: Duration = Duration::from_millis(500);
 const DRAIN_MAX: Duration = Duration::from_secs(20);
-const PRODUCE_MAX: Duration = Duration::from_secs(60);
-/// The credit window is divided into this many parts, and each is returned once it has been read.
-const CREDIT_PARTS: u64 = 4;
 /// Interval between keep-alive requests. Servers close HTTP connections that are idle for 30 seconds.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
 const SCRATCH_SIZE: usize = 512 << 10;
@@ -38,9 +32,7 @@ pub struct ClientPool {
     /// When the publishers last sent their handshake.
     last_handshake_at: Instant,
     credit_size: u64,
-    is_unacknowledged: bool,
     publication: Option<Publication>,
-    batcher: Option<Batcher>,
     layout: RecordLayout,
     clock: TimestampClock,
     request_id: u32,
@@ -61,9 +53,7 @@ impl ClientPool {
             Protocol::Millrace => batch.unwrap_or((usize::MAX, 0)),
             _ => (options.record_size, 0),
         };
-        let batcher = options.batched_topic.clone().map(|topic| Batcher::new(topic, options.record_size));
         let framing = match options.protocol {
-            Protocol::Millrace if batcher.is_some() => Framing::FullBatches,
             Protocol::Millrace => Framing::Batches,
             _ => Framing::Records,
         };
@@ -75,9 +65,7 @@ impl ClientPool {
             publisher_handshake: options.publisher.clone(),
             last_handshake_at: Instant::now(),
             credit_size: options.credit_size,
-            is_unacknowledged: options.is_unacknowledged,
             publication,
-            batcher,
             layout: RecordLayout { size, timestamp_at: stamp_at, framing },
             clock: TimestampClock::start(),
             request_id: 0,
@@ -93,9 +81,6 @@ impl ClientPool {
         }
         if pool.publication.is_some() {
             pool.open_some(options.publishers, options, pool.protocol, &options.publisher)?;
-        }
-        if let Some(batcher) = &mut pool.batcher {
-            batcher.start(options.publisher.responses);
         }
         Ok(pool)
     }
@@ -129,7 +114,7 @@ impl ClientPool {
             if Instant::now() > deadline {
                 return Err("the server did not respond in time".to_owned());
             }
-            self.serve(Duration::from_millis(10), &mut |_, _, _| ())?;
+            self.serve(Duration::from_millis(10), &mut |_, _| ())?;
         }
         Ok(())
     }
@@ -143,18 +128,18 @@ impl ClientPool {
             self.last_handshake_at = Instant::now();
             self.send_handshake(self.subscribers, &self.publisher_handshake.clone())?;
         }
-        self.serve(Duration::from_millis(10), &mut |_, _, _| ())
+        self.serve(Duration::from_millis(10), &mut |_, _| ())
     }
 
-    /// Polls the sockets once and reports each message with its arrival time and connection.
-    fn serve(&mut self, time_max: Duration, on_incoming: &mut impl FnMut(Instant, usize, Incoming)) -> Result<(), String> {
+    /// Polls the sockets once and reports each message with its arrival time.
+    fn serve(&mut self, time_max: Duration, on_incoming: &mut impl FnMut(Instant, Incoming)) -> Result<(), String> {
         let mut ready = std::mem::take(&mut self.ready);
         self.poll.wait(time_max, &mut ready);
         for token in &ready {
             let connection = &mut self.connections[*token];
             connection.socket.flush()?;
             let now = Instant::now();
-            connection.receive(&mut self.scratch, self.layout.size, &mut |incoming| on_incoming(now, *token, incoming))?;
+            connection.receive(&mut self.scratch, self.layout.size, &mut |incoming| on_incoming(now, incoming))?;
             if connection.consumed >= self.credit_size {
                 let message = credit(connection.consumed);
                 connection.consumed = 0;
@@ -174,37 +159,14 @@ impl ClientPool {
         self.subscribers + self.request_id as usize % self.publishers
     }
 
-    fn publish(&mut self, stamp: u64, is_last: bool) -> Result<(), String> {
+    fn publish(&mut self, stamp: u64) -> Result<(), String> {
         let token = self.next_publisher();
         let publication = self.publication.as_mut().ok_or("no publication was given")?;
         self.request_id = self.request_id.wrapping_add(1).max(1);
         publication.stamp(self.protocol, stamp);
         let mut head = Vec::with_capacity(32);
-        publication.put_prefix(self.protocol, self.request_id, is_last, &mut head);
+        publication.put_prefix(self.protocol, self.request_id, &mut head);
         self.connections[token].socket.send(&head, publication.body())?;
-        self.watch_writable(token)
-    }
-
-    /// Sends `count` requests in one write.
-    fn publish_together(&mut self, count: u64) -> Result<(), String> {
-        let publication = self.publication.as_ref().ok_or("no publication was given")?;
-        let mut head = Vec::new();
-        publication.put_prefix(self.protocol, 0, false, &mut head);
-        let token = self.subscribers;
-        for _ in 0..count {
-            self.connections[token].socket.enqueue(&head, publication.body());
-        }
-        self.connections[token].socket.flush()?;
-        self.watch_writable(token)
-    }
-
-    /// Publishes the records that are due, as far as the protocol's in-flight limit allows.
-    fn publish_batched(&mut self) -> Result<(), String> {
-        let (Some(batcher), Some(publication)) = (&mut self.batcher, &mut self.publication) else { return Ok(()) };
-        let token = self.subscribers;
-        while let Some(bytes) = batcher.take(self.protocol, self.connections[token].responses, publication) {
-            self.connections[token].socket.send(&bytes, &[])?;
-        }
         self.watch_writable(token)
     }
 
@@ -219,20 +181,15 @@ impl ClientPool {
         let deadline = start + Duration::from_secs_f64(pace.seconds) + LATE_MAX;
         let mut arrivals = pace.arrivals();
         let layout = self.layout;
-        let gap_min = if self.batcher.is_some() { wake_up_gap(pace) } else { Duration::ZERO };
         while delivery.delivered < delivery.expected && Instant::now() < deadline {
             while let Some(due) = arrivals.take_due() {
                 delivery.publish(due);
                 let stamp = self.clock.of(due);
-                match &mut self.batcher {
-                    Some(batcher) => batcher.add(stamp),
-                    None => self.publish(stamp, false)?,
-                }
+                self.publish(stamp)?;
             }
-            self.publish_batched()?;
-            let sleep = arrivals.until_next().map_or(Duration::from_millis(10), |gap| gap.max(gap_min));
+            let sleep = arrivals.until_next().unwrap_or(Duration::from_millis(10));
             let clock = TimestampClock::clone(&self.clock);
-            self.serve(sleep, &mut |now, _, incoming| {
+            self.serve(sleep, &mut |now, incoming| {
                 let Incoming::Records(bytes) = incoming else { return };
                 // Ignore leftovers from an earlier run.
                 layout.read(bytes, |stamp| {
@@ -252,13 +209,10 @@ impl ClientPool {
 
     /// Receives late deliveries, so that they do not disturb the next run.
     fn drain(&mut self, first_stamp: u64) -> Result<Drained, String> {
-        if let Some(batcher) = &mut self.batcher {
-            batcher.clear();
-        }
         let start = Instant::now();
         let (mut last, mut count, layout) = (start, 0, self.layout);
         while last.elapsed() < DRAIN_QUIET_TIME && start.elapsed() < DRAIN_MAX {
-            self.serve(Duration::from_millis(10), &mut |now, _, incoming| {
+            self.serve(Duration::from_millis(10), &mut |now, incoming| {
                 last = now;
                 if let Incoming::Records(bytes) = incoming {
                     layout.read(bytes, |stamp| count += u64::from(stamp >= first_stamp));
@@ -266,75 +220,5 @@ impl ClientPool {
             })?;
         }
         Ok(Drained { count, wall: start.elapsed() })
-    }
-
-    /// Sends the publication `count` times in a closed loop, with at most `window` requests in flight. Without
-    /// acknowledgements, it sends as fast as the sockets allow.
-    ///
-    /// # Errors
-    /// Returns a message if a connection fails or the server rejects a request.
-    pub fn produce(&mut self, count: u64, window: u64) -> Result<Delivery, String> {
-        let start = Instant::now();
-        let mut sent_at: Vec<VecDeque<Instant>> = vec![VecDeque::new(); self.publishers];
-        let (mut sent, mut latencies) = (0, Latencies::default());
-        let (mut responses, subscribers) = (0, self.subscribers);
-        let publishers = self.publishers as u64;
-        let (expected_responses, window) = if self.is_unacknowledged { (publishers.min(count), count) } else { (count, window) };
-        while responses < expected_responses && start.elapsed() < PRODUCE_MAX {
-            if self.protocol.is_pipelined() {
-                let sendable = (count - sent).min(window - (sent - responses));
-                sent_at[0].extend(std::iter::repeat_n(Instant::now(), sendable as usize));
-                self.publish_together(sendable)?;
-                sent += sendable;
-            }
-            while sent < count && sent - responses < window && !self.connections[self.next_publisher()].socket.has_unsent() {
-                if count - sent <= expected_responses {
-                    sent_at[self.next_publisher() - self.subscribers].push_back(Instant::now());
-                }
-                self.publish(0, count - sent <= publishers)?;
-                sent += 1;
-            }
-            self.serve(Duration::from_millis(100), &mut |now, token, incoming| {
-                if let Incoming::Response = incoming {
-                    responses += 1;
-                    // The server has at most one shard, so responses on each connection arrive in request order.
-                    let sent = sent_at[token - subscribers].pop_front();
-                    latencies.record(now, sent.map_or(Duration::ZERO, |at| now.saturating_duration_since(at)));
-                }
-            })?;
-        }
-        let wall = start.elapsed();
-        let delivered = if responses == expected_responses { count } else { responses };
-        Ok(Delivery {
-            published: sent,
-            expected: count,
-            delivered,
-            latencies,
-            send_delay: Latencies::default(),
-            wall,
-            drained: Drained::default(),
-        })
-    }
-
-    /// Grants credit to the subscribers, which start with none, until each has received `size` bytes of batches.
-    ///
-    /// # Errors
-    /// Returns a message if a connection fails.
-    pub fn read(&mut self, size: u64) -> Result<Delivery, String> {
-        let start = Instant::now();
-        for token in 0..self.subscribers {
-            self.connections[token].send_message(&credit(CREDIT_PARTS * self.credit_size))?;
-        }
-        let expected = size * self.subscribers as u64;
-        let (mut received, mut last, mut latencies) = (0, start, Latencies::default());
-        while received < expected && start.elapsed() < PRODUCE_MAX {
-            self.serve(Duration::from_millis(100), &mut |now, _, incoming| {
-                let Incoming::Records(batches) = incoming else { return };
-                received += batches.len() as u64;
-                latencies.record(now, now.saturating_duration_since(last));
-                last = now;
-            })?;
-        }
-        Ok(Delivery::of_reading(expected, received, latencies, start.elapsed()))
     }
 }

@@ -4,38 +4,14 @@ use super::options::Protocol;
 use super::websocket::{put_header, BINARY};
 use millrace_native::protocol::records::crc32c::crc32c;
 
-/// A pre-encoded request that is sent repeatedly. Only its record's timestamp or its target partition changes.
+/// A pre-encoded request that is sent repeatedly. Only its record's timestamp changes.
 #[derive(Clone)]
 pub struct Publication {
-    prefixes: Prefixes,
     bytes: Vec<u8>,
     /// Offset of the eight bytes that hold the record's scheduled time.
     timestamp_at: Option<usize>,
     /// Offset of the batch whose checksum covers the timestamp.
     batch_at: Option<usize>,
-}
-
-/// The request prefix for each partition, used round-robin.
-#[derive(Clone)]
-pub struct Prefixes {
-    regular: Vec<Vec<u8>>,
-    /// Prefixes for a publisher's last request, which asks for a stronger acknowledgement than the earlier ones.
-    last: Vec<Vec<u8>>,
-}
-
-impl Prefixes {
-    /// With no prefixes, the body is the whole request. With no `last` prefixes, last requests use the regular ones.
-    #[must_use]
-    pub fn new(regular: Vec<Vec<u8>>, last: Vec<Vec<u8>>) -> Self {
-        let regular = if regular.is_empty() { vec![Vec::new()] } else { regular };
-        let last = if last.is_empty() { regular.clone() } else { last };
-        Self { regular, last }
-    }
-
-    fn of(&self, request_id: u32, is_last: bool) -> &[u8] {
-        let prefixes = if is_last { &self.last } else { &self.regular };
-        &prefixes[request_id as usize % prefixes.len()]
-    }
 }
 
 const CRC_AT: usize = 17;
@@ -44,12 +20,12 @@ const CHECKED_FROM: usize = 21;
 impl Publication {
     /// # Errors
     /// Returns a message if an offset lies outside the request.
-    pub fn new(prefixes: Prefixes, bytes: Vec<u8>, timestamp_at: Option<usize>, batch_at: Option<usize>) -> Result<Self, String> {
+    pub fn new(bytes: Vec<u8>, timestamp_at: Option<usize>, batch_at: Option<usize>) -> Result<Self, String> {
         let is_inside = |at: Option<usize>, size: usize| at.is_none_or(|at| at + size <= bytes.len());
         if !is_inside(timestamp_at, 8) || !is_inside(batch_at, CHECKED_FROM) {
             return Err("the timestamp or batch offset lies outside the publication".to_owned());
         }
-        Ok(Self { prefixes, bytes, timestamp_at, batch_at })
+        Ok(Self { bytes, timestamp_at, batch_at })
     }
 
     pub fn stamp(&mut self, protocol: Protocol, nanoseconds: u64) {
@@ -72,11 +48,10 @@ impl Publication {
     }
 
     /// Appends the bytes that precede the body on the wire.
-    pub fn put_prefix(&self, protocol: Protocol, request_id: u32, is_last: bool, output: &mut Vec<u8>) {
-        let head = self.prefixes.of(request_id, is_last);
-        let size = head.len() + self.bytes.len();
+    pub fn put_prefix(&self, protocol: Protocol, request_id: u32, output: &mut Vec<u8>) {
+        let size = self.bytes.len();
         match protocol {
-            Protocol::Nats | Protocol::Kafka | Protocol::KafkaBootstrap | Protocol::Redis | Protocol::CentrifugoApi => {}
+            Protocol::Nats | Protocol::CentrifugoApi => {}
             Protocol::Raw | Protocol::Centrifugo => put_header(BINARY, size, output),
             Protocol::Millrace => {
                 let mut field = Vec::with_capacity(6);
@@ -85,7 +60,6 @@ impl Publication {
                 output.extend(field);
             }
         }
-        output.extend(head);
     }
 
     /// Returns the size of the batch and the offset of the timestamp within it.
@@ -100,30 +74,14 @@ impl Publication {
 mod tests {
     use super::*;
 
-    fn no_prefixes() -> Prefixes {
-        Prefixes::new(Vec::new(), Vec::new())
-    }
-
     #[test]
     fn stamping_a_batch_updates_its_checksum() {
-        let mut publication = Publication::new(no_prefixes(), vec![1; 100], Some(60), Some(10)).unwrap();
+        let mut publication = Publication::new(vec![1; 100], Some(60), Some(10)).unwrap();
         publication.stamp(Protocol::Millrace, 0x0102);
         let body = publication.body();
         assert_eq!(body[60..68], [2, 1, 0, 0, 0, 0, 0, 0]);
         assert_eq!(body[27..31], crc32c(&body[31..]).to_be_bytes());
         assert_eq!(publication.batch_layout(), Some((90, 50)));
-        assert!(Publication::new(no_prefixes(), vec![0; 7], Some(0), None).is_err());
-    }
-
-    #[test]
-    fn partitions_are_used_round_robin() {
-        let prefixes = Prefixes::new(vec![vec![1], vec![2, 2]], vec![vec![3], vec![4]]);
-        let publication = Publication::new(prefixes, vec![9], None, None).unwrap();
-        let prefixes = [(0, false), (1, false), (2, false), (3, true)].map(|(request_id, is_last)| {
-            let mut head = Vec::new();
-            publication.put_prefix(Protocol::Kafka, request_id, is_last, &mut head);
-            head
-        });
-        assert_eq!(prefixes, [vec![1], vec![2, 2], vec![1], vec![4]]);
+        assert!(Publication::new(vec![0; 7], Some(0), None).is_err());
     }
 }

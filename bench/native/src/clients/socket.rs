@@ -1,4 +1,3 @@
-use super::poll;
 use std::io::{ErrorKind, IoSlice, Read, Write};
 use std::net::TcpStream;
 use std::os::fd::{AsRawFd, RawFd};
@@ -12,12 +11,12 @@ pub struct Socket {
 }
 
 impl Socket {
-    /// Connects to a local port. A socket that will stall gets a small receive buffer.
+    /// Connects to a local port.
     ///
     /// # Errors
     /// Returns a message if connecting fails.
-    pub fn open(port: u16, will_stall: bool) -> Result<Self, String> {
-        let stream = poll::connect(port, will_stall).map_err(error_message)?;
+    pub fn open(port: u16) -> Result<Self, String> {
+        let stream = TcpStream::connect(("127.0.0.1", port)).map_err(error_message)?;
         stream.set_nodelay(true).map_err(error_message)?;
         stream.set_nonblocking(true).map_err(error_message)?;
         Ok(Self { stream, partial: Vec::new(), unsent: Vec::new(), awaits_writable: false })
@@ -45,12 +44,6 @@ impl Socket {
         self.unsent.extend(&head[head_sent..]);
         self.unsent.extend(&body[sent - head_sent..]);
         Ok(())
-    }
-
-    /// Buffers the bytes until the next flush, so that small requests share one write.
-    pub fn enqueue(&mut self, head: &[u8], body: &[u8]) {
-        self.unsent.extend(head);
-        self.unsent.extend(body);
     }
 
     #[must_use]
