@@ -13,7 +13,7 @@ test('SIGHUP during compilation kills the compiler and removes the scratch direc
   const [scratch, started] = [join(folder, 'scratch'), join(folder, 'started')];
   writeFileSync(join(folder, 'cargo'), `#!/bin/sh\necho $$ > ${started}\nexec sleep 600\n`, { mode: 0o755 });
   const env = { ...process.env, PATH: `${folder}:${process.env['PATH']}` };
-  const child = spawn(process.execPath, [runner, '--scenario', 'idle-topics', '--directory', scratch], { env, stdio: 'ignore' });
+  const child = spawn(process.execPath, [runner, '--scenario', 'cold-start', '--directory', scratch], { env, stdio: 'ignore' });
   const compiler = () => (existsSync(started) ? readFileSync(started, 'utf8').trim() : '');
   await expect.poll(compiler, { timeout: 20_000 }).not.toBe('');
   child.kill('SIGHUP');

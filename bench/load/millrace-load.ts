@@ -9,10 +9,15 @@ import { defaultWorkload, type Workload } from '#ts/load/workload';
 
 export const kafkaTarget = (address: string): Target => ({ protocol: 'kafka', bootstrap: address.split(',') });
 
-/** Runs a workload, and throws if the test fails. */
-export async function measureLoad(target: Target, threads: Threads, changes: Partial<Workload>): Promise<LoadResult> {
+/** Runs a workload, and throws if the test fails. `onPhase` is called with the phase at every sample. */
+export async function measureLoad(
+  target: Target,
+  threads: Threads,
+  changes: Partial<Workload>,
+  onPhase?: (phase: string) => void,
+): Promise<LoadResult> {
   const workload = { ...defaultWorkload, warmupSeconds: 1, ...changes };
-  const result = await runLoadTest({ target, workload, threads, prefix: 'bench-' });
+  const result = await runLoadTest({ target, workload, threads, prefix: 'bench-', onProgress: ({ phase }) => onPhase?.(phase) });
   const [problem] = problemsOf(result);
   if (problem !== undefined) throw new Error(problem);
   return result;

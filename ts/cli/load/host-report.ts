@@ -9,11 +9,11 @@ import { comparisonTable, warningsOf } from '../../load/summary.js';
 import { counted, workloadText } from '../../load/workload.js';
 import type { HardwareProfile } from '../../model/config/hardware-profile.js';
 import { type Row, size } from '../doctor/format.js';
-import { figuresTable, type Qualification } from '../load/qualify.js';
-import { choose } from './choose.js';
-import { profileOf } from './measure-host.js';
-import type { Measurements } from './measurements.js';
-import { measurementRows } from './report.js';
+import { choose } from '../tune/choose.js';
+import { profileOf } from '../tune/measure-host.js';
+import type { Measurements } from '../tune/measurements.js';
+import { measurementRows } from '../tune/report.js';
+import { figuresTable, type Qualification } from './qualify.js';
 
 interface HostReport {
   readonly checks: readonly Row[];
