@@ -67,9 +67,6 @@ const replyRing = { min: 64 << 10, max: 16 * MiB };
 const replication = { min: MiB, max: 64 * MiB };
 const requestRing = { min: 64 << 10, max: 256 << 10 };
 
-/** The memory of one data thread: the least that works, the least that it gets by default, and the most that it gets by default. */
-export const threadMemory = { min: 32 * MiB, defaultMin: 64 * MiB, defaultMax: 256 * MiB };
-
 export function planMemory(memory: number, gatewaysCount: number, shardsCount: number): MemoryPlan {
   const shardShare = memory / 4 / shardsCount;
   const replyRingCapacity = capacity(shardShare / 4 / gatewaysCount, replyRing);
@@ -99,13 +96,6 @@ export function planMemory(memory: number, gatewaysCount: number, shardsCount: n
 function capacity(share: number, { min, max }: { readonly min: number; readonly max: number }): number {
   const powerOfTwo = 2 ** Math.floor(Math.log2(share));
   return Math.min(Math.max(powerOfTwo, min), max);
-}
-
-/** An eighth of the available memory, or up to a quarter if the threads need it. The page cache makes better use of the rest. */
-export function defaultMemory(availableSize: number, threadsCount: number): number {
-  const needed = Math.min(Math.max(256 * MiB, threadsCount * threadMemory.defaultMin), availableSize / 4);
-  const usable = Math.max(2048 * MiB, threadsCount * threadMemory.defaultMax);
-  return Math.max(Math.min(availableSize / 8, usable), needed, threadMemory.defaultMin);
 }
 
 /**

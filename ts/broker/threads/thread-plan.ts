@@ -1,8 +1,7 @@
 import type { BrokerConfig } from '../../model/config/broker-config.js';
+import { defaultMemory, defaultShards, threadMemory } from '../../model/config/sizing.js';
 import { dataDirectories } from '../../model/drives.js';
 import { availableResources } from '../../native/resources.js';
-import { layout } from '../../rpc/ring/layout.js';
-import { defaultMemory, threadMemory } from '../config/memory.js';
 
 /** The numbers of the gateways and shards that one thread hosts. */
 export interface ThreadPlan {
@@ -23,10 +22,9 @@ type Sizes = Pick<BrokerConfig, 'data' | 'shards' | 'memory'>;
 
 const available = availableResources();
 
-/** Leaves one core for the cluster thread and kernel workers. Each drive needs a shard of its own. */
+/** Each drive needs a shard of its own. */
 function shardsFor({ shards, data }: Sizes, coresCount: number, memory: number): number {
-  const fitting = Math.min(coresCount - 1, Math.floor(memory / threadMemory.defaultMin), layout.leasesMax);
-  return Math.max(shards ?? fitting, dataDirectories(data).length);
+  return Math.max(shards ?? defaultShards(coresCount, memory), dataDirectories(data).length);
 }
 
 export function memoryOf(config: Sizes, { coresCount, memorySize } = available): number {

@@ -136,7 +136,7 @@ export const brokerSettings = {
     min: 1,
     // A ring has lease words for at most this many readers (ring/layout.ts).
     max: 64,
-    help: 'Number of shards: threads that store partitions and serve clients. It is raised to the number of drives. Defaults to the cores of the host or cgroup minus one, and at most one for each 64MiB of --memory.',
+    help: 'Number of data threads, at least one for each drive. Defaults to the cores of the host or cgroup minus one, and at most one for each 64MiB of --memory.',
   },
   cores: {
     kind: 'cores',
@@ -146,7 +146,7 @@ export const brokerSettings = {
     kind: 'size',
     value: 'SIZE',
     min: 64 * 2 ** 20,
-    help: 'Total memory for buffers and caches. The process itself needs about 60 MiB more, and 45 MiB for each shard. Defaults to an eighth of the memory of the host or cgroup, or a quarter if the shards need it, and at most 2GiB or 256MiB per shard, whichever is more.',
+    help: 'Memory for buffers and caches; each shard needs about 45 MiB more. Defaults to about an eighth of the host or cgroup, up to 2GiB for every eight shards.',
   },
   'latest-values-memory': {
     kind: 'size',
