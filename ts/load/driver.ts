@@ -59,10 +59,12 @@ export interface Driver {
   describeCluster(): Promise<ClusterFacts>;
   /** Resolves to false if the topic exists already. */
   createTopic(name: string, settings: TopicSettings): Promise<boolean>;
-  /** The topic's effective configs, or at least those that decide its durability. */
+  /** The topic's effective configs, or at least those that decide its durability and retention. */
   topicConfigs(name: string): Promise<ReadonlyMap<string, string>>;
-  /** The log start offset or the high watermark of a topic's partition 0. */
-  offsetAt(topic: string, position: 'beginning' | 'end'): Promise<number>;
+  /** The log start offset or the high watermark of a partition, by default of partition 0. */
+  offsetAt(topic: string, position: 'beginning' | 'end', partition?: number): Promise<number>;
+  /** Fetches once, with retries. Resolves to the next offset, or to undefined if `offset` is outside the log. */
+  fetch(topic: string, partition: number, offset: number, onRecord: OnRecord): Promise<number | undefined>;
   /** Succeeds if the topic does not exist. */
   deleteTopic(name: string): Promise<void>;
   /** Succeeds if the group does not exist. */

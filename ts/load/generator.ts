@@ -8,6 +8,7 @@ import { encodeHistogram, type Histogram, newHistogram } from './histograms.js';
 import { KafkaDriver } from './kafka-driver.js';
 import { clockUs, Pacer } from './pacing.js';
 import { Producers } from './producers.js';
+import { ReadBack } from './read-back.js';
 import { addCounts, keyText, noFindings, RecordCheck, type SequenceCounts, type Subscription, valueLayout } from './records.js';
 import { WebSocketDriver } from './websocket-driver.js';
 import type { Workload } from './workload.js';
@@ -74,6 +75,8 @@ export class Generator {
   sample = () => this.#current.sample();
   sequenceCounts = () => this.#current.producers?.counts;
   check = (counts: SequenceCounts) => this.#current.check(counts);
+  startReadBack = (partitions: readonly number[], counts: SequenceCounts) => this.#current.startReadBack(partitions, counts);
+  readBackState = () => (this.#current.readBack as ReadBack).state;
   totals = () => this.#current.totals();
   close = async () => this.#run?.close();
 
@@ -86,6 +89,7 @@ export class Generator {
 /** A thread's state during one run. Times are microseconds since the start of the run. */
 class ThreadRun {
   producers: Producers | undefined;
+  readBack: ReadBack | undefined;
   readonly #plan: ThreadPlan;
   readonly #pacer: Pacer | undefined;
   readonly #driver: Driver;
@@ -212,6 +216,12 @@ class ThreadRun {
       findings: results.reduce((sums, { findings }) => addCounts(sums, findings), noFindings()),
       examples: results.flatMap(({ examples }) => examples).slice(0, notesMax),
     };
+  }
+
+  startReadBack(partitions: readonly number[], counts: SequenceCounts): void {
+    const { workload, topics } = this.#plan;
+    this.readBack = new ReadBack(this.#driver, { workload, topics, partitions, counts, ageMs: () => this.#nowUs() / 1000 });
+    void this.readBack.run();
   }
 
   totals() {

@@ -16,6 +16,7 @@ import {
   type Driver,
   type DriverEvents,
   deletedRecordsNote,
+  deliveryTimeoutMs,
   type OnRecord,
   type Selection,
   type TopicSettings,
@@ -26,6 +27,7 @@ import { BrokerError, isRetriable, KafkaSession, requestTimeoutMs } from './kafk
 import { KafkaWriter } from './kafka-writer.js';
 
 const topicResource = 2;
+const configurationKeys = [...durabilityConfigNames, 'cleanup.policy', 'retention.ms', 'retention.bytes'];
 const logStartTimestamp = -2;
 const logEndTimestamp = -1;
 /** Shorter than the request timeout, so that the broker's own error arrives first. */
@@ -60,15 +62,32 @@ export class KafkaDriver implements Driver {
   }
 
   async topicConfigs(resourceName: string): Promise<ReadonlyMap<string, string>> {
-    const resources = [{ resourceType: topicResource, resourceName, configurationKeys: durabilityConfigNames }];
+    const resources = [{ resourceType: topicResource, resourceName, configurationKeys }];
     const send = async (connection: SourceConnection) =>
       (await connection.request(describeConfigs, [1, 4], () => ({ resources }))).results;
     const { configs } = await this.#administer(describeConfigs.name, send);
     return new Map(configs.map(({ name, value }) => [name, value ?? '']));
   }
 
-  offsetAt(topic: string, position: 'beginning' | 'end'): Promise<number> {
-    return listOffset(this.#session, topic, 0, position === 'end' ? logEndTimestamp : logStartTimestamp);
+  offsetAt(topic: string, position: 'beginning' | 'end', partition = 0): Promise<number> {
+    return listOffset(this.#session, topic, partition, position === 'end' ? logEndTimestamp : logStartTimestamp);
+  }
+
+  async fetch(topic: string, partition: number, fetchOffset: number, onRecord: OnRecord): Promise<number | undefined> {
+    const position = { partition, fetchOffset, partitionMaxBytes };
+    const request = { ...fetchLimits, topics: [{ topic, partitions: [position] }] };
+    const fetched = await askLeader(this.#session, topic, partition, async (connection) => {
+      const { errorCode, responses } = await connection.request(fetch, [4, 12], () => request);
+      const result = responses[0]?.partitions[0];
+      if (result?.errorCode === kafkaErrors.OFFSET_OUT_OF_RANGE.code) return undefined;
+      if (result?.errorCode !== 0) throw new BrokerError(fetch.name, result?.errorCode ?? errorCode);
+      return result;
+    });
+    if (fetched?.records?.length) {
+      deliver(position, fetched.records, onRecord);
+      recycle(fetched.records.buffer);
+    }
+    return fetched && position.fetchOffset;
   }
 
   async deleteTopic(name: string): Promise<void> {
@@ -119,12 +138,24 @@ export class KafkaDriver implements Driver {
   }
 }
 
-function listOffset(session: KafkaSession, name: string, partitionIndex: number, timestamp: number): Promise<number> {
-  const topics = [{ name, partitions: [{ partitionIndex, timestamp }] }];
+/** Repeats a request to a partition's leader through leader changes. */
+function askLeader<T>(
+  session: KafkaSession,
+  topic: string,
+  partition: number,
+  ask: (connection: SourceConnection) => Promise<T>,
+): Promise<T> {
   let failuresCount = 0;
   return session.retrying(async () => {
-    const { broker } = await session.leader(name, partitionIndex, failuresCount++);
-    const response = await session.cluster.connection(broker).request(listOffsets, [1, 7], () => ({ replicaId: -1, topics }));
+    const { broker } = await session.leader(topic, partition, failuresCount++);
+    return ask(session.cluster.connection(broker));
+  }, deliveryTimeoutMs);
+}
+
+function listOffset(session: KafkaSession, name: string, partitionIndex: number, timestamp: number): Promise<number> {
+  const topics = [{ name, partitions: [{ partitionIndex, timestamp }] }];
+  return askLeader(session, name, partitionIndex, async (connection) => {
+    const response = await connection.request(listOffsets, [1, 7], () => ({ replicaId: -1, topics }));
     const { errorCode = kafkaErrors.UNKNOWN_SERVER_ERROR.code, offset = 0 } = response.topics[0]?.partitions[0] ?? {};
     if (errorCode !== 0) throw new BrokerError(listOffsets.name, errorCode);
     return offset;
@@ -188,7 +219,7 @@ class KafkaReader {
         if (errorCode !== 0) this.#retry(positions, position, new BrokerError(fetch.name, errorCode));
         else position.failuresCount = 0;
         if (errorCode !== 0 || records === null || records.length === 0) continue;
-        this.#deliver(position, records);
+        deliver(position, records, this.#onRecord);
         frame = records.buffer;
         // A broker fills a response in the order of the request, so a partition that has been served goes last.
         positions.delete(position);
@@ -223,24 +254,24 @@ class KafkaReader {
     this.#session.note(deletedRecordsNote);
     await this.follow(position);
   }
+}
 
-  #deliver(position: Position, batches: Uint8Array): void {
-    const { partition } = position;
-    for (const { header, bytes } of wholeBatchesOf(batches)) {
-      const damaged = (reason: string) =>
-        new Error(`the batch at offset ${header.baseOffset} of partition ${partition} is damaged: ${reason}`);
-      if (!hasValidCrc(bytes, header, crc32c)) throw damaged('its CRC is wrong');
-      if (!header.isControl && header.recordsCount > 0) {
-        const decompressed = header.compression === 'none' ? undefined : decompressRecords(bytes, decompressedSizeMax);
-        if (decompressed?.ok === false) throw damaged('it cannot be decompressed');
-        const scan = new RecordScan(header, decompressed?.value ?? recordsOf(bytes, header));
-        while (scan.next()) {
-          if (scan.offset >= position.fetchOffset)
-            this.#onRecord(scan.bytes, scan.valueFrom, scan.valueEnd, partition, scan.offset);
-        }
-        if (scan.problem !== undefined) throw damaged(scan.problem);
+/** Hands over the records from the position on, and advances it. */
+function deliver(position: Pick<Position, 'partition' | 'fetchOffset'>, batches: Uint8Array, onRecord: OnRecord): void {
+  const { partition } = position;
+  for (const { header, bytes } of wholeBatchesOf(batches)) {
+    const damaged = (reason: string) =>
+      new Error(`the batch at offset ${header.baseOffset} of partition ${partition} is damaged: ${reason}`);
+    if (!hasValidCrc(bytes, header, crc32c)) throw damaged('its CRC is wrong');
+    if (!header.isControl && header.recordsCount > 0) {
+      const decompressed = header.compression === 'none' ? undefined : decompressRecords(bytes, decompressedSizeMax);
+      if (decompressed?.ok === false) throw damaged('it cannot be decompressed');
+      const scan = new RecordScan(header, decompressed?.value ?? recordsOf(bytes, header));
+      while (scan.next()) {
+        if (scan.offset >= position.fetchOffset) onRecord(scan.bytes, scan.valueFrom, scan.valueEnd, partition, scan.offset);
       }
-      position.fetchOffset = Math.max(position.fetchOffset, header.lastOffset + 1);
+      if (scan.problem !== undefined) throw damaged(scan.problem);
     }
+    position.fetchOffset = Math.max(position.fetchOffset, header.lastOffset + 1);
   }
 }

@@ -235,7 +235,8 @@ class LoadTest {
       const watching = this.#nodeWatch?.watch(workload, isSynced, ended.signal, () => span);
       const own = await run.measure((progress) => {
         if (progress.phase === 'warming up') span[0] = progress.seconds;
-        if (progress.phase !== 'draining') span[1] = progress.seconds;
+        if (progress.phase === 'warming up' || progress.phase === 'measuring') span[1] = progress.seconds;
+        if (progress.phase === 'reading back') ended.abort();
         onProgress?.(progress);
       });
       ended.abort();

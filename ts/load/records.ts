@@ -32,9 +32,9 @@ export function randomValues(size: number): readonly { readonly bytes: Uint8Arra
   });
 }
 
-/** Counts of records. Each subscription counts separately, so a record that two subscriptions miss counts twice. */
+/** Counts of records. A record that the log has wrong counts once. Otherwise each subscription counts separately. */
 export const findingsSchema = object({
-  /** Acknowledged records that a consumer skipped: later records of the sequence arrived. */
+  /** Acknowledged records that are missing from the log, or that a consumer skipped. */
   lost: count,
   /** The number of acknowledged records that a consumer had not received when the load test stopped waiting for them. */
   undelivered: count,
@@ -108,9 +108,10 @@ export interface SequenceCounts {
 
 const examplesMax = 3;
 
-/** Checks the records of one subscription. */
+/** Checks the records of one subscription, or of one partition's log. */
 export class RecordCheck {
   readonly #workload: Workload;
+  readonly #isLog: boolean;
   readonly #isQueue: boolean;
   readonly #received = new Map<number, NumberSet>();
   /** For a queue, the delivered offsets of each partition. They tell a redelivery from a record that was stored twice. */
@@ -119,9 +120,10 @@ export class RecordCheck {
   readonly #examples: string[] = [];
   redeliveredCount = 0;
 
-  constructor(workload: Workload, { topic, lanes }: Subscription) {
+  constructor(workload: Workload, { topic, lanes }: Subscription, source: 'consumers' | 'log' = 'consumers') {
     this.#workload = workload;
-    this.#isQueue = workload.delivery === 'queue';
+    this.#isLog = source === 'log';
+    this.#isQueue = !this.#isLog && workload.delivery === 'queue';
     for (let producer = 0; producer < workload.producers; producer++)
       for (const lane of lanes) this.#received.set(sequenceId(workload, topic, producer, lane), new NumberSet());
   }
@@ -147,19 +149,23 @@ export class RecordCheck {
   }
 
   /** The findings so far. Records that are still on their way count as undelivered. */
-  result({ sent, acknowledged }: SequenceCounts): { readonly findings: Findings; readonly examples: readonly string[] } {
+  result({ sent, acknowledged }: SequenceCounts) {
+    let expectedCount = 0;
     const [findings, examples] = [{ ...this.#findings }, [...this.#examples]];
     for (const [id, received] of this.#received) {
       const acknowledgedCount = acknowledged[id] ?? 0;
       const skippedCount = received.missingBelow(acknowledgedCount);
-      // A queue delivers in any order, so a gap may still be filled.
-      findings[this.#isQueue ? 'undelivered' : 'lost'] += skippedCount;
-      findings.undelivered += Math.max(0, acknowledgedCount - received.end);
+      const missingCount = skippedCount + Math.max(0, acknowledgedCount - received.end);
+      // A log has been read to its end. A queue delivers in any order, so a gap may still be filled.
+      const lostCount = this.#isLog ? missingCount : this.#isQueue ? 0 : skippedCount;
+      expectedCount += acknowledgedCount;
+      findings.lost += lostCount;
+      findings.undelivered += missingCount - lostCount;
       if (received.end > (sent[id] ?? 0)) findings.unexpected++;
-      if (skippedCount > 0 && !this.#isQueue && examples.length < examplesMax)
+      if (lostCount > 0 && examples.length < examplesMax)
         examples.push(`lost: record ${received.firstMissing} of ${this.#sequenceText(id)}`);
     }
-    return { findings, examples };
+    return { findings, examples, expectedCount };
   }
 
   #sequenceText(id: number): string {

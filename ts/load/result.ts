@@ -25,6 +25,15 @@ const countsFields = {
   redelivered: count,
 };
 
+/** What had become of the acknowledged records when the log was read back. The remaining ones are lost. */
+const readBackSchema = object({
+  found: count,
+  /** Removed by the topic's retention or compaction. */
+  expired: count,
+  /** In partitions that could not be read to their end. The test has then failed. */
+  unchecked: count,
+});
+
 const generatorSchema = object({
   host: text,
   threads: count,
@@ -47,6 +56,7 @@ export const machineResultSchema = object({
   failure: optional(text),
   counts: object(countsFields),
   findings: findingsSchema,
+  readBack: readBackSchema,
   examples: array(text),
   notes: array(text),
   seconds: number,
@@ -129,6 +139,8 @@ export const resultSchema = object({
   }),
   records: object(countsFields),
   findings: findingsSchema,
+  /** Absent in the results of earlier releases. */
+  readBack: optional(readBackSchema),
   /** The positions of the first findings. */
   examples: array(text),
   /** The latencies of each point are its p50 and p99 in milliseconds. */
@@ -184,6 +196,7 @@ export function combine(workload: Workload, machines: readonly MachineResult[]):
     latency,
     records: machines.reduce((sums, { counts }) => addCounts(sums, counts), noCounts),
     findings: machines.reduce((sums, { findings }) => addCounts(sums, findings), noFindings()),
+    readBack: machines.reduce((sums, { readBack }) => addCounts(sums, readBack), { found: 0, expired: 0, unchecked: 0 }),
     examples: machines.flatMap(({ examples }) => examples),
     timeline: timelineOf(machines),
     generators,

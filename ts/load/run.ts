@@ -1,4 +1,5 @@
-// One run of a workload on this machine: it divides the clients among the threads, samples them, and waits for the last record.
+// One run of a workload on this machine: it divides the clients among the threads, samples them, waits for the last record,
+// and reads the log back.
 
 import { cpus, hostname } from 'node:os';
 import { Worker } from 'node:worker_threads';
@@ -9,7 +10,7 @@ import { deliveryTimeoutMs, type Target } from './driver.js';
 import { type Generator, range, readingsOf } from './generator.js';
 import { addHistograms, encodeHistogram, newHistogram } from './histograms.js';
 import { clockUs } from './pacing.js';
-import { addCounts, noFindings, type SequenceCounts } from './records.js';
+import { addCounts, type Findings, noFindings, type SequenceCounts } from './records.js';
 import type { MachineResult } from './result.js';
 import { countText, readsLive, sequencesCount, type Workload } from './workload.js';
 
@@ -52,13 +53,15 @@ export class Threads {
 
 /** The state of a run at the latest sample. */
 export interface RunProgress {
-  readonly phase: 'warming up' | 'measuring' | 'draining';
+  readonly phase: 'warming up' | 'measuring' | 'draining' | 'reading back';
+  /** The share of the acknowledged records that has been read back. */
+  readonly readShare?: number;
   readonly seconds: number;
   /** Records per second since the previous sample. */
   readonly acknowledgedRate: number;
   readonly deliveredRate: number;
-  readonly acknowledgementP99Ms: number | undefined;
-  readonly endToEndP99Ms: number | undefined;
+  readonly acknowledgementP99Ms?: number | undefined;
+  readonly endToEndP99Ms?: number | undefined;
 }
 
 const sampleMs = 500;
@@ -67,10 +70,16 @@ const pointsCount = 240;
 /** How long a run waits for its last records while none is acknowledged or delivered. The clients retry for about as long. */
 const patienceMs = deliveryTimeoutMs;
 const patienceAfterFailureMs = 3_000;
+/** After consumers have been idle for this long, the log is read back to see whether their last records still exist. */
+const suspicionMs = 5_000;
+/** The read-back of a failed run gives up after `failedMs` without a record, and an interruption leaves it `interruptedMs`. */
+const readBackLimits = { failedMs: 30_000, interruptedMs: 2_000 };
+const readBackPollMs = 100;
 const notesMax = 10;
 const nothingMeasured = 'no record was due after the warm-up; raise --rate, --duration or --max-bytes';
 
 type Sample = ReturnType<Generator['sample']>;
+type Checked = Pick<MachineResult, 'findings' | 'examples' | 'readBack'> & { readonly problem: string | undefined };
 const noCounts = (): Sample['counts'] => ({ sent: 0, acknowledged: 0, delivered: 0, backlog: 0 });
 
 export class Run {
@@ -131,6 +140,7 @@ export class Run {
     let isWriting = true;
     let progressUs = 0;
     let isComplete = false;
+    let early: Checked | undefined;
     while (!isComplete) {
       await sleep(systemClock, sampleMs - ((this.#nowUs() / 1000) % sampleMs), this.#signal);
       // The signal is read once. If the run ended with producers still writing, their newest records would count as unexpected.
@@ -155,8 +165,11 @@ export class Run {
       } else if (idleMs > (this.#failure === undefined ? patienceMs : patienceAfterFailureMs)) break;
       // A sample without records must follow the last record, so that a duplicate behind it is seen too.
       else if (idleMs > 0 && sent === acknowledged) isComplete = (await this.#check()).findings.undelivered === 0;
+      if (isComplete || early !== undefined || idleMs < suspicionMs || sent > acknowledged) continue;
+      early = await this.#readBack(onProgress);
+      if (early.findings.lost > 0 || early.problem !== undefined) return this.#result(early);
     }
-    return this.#result();
+    return this.#result(await this.#readBack(onProgress));
   }
 
   async close(): Promise<void> {
@@ -219,22 +232,61 @@ export class Run {
     this.#point = newPoint(this.#sampledUs, this.#counts);
   }
 
-  /** Compares what the consumers have received with what the producers have sent. */
-  async #check() {
+  async #sequenceCounts(): Promise<SequenceCounts> {
     const length = sequencesCount(this.#workload);
     const sums: SequenceCounts = { sent: new Float64Array(length), acknowledged: new Float64Array(length) };
     for (const counts of await this.#threads.all((generator) => generator.sequenceCounts())) {
       for (const name of ['sent', 'acknowledged'] as const)
         for (const [id, count] of counts?.[name].entries() ?? []) (sums[name][id] as number) += count;
     }
-    const checks = await this.#threads.all((generator) => generator.check(sums));
-    return {
-      findings: checks.reduce((total, { findings }) => addCounts(total, findings), noFindings()),
-      examples: checks.flatMap(({ examples }) => examples).slice(0, notesMax),
-    };
+    return sums;
   }
 
-  async #result(): Promise<MachineResult> {
+  /** Compares the log with what the producers have sent. They must have stopped writing. */
+  async #readBack(onProgress: (progress: RunProgress) => void): Promise<Checked> {
+    const threads = this.#threads;
+    const sums = await this.#sequenceCounts();
+    const acknowledged = sums.acknowledged.reduce((sum, count) => sum + count, 0);
+    const partitions = range(this.#workload.topics * this.#workload.partitions);
+    this.#counts = { ...this.#counts, acknowledged };
+    await threads.all((generator, thread) =>
+      generator.startReadBack(
+        partitions.filter((index) => index % threads.count === thread),
+        sums,
+      ),
+    );
+    let [readCount, idleMs, interruptedMs] = [0, 0, 0];
+    const idleMsMax = this.#failure === undefined ? patienceMs : readBackLimits.failedMs;
+    for (;;) {
+      await sleep(systemClock, readBackPollMs);
+      const states = await threads.all((generator) => generator.readBackState());
+      const { read, found, expired } = states.reduce((all, { counts }) => addCounts(all, counts), {
+        read: 0,
+        found: 0,
+        expired: 0,
+      });
+      idleMs = read > readCount ? 0 : idleMs + readBackPollMs;
+      readCount = read;
+      if (this.#signal.aborted) interruptedMs += readBackPollMs;
+      const readShare = Math.min(1, read / Math.max(1, acknowledged));
+      onProgress({ phase: 'reading back', seconds: this.#nowUs() / 1e6, acknowledgedRate: 0, deliveredRate: 0, readShare });
+      if (states.some(({ isDone }) => !isDone) && idleMs < idleMsMax && interruptedMs < readBackLimits.interruptedMs) continue;
+
+      const { findings, examples } = addChecks(states);
+      const unchecked = acknowledged - found - expired - findings.lost;
+      const reason = states.find(({ problem }) => problem)?.problem ?? `no record arrived for ${idleMs / 1000} s`;
+      const problem = unchecked > 0 ? `the log could not be read back: ${reason}` : undefined;
+      return { findings, examples, readBack: { found, expired, unchecked }, problem };
+    }
+  }
+
+  /** Compares what the consumers have received with what the producers have sent. */
+  async #check() {
+    const sums = await this.#sequenceCounts();
+    return addChecks(await this.#threads.all((generator) => generator.check(sums)));
+  }
+
+  async #result(log: Checked): Promise<MachineResult> {
     const { findings, examples } = await this.#check();
     const totals = await this.#threads.all((generator) => generator.totals());
     const sum = (pick: (total: (typeof totals)[number]) => number) => totals.reduce((all, total) => all + pick(total), 0);
@@ -243,7 +295,11 @@ export class Run {
     const unanswered = `${countText(sent - acknowledged)} records were not acknowledged within ${patienceMs / 1000} s`;
     const problem = this.#signal.aborted ? String(this.#signal.reason.message) : this.#failure;
     const isEmpty = this.#acknowledgement.totalCount === 0 && sum(({ unsent }) => unsent) === 0;
-    const failure = problem ?? (sent > acknowledged ? unanswered : isEmpty ? nothingMeasured : undefined);
+    const failure = problem ?? (sent > acknowledged ? unanswered : isEmpty ? nothingMeasured : log.problem);
+    // A run that ends early has not waited for the records that were on their way, and a lost record cannot be delivered.
+    if (failure !== undefined || log.findings.lost > 0) findings.undelivered = 0;
+    // Consumers repeat what is wrong in the log, once for each subscription. The log has the number of records.
+    for (const kind of Object.keys(findings) as (keyof Findings)[]) findings[kind] = log.findings[kind] || findings[kind];
     const readSeconds = (max(({ measured }) => measured.endUs) + max(({ measured }) => -measured.fromUs)) / 1e6;
     const { writing, catchingUp } = this.#loads;
     return {
@@ -255,9 +311,9 @@ export class Run {
         unsent: sum(({ unsent }) => unsent),
         redelivered: sum(({ redelivered }) => redelivered),
       },
-      // A run that ends early has not waited for the records that were on their way.
-      findings: failure === undefined ? findings : { ...findings, undelivered: 0 },
-      examples,
+      findings,
+      examples: [...new Set([...log.examples, ...examples])].slice(0, notesMax),
+      readBack: log.readBack,
       notes: [...new Set(totals.flatMap(({ notes }) => notes))].slice(0, notesMax),
       seconds: max(({ seconds }) => seconds),
       rate: sum(({ rate }) => rate),
@@ -277,6 +333,13 @@ export class Run {
       },
     };
   }
+}
+
+function addChecks(checks: readonly Pick<Checked, 'findings' | 'examples'>[]) {
+  return {
+    findings: checks.reduce((total, { findings }) => addCounts(total, findings), noFindings()),
+    examples: checks.flatMap(({ examples }) => examples),
+  };
 }
 
 /** The point of the timeline that is being collected, with the counts at its beginning. */

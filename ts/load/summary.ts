@@ -31,15 +31,28 @@ export function factsOf(result: LoadResult): readonly (readonly [name: string, t
       backlog &&
       `${counted(backlog.records, 'record')} read in ${backlog.seconds.toFixed(2)} s: ${countText(backlog.rate)} records/s, ${megabytesText(backlog.rate, result)}`,
     records: recordsText(result),
+    'read back': readBackText(result),
     generator: generatorTexts.join('; '),
   };
   return Object.entries(facts).flatMap(([name, text]) => (text ? [[name, text] as const] : []));
 }
 
-function recordsText({ records, findings }: LoadResult): string {
+function readBackText({ readBack, records }: LoadResult): string {
+  if (readBack === undefined) return 'no, so records may have been lost after their delivery';
+  const { found, expired, unchecked } = readBack;
+  return [
+    `${countText(found)} of ${countText(records.acknowledged)} acknowledged records found in the log`,
+    expired > 0 && `${countText(expired)} removed by retention or compaction`,
+    unchecked > 0 && `${countText(unchecked)} could not be checked, and may be lost`,
+  ]
+    .filter(Boolean)
+    .join('; ');
+}
+
+function recordsText({ records, findings, readBack }: LoadResult): string {
   const { lost, duplicated, reordered, ...rare } = findings;
   const counts = {
-    lost,
+    [readBack?.unchecked === 0 ? 'lost' : 'known to be lost']: lost,
     duplicated,
     reordered,
     ...Object.fromEntries(Object.entries({ ...rare, redelivered: records.redelivered }).filter(([, found]) => found > 0)),

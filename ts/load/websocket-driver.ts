@@ -1,6 +1,6 @@
 // The driver for Millrace's WebSocket protocol. It uses the SDK as an application would.
 
-import { BatchWriter, type Client, type Consumer, connect, MillraceError } from '@millrace/client';
+import { BatchWriter, type Client, type Consumer, type ConsumerRecord, connect, MillraceError } from '@millrace/client';
 import { retry } from '@millrace/common/async';
 import { systemClock } from '@millrace/common/clock';
 import { messageOf } from '@millrace/common/result';
@@ -28,7 +28,7 @@ export class WebSocketDriver implements Driver {
   readonly #clients: Client[] = [];
   /** Members of share groups must leave before their group can be deleted. */
   readonly #queues: { close(): Promise<void> }[] = [];
-  #adminClient: Promise<Client> | undefined;
+  #sharedClient: Promise<Client> | undefined;
   #connectionsCount = 0;
   #isClosed = false;
 
@@ -53,10 +53,20 @@ export class WebSocketDriver implements Driver {
     return new Map([...configs.map(({ name, value }) => [name, value] as const), ...Object.entries(known)]);
   }
 
-  async offsetAt(topic: string, position: 'beginning' | 'end'): Promise<number> {
-    const [listed] = await (await this.#admin()).listOffsets(topic, position, [0]);
-    if (listed === undefined || listed.error !== undefined) throw listed?.error ?? new Error(`${topic} has no partition 0`);
-    return listed.offset;
+  offsetAt(topic: string, position: 'beginning' | 'end', partition = 0): Promise<number> {
+    return this.#retrying(async () => {
+      const [listed] = await (await this.#admin()).listOffsets(topic, position, [partition], { isolation: 'read_uncommitted' });
+      if (listed === undefined || listed.error !== undefined)
+        throw listed?.error ?? new Error(`${topic} has no partition ${partition}`);
+      return listed.offset;
+    });
+  }
+
+  async fetch(topic: string, partition: number, offset: number, onRecord: OnRecord): Promise<number | undefined> {
+    const request = { topic, partition, offset, minBytes: 1, maxWaitMs: 250 };
+    const { records, next, event } = await this.#retrying(async () => (await this.#shared()).fetch(request));
+    for (const record of records) deliver(record, onRecord);
+    return event === undefined ? next.offset : undefined;
   }
 
   async deleteTopic(name: string): Promise<void> {
@@ -110,8 +120,7 @@ export class WebSocketDriver implements Driver {
       queue
         .run({
           concurrency: queuePrefetch,
-          eachMessage: ({ value, partition, offset }) =>
-            onRecord(value ?? new Uint8Array(), 0, value?.length ?? 0, partition, offset),
+          eachMessage: (record) => deliver(record, onRecord),
         })
         .catch(fail);
       return;
@@ -144,8 +153,23 @@ export class WebSocketDriver implements Driver {
   }
 
   async #admin() {
-    this.#adminClient ??= this.#connect(false);
-    return (await this.#adminClient).admin;
+    return (await this.#shared()).admin;
+  }
+
+  #shared(): Promise<Client> {
+    this.#sharedClient ??= this.#connect(false).catch((error: unknown) => {
+      this.#sharedClient = undefined;
+      throw error;
+    });
+    return this.#sharedClient;
+  }
+
+  /** Repeats `attempt` after retriable errors, for as long as a writer would. */
+  #retrying<T>(attempt: () => Promise<T>): Promise<T> {
+    const endMs = systemClock.monotonicMs() + deliveryTimeoutMs;
+    return retry(systemClock, attempt, (error) =>
+      !this.#isClosed && isRetriable(error) && systemClock.monotonicMs() < endMs ? readRetryMs : undefined,
+    );
   }
 
   /** Opens a client. Successive clients prefer successive bootstrap addresses. */
@@ -169,6 +193,10 @@ export class WebSocketDriver implements Driver {
   #fail(activity: string, error: unknown): void {
     if (!this.#isClosed) this.#events.onFailure(`${activity} failed: ${messageOf(error)}`);
   }
+}
+
+function deliver({ value, partition, offset }: ConsumerRecord, onRecord: OnRecord): void {
+  onRecord(value ?? new Uint8Array(), 0, value?.length ?? 0, partition, offset);
 }
 
 async function read(consumer: Consumer, onRecord: OnRecord): Promise<void> {

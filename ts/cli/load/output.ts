@@ -5,7 +5,7 @@ import { dirname, resolve } from 'node:path';
 import { messageOf } from '@millrace/common/result';
 import { loadPage } from '../../load/html/page.js';
 import { type LoadTestOptions, runLoadTest } from '../../load/load-test.js';
-import { hasFindings, type LoadResult, msText } from '../../load/result.js';
+import { hasFindings, type LoadResult, msText, percentText } from '../../load/result.js';
 import type { RunProgress } from '../../load/run.js';
 import { factsOf, latencyTable, nodesTable, notesOf, problemsOf, type Table, warningsOf } from '../../load/summary.js';
 import { countText, workloadText } from '../../load/workload.js';
@@ -62,7 +62,9 @@ function progressText({
   deliveredRate,
   acknowledgementP99Ms,
   endToEndP99Ms,
+  readShare,
 }: RunProgress): string {
+  if (readShare !== undefined) return `${Math.floor(seconds)} s ${phase}: ${percentText(readShare)} of the records`;
   const side = (name: string, rate: number, p99Ms: number | undefined) =>
     `${name} ${countText(rate)}/s${p99Ms === undefined ? '' : ` p99 ${msText(p99Ms)}`}`;
   return `${Math.floor(seconds)} s ${phase}: ${side('acks', acknowledgedRate, acknowledgementP99Ms)}, ${side('reads', deliveredRate, endToEndP99Ms)}`;

@@ -143,7 +143,7 @@ function tiles(result: LoadResult): Markup {
     tile(
       'checks',
       hasFailed ? 'failed' : 'passed',
-      `${countText(result.records.delivered)} deliveries checked`,
+      `${countText(result.readBack?.found ?? 0)} of ${countText(result.records.acknowledged)} read back`,
       hasFailed ? 'failed' : 'met',
     ),
   );
