@@ -27,6 +27,8 @@ export interface SourceMetadata {
   /** The broker that sent this metadata. */
   readonly sender: string;
   readonly brokers: readonly string[];
+  /** The node ID of each of `brokers`. */
+  readonly nodeIds: readonly number[];
   readonly topics: ReadonlyMap<string, SourceTopic>;
 }
 
@@ -142,7 +144,7 @@ function metadataOf(sender: string, response: Decoded<typeof metadata.response.f
       errorCode,
     });
   }
-  return { clusterId, sender, brokers: [...brokers.values()], topics };
+  return { clusterId, sender, brokers: [...brokers.values()], nodeIds: [...brokers.keys()], topics };
 }
 
 /** Throws if the partition has no leader. */

@@ -17,6 +17,13 @@ export interface ClusterFacts {
   readonly nodesCount: number;
 }
 
+export interface Topology {
+  /** The nodes that the cluster considers alive. */
+  readonly nodeIds: readonly number[];
+  /** The partitions that have a leader, as TOPIC-PARTITION, each with that node. */
+  readonly leaders: readonly (readonly [string, number])[];
+}
+
 export interface TopicSettings {
   readonly partitions: number;
   readonly replicationFactor: number;
@@ -57,6 +64,7 @@ export interface DriverEvents {
 
 export interface Driver {
   describeCluster(): Promise<ClusterFacts>;
+  topology(topics: readonly string[]): Promise<Topology>;
   /** Resolves to false if the topic exists already. */
   createTopic(name: string, settings: TopicSettings): Promise<boolean>;
   /** The topic's effective configs, or at least those that decide its durability and retention. */

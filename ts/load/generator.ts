@@ -230,6 +230,7 @@ class ThreadRun {
       rate: producers?.measuredRate ?? 0,
       seconds: producers?.measuredSeconds ?? 0,
       unsent: producers?.unsentCount ?? 0,
+      outages: producers?.outages() ?? [],
       sendDelay: take(producers?.sendDelay),
       redelivered: this.#checks.reduce((sum, { redeliveredCount }) => sum + redeliveredCount, 0),
       measured: this.#measured,

@@ -20,6 +20,7 @@ import {
   type OnRecord,
   type Selection,
   type TopicSettings,
+  type Topology,
   type Writer,
 } from './driver.js';
 import { durabilityConfigNames } from './durability.js';
@@ -51,6 +52,17 @@ export class KafkaDriver implements Driver {
   async describeCluster(): Promise<ClusterFacts> {
     const { clusterId, brokers } = await this.#session.cluster.metadata([]);
     return { clusterId, nodesCount: brokers.length };
+  }
+
+  async topology(names: readonly string[]): Promise<Topology> {
+    const { brokers, nodeIds, topics } = await this.#session.cluster.metadata(names);
+    const leaders = [...topics].flatMap(([name, topic]) =>
+      Array.from(
+        topic.leaders,
+        ([partition, { broker }]) => [`${name}-${partition}`, nodeIds[brokers.indexOf(broker)] as number] as const,
+      ),
+    );
+    return { nodeIds, leaders };
   }
 
   async createTopic(name: string, { partitions, replicationFactor, configs }: TopicSettings): Promise<boolean> {

@@ -6,6 +6,7 @@ import { slicesOf } from '@millrace/common/collections';
 import { messageOf } from '@millrace/common/result';
 import { type ClusterFacts, type Driver, type Target, type TopicSettings, writeRecord } from './driver.js';
 import { describeDurability, durabilityConfigs } from './durability.js';
+import { watchEvents } from './faults.js';
 import { openDriver, range, readingsOf } from './generator.js';
 import { Machines } from './machines.js';
 import { type MetricsSource, NodeWatch } from './nodes.js';
@@ -19,7 +20,6 @@ import {
   type LoadResult,
   missedThresholds,
   msText,
-  type NodeResult,
   type Step,
   type Thresholds,
 } from './result.js';
@@ -48,7 +48,7 @@ export interface LoadTestOptions {
   readonly onProgress?: (progress: RunProgress) => void;
 }
 
-type Measured = Figures & { readonly nodes: readonly NodeResult[] };
+type Measured = Figures & Pick<LoadResult, 'nodes' | 'events'>;
 
 const defaultReplicas = 3;
 const probeTimeoutMs = 60_000;
@@ -233,6 +233,7 @@ class LoadTest {
       await this.#machines?.reachStep(undefined, this.#signal);
       const span: [number, number] = [0, 0];
       const watching = this.#nodeWatch?.watch(workload, isSynced, ended.signal, () => span);
+      const events = watchEvents(() => this.#admin.topology(topics), ended.signal);
       const own = await run.measure((progress) => {
         if (progress.phase === 'warming up') span[0] = progress.seconds;
         if (progress.phase === 'warming up' || progress.phase === 'measuring') span[1] = progress.seconds;
@@ -242,7 +243,7 @@ class LoadTest {
       ended.abort();
       const alone = (error: unknown) => [{ ...own, failure: `${messageOf(error)}; these are the figures of this machine only` }];
       const all = (await this.#machines?.reachStep(own, this.#signal).catch(alone)) ?? [own];
-      return { ...combine(workload, all), nodes: (await watching) ?? [] };
+      return { ...combine(workload, all), nodes: (await watching) ?? [], events: await events };
     } finally {
       ended.abort();
       await run.close().catch(() => undefined);

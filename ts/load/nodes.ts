@@ -19,6 +19,8 @@ export interface MetricsSource extends GatewayTarget {
 
 interface NodeSample {
   readonly atMs: number;
+  /** Whether the previous attempt to take a sample failed. */
+  readonly isAfterGap: boolean;
   readonly cpuSeconds: number;
   readonly syncs: ReadonlyMap<number, number>;
   readonly bottleneck: string | undefined;
@@ -64,6 +66,7 @@ export class NodeWatch {
     const send = nodeSender({ ssl: this.#source.ssl ?? false });
     const watchNode = async ([nodeId, gateway]: [number, string]): Promise<NodeResult[]> => {
       const samples: NodeSample[] = [];
+      let isAfterGap = false;
       const syncsCount = (index: number) => samples.at(index)?.syncs.get(Number.POSITIVE_INFINITY);
       const awaitsSyncs = () =>
         isSynced && syncsCount(0) === syncsCount(-1) && systemClock.monotonicMs() - startMs < publishedByMs;
@@ -73,8 +76,10 @@ export class NodeWatch {
           const signal = AbortSignal.timeout(scrapeTimeoutMs);
           const { status, text } = await send(url, { method: 'GET', headers: { ...this.#source.headers }, body: null, signal });
           if (status !== 200) throw new Error(`HTTP ${status}`);
-          samples.push(sampleOf(text, systemClock.monotonicMs() - startMs));
+          samples.push(sampleOf(text, systemClock.monotonicMs() - startMs, isAfterGap));
+          isAfterGap = false;
         } catch (error) {
+          isAfterGap = true;
           this.problem ??= `Metrics of node ${nodeId} are missing: ${messageOf(error)}.`;
         }
         await sleep(
@@ -89,11 +94,12 @@ export class NodeWatch {
   }
 }
 
-function sampleOf(text: string, atMs: number): NodeSample {
+function sampleOf(text: string, atMs: number, isAfterGap: boolean): NodeSample {
   const metrics = parseExposition(text);
   const [labels] = [...(metrics.get('millrace_bottleneck') ?? [])].find(([, value]) => value === 1) ?? [];
   return {
     atMs,
+    isAfterGap,
     cpuSeconds: total(metrics, 'millrace_process_cpu_seconds_total') ?? 0,
     syncs: buckets(metrics, 'millrace_shard_journal_write_duration_seconds'),
     bottleneck: /resource="([\w-]+)"/.exec(labels ?? '')?.[1],
@@ -114,10 +120,12 @@ function summarize(
       rateBetween({ atMs: before.atMs, value: before.cpuSeconds }, { atMs: after.atMs, value: after.cpuSeconds }) ?? 0;
     return { cores, syncP50Ms: syncMs(0.5), syncP99Ms: syncMs(0.99) };
   };
-  const timeline = samples.slice(1).map((sample, index) => {
-    const { cores, syncP99Ms } = between(samples[index] as NodeSample, sample);
-    return { second: sample.atMs / 1000, cores, syncP99Ms };
-  });
+  const pointsOf = (some: readonly NodeSample[]) =>
+    some.slice(1).map((sample, index): NodeResult['timeline'][number] => {
+      const [before, second] = [some[index] as NodeSample, sample.atMs / 1000];
+      const { cores, syncP99Ms } = between(before, sample);
+      return sample.isAfterGap || sample.cpuSeconds < before.cpuSeconds ? { second } : { second, cores, syncP99Ms };
+    });
   const inSpan = samples.filter(({ atMs }) => atMs >= fromSecond * 1000 && atMs <= endSecond * 1000 + intervalMsMin / 2);
   const measured = inSpan.length < 2 ? samples : inSpan;
   const named = groupBy(
@@ -127,7 +135,10 @@ function summarize(
   const [resource, times] = [...named].toSorted(([, one], [, other]) => other.length - one.length)[0] ?? [];
   const bottleneck = resource === undefined ? undefined : { resource, share: (times?.length ?? 0) / measured.length };
   const first = measured[0] as NodeSample;
-  const { cores, ...syncs } = between(first, measured.at(-1) as NodeSample);
+  // A restart resets the node's counters, so the first and the last sample do not give its CPU time.
+  const loads = pointsOf(measured).flatMap((point) => point.cores ?? []);
+  const cores = loads.reduce((sum, load) => sum + load / loads.length, 0);
+  const syncs = between(first, measured.at(-1) as NodeSample);
   const published = syncs.syncP50Ms === undefined ? between(samples[0] as NodeSample, samples.at(-1) as NodeSample) : syncs;
-  return { nodeId, ...published, cores, bottleneck, timeline };
+  return { nodeId, ...published, cores, bottleneck, timeline: pointsOf(samples) };
 }

@@ -6,7 +6,11 @@ import { defaultWorkload, type Workload } from './workload.js';
 const newBatch = (size: number) => new BatchWriter(Buffer.allocUnsafe(size));
 
 /** Runs one producer on a simulated clock, in steps of 1 ms. The cluster acknowledges in the next step, unless it is frozen. */
-function simulate(changes: Partial<Workload>, isFrozen: (ms: number) => boolean = () => false) {
+function simulate(
+  changes: Partial<Workload>,
+  isFrozen: (ms: number) => boolean = () => false,
+  isPaused = (_ms: number) => false,
+) {
   const workload = { ...defaultWorkload, rate: 1000, warmupSeconds: 1, durationSeconds: 10, recordSize: 100, ...changes };
   const pending: (() => void)[] = [];
   const perPartition = new Map<number, number>();
@@ -22,6 +26,7 @@ function simulate(changes: Partial<Workload>, isFrozen: (ms: number) => boolean 
   };
   const producers = new Producers(workload, [{ topic: 0, producer: 0, writer: { newBatch, send } }], 1, () => ms * 1000);
   for (; ms < 20_000; ms++) {
+    if (isPaused(ms)) continue;
     if (!isFrozen(ms)) for (const acknowledge of pending.splice(0)) acknowledge();
     producers.write();
   }
@@ -68,4 +73,17 @@ test('late acknowledgements of the warm-up do not lift the rate above its target
 test('without a rate, a run that sends all its records before the first acknowledgement counts until the last', () => {
   const { producers } = simulate({ rate: 0, recordSize: 1000, sizeMax: 1e6, warmupSeconds: 0 }, (ms) => ms < 500);
   expect(producers).toMatchObject({ measuredSeconds: 0.5, measuredRate: 2000 });
+});
+
+test('waits of a second or more are outages, longest first, including one that never ends', () => {
+  const isFrozen = (ms: number) => (ms > 1000 && ms < 1500) || (ms > 3000 && ms < 5000) || ms > 9000;
+  expect(simulate({}, isFrozen).producers.outages()).toEqual([
+    { fromSecond: 9, seconds: expect.closeTo(11) },
+    { fromSecond: 3, seconds: expect.closeTo(2) },
+  ]);
+});
+
+test('neither a pause of the generator nor an idle partition is an outage', () => {
+  expect(simulate({}, undefined, (ms) => ms > 3000 && ms < 6000).producers.outages()).toEqual([]);
+  expect(simulate({ rate: 1 }).producers.outages()).toEqual([]);
 });

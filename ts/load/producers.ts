@@ -8,6 +8,7 @@ import type { BatchWriter } from '@millrace/protocol/records/batch-writer';
 import { layout } from '@millrace/protocol/records/header';
 import { partitionOfKey } from '@millrace/protocol/records/murmur2';
 import type { Writer } from './driver.js';
+import { mergeOutages, type Outage, outageSecondsMin } from './faults.js';
 import { newHistogram } from './histograms.js';
 import { keyText, randomValues, type SequenceCounts, sequenceId, valueLayout } from './records.js';
 import { sequencesCount, type Workload } from './workload.js';
@@ -41,6 +42,9 @@ interface Outbox {
   readonly partition: number;
   open: OpenBatch | undefined;
   inFlightCount: number;
+  /** Since when batches have been in flight without an acknowledgement, and the thread's paused time until then. */
+  waitingSinceUs: number;
+  pausedUs: number;
   /** The size of the previous batch, from which the next buffer's size is chosen. */
   lastSize: number;
 }
@@ -87,6 +91,10 @@ export class Producers {
   #round = 0;
   /** The last time at which the buffer was known to be full. */
   #fullAtUs = 0;
+  #outages: Outage[] = [];
+  /** When this thread last ran, and for how long it has been stopped or starved in all. That time is no outage of the cluster. */
+  #ranAtUs = 0;
+  #pausedUs = 0;
 
   /** `share` is this thread's fraction of the workload's producers, and `nowUs` the time since the start of the run. */
   constructor(workload: Workload, plans: readonly ProducerPlan[], share: number, nowUs: () => number) {
@@ -108,6 +116,8 @@ export class Producers {
         partition,
         open: undefined,
         inFlightCount: 0,
+        waitingSinceUs: 0,
+        pausedUs: 0,
         lastSize: 0,
       })),
       cursor: Math.floor((producer * (keys || partitions)) / workload.producers),
@@ -139,10 +149,36 @@ export class Producers {
     return this.#rate > 0 ? Math.min(rate, this.#rate) : rate;
   }
 
+  /** The outages so far, including those that have not ended. */
+  outages(): readonly Outage[] {
+    for (const { outboxes } of this.#producers)
+      for (const outbox of outboxes) if (outbox.inFlightCount > 0) this.#noteOutage(outbox);
+    return this.#outages;
+  }
+
+  #noteOutage({ waitingSinceUs, pausedUs }: Outbox): void {
+    const waitedUs = this.#ranAtUs - waitingSinceUs;
+    if (waitedUs - (this.#pausedUs - pausedUs) < outageSecondsMin * 1e6) return;
+    this.#outages = mergeOutages([...this.#outages, { fromSecond: waitingSinceUs / 1e6, seconds: waitedUs / 1e6 }]);
+  }
+
+  #beginWait(outbox: Outbox): void {
+    outbox.waitingSinceUs = this.#ranAtUs;
+    outbox.pausedUs = this.#pausedUs;
+  }
+
+  /** Reads the clock. Every sample calls `write`, so a whole second without a call means that the thread did not run. */
+  #tick(): number {
+    const nowUs = this.#nowUs();
+    if (nowUs - this.#ranAtUs >= outageSecondsMin * 1e6) this.#pausedUs += nowUs - this.#ranAtUs;
+    this.#ranAtUs = nowUs;
+    return nowUs;
+  }
+
   /** Builds and sends the records that are due. */
   write(): void {
+    const nowUs = this.#tick();
     if (!this.isWriting) return;
-    const nowUs = this.#nowUs();
     const isPaced = this.#rate > 0;
     const window = this.#window;
     if (!isPaced && nowUs < window.fromUs && this.sentCount >= this.#countMax / 4) {
@@ -233,13 +269,15 @@ export class Producers {
     outbox.open = undefined;
     this.#open.delete(outbox);
     outbox.lastSize = batch.records.size;
-    outbox.inFlightCount++;
+    if (outbox.inFlightCount++ === 0) this.#beginWait(outbox);
     this.#inFlightSize += batch.records.size;
     outbox.writer.send(outbox.partition, batch.records, () => this.#onAcknowledged(outbox, batch));
   }
 
   #onAcknowledged(outbox: Outbox, { records, dueTimesUs, sequenceIds }: OpenBatch): void {
-    const nowUs = this.#nowUs();
+    const nowUs = this.#tick();
+    this.#noteOutage(outbox);
+    this.#beginWait(outbox);
     const { fromUs, endUs } = this.#window;
     for (const dueUs of dueTimesUs) if (dueUs >= fromUs) this.acknowledgement.recordValue(Math.round(nowUs - dueUs));
     for (const id of sequenceIds) (this.counts.acknowledged[id] as number)++;

@@ -1,6 +1,7 @@
 // The result of a load test, as `--json` prints it, and how it follows from the results of the machines.
 
 import { array, boolean, count, number, object, oneOf, optional, pair, refine, type TypeOf, text } from '../rpc/schema.js';
+import { eventSchema, mergeOutages, outageSchema } from './faults.js';
 import { addHistograms, encodeHistogram, type Histogram } from './histograms.js';
 import { addCounts, findingsSchema, noFindings } from './records.js';
 import { counted, countText, readsLive, type Workload, workloadSchema } from './workload.js';
@@ -57,6 +58,7 @@ export const machineResultSchema = object({
   counts: object(countsFields),
   findings: findingsSchema,
   readBack: readBackSchema,
+  outages: array(outageSchema),
   examples: array(text),
   notes: array(text),
   seconds: number,
@@ -96,7 +98,8 @@ const nodeSchema = object({
   syncP99Ms: optional(number),
   /** The resource that the node named as its bottleneck most often, and in what fraction of the samples. */
   bottleneck: optional(object({ resource: text, share: number })),
-  timeline: array(object({ second: number, cores: number, syncP99Ms: optional(number) })),
+  /** A point without `cores` marks a time in which the node did not respond, or restarted. */
+  timeline: array(object({ second: number, cores: optional(number), syncP99Ms: optional(number) })),
 });
 
 export type NodeResult = TypeOf<typeof nodeSchema>;
@@ -139,8 +142,11 @@ export const resultSchema = object({
   }),
   records: object(countsFields),
   findings: findingsSchema,
-  /** Absent in the results of earlier releases. */
+  /** This field and the next two are absent in the results of earlier releases. */
   readBack: optional(readBackSchema),
+  /** Longest first. */
+  outages: optional(array(outageSchema)),
+  events: optional(array(eventSchema)),
   /** The positions of the first findings. */
   examples: array(text),
   /** The latencies of each point are its p50 and p99 in milliseconds. */
@@ -160,7 +166,10 @@ export const resultSchema = object({
 export type LoadResult = TypeOf<typeof resultSchema>;
 
 /** The figures of a result that come from the machines. */
-export type Figures = Omit<LoadResult, 'format' | 'label' | 'startedAt' | 'cluster' | 'nodes' | 'search' | 'missedThresholds'>;
+export type Figures = Omit<
+  LoadResult,
+  'format' | 'label' | 'startedAt' | 'cluster' | 'nodes' | 'events' | 'search' | 'missedThresholds'
+>;
 
 /** Adds up the machines' results. `workload` is that of one machine. */
 export function combine(workload: Workload, machines: readonly MachineResult[]): Figures {
@@ -176,6 +185,7 @@ export function combine(workload: Workload, machines: readonly MachineResult[]):
     Math.max(...machines.map((each) => each.backlogSeconds)),
   ];
   const generators = machines.map(({ generator }) => generator);
+  const outages = mergeOutages(machines.flatMap((machine) => machine.outages));
   const noCounts = { sent: 0, acknowledged: 0, unsent: 0, delivered: 0, redelivered: 0 };
   const times = (name: 'topics' | 'rate' | 'sizeMax' | 'backlogSize') => workload[name] * machines.length;
   return {
@@ -200,7 +210,9 @@ export function combine(workload: Workload, machines: readonly MachineResult[]):
     examples: machines.flatMap(({ examples }) => examples),
     timeline: timelineOf(machines),
     generators,
-    generatorBottleneck: generatorBottleneck(workload, generators, latency),
+    outages,
+    // An outage decides the figures of a paced run, and retrying and catching up keep the generator busy.
+    generatorBottleneck: outages.length > 0 && workload.rate > 0 ? undefined : generatorBottleneck(workload, generators, latency),
     notes: [...new Set([...workload.notes, ...machines.flatMap(({ notes }) => notes)])],
     failure: machines.find(({ failure }) => failure)?.failure,
   };

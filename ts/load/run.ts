@@ -7,6 +7,7 @@ import { sleep, unlessAborted } from '@millrace/common/async';
 import { systemClock } from '@millrace/common/clock';
 import { ThreadChannel } from '../rpc/thread-channel.js';
 import { deliveryTimeoutMs, type Target } from './driver.js';
+import { mergeOutages } from './faults.js';
 import { type Generator, range, readingsOf } from './generator.js';
 import { addHistograms, encodeHistogram, newHistogram } from './histograms.js';
 import { clockUs } from './pacing.js';
@@ -314,6 +315,7 @@ export class Run {
       findings,
       examples: [...new Set([...log.examples, ...examples])].slice(0, notesMax),
       readBack: log.readBack,
+      outages: mergeOutages(totals.flatMap(({ outages }) => outages)),
       notes: [...new Set(totals.flatMap(({ notes }) => notes))].slice(0, notesMax),
       seconds: max(({ seconds }) => seconds),
       rate: sum(({ rate }) => rate),

@@ -1,5 +1,6 @@
 // The statements about a result that the terminal and the HTML page share.
 
+import { outageSecondsMin } from './faults.js';
 import { hasFindings, isRateSustained, type LoadResult, msText, type NodeResult, percentText } from './result.js';
 import { counted, countText, workloadText } from './workload.js';
 
@@ -32,9 +33,30 @@ export function factsOf(result: LoadResult): readonly (readonly [name: string, t
       `${counted(backlog.records, 'record')} read in ${backlog.seconds.toFixed(2)} s: ${countText(backlog.rate)} records/s, ${megabytesText(backlog.rate, result)}`,
     records: recordsText(result),
     'read back': readBackText(result),
+    outages: outagesText(result),
     generator: generatorTexts.join('; '),
   };
   return Object.entries(facts).flatMap(([name, text]) => (text ? [[name, text] as const] : []));
+}
+
+export const secondsText = (seconds: number) => `${seconds.toFixed(1)} s`;
+
+function outagesText({ outages }: LoadResult): string | undefined {
+  if (outages?.[0] === undefined) return outages && `none of ${outageSecondsMin} s or more`;
+  const { seconds, fromSecond } = outages[0];
+  return `${outages.length}; the longest lasted ${secondsText(seconds)}, from second ${fromSecond.toFixed(1)}`;
+}
+
+/** The events and outages in the order of their times. */
+export function eventsTable({ events = [], outages = [] }: LoadResult): Table {
+  const all = [
+    ...events,
+    ...outages.map(({ fromSecond, seconds }) => ({ second: fromSecond, text: `an outage of ${secondsText(seconds)} begins` })),
+  ];
+  return [
+    ['time', 'event'],
+    ...all.sort((one, other) => one.second - other.second).map(({ second, text }) => [secondsText(second), text]),
+  ];
 }
 
 function readBackText({ readBack, records }: LoadResult): string {
@@ -92,10 +114,14 @@ export function comparisonTable(results: readonly LoadResult[]): Table {
     const percentiles = [latency.acknowledgement, latency.endToEnd].flatMap((each) =>
       each ? [each.p50Ms, each.p99Ms].map(msText) : ['-', '-'],
     );
+    const outage = result.outages?.[0] ? secondsText(result.outages[0].seconds) : '-';
     const synced = cluster.isSynced === undefined ? 'unknown' : cluster.isSynced ? 'yes' : 'no';
-    return [label, countText(rate), ...percentiles, synced, problemsOf(result).length > 0 ? 'failed' : 'passed'];
+    return [label, countText(rate), ...percentiles, outage, synced, problemsOf(result).length > 0 ? 'failed' : 'passed'];
   });
-  return [['result', 'records/s', 'ack p50', 'ack p99', 'end-to-end p50', 'end-to-end p99', 'synced', 'checks'], ...rows];
+  return [
+    ['result', 'records/s', 'ack p50', 'ack p99', 'end-to-end p50', 'end-to-end p99', 'longest outage', 'synced', 'checks'],
+    ...rows,
+  ];
 }
 
 /** The reasons why the test has failed. */
@@ -115,7 +141,9 @@ export function warningsOf(result: LoadResult): readonly string[] {
   const { generatorBottleneck, records, workload, failure } = result;
   const unsent =
     records.unsent > 0 ? ` The latencies leave out ${counted(records.unsent, 'record')} that could not be sent at all.` : '';
+  const longest = result.outages?.[0];
   const warnings = [
+    longest && `The cluster had an outage: for ${secondsText(longest.seconds)}, at least one partition acknowledged nothing.`,
     generatorBottleneck && `The load generator was the bottleneck, so the figures understate the cluster. ${generatorBottleneck}`,
     !isRateSustained(result) &&
       failure === undefined &&

@@ -15,12 +15,15 @@ import {
   type OnRecord,
   type Selection,
   type TopicSettings,
+  type Topology,
   type Writer,
 } from './driver.js';
 
 /** Records that each member of a queue acquires and processes at once. */
 const queuePrefetch = 100;
 const readRetryMs = 100;
+/** Long enough for a client to move to another node's gateway. */
+const reconnectMs = 500;
 
 export class WebSocketDriver implements Driver {
   readonly #target: GatewayTarget;
@@ -40,6 +43,19 @@ export class WebSocketDriver implements Driver {
   async describeCluster(): Promise<ClusterFacts> {
     const { clusterId, nodes } = await (await this.#admin()).describeCluster();
     return { clusterId, nodesCount: nodes.filter(({ state }) => state === 'active').length };
+  }
+
+  async topology(names: readonly string[]): Promise<Topology> {
+    const client = await this.#shared();
+    await client.waitUntilConnected(reconnectMs);
+    const { nodes, topics } = await client.admin.describeCluster();
+    const nodeIds = nodes.filter(({ state }) => state !== 'fenced').map(({ nodeId }) => nodeId);
+    const leaders = topics
+      .filter(({ name }) => names.includes(name))
+      .flatMap(({ name, partitions }) =>
+        partitions.map(({ partition, leaderId }) => [`${name}-${partition}`, leaderId] as const),
+      );
+    return { nodeIds, leaders: leaders.filter(([, leaderId]) => nodeIds.includes(leaderId)) };
   }
 
   async createTopic(name: string, settings: TopicSettings): Promise<boolean> {

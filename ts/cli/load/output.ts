@@ -7,7 +7,16 @@ import { loadPage } from '../../load/html/page.js';
 import { type LoadTestOptions, runLoadTest } from '../../load/load-test.js';
 import { hasFindings, type LoadResult, msText, percentText } from '../../load/result.js';
 import type { RunProgress } from '../../load/run.js';
-import { factsOf, latencyTable, nodesTable, notesOf, problemsOf, type Table, warningsOf } from '../../load/summary.js';
+import {
+  eventsTable,
+  factsOf,
+  latencyTable,
+  nodesTable,
+  notesOf,
+  problemsOf,
+  type Table,
+  warningsOf,
+} from '../../load/summary.js';
 import { countText, workloadText } from '../../load/workload.js';
 import type { ExitReason } from '../../model/exit-codes.js';
 import { columns, printable } from '../client/columns.js';
@@ -77,10 +86,8 @@ export function tableText([header, ...rows]: Table): string {
 export function resultText(result: LoadResult): string {
   const facts = factsOf(result).map(([name, text]) => `${name.padEnd(12)}  ${printable(text)}\n`);
   const remarks = [...notesOf(result), ...warningsOf(result)].map((text) => `${printable(text)}\n`);
-  return `${facts.join('')}\n${tableText(latencyTable(result))}${tableText(nodesTable(result))}${remarks.join('')}`.replace(
-    /\n\n$/,
-    '\n',
-  );
+  const tables = [latencyTable, nodesTable, eventsTable].map((tableOf) => tableText(tableOf(result)));
+  return `${facts.join('')}\n${tables.join('')}${remarks.join('')}`.replace(/\n\n$/, '\n');
 }
 
 /** Prints the reasons why a test has failed, and returns the exit reason for the most serious one. */

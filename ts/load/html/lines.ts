@@ -1,4 +1,4 @@
-import { type Markup, tag } from './markup.js';
+import { type Content, type Markup, tag } from './markup.js';
 import { type Scale, tickText } from './scale.js';
 
 export type Point = readonly [x: number, y: number];
@@ -23,7 +23,8 @@ const [width, height] = [460, 230];
 /** The plot area, to which the scales map. */
 export const area = { x: [44, width - 14], y: [height - 34, 20] } as const;
 
-export function lineChart(lines: readonly Line[], { x, y, xUnit, yUnit }: Axes): Markup {
+/** `background` is drawn behind the lines. */
+export function lineChart(lines: readonly Line[], { x, y, xUnit, yUnit }: Axes, background: Content = []): Markup {
   const [[left, right], [bottom, top]] = [area.x, area.y];
   const grid = [
     ...y.ticks.flatMap((tick) => [
@@ -40,13 +41,23 @@ export function lineChart(lines: readonly Line[], { x, y, xUnit, yUnit }: Axes):
     tag('text', { class: 'tick', x: right, y: height - 4, 'text-anchor': 'end' }, xUnit),
   ];
   const drawn = lines.map((line) => drawLine(line, x.at, y.at));
-  return tag('svg', { viewBox: `0 0 ${width} ${height}`, role: 'img', 'aria-label': `${yUnit} by ${xUnit}` }, grid, units, drawn);
+  return tag(
+    'svg',
+    { viewBox: `0 0 ${width} ${height}`, role: 'img', 'aria-label': `${yUnit} by ${xUnit}` },
+    grid,
+    background,
+    units,
+    drawn,
+  );
 }
 
 function drawLine({ colour, title, isDashed = false, pieces, hasDots = false }: Line, x: Scale['at'], y: Scale['at']): Markup {
   const coordinatesOf = ([a, b]: Point) => `${x(a).toFixed(1)} ${y(b).toFixed(1)}`;
   const path = pieces.map((points) => `M${points.map(coordinatesOf).join('L')}`).join('');
-  const dots = hasDots ? pieces.flat().map(([a, b]) => tag('circle', { class: `dot ${colour}`, cx: x(a), cy: y(b), r: 3 })) : [];
+  const dots = pieces
+    .filter((points) => hasDots || points.length === 1)
+    .flat()
+    .map(([a, b]) => tag('circle', { class: `dot ${colour}`, cx: x(a), cy: y(b), r: 3 }));
   const stroke = tag('path', { class: `stroke ${colour}${isDashed ? ' dashed' : ''}`, d: path });
   return tag('g', {}, tag('title', {}, title), stroke, dots);
 }

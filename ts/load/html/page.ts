@@ -5,6 +5,7 @@ import { type LoadResult, msText } from '../result.js';
 import {
   comparisonTable,
   differencesOf,
+  eventsTable,
   factsOf,
   latencyNames,
   latencyTable,
@@ -12,6 +13,7 @@ import {
   nodesTable,
   notesOf,
   problemsOf,
+  secondsText,
   type Table,
   warningsOf,
 } from '../summary.js';
@@ -35,27 +37,20 @@ export function loadPage(results: readonly LoadResult[]): string {
 }
 
 function resultSections(result: LoadResult): Content {
-  const { timeline, search, nodes } = result;
+  const { search, nodes } = result;
   const percentileLines = latencyKinds.flatMap((kind, index) =>
     percentileLine(result, kind, latencyNames[kind], colourAt(index)),
   );
   const rates = [
-    lineOf(
-      'acknowledged',
-      colourAt(0),
-      timeline.map((point) => [point.second, point.acknowledgedRate]),
-    ),
-    lineOf(
-      'delivered',
-      colourAt(1),
-      timeline.map((point) => [point.second, point.deliveredRate]),
-    ),
+    rateLine(result, 'acknowledgedRate', 'acknowledged', colourAt(0)),
+    rateLine(result, 'deliveredRate', 'delivered', colourAt(1)),
   ];
   return [
     tag('p', { class: 'soft' }, `${result.startedAt.slice(0, 16).replace('T', ' ')} UTC`),
     tiles(result),
     alerts(result),
     facts(result),
+    eventList(result),
     tag('h2', {}, 'Rate and latency'),
     tag(
       'p',
@@ -66,12 +61,17 @@ function resultSections(result: LoadResult): Content {
     plots(
       search === undefined ? [] : searchChart(search),
       percentileChart('Latency by percentile', percentileLines),
-      timeChart('Rate', 'records/s', rates),
+      timeChart('Rate', 'records/s', rates, result),
       ...latencyKinds.map((kind, index) =>
-        timeChart(`Latency: ${latencyNames[kind]}`, 'ms', [
-          latencyLine(result, kind, 0, 'p50', colourAt(index)),
-          { ...latencyLine(result, kind, 1, 'p99', colourAt(index)), isDashed: true },
-        ]),
+        timeChart(
+          `Latency: ${latencyNames[kind]}`,
+          'ms',
+          [
+            latencyLine(result, kind, 0, 'p50', colourAt(index)),
+            { ...latencyLine(result, kind, 1, 'p99', colourAt(index)), isDashed: true },
+          ],
+          result,
+        ),
       ),
     ),
     nodes.length === 0 ? [] : [tag('h2', {}, 'Nodes'), nodeSection(result)],
@@ -81,13 +81,7 @@ function resultSections(result: LoadResult): Content {
 function comparisonSections(results: readonly LoadResult[]): Content {
   const each = (line: (result: LoadResult, colour: string) => Line | readonly Line[]) =>
     results.flatMap((result, index) => line(result, colourAt(index)));
-  const rates = each(({ label, timeline }, colour) =>
-    lineOf(
-      label,
-      colour,
-      timeline.map((point) => [point.second, point.acknowledgedRate]),
-    ),
-  );
+  const rates = each((result, colour) => rateLine(result, 'acknowledgedRate', result.label, colour));
   return [
     differencesOf(results).map((text) => tag('p', { class: 'warning caution' }, text)),
     table(comparisonTable(results)),
@@ -111,6 +105,7 @@ function comparisonSections(results: readonly LoadResult[]): Content {
       tag('h2', {}, result.label),
       alerts(result),
       facts(result),
+      eventList(result),
       table(latencyTable(result)),
       nodeSection(result),
     ]),
@@ -118,7 +113,7 @@ function comparisonSections(results: readonly LoadResult[]): Content {
 }
 
 function tiles(result: LoadResult): Markup {
-  const { rate, latency, search } = result;
+  const { rate, latency, search, outages = [] } = result;
   const tile = (name: string, value: string, detail: string, kind = '') =>
     tag(
       'div',
@@ -140,6 +135,11 @@ function tiles(result: LoadResult): Markup {
         ? []
         : tile(`${latencyNames[kind]} p99`, msText(measured.p99Ms), `median ${msText(measured.p50Ms)}`);
     }),
+    outages
+      .slice(0, 1)
+      .map(({ seconds, fromSecond }) =>
+        tile('longest outage', secondsText(seconds), `from second ${fromSecond.toFixed(1)}`, 'failed'),
+      ),
     tile(
       'checks',
       hasFailed ? 'failed' : 'passed',
@@ -157,11 +157,19 @@ function alerts(result: LoadResult): Content {
 }
 
 function facts(result: LoadResult): Markup {
-  const rows = [...factsOf(result), ...notesOf(result).map((note) => ['note', note] as const)];
+  return definitions([...factsOf(result), ...notesOf(result).map((note) => ['note', note])]);
+}
+
+function eventList(result: LoadResult): Content {
+  const [, ...rows] = eventsTable(result);
+  return rows.length === 0 ? [] : [tag('h3', {}, 'Events'), definitions(rows)];
+}
+
+function definitions(rows: readonly (readonly string[])[]): Markup {
   return tag(
     'dl',
     {},
-    rows.map(([name, text]) => [tag('dt', {}, name), tag('dd', {}, text)]),
+    rows.map(([name = '', text = '']) => [tag('dt', {}, name), tag('dd', {}, text)]),
   );
 }
 
@@ -171,7 +179,9 @@ function nodeSection(result: LoadResult): Content {
       lineOf(
         `node ${nodeId}`,
         colourAt(index),
-        timeline.filter((point) => pick(point) !== undefined).map((point) => [point.second, pick(point)]),
+        timeline
+          .filter((point) => pick(point) !== undefined || point.cores === undefined)
+          .map((point) => [point.second, pick(point)]),
       ),
     );
   return [
@@ -181,11 +191,13 @@ function nodeSection(result: LoadResult): Content {
         'CPU',
         'cores',
         lines(({ cores }) => cores),
+        result,
       ),
       timeChart(
         'Sync time, p99',
         'ms',
         lines(({ syncP99Ms }) => syncP99Ms),
+        result,
       ),
     ),
   ];
@@ -227,6 +239,22 @@ function lineOf(title: string, colour: string, points: readonly (readonly [numbe
   return { title, colour, pieces: pieces.filter((piece) => piece.length > 0), hasDots: points.length <= 30 };
 }
 
+/** The line has a gap where an outage stopped all records. */
+function rateLine(
+  { timeline, outages = [] }: LoadResult,
+  name: 'acknowledgedRate' | 'deliveredRate',
+  title: string,
+  colour: string,
+): Line {
+  const isInOutage = (second: number) =>
+    outages.some(({ fromSecond, seconds }) => second > fromSecond && second <= fromSecond + seconds);
+  return lineOf(
+    title,
+    colour,
+    timeline.map(({ second, [name]: rate }) => [second, rate === 0 && isInOutage(second) ? undefined : rate]),
+  );
+}
+
 function latencyLine({ timeline }: LoadResult, kind: LatencyKind, column: 0 | 1, title: string, colour: string): Line {
   return lineOf(
     title,
@@ -258,8 +286,40 @@ function percentileChart(title: string, lines: readonly Line[]): Content {
   });
 }
 
-function timeChart(title: string, unit: string, lines: readonly Line[]): Content {
-  return chart(title, lines, unit, 'seconds', (xMax) => linear(xMax, area.x, 8));
+type Faults = Pick<LoadResult, 'outages' | 'events'>;
+
+function timeChart(title: string, unit: string, lines: readonly Line[], faults: Faults = {}): Content {
+  const { outages = [], events = [] } = faults;
+  const ends = [...outages.map(({ fromSecond, seconds }) => fromSecond + seconds), ...events.map(({ second }) => second)];
+  return chart(title, lines, unit, 'seconds', (xMax) => linear(Math.max(xMax, ...ends), area.x, 8), faults);
+}
+
+/** With more events, labels would hide the lines. Each mark still has its tooltip. */
+const labelsMax = 6;
+
+/** A band for each outage and a vertical line for each event. */
+function faultMarks({ outages = [], events = [] }: Faults, { at }: Scale): Content {
+  const [bottom, top] = area.y;
+  const bands = outages.map(({ fromSecond, seconds }) => {
+    const width = Math.max(1, at(fromSecond + seconds) - at(fromSecond));
+    return tag(
+      'rect',
+      { class: 'outage', x: at(fromSecond), y: top, width, height: bottom - top },
+      tag('title', {}, `outage of ${secondsText(seconds)}`),
+    );
+  });
+  const marks = events.map(({ second, kind, nodeId, text }, index) => {
+    const x = at(second);
+    const side = x > area.x[1] - 80 ? { x: x - 4, 'text-anchor': 'end' } : { x: x + 4 };
+    const label = tag(
+      'text',
+      { class: 'tick', ...side, y: top - 4 + 12 * index },
+      kind.replace('node', `node ${nodeId}`).replace('-', ' '),
+    );
+    const line = tag('line', { class: 'run dashed', x1: x, x2: x, y1: top - 12, y2: bottom });
+    return tag('g', {}, tag('title', {}, text), line, events.length <= labelsMax ? label : []);
+  });
+  return [bands, marks];
 }
 
 function searchChart({ steps, p99MsMax }: NonNullable<LoadResult['search']>): Content {
@@ -276,7 +336,14 @@ function searchChart({ steps, p99MsMax }: NonNullable<LoadResult['search']>): Co
 const msMin = 0.01;
 
 /** A chart with its title and legend, or nothing if there are no points. Milliseconds get a logarithmic scale. */
-function chart(title: string, given: readonly Line[], yUnit: string, xUnit: string, xScale: (xMax: number) => Scale): Content {
+function chart(
+  title: string,
+  given: readonly Line[],
+  yUnit: string,
+  xUnit: string,
+  xScale: (xMax: number) => Scale,
+  faults: Faults = {},
+): Content {
   const yMin = yUnit === 'ms' ? msMin : 0;
   const lines = given
     .filter(({ pieces }) => pieces.some((piece) => piece.length > 0))
@@ -286,6 +353,7 @@ function chart(title: string, given: readonly Line[], yUnit: string, xUnit: stri
   const [lowest, highest] = [Math.min(...points.map(([, y]) => y)), Math.max(...points.map(([, y]) => y))];
   const y = yUnit === 'ms' ? logarithmic(lowest / 1.6, highest * 1.6, area.y) : linear(highest * 1.1, area.y);
   const x = xScale(Math.max(...points.map(([value]) => value)));
-  const legend = legendOf(lines.map(({ title: label, colour, isDashed }) => ({ label, colour, isDashed })));
-  return tag('figure', {}, tag('h3', {}, title), lineChart(lines, { x, y, xUnit, yUnit }), legend);
+  const entries = lines.map(({ title: label, colour, isDashed }) => ({ label, colour, isDashed }));
+  const legend = legendOf([...entries, ...(faults.outages?.length ? [{ label: 'outage', colour: 'outage' }] : [])]);
+  return tag('figure', {}, tag('h3', {}, title), lineChart(lines, { x, y, xUnit, yUnit }, faultMarks(faults, x)), legend);
 }

@@ -61,6 +61,7 @@ svg { display: block; width: 100%; height: auto; } .legend svg { display: inline
 svg text { font: 12px system-ui, sans-serif; fill: var(--ink); }
 svg .tick, svg .label { fill: var(--soft); } svg .tick { font-size: 11px; } svg .name { font-weight: 600; }
 .grid { stroke: var(--rule); } .run { stroke: var(--ink); stroke-width: 1.5; opacity: .55; }
+.outage { fill: var(--bad); opacity: .16; }
 .stroke { fill: none; stroke-width: 2; stroke-linejoin: round; } .dashed { stroke-width: 1.3; stroke-dasharray: 4 3; }
 ${['ours', 'unsynced', 'bare', 'kafka', 'nats', 'jetstream', 'redis', 'centrifugo', 'other', 'server', 'kernel', 'client']
   .map((name) => `.fill.${name}, .dot.${name} { fill: var(--${name}); } .stroke.${name} { stroke: var(--${name}); }`)
