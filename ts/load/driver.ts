@@ -3,6 +3,7 @@
 import type { ConnectOptions } from '@millrace/client';
 import type { BatchWriter } from '@millrace/protocol/records/batch-writer';
 import type { ConnectionSettings } from '../kafka-client/connection.js';
+import type { Workload } from './workload.js';
 
 export interface GatewayTarget extends Pick<ConnectOptions, 'ssl' | 'auth'> {
   readonly protocol: 'websocket';
@@ -11,6 +12,9 @@ export interface GatewayTarget extends Pick<ConnectOptions, 'ssl' | 'auth'> {
 
 /** How to reach the cluster under test. A target holds credentials, so it never leaves this process. */
 export type Target = GatewayTarget | ({ readonly protocol: 'kafka' } & ConnectionSettings);
+
+/** The parts of a workload that decide what kind of clients a driver opens. */
+export type ClientKinds = Partial<Pick<Workload, 'delivery' | 'compression' | 'isTransactional' | 'hasVisitors'>>;
 
 export interface ClusterFacts {
   readonly clusterId: string;
@@ -47,7 +51,7 @@ export interface Selection {
   readonly partitions: readonly number[];
   /** Only records with this key are delivered. */
   readonly key?: string | undefined;
-  /** The consumer joins this share group instead of reading `partitions`. */
+  /** The consumer joins this group, whose members divide `partitions`. */
   readonly group?: string | undefined;
 }
 
@@ -89,10 +93,45 @@ export const deletedRecordsNote = 'Records were deleted before a consumer had re
 export const clientId = 'millrace-load';
 /** How long a writer retries a batch. This is the default `delivery.timeout.ms` of Kafka's producer. */
 export const deliveryTimeoutMs = 120_000;
+/** How often the members of a consumer group commit their offsets. */
+export const commitIntervalMs = 1_000;
+/** How long closing a driver waits for members to leave their groups. */
+export const closeTimeoutMs = 5_000;
 
 /** Writes one record to partition 0, and resolves when it is acknowledged. It never settles if the writer fails. */
 export function writeRecord(writer: Writer, value: Uint8Array): Promise<void> {
   const batch = writer.newBatch(value.length);
   batch.append(Date.now(), null, value);
   return new Promise((resolve) => writer.send(0, batch, () => resolve()));
+}
+
+export interface SentBatch {
+  readonly partition: number;
+  readonly batch: BatchWriter;
+  readonly onAcknowledged: () => void;
+}
+
+/**
+ * The `send` of a transactional writer. Each transaction takes the batches that were sent during the previous one, and they count
+ * as acknowledged when it has committed. The first failure stops the writer.
+ */
+export function sendInTransactions(
+  transact: (batches: readonly SentBatch[]) => Promise<unknown>,
+  onFailure: (error: unknown) => void,
+): Writer['send'] {
+  const waiting: SentBatch[] = [];
+  let isRunning = false;
+  const run = async () => {
+    while (waiting.length > 0) {
+      const batches = waiting.splice(0);
+      await transact(batches);
+      for (const { onAcknowledged } of batches) onAcknowledged();
+    }
+    isRunning = false;
+  };
+  return (partition, batch, onAcknowledged) => {
+    waiting.push({ partition, batch, onAcknowledged });
+    if (!isRunning) queueMicrotask(() => void run().catch(onFailure));
+    isRunning = true;
+  };
 }

@@ -3,7 +3,7 @@
 import { assert } from '@millrace/common/assert';
 import { slicesOf } from '@millrace/common/collections';
 import { messageOf } from '@millrace/common/result';
-import type { Driver, DriverEvents, OnRecord, Selection, Target } from './driver.js';
+import type { ClientKinds, Driver, DriverEvents, OnRecord, Selection, Target } from './driver.js';
 import { encodeHistogram, type Histogram, newHistogram } from './histograms.js';
 import { KafkaDriver } from './kafka-driver.js';
 import { clockUs, Pacer } from './pacing.js';
@@ -11,10 +11,10 @@ import { Producers } from './producers.js';
 import { ReadBack } from './read-back.js';
 import { addCounts, keyText, noFindings, RecordCheck, type SequenceCounts, type Subscription, valueLayout } from './records.js';
 import { WebSocketDriver } from './websocket-driver.js';
-import type { Workload } from './workload.js';
+import { hasGroups, type Workload } from './workload.js';
 
-export function openDriver(target: Target, events: DriverEvents): Driver {
-  return target.protocol === 'kafka' ? new KafkaDriver(target, events) : new WebSocketDriver(target, events);
+export function openDriver(target: Target, events: DriverEvents, kinds?: ClientKinds): Driver {
+  return target.protocol === 'kafka' ? new KafkaDriver(target, events, kinds) : new WebSocketDriver(target, events, kinds);
 }
 
 /** A subscription and its consumers. All of them run on one thread, because they share the check of their records. */
@@ -26,6 +26,7 @@ export interface ThreadPlan {
   readonly target: Target;
   readonly workload: Workload;
   readonly topics: readonly string[];
+  readonly payloads: readonly string[] | undefined;
   /** This thread's producers, numbered across all topics. */
   readonly producers: readonly number[];
   readonly readings: readonly ReadingPlan[];
@@ -40,7 +41,7 @@ export function readingsOf(workload: Workload, topics: readonly string[]): reado
       const key = subscription % keys;
       if (delivery === 'filtered') return [{ topic, lanes: [key], consumers: [{ topic: name, partitions, key: keyText(key) }] }];
       const member = { topic: name, partitions, group: `${name}-${subscription}` };
-      if (delivery === 'queue') return [{ topic, lanes: partitions, consumers: range(consumers).map(() => member) }];
+      if (hasGroups(workload)) return [{ topic, lanes: partitions, consumers: range(consumers).map(() => member) }];
       return range(consumers).map((consumer) => {
         const lanes = partitions.filter((partition) => partition % consumers === consumer);
         return { topic, lanes, consumers: [{ topic: name, partitions: lanes }] };
@@ -109,12 +110,16 @@ class ThreadRun {
   constructor(plan: ThreadPlan) {
     this.#plan = plan;
     this.#pacer = plan.workload.rate > 0 && plan.producers.length > 0 ? new Pacer() : undefined;
-    this.#driver = openDriver(plan.target, {
-      onFailure: (message) => {
-        this.#failure ??= message;
+    this.#driver = openDriver(
+      plan.target,
+      {
+        onFailure: (message) => {
+          this.#failure ??= message;
+        },
+        onNote: (message) => this.#notes.size < notesMax && this.#notes.add(message),
       },
-      onNote: (message) => this.#notes.size < notesMax && this.#notes.add(message),
-    });
+      plan.workload,
+    );
   }
 
   readonly #nowUs = () => clockUs() - this.#startUs;
@@ -128,7 +133,7 @@ class ThreadRun {
       return { topic, producer: index % workload.producers, writer };
     });
     const share = producers.length / (workload.topics * workload.producers);
-    if (share > 0) this.producers = new Producers(workload, plans, share, this.#nowUs);
+    if (share > 0) this.producers = new Producers(workload, plans, share, this.#nowUs, this.#plan.payloads);
   }
 
   async connectConsumers(backlogEndUs: number): Promise<void> {

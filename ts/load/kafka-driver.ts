@@ -1,10 +1,13 @@
 // The driver for the Kafka protocol: administration and the consumer. kafka-writer.ts has the producer.
 
+import { unlessAborted } from '@millrace/common/async';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';
 import { listOffsets } from '@millrace/protocol/kafka/schema/02-list-offsets';
 import { describeConfigs } from '@millrace/protocol/kafka/schema/configs';
+import { deleteGroups } from '@millrace/protocol/kafka/schema/group-admin';
 import { createTopics, deleteTopics } from '@millrace/protocol/kafka/schema/topics';
+import { emptyAborted } from '@millrace/protocol/records/aborted';
 import { wholeBatchesOf } from '@millrace/protocol/records/batches';
 import { hasValidCrc, recordsOf } from '@millrace/protocol/records/header';
 import { RecordScan } from '@millrace/protocol/records/scan';
@@ -12,7 +15,9 @@ import type { ConnectionSettings, SourceConnection } from '../kafka-client/conne
 import { recycle } from '../kafka-client/frame-reader.js';
 import { crc32c, decompressRecords } from '../native/codec.js';
 import {
+  type ClientKinds,
   type ClusterFacts,
+  closeTimeoutMs,
   type Driver,
   type DriverEvents,
   deletedRecordsNote,
@@ -24,7 +29,8 @@ import {
   type Writer,
 } from './driver.js';
 import { durabilityConfigNames } from './durability.js';
-import { BrokerError, isRetriable, KafkaSession, requestTimeoutMs } from './kafka-session.js';
+import { GroupMember, type Reading, type ReadPosition } from './kafka-group.js';
+import { BrokerError, Coordinator, firstError, isRetriable, KafkaSession, requestTimeoutMs } from './kafka-session.js';
 import { KafkaWriter } from './kafka-writer.js';
 
 const topicResource = 2;
@@ -37,6 +43,8 @@ const fetchLimits = { maxWaitMs: 250, minBytes: 1, maxBytes: 8 * 2 ** 20 };
 const partitionMaxBytes = 2 ** 20;
 const decompressedSizeMax = 64 * 2 ** 20;
 
+type FetchSettings = typeof fetchLimits & { readonly isolationLevel: number };
+
 interface AdminResult {
   readonly errorCode: number;
   readonly errorMessage: string | null;
@@ -44,8 +52,13 @@ interface AdminResult {
 
 export class KafkaDriver implements Driver {
   readonly #session: KafkaSession;
+  readonly #kinds: ClientKinds;
+  readonly #fetchSettings: FetchSettings;
+  readonly #members: GroupMember[] = [];
 
-  constructor(settings: ConnectionSettings, events: DriverEvents) {
+  constructor(settings: ConnectionSettings, events: DriverEvents, kinds: ClientKinds = {}) {
+    this.#kinds = kinds;
+    this.#fetchSettings = { ...fetchLimits, isolationLevel: kinds.isTransactional ? 1 : 0 };
     this.#session = new KafkaSession(settings, events);
   }
 
@@ -87,7 +100,7 @@ export class KafkaDriver implements Driver {
 
   async fetch(topic: string, partition: number, fetchOffset: number, onRecord: OnRecord): Promise<number | undefined> {
     const position = { partition, fetchOffset, partitionMaxBytes };
-    const request = { ...fetchLimits, topics: [{ topic, partitions: [position] }] };
+    const request = { ...this.#fetchSettings, topics: [{ topic, partitions: [position] }] };
     const fetched = await askLeader(this.#session, topic, partition, async (connection) => {
       const { errorCode, responses } = await connection.request(fetch, [4, 12], () => request);
       const result = responses[0]?.partitions[0];
@@ -96,7 +109,7 @@ export class KafkaDriver implements Driver {
       return result;
     });
     if (fetched?.records?.length) {
-      deliver(position, fetched.records, onRecord);
+      deliver(position, withoutAborted(fetched.records, fetched.abortedTransactions), onRecord);
       recycle(fetched.records.buffer);
     }
     return fetched && position.fetchOffset;
@@ -108,23 +121,43 @@ export class KafkaDriver implements Driver {
     await this.#administer(deleteTopics.name, send, kafkaErrors.UNKNOWN_TOPIC_OR_PARTITION.code);
   }
 
-  /** This driver's consumers join no group. */
-  async deleteGroup(): Promise<void> {
-    return undefined;
+  async deleteGroup(name: string): Promise<void> {
+    const coordinator = new Coordinator(this.#session, 'group', name);
+    const isPresent = ({ errorCode }: { errorCode: number }) => errorCode !== kafkaErrors.GROUP_ID_NOT_FOUND.code;
+    await coordinator.request(
+      deleteGroups,
+      [0, 2],
+      { groupsNames: [name] },
+      ({ results }) => firstError(results.filter(isPresent)),
+      requestTimeoutMs,
+    );
+    coordinator.close();
   }
 
   openWriter(topic: string, partitionsCount: number): Promise<Writer> {
-    return KafkaWriter.open(this.#session, topic, partitionsCount);
+    return KafkaWriter.open(this.#session, topic, partitionsCount, this.#kinds);
   }
 
-  async openReader({ topic, partitions }: Selection, onRecord: OnRecord): Promise<void> {
-    const reader = new KafkaReader(this.#session, topic, onRecord);
-    await Promise.all(
-      partitions.map((partition) => reader.follow({ partition, fetchOffset: 0, currentLeaderEpoch: -1, failuresCount: 0 })),
-    );
+  async openReader({ topic, partitions, group }: Selection, onRecord: OnRecord): Promise<void> {
+    const read = (from: readonly ReadPosition[]) =>
+      new KafkaReader(this.#session, topic, this.#fetchSettings, onRecord).start(from);
+    if (group === undefined) return void (await read(partitions.map((partition) => ({ partition, fetchOffset: 0 }))));
+    const member = new GroupMember(this.#session, group, topic, partitions);
+    this.#members.push(member);
+    await new Promise<void>((resolve, reject) => {
+      member
+        .run((from) => read(from).finally(resolve))
+        .catch((error: unknown) => {
+          reject(error);
+          this.#session.fail(`reading in the group ${group}`, error);
+        });
+    });
   }
 
   async close(): Promise<void> {
+    const leaving = this.#members.splice(0).map((member) => member.leave());
+    if (leaving.length > 0)
+      await unlessAborted(Promise.allSettled(leaving), AbortSignal.timeout(closeTimeoutMs)).catch(() => undefined);
     this.#session.close();
   }
 
@@ -174,9 +207,7 @@ function listOffset(session: KafkaSession, name: string, partitionIndex: number,
   });
 }
 
-interface Position {
-  readonly partition: number;
-  fetchOffset: number;
+interface Position extends ReadPosition {
   currentLeaderEpoch: number;
   /** Errors since the last successful fetch. */
   failuresCount: number;
@@ -189,15 +220,27 @@ class KafkaReader {
   readonly #onRecord: OnRecord;
   /** The partitions that are being fetched, by their leader's address. */
   readonly #fetched = new Map<string, Set<Position>>();
+  readonly #fetchSettings: FetchSettings;
+  #isStopped = false;
 
-  constructor(session: KafkaSession, topic: string, onRecord: OnRecord) {
+  constructor(session: KafkaSession, topic: string, fetchSettings: FetchSettings, onRecord: OnRecord) {
+    this.#fetchSettings = fetchSettings;
     this.#session = session;
     this.#topic = topic;
     this.#onRecord = onRecord;
   }
 
+  async start(from: readonly ReadPosition[]): Promise<Reading> {
+    const positions = from.map((position) => ({ ...position, currentLeaderEpoch: -1, failuresCount: 0 }));
+    await Promise.all(positions.map((position) => this.#follow(position)));
+    const stop = () => {
+      this.#isStopped = true;
+    };
+    return { positions, stop };
+  }
+
   /** Adds the partition to the fetches from its leader. */
-  async follow(position: Position): Promise<void> {
+  async #follow(position: Position): Promise<void> {
     const { broker, leaderEpoch } = await this.#session.leader(this.#topic, position.partition, position.failuresCount);
     position.currentLeaderEpoch = leaderEpoch;
     if (this.#fetched.get(broker)?.add(position)) return;
@@ -214,9 +257,10 @@ class KafkaReader {
       const request = () => {
         for (const position of positions) asked.set(position.partition, position);
         const partitions = Array.from(positions, (position) => ({ ...position, partitionMaxBytes }));
-        return { ...fetchLimits, topics: [{ topic: this.#topic, partitions }] };
+        return { ...this.#fetchSettings, topics: [{ topic: this.#topic, partitions }] };
       };
       const response = await connection.request(fetch, [4, 12], request).catch((error: Error) => error);
+      if (this.#isStopped) break;
       if (response instanceof Error || response.errorCode !== 0) {
         const error = response instanceof Error ? response : new BrokerError(fetch.name, response.errorCode);
         for (const position of [...positions]) this.#retry(positions, position, error);
@@ -224,14 +268,14 @@ class KafkaReader {
       }
       if (response.throttleTimeMs > 0) this.#session.note('A quota throttled a consumer, so the figures understate the cluster.');
       let frame: ArrayBufferLike | undefined;
-      for (const { partitionIndex, errorCode, records } of response.responses[0]?.partitions ?? []) {
+      for (const { partitionIndex, errorCode, records, abortedTransactions } of response.responses[0]?.partitions ?? []) {
         const position = asked.get(partitionIndex);
         if (position === undefined)
           throw new Error(`the response to Fetch has partition ${partitionIndex}, which was not requested`);
         if (errorCode !== 0) this.#retry(positions, position, new BrokerError(fetch.name, errorCode));
         else position.failuresCount = 0;
         if (errorCode !== 0 || records === null || records.length === 0) continue;
-        deliver(position, records, this.#onRecord);
+        deliver(position, withoutAborted(records, abortedTransactions), this.#onRecord);
         frame = records.buffer;
         // A broker fills a response in the order of the request, so a partition that has been served goes last.
         positions.delete(position);
@@ -253,7 +297,7 @@ class KafkaReader {
       this.#skipDeleted(position).catch(fail);
     else if (isRetriable(error)) {
       this.#session.note(`A consumer retried: ${error.message}`);
-      this.follow(position).catch(fail);
+      this.#follow(position).catch(fail);
     } else fail(error);
   }
 
@@ -264,12 +308,22 @@ class KafkaReader {
     if (position.fetchOffset <= fetchOffset)
       throw new Error('the log ends before this offset, so records that were read have been truncated');
     this.#session.note(deletedRecordsNote);
-    await this.follow(position);
+    await this.#follow(position);
   }
 }
 
+function withoutAborted(records: Uint8Array, aborted: Parameters<typeof emptyAborted>[1] | null): Uint8Array {
+  if (!aborted?.length) return records;
+  const whole = records.subarray(
+    0,
+    [...wholeBatchesOf(records)].reduce((size, { bytes }) => size + bytes.length, 0),
+  );
+  const ordered = aborted.toSorted((one, other) => one.firstOffset - other.firstOffset);
+  return whole.subarray(0, emptyAborted(whole, ordered));
+}
+
 /** Hands over the records from the position on, and advances it. */
-function deliver(position: Pick<Position, 'partition' | 'fetchOffset'>, batches: Uint8Array, onRecord: OnRecord): void {
+function deliver(position: ReadPosition, batches: Uint8Array, onRecord: OnRecord): void {
   const { partition } = position;
   for (const { header, bytes } of wholeBatchesOf(batches)) {
     const damaged = (reason: string) =>

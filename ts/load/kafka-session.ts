@@ -2,8 +2,12 @@
 
 import { backoffMs, retry, sleep } from '@millrace/common/async';
 import { systemClock } from '@millrace/common/clock';
+import { formatAddress } from '@millrace/common/quantities';
 import { messageOf } from '@millrace/common/result';
+import type { Api, Versions } from '@millrace/protocol/kafka/api';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
+import type { Decoded, Encodable, Fields } from '@millrace/protocol/kafka/field';
+import { findCoordinator } from '@millrace/protocol/kafka/schema/group-admin';
 import { SourceCluster, type SourceLeader, type SourceTopic } from '../kafka-client/cluster.js';
 import { type ConnectionSettings, codeText, type SourceConnection } from '../kafka-client/connection.js';
 import { clientId, type DriverEvents, deliveryTimeoutMs } from './driver.js';
@@ -94,5 +98,51 @@ export class KafkaSession {
     this.#isClosed = true;
     this.cluster.close();
     for (const connection of this.#connections) connection.close();
+  }
+}
+
+/** The first error code among the results, or 0. */
+export const firstError = (results: readonly { readonly errorCode: number }[] = []) =>
+  results.find(({ errorCode }) => errorCode !== 0)?.errorCode ?? 0;
+
+/** A connection to the coordinator of a group or of a transactional ID, which follows it to other brokers. */
+export class Coordinator {
+  readonly #session: KafkaSession;
+  readonly #lookup: { readonly key: string; readonly keyType: number };
+  #connection: SourceConnection | undefined;
+
+  constructor(session: KafkaSession, kind: 'group' | 'transaction', key: string) {
+    this.#session = session;
+    this.#lookup = { key, keyType: kind === 'group' ? 0 : 1 };
+  }
+
+  /** Repeats a request while `codeIn` finds a retriable error in its response, and throws any other error. */
+  request<Request extends Fields, Response extends Fields>(
+    api: Api<number, Request, Response>,
+    versions: Versions,
+    body: Encodable<Request>,
+    codeIn: (response: Decoded<Response>) => number,
+    timeoutMs = deliveryTimeoutMs,
+  ): Promise<Decoded<Response>> {
+    return this.#session.retrying(async () => {
+      if (this.#connection?.isClosed !== false) this.#connection = await this.#connect();
+      const response = await this.#connection.request(api, versions, () => body);
+      const code = codeIn(response);
+      if (code === 0) return response;
+      if (code === kafkaErrors.NOT_COORDINATOR.code || code === kafkaErrors.COORDINATOR_NOT_AVAILABLE.code) this.close();
+      throw new BrokerError(api.name, code);
+    }, timeoutMs);
+  }
+
+  close(): void {
+    this.#connection?.close();
+  }
+
+  async #connect(): Promise<SourceConnection> {
+    const { cluster } = this.#session;
+    const { sender } = await cluster.metadata([]);
+    const found = await cluster.connection(sender).request(findCoordinator, [1, 3], () => this.#lookup);
+    if (found.errorCode !== 0) throw new BrokerError(findCoordinator.name, found.errorCode);
+    return this.#session.connect(formatAddress(found));
   }
 }

@@ -8,22 +8,32 @@
 // 4. At the start and after an error, one batch is in flight until it is acknowledged. A broker that does not know the producer
 //    accepts any sequence number, so a later batch could otherwise overtake a rejected one.
 
+import { randomUUID } from 'node:crypto';
 import { systemClock } from '@millrace/common/clock';
 import { messageOf } from '@millrace/common/result';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { produce } from '@millrace/protocol/kafka/schema/00-produce';
 import { apiVersions } from '@millrace/protocol/kafka/schema/18-api-versions';
-import { initProducerId } from '@millrace/protocol/kafka/schema/transactions';
+import { addPartitionsToTxn, endTxn, initProducerId } from '@millrace/protocol/kafka/schema/transactions';
 import { BatchWriter, stampBatch } from '@millrace/protocol/records/batch-writer';
 import type { BytesSpan, SourceConnection } from '../kafka-client/connection.js';
-import { crc32c } from '../native/codec.js';
-import { deliveryTimeoutMs, type Writer } from './driver.js';
-import { BrokerError, isRetriable, type KafkaSession, requestTimeoutMs } from './kafka-session.js';
+import { crc32c, recordWork } from '../native/codec.js';
+import { type ClientKinds, deliveryTimeoutMs, type SentBatch, sendInTransactions, type Writer } from './driver.js';
+import { BrokerError, Coordinator, isRetriable, type KafkaSession, requestTimeoutMs } from './kafka-session.js';
 
 const inFlightMax = 5;
 /** A request takes no further batch once it has this size, which is the default `max.request.size` of Kafka's producer. */
 const requestSizeMax = 2 ** 20;
 const sequenceLimit = 2 ** 31;
+/** The default `transaction.timeout.ms` of Kafka's producer. */
+const transactionTimeoutMs = 60_000;
+/** Kafka's codec IDs and default levels. */
+const codecs = {
+  gzip: { id: 1, level: 6 },
+  snappy: { id: 2, level: 0 },
+  lz4: { id: 3, level: 0 },
+  zstd: { id: 4, level: 3 },
+} as const;
 
 /** Batches in this range use recycled buffers. A new buffer for each would cost more in page faults and collections than the copying. */
 const recycledSizes = { min: 16 * 1024, max: 65 * 1024 };
@@ -59,6 +69,7 @@ interface Broker {
 }
 
 interface ProducerIdentity {
+  readonly transactionalId: string | null;
   readonly producerId: number;
   readonly producerEpoch: number;
 }
@@ -67,28 +78,36 @@ export class KafkaWriter implements Writer {
   readonly #session: KafkaSession;
   readonly #topic: string;
   readonly #identity: ProducerIdentity;
+  readonly #compression: ClientKinds['compression'];
   readonly #partitions: Partition[] = [];
   readonly #brokers = new Map<string, Broker>();
   #isSendScheduled = false;
 
-  private constructor(session: KafkaSession, topic: string, identity: ProducerIdentity) {
+  private constructor(session: KafkaSession, topic: string, identity: ProducerIdentity, compression: ClientKinds['compression']) {
+    this.#compression = compression;
     this.#session = session;
     this.#topic = topic;
     this.#identity = identity;
   }
 
   /** Gets a producer ID, and connects to the leaders. */
-  static async open(session: KafkaSession, topic: string, partitionsCount: number): Promise<KafkaWriter> {
+  static async open(session: KafkaSession, topic: string, partitionsCount: number, kinds: ClientKinds): Promise<Writer> {
     const { broker } = await session.leader(topic, 0);
-    const identity = await session.retrying(async () => {
-      const request = { transactionalId: null, transactionTimeoutMs: requestTimeoutMs };
-      const { errorCode, producerId, producerEpoch } = await session.cluster
-        .connection(broker)
-        .request(initProducerId, [0, 4], () => request);
-      if (errorCode !== 0) throw new BrokerError(initProducerId.name, errorCode);
-      return { producerId, producerEpoch };
-    });
-    const writer = new KafkaWriter(session, topic, identity);
+    const transactionalId = kinds.isTransactional ? `${topic}-${randomUUID()}` : null;
+    const coordinator = transactionalId === null ? undefined : new Coordinator(session, 'transaction', transactionalId);
+    const request = { transactionalId, transactionTimeoutMs };
+    const askBroker = async () => {
+      const response = await session.cluster.connection(broker).request(initProducerId, [0, 4], () => request);
+      if (response.errorCode !== 0) throw new BrokerError(initProducerId.name, response.errorCode);
+      return response;
+    };
+    const { producerId, producerEpoch } = await (coordinator?.request(
+      initProducerId,
+      [0, 4],
+      request,
+      ({ errorCode }) => errorCode,
+    ) ?? session.retrying(askBroker));
+    const writer = new KafkaWriter(session, topic, { transactionalId, producerId, producerEpoch }, kinds.compression);
     for (let index = 0; index < partitionsCount; index++) {
       const leader = writer.#broker((await session.leader(topic, index)).broker);
       writer.#partitions.push({
@@ -106,7 +125,29 @@ export class KafkaWriter implements Writer {
     await Promise.allSettled(
       [...writer.#brokers.values()].map((each) => writer.#connection(each).request(apiVersions, [0, 0], () => ({}))),
     );
-    return writer;
+    if (coordinator === undefined) return writer;
+    const onFailure = (error: unknown) => session.fail(`a transaction on ${topic}`, error);
+    return {
+      newBatch: writer.newBatch,
+      send: sendInTransactions((batches) => writer.#transact(coordinator, batches), onFailure),
+    };
+  }
+
+  /** The producer adds its partitions itself, as before KIP-890, because every broker supports that. */
+  async #transact(coordinator: Coordinator, batches: readonly SentBatch[]): Promise<void> {
+    const identity = { ...this.#identity, transactionalId: this.#identity.transactionalId ?? '' };
+    const adding = {
+      v3AndBelowTransactionalId: identity.transactionalId,
+      v3AndBelowProducerId: identity.producerId,
+      v3AndBelowProducerEpoch: identity.producerEpoch,
+      v3AndBelowTopics: [{ name: this.#topic, partitions: [...new Set(batches.map(({ partition }) => partition))] }],
+    };
+    await coordinator.request(addPartitionsToTxn, [0, 3], adding, ({ resultsByTopicV3AndBelow: [topic] }) => {
+      const codes = topic?.resultsByPartition.map(({ partitionErrorCode }) => partitionErrorCode);
+      return codes?.find((code) => code !== 0 && code !== kafkaErrors.OPERATION_NOT_ATTEMPTED.code) ?? 0;
+    });
+    await Promise.all(batches.map(({ partition, batch }) => new Promise((resolve) => this.send(partition, batch, resolve))));
+    await coordinator.request(endTxn, [0, 3], { ...identity, committed: true }, ({ errorCode }) => errorCode);
   }
 
   newBatch(size: number): BatchWriter {
@@ -116,9 +157,14 @@ export class KafkaWriter implements Writer {
 
   send(index: number, batch: BatchWriter, onAcknowledged: (baseOffset?: number) => void): void {
     const partition = this.#partitions[index] as Partition;
-    const bytes = batch.finish();
-    const { producerId, producerEpoch } = this.#identity;
-    stampBatch(bytes, crc32c, { producerId, producerEpoch, baseSequence: partition.nextSequence });
+    let bytes = batch.finish();
+    const { transactionalId, producerId, producerEpoch } = this.#identity;
+    stampBatch(bytes, crc32c, { producerId, producerEpoch, baseSequence: partition.nextSequence }, transactionalId !== null);
+    if (this.#compression !== undefined) {
+      const compressed = recordWork.recompress(bytes, codecs[this.#compression]);
+      if (compressed.ok) bytes = compressed.value;
+      else this.#abandon(partition, compressed.error.message);
+    }
     partition.nextSequence = (partition.nextSequence + batch.count) % sequenceLimit;
     partition.batches.push({ bytes, size: bytes.length, onAcknowledged });
     this.#schedule(partition);
@@ -164,7 +210,8 @@ export class KafkaWriter implements Writer {
     if (sent.size === 0) return;
     for (const partition of sent.keys()) if (partition.batches.length > partition.inFlightCount) broker.ready.add(partition);
     const partitionData = Array.from(sent, ([{ index }, records]) => ({ index, records }));
-    const request = { acks: -1, timeoutMs: requestTimeoutMs, topicData: [{ name: this.#topic, partitionData }] };
+    const { transactionalId } = this.#identity;
+    const request = { transactionalId, acks: -1, timeoutMs: requestTimeoutMs, topicData: [{ name: this.#topic, partitionData }] };
     broker.requestsCount++;
     void this.#connection(broker)
       .request(produce, [3, 9], () => request, { isPipelined: true })

@@ -25,13 +25,15 @@ import {
 } from './result.js';
 import { Run, type RunProgress, type Threads } from './run.js';
 import { highestSustained } from './sustained-rate.js';
-import { countText, type Workload } from './workload.js';
+import { countText, hasGroups, type Workload } from './workload.js';
 
 export interface LoadTestOptions {
   readonly target: Target;
   /** Absent if the nodes' metrics cannot be reached, as with a cluster that is not Millrace. */
   readonly metrics?: MetricsSource | undefined;
   readonly workload: Workload;
+  /** The lines of the workload's payload file. They are kept out of the workload, because the result includes that. */
+  readonly payloads?: readonly string[] | undefined;
   /** The caller terminates these threads, and may use them for several tests. */
   readonly threads: Threads;
   /** The beginning of the name of every topic and group. */
@@ -152,12 +154,18 @@ class LoadTest {
     const failed = new AbortController();
     const timer = setTimeout(() => failed.abort(new Error(`no response within ${probeTimeoutMs / 1000} s`)), probeTimeoutMs);
     const signal = AbortSignal.any([this.#signal, failed.signal]);
-    const driver = openDriver(target, { onFailure: (message) => failed.abort(new Error(message)), onNote: () => undefined });
+    // A service needs the permissions of a consumer group.
+    const kinds = { ...workload, delivery: workload.delivery === 'request' ? 'group' : workload.delivery } as const;
+    const driver = openDriver(
+      target,
+      { onFailure: (message) => failed.abort(new Error(message)), onNote: () => undefined },
+      kinds,
+    );
     let configs: ReadonlyMap<string, string> | undefined;
     try {
       const write = async () => writeRecord(await driver.openWriter(topic, 1), new Uint8Array(workload.recordSize));
       await this.#step('write a record', write(), signal);
-      const group = workload.delivery === 'queue' ? topic : undefined;
+      const group = hasGroups(workload) ? topic : undefined;
       const { promise: received, resolve } = deferred();
       const reading = driver.openReader({ topic, partitions: [0], group }, () => resolve());
       await this.#step('start a consumer', reading, signal);
@@ -220,16 +228,23 @@ class LoadTest {
     const { target, machines, onStatus, onProgress } = this.#options;
     const count = machines?.count ?? 1;
     const [sizeMax, backlogSize] = [Math.ceil(whole.sizeMax / count), Math.ceil(whole.backlogSize / count)];
-    const workload = { ...whole, rate: whole.rate / count, sizeMax, backlogSize };
+    const workload = {
+      ...whole,
+      rate: whole.rate / count,
+      rampFrom: whole.rampFrom && whole.rampFrom / count,
+      sizeMax,
+      backlogSize,
+    };
     const topics = range(workload.topics).map((topic) => `${this.#name}-${this.#runsCount}-${topic}`);
     const run = new Run(this.#options.threads, workload, this.#signal);
     const ended = new AbortController();
     if (this.#runsCount++ === 0) onStatus?.(`connecting the clients; the topics begin with ${this.#name}`);
     try {
-      await this.#createTopics(topics, settings);
+      const replyTopics = workload.delivery === 'request' ? topics.map((topic) => `${topic}.replies`) : [];
+      await this.#createTopics([...topics, ...replyTopics], settings);
       for (const { consumers } of readingsOf(workload, topics))
         if (consumers[0]?.group) this.#created.groups.add(consumers[0].group);
-      await run.prepare(target, topics);
+      await run.prepare(target, topics, this.#options.payloads);
       await this.#machines?.reachStep(undefined, this.#signal);
       const span: [number, number] = [0, 0];
       const watching = this.#nodeWatch?.watch(workload, isSynced, ended.signal, () => span);

@@ -60,7 +60,7 @@ export function parseOpenMessaging(source: string, fallbackName: string): Result
   const backlogSeconds = rate === 0 ? 0 : Math.ceil(backlogSize / recordSize / rate);
   const notes = [
     payloadFields.some((name) => fields[name]) &&
-      "The file's payload settings were not used: values are random, uncompressed bytes.",
+      "The file's payload settings were not used: values are random bytes, unless --payload-file is given.",
     fields['keyDistributor'] === 'RANDOM_NANO' && 'Keys were used in turn, although the file asks for a random order.',
     rate === 0 && 'A producerRate of 0 ran unthrottled. Use --find-max to search for the highest sustainable rate.',
   ];

@@ -87,3 +87,10 @@ test('neither a pause of the generator nor an idle partition is an outage', () =
   expect(simulate({}, undefined, (ms) => ms > 3000 && ms < 6000).producers.outages()).toEqual([]);
   expect(simulate({ rate: 1 }).producers.outages()).toEqual([]);
 });
+
+test('a ramp warms up at its first rate and then rises linearly, and counts what it could not send', () => {
+  const { producers } = simulate({ rampFrom: 200 });
+  expect([producers.sentCount, producers.acknowledgement.totalCount]).toEqual([6200, 6000]);
+  const frozen = simulate({ rampFrom: 200, recordSize: 20_000 }, (ms) => ms > 6000).producers;
+  expect([frozen.acknowledgedCount, frozen.sentCount + frozen.unsentCount]).toEqual([2200, 6200]);
+});

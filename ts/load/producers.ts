@@ -2,7 +2,7 @@
 //
 // With a rate, the schedule is an open loop: record `n` is due at `n / rate`, whatever happened to earlier records, and its latency
 // counts from then. If the buffer is full, records are built later but keep their due times. Without a rate, a record is due when
-// the buffer has room for it.
+// the buffer has room for it. With a ramp, the rate changes over time, and record `n` is due when its integral reaches `n`.
 
 import type { BatchWriter } from '@millrace/protocol/records/batch-writer';
 import { layout } from '@millrace/protocol/records/header';
@@ -10,11 +10,13 @@ import { partitionOfKey } from '@millrace/protocol/records/murmur2';
 import type { Writer } from './driver.js';
 import { mergeOutages, type Outage, outageSecondsMin } from './faults.js';
 import { newHistogram } from './histograms.js';
-import { keyText, randomValues, type SequenceCounts, sequenceId, valueLayout } from './records.js';
+import { keyText, type SequenceCounts, sequenceId, valueLayout, valuesOf } from './records.js';
 import { sequencesCount, type Workload } from './workload.js';
 
 /** The most unacknowledged bytes. The first is the default `buffer.memory` of Kafka's producer. */
 const bufferSizes = { paced: 32 * 2 ** 20, unthrottled: 4 * 2 ** 20 };
+/** The most requests in flight. The SDK allows twice as many. */
+const requestsMax = 5_000;
 /** While a partition has this many batches in flight, its next batch collects records until it is full. */
 const batchesInFlightMax = 5;
 /** The shortest time between two rounds of writing. Shorter rounds would only make more and smaller batches. */
@@ -63,7 +65,7 @@ export class Producers {
   readonly acknowledgement = newHistogram();
   /** The time from a record's due time until it was built, without waits for the buffer. The generator alone causes this delay. */
   readonly sendDelay = newHistogram();
-  /** The time between rounds of writing, which is a whole number of record intervals. It is 0 without a rate. */
+  /** The time between rounds of writing, which at a steady rate is a whole number of record intervals. It is 0 without a rate. */
   readonly roundUs: number;
   /** The due time of the first record. Threads differ in it, so that their records interleave. */
   readonly firstDueUs: number;
@@ -76,10 +78,14 @@ export class Producers {
   readonly #workload: Workload;
   readonly #nowUs: () => number;
   readonly #producers: readonly Producer[];
-  readonly #values: ReturnType<typeof randomValues>;
+  readonly #values: ReturnType<typeof valuesOf>;
   readonly #keys: readonly { readonly bytes: Uint8Array; readonly partition: number }[];
   /** This thread's records per second, or 0. */
   readonly #rate: number;
+  /** Its rate during the warm-up, and by how much that rises in each second afterwards. */
+  readonly #firstRate: number;
+  readonly #slope: number;
+  readonly #bufferSize: number;
   readonly #countMax: number;
   readonly #open = new Set<Outbox>();
   /** The measured part of the run. */
@@ -97,13 +103,23 @@ export class Producers {
   #pausedUs = 0;
 
   /** `share` is this thread's fraction of the workload's producers, and `nowUs` the time since the start of the run. */
-  constructor(workload: Workload, plans: readonly ProducerPlan[], share: number, nowUs: () => number) {
+  constructor(
+    workload: Workload,
+    plans: readonly ProducerPlan[],
+    share: number,
+    nowUs: () => number,
+    payloads?: readonly string[],
+  ) {
     const { rate, sizeMax, recordSize, partitions, keys } = workload;
     this.#workload = workload;
     this.#nowUs = nowUs;
     this.#rate = rate * share;
+    this.#firstRate = (workload.rampFrom ?? rate) * share;
+    this.#slope = (this.#rate - this.#firstRate) / workload.durationSeconds;
     this.#countMax = sizeMax === 0 ? Number.POSITIVE_INFINITY : Math.ceil((sizeMax * share) / recordSize);
-    this.#values = randomValues(recordSize);
+    this.#values = valuesOf(recordSize, payloads);
+    const bufferSize = rate > 0 ? bufferSizes.paced : bufferSizes.unthrottled;
+    this.#bufferSize = workload.delivery === 'request' ? Math.min(bufferSize, requestsMax * recordSize) : bufferSize;
     this.counts = { sent: new Float64Array(sequencesCount(workload)), acknowledged: new Float64Array(sequencesCount(workload)) };
     this.#keys = Array.from({ length: keys }, (_, key) => {
       const bytes = Buffer.from(keyText(key));
@@ -125,7 +141,8 @@ export class Producers {
     }));
     const intervalUs = 1e6 / this.#rate;
     const firstProducer = plans[0] === undefined ? 0 : plans[0].topic * workload.producers + plans[0].producer;
-    this.roundUs = rate === 0 ? 0 : intervalUs * Math.ceil(Math.max(roundUsMin, workload.lingerMs * 1000) / intervalUs);
+    const shortestUs = Math.max(roundUsMin, workload.lingerMs * 1000);
+    this.roundUs = rate === 0 ? 0 : this.#slope > 0 ? shortestUs : intervalUs * Math.ceil(shortestUs / intervalUs);
     this.firstDueUs = rate === 0 ? 0 : (firstProducer * 1e6) / rate;
     // With a limit on the size, the warm-up may use a quarter of it.
     const limitUs = rate === 0 ? Number.POSITIVE_INFINITY : this.#countMax * intervalUs;
@@ -146,7 +163,7 @@ export class Producers {
   /** Acknowledgements per second in the measured part of the run. Late ones from the warm-up cannot lift it above the target rate. */
   get measuredRate(): number {
     const rate = this.measuredSeconds === 0 ? 0 : this.#acknowledgedInWindow / this.measuredSeconds;
-    return this.#rate > 0 ? Math.min(rate, this.#rate) : rate;
+    return this.#rate > 0 ? Math.min(rate, (this.#firstRate + this.#rate) / 2) : rate;
   }
 
   /** The outages so far, including those that have not ended. */
@@ -185,7 +202,6 @@ export class Producers {
       window.fromUs = nowUs;
       window.endUs = nowUs + this.#workload.durationSeconds * 1e6;
     }
-    const bufferSize = isPaced ? bufferSizes.paced : bufferSizes.unthrottled;
     const timestamp = Date.now();
     if (isPaced) this.#round++;
     for (;;) {
@@ -196,7 +212,7 @@ export class Producers {
         return;
       }
       if (dueUs > nowUs) break;
-      if (this.#inFlightSize >= bufferSize) {
+      if (this.#inFlightSize >= this.#bufferSize) {
         this.#fullAtUs = nowUs;
         break;
       }
@@ -216,13 +232,19 @@ export class Producers {
   }
 
   #dueUs(index: number): number {
-    return this.firstDueUs + (index * 1e6) / this.#rate;
+    const [rate, slope, { warmupSeconds }] = [this.#firstRate, this.#slope, this.#workload];
+    const rampIndex = index - rate * warmupSeconds;
+    if (slope === 0 || rampIndex <= 0) return this.firstDueUs + (index * 1e6) / rate;
+    return this.firstDueUs + 1e6 * (warmupSeconds + (Math.sqrt(rate ** 2 + 2 * slope * rampIndex) - rate) / slope);
   }
 
   #finish(): void {
     this.isWriting = false;
-    if (this.#rate > 0 && this.#dueUs(this.sentCount) < this.#window.endUs)
-      this.unsentCount = Math.ceil(((this.#window.endUs - this.firstDueUs) * this.#rate) / 1e6) - this.sentCount;
+    if (this.#rate > 0 && this.#dueUs(this.sentCount) < this.#window.endUs) {
+      const spanUs = this.#window.endUs - this.firstDueUs;
+      const rampSeconds = Math.max(0, spanUs / 1e6 - this.#workload.warmupSeconds);
+      this.unsentCount = Math.ceil((spanUs * this.#firstRate) / 1e6 + (this.#slope * rampSeconds ** 2) / 2) - this.sentCount;
+    }
     for (const outbox of this.#open) this.#send(outbox);
   }
 
@@ -239,7 +261,7 @@ export class Producers {
     const outbox = producer.outboxes[key?.partition ?? producer.cursor] as Outbox;
     const id = producer.firstSequenceId + (delivery === 'filtered' ? producer.cursor : outbox.partition);
 
-    const { bytes, view } = this.#values[this.sentCount++ % this.#values.length] as ReturnType<typeof randomValues>[number];
+    const { bytes, view } = this.#values[this.sentCount++ % this.#values.length] as ReturnType<typeof valuesOf>[number];
     view.setUint32(valueLayout.sequenceId, id, true);
     view.setFloat64(valueLayout.number, (this.counts.sent[id] as number)++, true);
     view.setFloat64(valueLayout.dueUs, dueUs, true);
@@ -249,7 +271,7 @@ export class Producers {
     batch.dueTimesUs.push(dueUs);
     batch.sequenceIds.push(id);
 
-    const isFull = batch.records.size + recordSize + recordOverhead > batchSize;
+    const isFull = delivery === 'request' || batch.records.size + recordSize + recordOverhead > batchSize;
     if (isFull) {
       this.#send(outbox);
       producer.round = -1;
@@ -284,7 +306,7 @@ export class Producers {
     this.acknowledgedCount += records.count;
     this.#lastAcknowledgedUs = nowUs;
     if (nowUs >= fromUs && (nowUs < endUs || this.#rate === 0)) this.#acknowledgedInWindow += records.count;
-    if (this.#inFlightSize >= bufferSizes.paced) this.#fullAtUs = nowUs;
+    if (this.#inFlightSize >= this.#bufferSize) this.#fullAtUs = nowUs;
     this.#inFlightSize -= records.size;
     outbox.inFlightCount--;
     if (this.#rate === 0) this.write();

@@ -75,6 +75,8 @@ export class ReadBack {
     const empty = await this.#read(name, partition, check);
     const { findings, examples, expectedCount } = check.result(counts);
     const expired = findings.lost === 0 ? 0 : Math.min(findings.lost, await this.#expiredMax(name, empty));
+    if (expired > 0 && workload.isTransactional)
+      throw new Error('expired records cannot be told from lost ones, because transaction markers leave empty offsets too');
     const lost = findings.lost - expired;
     addCounts(state.counts, { read: 0, found: expectedCount - findings.lost, expired });
     addCounts(state.findings, { ...findings, lost });

@@ -1,11 +1,11 @@
 // The records of a load test, and the check for loss, duplicates and order.
 //
 // Each producer numbers its records from 0 in each lane (see workload.ts), and these records form a sequence. A value begins with
-// the fields below, in little-endian order. Random bytes fill the rest.
+// the fields below, in little-endian order. The payload follows: random bytes, or a line of a file.
 
 import { randomFillSync } from 'node:crypto';
 import { count, object, type TypeOf } from '../rpc/schema.js';
-import { lanesCount, type Workload } from './workload.js';
+import { hasGroups, lanesCount, type Workload } from './workload.js';
 
 export const valueLayout = {
   /** A uint32 from `sequenceId`. */
@@ -16,6 +16,7 @@ export const valueLayout = {
   dueUs: 12,
   /** A byte: 0 during the warm-up, and 1 afterwards. */
   isMeasured: 20,
+  payload: 24,
 } as const;
 
 export function sequenceId(workload: Workload, topic: number, producer: number, lane: number): number {
@@ -24,12 +25,12 @@ export function sequenceId(workload: Workload, topic: number, producer: number, 
 
 export const keyText = (key: number) => `key-${key}`;
 
-/** Values with different random bytes, about 256 KiB in all, so that a broker that compresses batches gains nothing. */
-export function randomValues(size: number): readonly { readonly bytes: Uint8Array; readonly view: DataView }[] {
-  return Array.from({ length: Math.min(1024, Math.ceil(2 ** 18 / size)) }, () => {
-    const bytes = randomFillSync(new Uint8Array(size));
-    return { bytes, view: new DataView(bytes.buffer) };
-  });
+/** One value for each payload. Without payloads, about 256 KiB of random values, so that compressing batches gains nothing. */
+export function valuesOf(size: number, payloads?: readonly string[]) {
+  const values: Uint8Array[] =
+    payloads?.map((payload) => Buffer.from(' '.repeat(valueLayout.payload) + payload)) ??
+    Array.from({ length: Math.min(1024, Math.ceil(2 ** 18 / size)) }, () => randomFillSync(new Uint8Array(size)));
+  return values.map((bytes) => ({ bytes, view: new DataView(bytes.buffer, bytes.byteOffset) }));
 }
 
 /** Counts of records. A record that the log has wrong counts once. Otherwise each subscription counts separately. */
@@ -94,7 +95,7 @@ export class NumberSet {
   }
 }
 
-/** The part of a topic that one consumer must receive exactly once, or all members of one queue together. */
+/** The part of a topic that one consumer must receive exactly once, or all members of one group together. */
 export interface Subscription {
   readonly topic: number;
   readonly lanes: readonly number[];
@@ -112,9 +113,10 @@ const examplesMax = 3;
 export class RecordCheck {
   readonly #workload: Workload;
   readonly #isLog: boolean;
-  readonly #isQueue: boolean;
+  readonly #isOrdered: boolean;
+  readonly #mayRedeliver: boolean;
   readonly #received = new Map<number, NumberSet>();
-  /** For a queue, the delivered offsets of each partition. They tell a redelivery from a record that was stored twice. */
+  /** For a group, the delivered offsets of each partition. They tell a redelivery from a record that was stored twice. */
   readonly #offsets: NumberSet[] = [];
   readonly #findings = noFindings();
   readonly #examples: string[] = [];
@@ -123,28 +125,31 @@ export class RecordCheck {
   constructor(workload: Workload, { topic, lanes }: Subscription, source: 'consumers' | 'log' = 'consumers') {
     this.#workload = workload;
     this.#isLog = source === 'log';
-    this.#isQueue = !this.#isLog && workload.delivery === 'queue';
+    this.#isOrdered = workload.delivery !== 'request' && (this.#isLog || workload.delivery !== 'queue');
+    this.#mayRedeliver = !this.#isLog && hasGroups(workload);
     for (let producer = 0; producer < workload.producers; producer++)
       for (const lane of lanes) this.#received.set(sequenceId(workload, topic, producer, lane), new NumberSet());
   }
 
   /** Checks the value at `from` to `end` of `view`. Returns whether this is the first delivery of one of the run's records. */
   add(view: DataView, from: number, end: number, partition: number, offset: number): boolean {
-    if (this.#isQueue) {
+    if (this.#mayRedeliver) {
       this.#offsets[partition] ??= new NumberSet();
       if (this.#offsets[partition].add(offset) === 'repeated') {
         this.redeliveredCount++;
         return false;
       }
     }
-    if (end - from !== this.#workload.recordSize) return this.#report('unexpected', partition, offset);
+    const { payloadFile, recordSize } = this.#workload;
+    if (payloadFile === undefined ? end - from !== recordSize : end - from < valueLayout.payload)
+      return this.#report('unexpected', partition, offset);
     const received = this.#received.get(view.getUint32(from + valueLayout.sequenceId, true));
     const number = view.getFloat64(from + valueLayout.number, true);
     if (received === undefined || !Number.isSafeInteger(number) || number < 0)
       return this.#report('unexpected', partition, offset);
     const arrival = received.add(number);
     if (arrival === 'repeated') return this.#report('duplicated', partition, offset);
-    if (arrival === 'late' && !this.#isQueue) this.#report('reordered', partition, offset);
+    if (arrival === 'late' && this.#isOrdered) this.#report('reordered', partition, offset);
     return true;
   }
 
@@ -157,7 +162,7 @@ export class RecordCheck {
       const skippedCount = received.missingBelow(acknowledgedCount);
       const missingCount = skippedCount + Math.max(0, acknowledgedCount - received.end);
       // A log has been read to its end. A queue delivers in any order, so a gap may still be filled.
-      const lostCount = this.#isLog ? missingCount : this.#isQueue ? 0 : skippedCount;
+      const lostCount = this.#isLog ? missingCount : this.#isOrdered ? skippedCount : 0;
       expectedCount += acknowledgedCount;
       findings.lost += lostCount;
       findings.undelivered += missingCount - lostCount;

@@ -4,7 +4,7 @@ import { array, boolean, count, number, object, oneOf, optional, pair, refine, t
 import { eventSchema, mergeOutages, outageSchema } from './faults.js';
 import { addHistograms, encodeHistogram, type Histogram } from './histograms.js';
 import { addCounts, findingsSchema, noFindings } from './records.js';
-import { counted, countText, readsLive, type Workload, workloadSchema } from './workload.js';
+import { counted, countText, meanRate, readsLive, type Workload, workloadSchema } from './workload.js';
 
 const encodedHistogram = refine(text, (encoded) => {
   try {
@@ -22,7 +22,7 @@ const countsFields = {
   unsent: count,
   /** First deliveries, summed over the subscriptions. */
   delivered: count,
-  /** Repeated deliveries of the same offset by a queue, which at-least-once delivery allows. */
+  /** Repeated deliveries of the same offset by a group or a queue, which at-least-once delivery allows. */
   redelivered: count,
 };
 
@@ -193,6 +193,7 @@ export function combine(workload: Workload, machines: readonly MachineResult[]):
       ...workload,
       topics: times('topics'),
       rate: Math.round(times('rate')),
+      rampFrom: workload.rampFrom && Math.round(workload.rampFrom * machines.length),
       sizeMax: times('sizeMax'),
       backlogSize: times('backlogSize'),
     },
@@ -279,7 +280,7 @@ export function judgedP99Ms({ workload, latency }: Figures): number | undefined 
 const sustainedShare = 0.95;
 
 export function isRateSustained({ workload, rate, records }: Figures): boolean {
-  return records.unsent === 0 && rate >= sustainedShare * workload.rate;
+  return records.unsent === 0 && rate >= sustainedShare * meanRate(workload);
 }
 
 export interface Thresholds {

@@ -108,7 +108,7 @@ export class Run {
   }
 
   /** Connects the clients. Throws if one cannot connect. */
-  async prepare(target: Target, topics: readonly string[]): Promise<void> {
+  async prepare(target: Target, topics: readonly string[], payloads?: readonly string[]): Promise<void> {
     const workload = this.#workload;
     const producers = range(workload.topics * workload.producers);
     const readings = readingsOf(workload, topics);
@@ -119,6 +119,7 @@ export class Run {
         target,
         workload,
         topics,
+        payloads,
         producers: producers.filter((index) => index % count === thread),
         readings: readings.filter((_, index) => (producers.length + index) % count === thread),
       }),

@@ -156,7 +156,13 @@ export function warningsOf(result: LoadResult): readonly string[] {
 export function notesOf({ workload, notes }: LoadResult): readonly string[] {
   const closedLoop =
     'Without a rate, latency is mostly the wait behind the 4 MiB that each thread keeps in flight. Give a rate to measure it.';
-  return [...(workload.rate === 0 ? [closedLoop] : []), ...notes];
+  const remarks = [
+    workload.rate === 0 && closedLoop,
+    workload.isTransactional && "A record's acknowledgement is the commit of its transaction.",
+    workload.delivery === 'request' && "A request's acknowledgement is its reply. End to end is its way to the server.",
+    workload.compression && !workload.payloadFile && 'Random values do not compress. Use --payload-file for realistic ones.',
+  ];
+  return [...remarks.flatMap((remark) => remark || []), ...notes];
 }
 
 /** The differences that make a comparison of the results unfair. */

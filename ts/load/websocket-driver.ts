@@ -1,12 +1,27 @@
 // The driver for Millrace's WebSocket protocol. It uses the SDK as an application would.
 
-import { BatchWriter, type Client, type Consumer, type ConsumerRecord, connect, MillraceError } from '@millrace/client';
+import { randomUUID } from 'node:crypto';
+import {
+  BatchWriter,
+  type Client,
+  type Consumer,
+  type ConsumerEvent,
+  type ConsumerRecord,
+  connect,
+  MillraceError,
+  TransactionAbortedError,
+} from '@millrace/client';
 import { retry } from '@millrace/common/async';
 import { systemClock } from '@millrace/common/clock';
 import { messageOf } from '@millrace/common/result';
+import { batchesOf } from '@millrace/protocol/records/batches';
+import { absent, RecordScan } from '@millrace/protocol/records/scan';
 import {
+  type ClientKinds,
   type ClusterFacts,
   clientId,
+  closeTimeoutMs,
+  commitIntervalMs,
   type Driver,
   type DriverEvents,
   deletedRecordsNote,
@@ -14,6 +29,8 @@ import {
   type GatewayTarget,
   type OnRecord,
   type Selection,
+  type SentBatch,
+  sendInTransactions,
   type TopicSettings,
   type Topology,
   type Writer,
@@ -28,14 +45,16 @@ const reconnectMs = 500;
 export class WebSocketDriver implements Driver {
   readonly #target: GatewayTarget;
   readonly #events: DriverEvents;
+  readonly #kinds: ClientKinds;
   readonly #clients: Client[] = [];
-  /** Members of share groups must leave before their group can be deleted. */
-  readonly #queues: { close(): Promise<void> }[] = [];
+  /** Members must leave before their group can be deleted. */
+  readonly #members: { close(): Promise<void> }[] = [];
   #sharedClient: Promise<Client> | undefined;
   #connectionsCount = 0;
   #isClosed = false;
 
-  constructor(target: GatewayTarget, events: DriverEvents) {
+  constructor(target: GatewayTarget, events: DriverEvents, kinds: ClientKinds = {}) {
+    this.#kinds = kinds;
     this.#target = target;
     this.#events = events;
   }
@@ -94,23 +113,38 @@ export class WebSocketDriver implements Driver {
   }
 
   async openWriter(topic: string, partitionsCount: number): Promise<Writer> {
-    const callbacks = Array.from({ length: partitionsCount }, (): (() => void)[] => []);
+    const { delivery, isTransactional, compression = 'none' } = this.#kinds;
     let hasFailed = false;
     const onError = (error: unknown) => {
       hasFailed = true;
       this.#fail(`writing to ${topic}`, error);
     };
-    const producer = (await this.#connect(true)).producer({
-      deliveryTimeoutMs,
-      // The generator limits the bytes in flight.
-      maxBufferedBytes: 2 ** 40,
+    const client = await this.#connect(true);
+    if (delivery === 'request') return { newBatch, send: sendAsRequests(client, topic, onError) };
+    // The generator limits the bytes in flight.
+    const options = { deliveryTimeoutMs, compression, maxBufferedBytes: 2 ** 40 } as const;
+    if (isTransactional) {
+      const producer = client.producer({ ...options, transactionalId: `${topic}-${randomUUID()}` });
+      await producer.initTransactions();
+      const transact = (batches: readonly SentBatch[]) =>
+        producer.transaction((tx) => {
+          for (const { partition, batch } of batches)
+            for (const record of recordsIn(topic, partition, batch)) void tx.write(record);
+        });
+      // Repeating a transaction whose outcome is unknown could duplicate its records.
+      const wasAborted = (error: unknown) => error instanceof TransactionAbortedError && error.retriable;
+      return { newBatch, send: sendInTransactions((batches) => this.#retrying(() => transact(batches), wasAborted), onError) };
+    }
+    const callbacks = Array.from({ length: partitionsCount }, (): (() => void)[] => []);
+    const producer = client.producer({
+      ...options,
       // After a failure, the oldest callback may belong to the batch that failed.
       onDelivery: ({ partition }) => hasFailed || callbacks[partition]?.shift()?.(),
       onError: ({ error }) => onError(error),
     });
     await producer.partitionCount(topic);
     return {
-      newBatch: (size) => new BatchWriter(Buffer.allocUnsafe(size)),
+      newBatch,
       send(partition, batch, onAcknowledged) {
         try {
           callbacks[partition]?.push(onAcknowledged);
@@ -124,14 +158,24 @@ export class WebSocketDriver implements Driver {
 
   async openReader({ topic, partitions, key, group }: Selection, onRecord: OnRecord): Promise<void> {
     // A filtered subscriber stands for a browser tab, which has one connection.
-    const client = await this.#connect(key === undefined);
+    const client = await this.#connect(key === undefined, this.#loginFor(topic, key));
     const fail = (error: unknown) => this.#fail(`reading ${topic}`, error);
-    if (group !== undefined) {
+    const note = (error: unknown) => this.#note(error);
+    if (group !== undefined && this.#kinds.delivery === 'request') {
+      const server = client.serve({ topic, group, onError: note }, (request) => {
+        deliver(request, onRecord);
+        return request.value;
+      });
+      this.#members.push(server);
+      server.closed.catch(fail);
+      return server.ready();
+    }
+    if (group !== undefined && this.#kinds.delivery === 'queue') {
       // A new leader has forgotten the locks. It rejects their acknowledgements, and delivers those records again.
       const hasLostLock = (error: unknown) => error instanceof MillraceError && error.code === 'invalid-record-state';
       const onError = (error: unknown) => (isRetriable(error) || hasLostLock(error) ? this.#note(error) : fail(error));
       const queue = client.queue({ group, topics: [topic], from: 'beginning', prefetch: queuePrefetch, onError });
-      this.#queues.push(queue);
+      this.#members.push(queue);
       await queue.ready();
       queue
         .run({
@@ -141,18 +185,27 @@ export class WebSocketDriver implements Driver {
         .catch(fail);
       return;
     }
-    const consumer = client.consumer({
-      topics: [key === undefined ? { topic, partitions } : { topic, filter: { keys: [key] } }],
-      from: 'beginning',
-      onEvent: (event) => {
-        // A subscription starts without the partitions whose leaders are slow, and adds them later.
-        if (event.type === 'partition-added' || this.#isClosed) return;
-        if (event.type === 'partition-failed') this.#note(event.error);
-        else if (event.type === 'topic-deleted' || event.type === 'topic-recreated') fail('the topic was deleted');
-        else if (event.type === 'offset-out-of-range') this.#events.onNote(deletedRecordsNote);
-        else this.#events.onNote(`A consumer received the event "${event.type}" for partition ${event.partition}.`);
-      },
-    });
+    const onEvent = (event: ConsumerEvent) => {
+      // A subscription starts without the partitions whose leaders are slow, and adds them later.
+      if (event.type === 'partition-added' || this.#isClosed) return;
+      if (event.type === 'partition-failed') this.#note(event.error);
+      else if (event.type === 'topic-deleted' || event.type === 'topic-recreated') fail('the topic was deleted');
+      else if (event.type === 'offset-out-of-range') this.#events.onNote(deletedRecordsNote);
+      else this.#events.onNote(`A consumer received the event "${event.type}" for partition ${event.partition}.`);
+    };
+    const selection = key === undefined ? { topic, partitions } : { topic, filter: { keys: [key] } };
+    const consumer =
+      group === undefined
+        ? client.consumer({ topics: [selection], from: 'beginning', onEvent })
+        : client.consumer({
+            group,
+            topics: [topic],
+            from: 'beginning',
+            onEvent,
+            onError: note,
+            autoCommitIntervalMs: commitIntervalMs,
+          });
+    if (group !== undefined) this.#members.push(consumer);
     await consumer.ready();
     const delayAfter = (error: unknown) => {
       if (this.#isClosed || !isRetriable(error)) return undefined;
@@ -164,8 +217,19 @@ export class WebSocketDriver implements Driver {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    await Promise.allSettled(this.#queues.splice(0).map((queue) => queue.close()));
+    await Promise.allSettled(this.#members.splice(0).map((member) => member.close()));
     for (const client of this.#clients.splice(0)) client.destroy();
+  }
+
+  /** A visitor logs in with a token of its own, which can read one key. */
+  #loginFor(topic: string, key: string | undefined): GatewayTarget['auth'] {
+    if (key === undefined || !this.#kinds.hasVisitors) return this.#target.auth;
+    if (this.#target.auth === undefined) {
+      this.#events.onNote('The visitors had no tokens and no visitor limits. Log in with --user to measure those.');
+      return undefined;
+    }
+    const limits = { subject: `${clientId}-${randomUUID()}`, readTopics: [{ topic, keys: [key] }] };
+    return { token: async () => (await (await this.#admin()).issueToken(limits)).token };
   }
 
   async #admin() {
@@ -181,19 +245,19 @@ export class WebSocketDriver implements Driver {
   }
 
   /** Repeats `attempt` after retriable errors, for as long as a writer would. */
-  #retrying<T>(attempt: () => Promise<T>): Promise<T> {
+  #retrying<T>(attempt: () => Promise<T>, mayRetry = isRetriable): Promise<T> {
     const endMs = systemClock.monotonicMs() + deliveryTimeoutMs;
     return retry(systemClock, attempt, (error) =>
-      !this.#isClosed && isRetriable(error) && systemClock.monotonicMs() < endMs ? readRetryMs : undefined,
+      !this.#isClosed && mayRetry(error) && systemClock.monotonicMs() < endMs ? readRetryMs : undefined,
     );
   }
 
   /** Opens a client. Successive clients prefer successive bootstrap addresses. */
-  async #connect(directConnections: boolean): Promise<Client> {
-    const { bootstrap, ssl = false, auth } = this.#target;
+  async #connect(directConnections: boolean, auth = this.#target.auth): Promise<Client> {
+    const { bootstrap, ssl = false } = this.#target;
     const first = this.#connectionsCount++ % bootstrap.length;
     const addresses = [...bootstrap.slice(first), ...bootstrap.slice(0, first)];
-    const client = await connect(addresses, { clientId, ssl, auth, directConnections, closeTimeoutMs: 2_000 });
+    const client = await connect(addresses, { clientId, ssl, auth, directConnections, closeTimeoutMs });
     if (this.#isClosed) client.destroy();
     else this.#clients.push(client);
     client.onConnectionChange(({ status }) => {
@@ -211,11 +275,36 @@ export class WebSocketDriver implements Driver {
   }
 }
 
+const newBatch = (size: number) => new BatchWriter(Buffer.allocUnsafe(size));
+
+/** The SDK's transactions and requests take single records. */
+function* recordsIn(topic: string, partition: number, batch: BatchWriter) {
+  for (const { header } of batchesOf(batch.finish())) {
+    for (const scan = new RecordScan(header, batch.records()); scan.next(); ) {
+      const key = scan.keyEnd === absent ? null : scan.bytes.subarray(scan.keyFrom, scan.keyEnd);
+      yield { topic, partition, key, value: scan.bytes.subarray(scan.valueFrom, scan.valueEnd) };
+    }
+  }
+}
+
+/** A batch counts as acknowledged once its requests, and the partition's earlier ones, have their replies. Servers echo the value. */
+function sendAsRequests(client: Client, topic: string, onFailure: (error: unknown) => void): Writer['send'] {
+  const latest: Promise<void>[] = [];
+  return (partition, batch, onAcknowledged) => {
+    const replies = Array.from(recordsIn(topic, partition, batch), async (request) => {
+      const { value } = await client.request(request, { timeoutMs: deliveryTimeoutMs, waitForServer: true });
+      if (value === null || Buffer.compare(value, request.value) !== 0) throw new Error('a reply does not match its request');
+    });
+    latest[partition] = Promise.all([latest[partition], ...replies]).then(() => onAcknowledged());
+    latest[partition].catch(onFailure);
+  };
+}
+
 function deliver({ value, partition, offset }: ConsumerRecord, onRecord: OnRecord): void {
   onRecord(value ?? new Uint8Array(), 0, value?.length ?? 0, partition, offset);
 }
 
-async function read(consumer: Consumer, onRecord: OnRecord): Promise<void> {
+async function read(consumer: Pick<Consumer, 'rawBatches'>, onRecord: OnRecord): Promise<void> {
   // Leaving a `for await` loop would close the consumer, which must survive a retriable error.
   const batches = consumer.rawBatches();
   for (let next = await batches.next(); next.done !== true; next = await batches.next()) {

@@ -1,6 +1,9 @@
 // What a load test does: its topics, producers, consumers and pace.
 
-import { array, count, number, object, oneOf, optional, record, type TypeOf, text } from '../rpc/schema.js';
+import { array, boolean, count, number, object, oneOf, optional, record, type TypeOf, text } from '../rpc/schema.js';
+
+export const deliveries = ['stream', 'group', 'filtered', 'queue', 'request'] as const;
+export const compressions = ['gzip', 'snappy', 'lz4', 'zstd'] as const;
 
 export const workloadSchema = object({
   name: text,
@@ -12,7 +15,13 @@ export const workloadSchema = object({
   /** The durability of the test's topics. Absent for the cluster's default. */
   durability: optional(oneOf('fsync', 'buffered')),
   topicConfigs: record(text),
+  /** The size of a value, or with a payload file their mean size. */
   recordSize: count,
+  /** The name of the file whose lines are the payloads. Absent for random bytes. */
+  payloadFile: optional(text),
+  compression: optional(oneOf(...compressions)),
+  /** Producers write in transactions, and a record is acknowledged by its commit. */
+  isTransactional: optional(boolean),
   /** The number of distinct keys, which are used in turn. With 0, records have no key. */
   keys: count,
   /** Producers per topic. */
@@ -23,11 +32,16 @@ export const workloadSchema = object({
   consumers: count,
   /**
    * The consumers of a `stream` subscription divide the partitions. A `filtered` subscription receives one key. The consumers
-   * of a `queue` are members of a share group.
+   * of a `group` are members of a consumer group, and those of a `queue` of a share group. With `request`, they are the servers
+   * of a service, and a record is acknowledged by its reply.
    */
-  delivery: oneOf('stream', 'filtered', 'queue'),
+  delivery: oneOf(...deliveries),
+  /** Each filtered subscription logs in with a token that is limited to its key. */
+  hasVisitors: optional(boolean),
   /** Records per second over all producers. With 0, producers write as fast as the cluster acknowledges. */
   rate: number,
+  /** The rate of the warm-up, from which the rate then rises linearly to `rate`. */
+  rampFrom: optional(number),
   warmupSeconds: number,
   durationSeconds: number,
   /** Writing ends early after this many bytes of records. 0 is no limit. */
@@ -67,6 +81,8 @@ export const presets = {
   throughput: { rate: 0, partitions: 16, producers: 4, consumers: 4 },
   services: { rate: 5000, recordSize: 256, topics: 50, partitions: 3, producers: 2, subscriptions: 2 },
   dashboard: { rate: 5000, recordSize: 100, keys: 2000, subscriptions: 2000, delivery: 'filtered' },
+  visitors: { rate: 1000, recordSize: 100, keys: 1000, subscriptions: 1000, delivery: 'filtered', hasVisitors: true },
+  requests: { rate: 1000, recordSize: 256, partitions: 4, producers: 2, consumers: 2, delivery: 'request' },
   queue: { rate: 2000, recordSize: 256, partitions: 4, consumers: 16, delivery: 'queue' },
   backlog: { rate: 50_000, consumers: 2, backlogSize: 2 ** 30, durationSeconds: 60 },
 } as const satisfies Readonly<Record<string, Partial<Workload>>>;
@@ -93,6 +109,12 @@ export function readsLive({ subscriptions, backlogSize }: Workload): boolean {
   return subscriptions > 0 && backlogSize === 0;
 }
 
+/** Whether consumers join a group. A group may deliver an offset again. */
+export const hasGroups = ({ delivery }: Workload) => delivery !== 'stream' && delivery !== 'filtered';
+
+/** The target rate, averaged over the measurement. */
+export const meanRate = ({ rate, rampFrom = rate }: Workload) => (rampFrom + rate) / 2;
+
 /** Returns the reason why the workload cannot run, or undefined if it can. */
 export function workloadProblem(workload: Workload): string | undefined {
   const { topics, partitions, producers, subscriptions, consumers, delivery, keys, recordSize, rate, backlogSize } = workload;
@@ -115,8 +137,12 @@ export function workloadProblem(workload: Workload): string | undefined {
   if (connections > connectionsMax) return `the workload has ${connections} clients, and the limit is ${connectionsMax}`;
   if (tracked > sequencesMax)
     return `the workload has ${tracked} combinations of producer, partition and subscription, and at most ${sequencesMax} can be checked`;
-  if (rate > 0 && backlogSize > rate * recordSize * seconds)
+  if (rate > 0 && backlogSize > meanRate(workload) * recordSize * seconds)
     return `the run ends before a backlog of ${sizeText(backlogSize)} is written; use a smaller backlog, a higher rate or a longer duration`;
+  if (workload.rampFrom !== undefined && (workload.rampFrom >= rate || workload.sizeMax > 0))
+    return `a ramp needs a --rate above ${workload.rampFrom} to rise to, and cannot be used with --max-bytes`;
+  if (delivery === 'request' && (subscriptions !== 1 || backlogSize > 0 || workload.isTransactional || workload.compression))
+    return 'requests need one subscription, and cannot be used with a backlog, transactions or compression';
   return undefined;
 }
 
@@ -134,14 +160,20 @@ export const counted = (value: number, noun: string) => `${countText(value)} ${n
 /** Describes the workload in one line. */
 export function workloadText(workload: Workload): string {
   const { topics, partitions, producers, subscriptions, consumers, delivery, rate, keys, backlogSize, sizeMax } = workload;
-  const subscription = { stream: 'subscription', filtered: 'filtered subscription', queue: 'queue' }[delivery];
+  const filtered = workload.hasVisitors ? 'visitor' : 'filtered subscription';
+  const subscription = { stream: 'subscription', group: 'consumer group', filtered, queue: 'queue', request: 'service' }[
+    delivery
+  ];
+  const ramp = workload.rampFrom === undefined ? '' : `${countText(workload.rampFrom)} rising to `;
   return [
-    `${rate === 0 ? 'unthrottled records' : `${countText(rate)} records/s`} of ${sizeText(workload.recordSize)}`,
+    `${rate === 0 ? 'unthrottled records' : `${ramp}${countText(rate)} records/s`} of ${sizeText(workload.recordSize)}`,
+    workload.payloadFile && `payloads from ${workload.payloadFile}`,
+    workload.compression,
     `${workload.durationSeconds} s after ${workload.warmupSeconds} s of warm-up`,
     sizeMax > 0 && `at most ${sizeText(sizeMax)}`,
     `${counted(topics, 'topic')} with ${counted(partitions, 'partition')}`,
     keys > 0 && counted(keys, 'key'),
-    counted(topics * producers, 'producer'),
+    counted(topics * producers, workload.isTransactional ? 'transactional producer' : 'producer'),
     `${counted(topics * subscriptions, subscription)}${consumers > 1 ? ` with ${consumers} consumers` : ''}`,
     backlogSize > 0 && `a backlog of ${sizeText(backlogSize)}`,
   ]

@@ -7,8 +7,10 @@ import type { LoadResult } from '../../../ts/load/result.js';
 import { runCommand, startCommand, waitForOutput } from '../../support/cli/command.js';
 import { freePort, installCommandWrapper } from '../../support/cli/command-wrapper.js';
 import { runHelpExample } from '../../support/cli/help-example.js';
+import { reserveHost } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';
+import { adminOf, initSecure, startInitialized } from '../../support/security/init.js';
 
 vi.setConfig({ testTimeout: 300_000 });
 removeDirectoriesAfterwards();
@@ -33,6 +35,7 @@ async function load(options: string, expectedStatus = 0): Promise<LoadResult> {
   expect({ status, stderr }).toMatchObject({ status: expectedStatus });
   const result: LoadResult = JSON.parse(stdout);
   expect(result.findings).toEqual(noFindings());
+  expect(result.readBack).toEqual({ found: result.records.acknowledged, expired: 0, unchecked: 0 });
   return result;
 }
 
@@ -40,12 +43,54 @@ test.each([
   ['throughput --max-bytes 8MiB --duration 60', 8192, 8192],
   ['services --rate 300 --topics 3', 600, 1200],
   ['dashboard --rate 200 --subscriptions 40 --keys 20', 400, 800],
+  ['visitors --rate 200 --subscriptions 10', 400, 400],
+  ['requests --rate 200', 400, 400],
   ['queue --rate 200 --consumers 3', 400, 400],
   ['backlog --rate 500 --backlog 256KiB', 1000, 1000],
 ])('the preset %s delivers every record to every subscription', async (options, acknowledged, delivered) => {
   const result = await load(`--threads 2 --preset ${options}`);
   expect(result.records).toMatchObject({ acknowledged, delivered });
   expect(result.backlog !== undefined).toBe(options.startsWith('backlog'));
+});
+
+test.each([
+  ['websocket', 'zstd'],
+  ['kafka', 'gzip'],
+  ['kafka', 'snappy'],
+  ['kafka', 'lz4'],
+  ['kafka', 'zstd'],
+])('over %s, a ramp of payloads is stored with %s in transactions, and a group commits its offsets', async (protocol, codec) => {
+  const file = join(directory, 'payloads.txt');
+  writeFileSync(file, `${'a'.repeat(9000)}\n${'b'.repeat(11_000)}\n`);
+  const writing = `--ramp-from 10 --rate 70 --duration 8 --payload-file ${file} --compression ${codec} --transactions`;
+  const over = protocol === 'kafka' ? ` --kafka ${node.kafka}` : '';
+  const running = load(`${writing} --delivery group --consumers 2 --partitions 2 --threads 1${over}`);
+  const findTopic = async () => (await client.admin.listTopics()).find(({ name }) => name.endsWith('-0-0'))?.name;
+  await expect.poll(findTopic).toBeDefined();
+  const topic = (await findTopic()) ?? '';
+  await expect
+    .poll(async () => (await client.admin.describeGroup(`${topic}-0`)).partitions.filter(({ offset }) => Number(offset) > 0))
+    .toHaveLength(2);
+  const { records, next } = await client.fetch({ topic, partition: 0, offset: 0 });
+  const payloads = Array.from(records, ({ value }) => Buffer.from(value ?? []).toString('utf8', 24));
+  expect(payloads[0]).toMatch(/^(a{9000}|b{11000})$/);
+  // Commit markers take the other offsets.
+  expect(payloads.length).toBeLessThan(next.offset);
+  for (const { size, highWatermark } of (await client.admin.describeTopic(topic)).usage)
+    expect(size / highWatermark).toBeLessThan(2000);
+  expect(await running).toMatchObject({ workload: { recordSize: 10_024 }, records: { acknowledged: 320, delivered: 320 } });
+});
+
+test('visitors of a secured node log in with tokens of their own', async () => {
+  const home = await newDirectory();
+  await initSecure(home, '--host', await reserveHost());
+  const secured = await startInitialized(home);
+  writeFileSync(join(home, 'password'), adminOf(home).secret);
+  const login = `--bootstrap ${secured.gateway} --ssl-ca ${home}/ca.pem --user admin --password-file ${home}/password`;
+  // One subject may have only 16 connections.
+  const { records, notes } = await load(`${login} --preset visitors --subscriptions 20 --rate 100 --threads 1`);
+  expect([records.delivered, notes.join()]).toEqual([200, expect.not.stringContaining('no tokens')]);
+  await secured.kill('SIGKILL');
 });
 
 test("an OpenMessaging workload with keys runs over the Kafka protocol, beside the node's metrics", async () => {

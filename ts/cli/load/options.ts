@@ -8,8 +8,17 @@ import type { Target } from '../../load/driver.js';
 import type { LoadTestOptions } from '../../load/load-test.js';
 import type { MetricsSource } from '../../load/nodes.js';
 import { parseOpenMessaging } from '../../load/open-messaging.js';
+import { valueLayout } from '../../load/records.js';
 import { Threads } from '../../load/run.js';
-import { defaultWorkload, presets, recordSizes, type Workload, workloadProblem } from '../../load/workload.js';
+import {
+  compressions,
+  defaultWorkload,
+  deliveries,
+  presets,
+  recordSizes,
+  type Workload,
+  workloadProblem,
+} from '../../load/workload.js';
 import { kafkaProtocols, parsePrefixedAddress, usesTls } from '../../model/config/listeners.js';
 import type { ExitReason } from '../../model/exit-codes.js';
 import { bootstrapAddresses, type ClientOptions, clientOptions, type GatewayAddress, sslFilesOf } from '../client/bootstrap.js';
@@ -55,6 +64,12 @@ export const workloadOptions = {
     value: 'N',
     help: 'records per second over all producers, or max for as many as the cluster takes (default: 10000)',
   },
+  'ramp-from': {
+    kind: 'count',
+    value: 'N',
+    min: 1,
+    help: 'warm up at this rate, and raise it steadily to --rate while measuring',
+  },
   duration: {
     kind: 'count',
     value: 'SECONDS',
@@ -63,6 +78,13 @@ export const workloadOptions = {
   },
   warmup: { kind: 'count', value: 'SECONDS', help: 'how long to run before measuring (default: 3)' },
   'record-size': { kind: 'size', value: 'BYTES', ...recordSizes, help: 'size of each value (default: 1KiB)' },
+  'payload-file': { kind: 'text', value: 'FILE', help: 'use the lines of this text file in turn, instead of random bytes' },
+  compression: {
+    kind: 'choice',
+    choices: ['none', ...compressions],
+    help: 'how producers compress their batches (default: none)',
+  },
+  transactions: { kind: 'flag', help: 'write in transactions, and count a record as acknowledged when it is committed' },
   topics: { kind: 'count', value: 'N', min: 1, help: 'number of topics (default: 1)' },
   partitions: { kind: 'count', value: 'N', min: 1, help: 'partitions per topic (default: 8)' },
   'replication-factor': {
@@ -87,8 +109,8 @@ export const workloadOptions = {
   consumers: { kind: 'count', value: 'N', min: 1, help: 'consumers per subscription (default: 1)' },
   delivery: {
     kind: 'choice',
-    choices: ['stream', 'filtered', 'queue'],
-    help: 'whether a subscription divides the partitions among its consumers, receives one key, or is a share group (default: stream)',
+    choices: deliveries,
+    help: 'whether a subscription reads fixed partitions, is a consumer group that commits, receives one key, is a share group, or replies to requests (default: stream)',
   },
   keys: {
     kind: 'count',
@@ -146,24 +168,29 @@ export type Cluster = Pick<LoadTestOptions, 'target' | 'metrics' | 'prefix'>;
 const unthrottledSizeMax = 10 * 2 ** 30;
 const searchStepSeconds = 10;
 const defaultThreadsMax = 8;
+/** Each thread keeps its own copy of the payloads. */
+const payloadLimits = { count: 100_000, size: 64 * 2 ** 20 };
 
 /** Everything about a test except its cluster. */
 export function testOf(options: Options): Omit<LoadTestOptions, keyof Cluster> {
   const { 'find-max': findsMax, 'max-p99-ms': p99Text, machines, 'test-name': testName } = options;
-  const workload = workloadOf(options);
+  const payloads = payloadsOf(options);
+  const workload = workloadOf(options, payloads?.recordSize);
   const p99MsMax = p99Text === undefined ? undefined : Number(p99Text);
   if (p99MsMax !== undefined && !(p99MsMax > 0 && Number.isFinite(p99MsMax)))
     throw new UsageError(`--max-p99-ms must be a number above 0, not "${p99Text}"`);
   if (findsMax && p99MsMax === undefined)
     throw new UsageError('--find-max needs --max-p99-ms, the latency that a rate must keep');
-  if (findsMax && workload.backlogSize > 0) throw new UsageError('--find-max cannot be used with a backlog');
-  if (options.kafka !== undefined && workload.delivery !== 'stream')
+  if (findsMax && (workload.backlogSize > 0 || workload.rampFrom !== undefined))
+    throw new UsageError('--find-max cannot be used with a backlog or a ramp');
+  if (options.kafka !== undefined && workload.delivery !== 'stream' && workload.delivery !== 'group')
     throw new UsageError(
       `${workload.delivery} subscriptions are measured over WebSocket only; use --bootstrap instead of --kafka`,
     );
   checkName('--test-name', testName);
   return {
     workload,
+    payloads: payloads?.lines,
     findsMax,
     thresholds: { p99MsMax, rateMin: options['min-rate'] },
     threads: new Threads(options.threads ?? Math.min(availableParallelism(), defaultThreadsMax)),
@@ -172,7 +199,22 @@ export function testOf(options: Options): Omit<LoadTestOptions, keyof Cluster> {
   };
 }
 
-function workloadOf(options: Options): Workload {
+/** The lines of the payload file, and the mean size of the values that carry them. */
+function payloadsOf({ 'payload-file': file, 'record-size': recordSize }: Options) {
+  if (file === undefined) return undefined;
+  if (recordSize !== undefined) throw new UsageError('--payload-file and --record-size cannot be used together');
+  const lines = readFileOfOption('--payload-file', file)
+    .split(/[\r\n]+/, payloadLimits.count + 2)
+    .filter(Boolean);
+  const size = lines.reduce((sum, line) => sum + Buffer.byteLength(line), 0);
+  if (lines.length === 0 || lines.length > payloadLimits.count || size > payloadLimits.size)
+    throw new UsageError(
+      `the payload file ${file} must have 1 to ${payloadLimits.count} lines, and at most ${payloadLimits.size >> 20} MiB`,
+    );
+  return { lines, recordSize: valueLayout.payload + Math.round(size / lines.length) };
+}
+
+function workloadOf(options: Options, recordSize = options['record-size']): Workload {
   const base = baseWorkload(options);
   const findsMax = options['find-max'];
   const givenRate = options.rate === undefined ? base.rate : rateOf(options.rate);
@@ -188,7 +230,11 @@ function workloadOf(options: Options): Workload {
     partitions,
     durationSeconds: options.duration ?? (findsMax ? searchStepSeconds : base.durationSeconds),
     warmupSeconds: options.warmup ?? (findsMax ? defaultWorkload : base).warmupSeconds,
-    recordSize: options['record-size'] ?? base.recordSize,
+    recordSize: recordSize ?? base.recordSize,
+    payloadFile: options['payload-file'] && basename(options['payload-file']),
+    compression: compressions.find((name) => name === options.compression),
+    isTransactional: options.transactions,
+    rampFrom: options['ramp-from'],
     topics: options.topics ?? base.topics,
     replicationFactor: options['replication-factor'],
     durability: options.durability,
