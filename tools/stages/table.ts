@@ -232,6 +232,7 @@ const otherClients: readonly Stage[] = [
   { ...conformanceStage('upgrade', ['upgrade'], 'jvm'), lane: 'cargo', secondsMax: 3600 },
   conformanceStage('both-protocols', ['both-protocols'], 'kcat'),
   conformanceStage('java-fetching', ['java-fetching'], 'jvm'),
+  conformanceStage('load-kafka', ['load-kafka'], 'jvm'),
   conformanceStage('kafka-codec', ['kafka-codec'], 'jvm'),
   conformanceStage('kafka-platformatic', ['platformatic'], 'kcat'),
   conformanceStage('compaction', ['compaction', 'imports'], 'kcat'),

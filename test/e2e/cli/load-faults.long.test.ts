@@ -1,7 +1,8 @@
 import { execFileSync } from 'node:child_process';
 import { renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { setTimeout } from 'node:timers/promises';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { freeze } from '../../support/freeze.js';
@@ -9,7 +10,6 @@ import { expectLostTail, expectPlantedFindings, startLoad } from '../../support/
 import { killAll, type RunningNode, startNode } from '../../support/node-process.mjs';
 
 removeDirectoriesAfterwards();
-afterAll(killAll);
 
 describe.each(['websocket', 'kafka'])('one node over %s', (protocol) => {
   let [node, data] = [] as unknown as [RunningNode, string];
@@ -59,3 +59,27 @@ describe.each(['websocket', 'kafka'])('one node over %s', (protocol) => {
     expect((await load.result(0)).readBack).toMatchObject({ expired: 5, unchecked: 0 });
   });
 });
+
+test.each(['websocket', 'kafka'])(
+  'over %s, transactions and a group survive a failover and an outage, and the result has both',
+  async (protocol) => {
+    onTestFinished(killAll);
+    const nodes = await ProcessCluster.start(await newDirectory(), { options: ['--shards', '1'] });
+    const target = protocol === 'kafka' ? `--kafka ${nodes.kafkaAddresses}` : `--bootstrap ${nodes.gateways}`;
+    const load = await startLoad(
+      nodes.addressesOf(1).kafka,
+      `${target} --duration 30 --partitions 3 --transactions --delivery group --consumers 2`,
+    );
+    await load.grow();
+    await nodes.node(3).kill('SIGKILL');
+    await load.grow();
+    await load.grow();
+    await nodes.node(2).kill('SIGKILL');
+    await setTimeout(3000);
+    await Promise.all([nodes.start(2), nodes.start(3)]);
+    const { events, outages, generatorBottleneck, readBack } = await load.result(0);
+    for (const kind of ['node-down', 'failover']) expect(events).toContainEqual(expect.objectContaining({ kind, nodeId: 3 }));
+    expect(outages).not.toEqual([]);
+    expect([generatorBottleneck, readBack?.found]).toEqual([undefined, 600]);
+  },
+);
