@@ -22,7 +22,7 @@ export interface ClusterFacts {
 }
 
 export interface Topology {
-  /** The nodes that the cluster considers alive. */
+  /** The nodes that are alive, as far as the cluster and the driver know. */
   readonly nodeIds: readonly number[];
   /** The partitions that have a leader, as TOPIC-PARTITION, each with that node. */
   readonly leaders: readonly (readonly [string, number])[];
@@ -99,9 +99,9 @@ export const commitIntervalMs = 1_000;
 export const closeTimeoutMs = 5_000;
 
 /** Writes one record to partition 0, and resolves when it is acknowledged. It never settles if the writer fails. */
-export function writeRecord(writer: Writer, value: Uint8Array): Promise<void> {
+export function writeRecord(writer: Writer, value: Uint8Array, key: Uint8Array | null = null): Promise<void> {
   const batch = writer.newBatch(value.length);
-  batch.append(Date.now(), null, value);
+  batch.append(Date.now(), key, value);
   return new Promise((resolve) => writer.send(0, batch, () => resolve()));
 }
 

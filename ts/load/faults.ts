@@ -65,7 +65,8 @@ export class EventLog {
     }
     for (const [id, movedCount] of movedCounts) {
       const partitions = counted(movedCount, 'partition');
-      if (nodeIds.includes(id)) report('leader-change', `the leadership of ${partitions} moved from node ${id}`, id);
+      if (nodeIds.includes(id) && before?.includes(id))
+        report('leader-change', `the leadership of ${partitions} moved from node ${id}`, id);
       else report('failover', `${partitions} failed over from node ${id}`, id);
     }
   }

@@ -7,7 +7,7 @@ import type { ClientKinds, Driver, DriverEvents, OnRecord, Selection, Target } f
 import { encodeHistogram, type Histogram, newHistogram } from './histograms.js';
 import { KafkaDriver } from './kafka-driver.js';
 import { clockUs, Pacer } from './pacing.js';
-import { Producers } from './producers.js';
+import { beatMs, Producers } from './producers.js';
 import { ReadBack } from './read-back.js';
 import { addCounts, keyText, noFindings, RecordCheck, type SequenceCounts, type Subscription, valueLayout } from './records.js';
 import { WebSocketDriver } from './websocket-driver.js';
@@ -99,6 +99,7 @@ class ThreadRun {
   readonly #notes = new Set<string>();
   #failure: string | undefined;
   #startUs = 0;
+  #beats: NodeJS.Timeout | undefined;
   #isClosed = false;
   #utilization = performance.eventLoopUtilization();
   #deliveredCount = 0;
@@ -187,6 +188,7 @@ class ThreadRun {
     this.#startUs = startUs;
     this.#utilization = performance.eventLoopUtilization();
     if (producers === undefined) return;
+    this.#beats = setInterval(() => producers.beatsCount++, beatMs);
     if (this.#pacer === undefined) producers.write();
     else this.#pacer.start(startUs + producers.firstDueUs, producers.roundUs, () => producers.write());
   }
@@ -246,6 +248,7 @@ class ThreadRun {
 
   async close(): Promise<void> {
     this.#isClosed = true;
+    clearInterval(this.#beats);
     this.#pacer?.stop();
     await this.#driver.close();
   }

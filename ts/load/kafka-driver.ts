@@ -4,6 +4,7 @@ import { unlessAborted } from '@millrace/common/async';
 import { kafkaErrors } from '@millrace/protocol/kafka/error-codes';
 import { fetch } from '@millrace/protocol/kafka/schema/01-fetch';
 import { listOffsets } from '@millrace/protocol/kafka/schema/02-list-offsets';
+import { apiVersions } from '@millrace/protocol/kafka/schema/18-api-versions';
 import { describeConfigs } from '@millrace/protocol/kafka/schema/configs';
 import { deleteGroups } from '@millrace/protocol/kafka/schema/group-admin';
 import { createTopics, deleteTopics } from '@millrace/protocol/kafka/schema/topics';
@@ -54,6 +55,8 @@ export class KafkaDriver implements Driver {
   readonly #session: KafkaSession;
   readonly #kinds: ClientKinds;
   readonly #fetchSettings: FetchSettings;
+  /** The brokers whose latest ping has failed. */
+  readonly #silent = new Set<string>();
   readonly #members: GroupMember[] = [];
 
   constructor(settings: ConnectionSettings, events: DriverEvents, kinds: ClientKinds = {}) {
@@ -75,7 +78,15 @@ export class KafkaDriver implements Driver {
         ([partition, { broker }]) => [`${name}-${partition}`, nodeIds[brokers.indexOf(broker)] as number] as const,
       ),
     );
-    return { nodeIds, leaders };
+    // A broker stays in the metadata until its session expires, or for as long as the cluster has no quorum.
+    for (const broker of brokers) {
+      const ping = this.#session.cluster.connection(broker).request(apiVersions, [0, 0], () => ({}));
+      ping.then(
+        () => this.#silent.delete(broker),
+        () => this.#silent.add(broker),
+      );
+    }
+    return { nodeIds: nodeIds.filter((_, index) => !this.#silent.has(brokers[index] as string)), leaders };
   }
 
   async createTopic(name: string, { partitions, replicationFactor, configs }: TopicSettings): Promise<boolean> {

@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { deferred, unlessAborted } from '@millrace/common/async';
 import { slicesOf } from '@millrace/common/collections';
 import { messageOf } from '@millrace/common/result';
-import { type ClusterFacts, type Driver, type Target, type TopicSettings, writeRecord } from './driver.js';
+import { type ClusterFacts, type Driver, type Target, type TopicSettings, type Topology, writeRecord } from './driver.js';
 import { describeDurability, durabilityConfigs } from './durability.js';
 import { watchEvents } from './faults.js';
 import { openDriver, range, readingsOf } from './generator.js';
@@ -163,7 +163,9 @@ class LoadTest {
     );
     let configs: ReadonlyMap<string, string> | undefined;
     try {
-      const write = async () => writeRecord(await driver.openWriter(topic, 1), new Uint8Array(workload.recordSize));
+      // A compacted topic rejects records without a key.
+      const key = workload.keys > 0 ? Buffer.from('probe') : null;
+      const write = async () => writeRecord(await driver.openWriter(topic, 1), new Uint8Array(workload.recordSize), key);
       await this.#step('write a record', write(), signal);
       const group = hasGroups(workload) ? topic : undefined;
       const { promise: received, resolve } = deferred();
@@ -248,7 +250,7 @@ class LoadTest {
       await this.#machines?.reachStep(undefined, this.#signal);
       const span: [number, number] = [0, 0];
       const watching = this.#nodeWatch?.watch(workload, isSynced, ended.signal, () => span);
-      const events = watchEvents(() => this.#admin.topology(topics), ended.signal);
+      const events = watchEvents(() => this.#topology(topics), ended.signal);
       const own = await run.measure((progress) => {
         if (progress.phase === 'warming up') span[0] = progress.seconds;
         if (progress.phase === 'warming up' || progress.phase === 'measuring') span[1] = progress.seconds;
@@ -264,6 +266,12 @@ class LoadTest {
       await run.close().catch(() => undefined);
       for (const problem of await this.#deleteCreated()) onStatus?.(problem);
     }
+  }
+
+  /** A cluster that has lost its quorum cannot record a node's death, but the node's metrics endpoint shows it. */
+  async #topology(topics: readonly string[]): Promise<Topology> {
+    const { nodeIds, leaders } = await this.#admin.topology(topics);
+    return { nodeIds: nodeIds.filter((nodeId) => !this.#nodeWatch?.stopped.has(nodeId)), leaders };
   }
 
   /** Returns the run with the highest sustained rate. A run that fails or has findings ends the search, and is returned instead. */

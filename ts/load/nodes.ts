@@ -35,6 +35,8 @@ const scrapeTimeoutMs = 5_000;
 export class NodeWatch {
   /** The reason why metrics are missing. */
   problem: string | undefined;
+  /** The nodes that have served metrics, and now refuse connections. */
+  readonly stopped = new Set<number>();
   readonly #source: MetricsSource;
   readonly #gateways = new Map<number, string>();
 
@@ -78,8 +80,10 @@ export class NodeWatch {
           if (status !== 200) throw new Error(`HTTP ${status}`);
           samples.push(sampleOf(text, systemClock.monotonicMs() - startMs, isAfterGap));
           isAfterGap = false;
+          this.stopped.delete(nodeId);
         } catch (error) {
           isAfterGap = true;
+          if (samples.length > 0 && messageOf(error).includes('ECONNREFUSED')) this.stopped.add(nodeId);
           this.problem ??= `Metrics of node ${nodeId} are missing: ${messageOf(error)}.`;
         }
         await sleep(

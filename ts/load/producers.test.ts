@@ -1,6 +1,6 @@
 import { BatchWriter } from '@millrace/protocol/records/batch-writer';
 import { expect, test } from 'vitest';
-import { Producers } from './producers.js';
+import { beatMs, Producers } from './producers.js';
 import { defaultWorkload, type Workload } from './workload.js';
 
 const newBatch = (size: number) => new BatchWriter(Buffer.allocUnsafe(size));
@@ -27,6 +27,7 @@ function simulate(
   const producers = new Producers(workload, [{ topic: 0, producer: 0, writer: { newBatch, send } }], 1, () => ms * 1000);
   for (; ms < 20_000; ms++) {
     if (isPaused(ms)) continue;
+    if (ms % beatMs === 0) producers.beatsCount++;
     if (!isFrozen(ms)) for (const acknowledge of pending.splice(0)) acknowledge();
     producers.write();
   }

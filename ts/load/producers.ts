@@ -26,6 +26,10 @@ const graceUs = 5e6;
 /** The most bytes that a record adds to a batch besides its value. */
 const recordOverhead = 32;
 
+export const beatMs = 50;
+/** In a wait with fewer beats, the thread may have been too busy to read the acknowledgement. That is no outage of the cluster. */
+const outageBeatsMin = 15;
+
 export interface ProducerPlan {
   readonly topic: number;
   readonly producer: number;
@@ -44,9 +48,9 @@ interface Outbox {
   readonly partition: number;
   open: OpenBatch | undefined;
   inFlightCount: number;
-  /** Since when batches have been in flight without an acknowledgement, and the thread's paused time until then. */
+  /** Since when batches have been in flight without an acknowledgement, and the number of beats until then. */
   waitingSinceUs: number;
-  pausedUs: number;
+  beatsCount: number;
   /** The size of the previous batch, from which the next buffer's size is chosen. */
   lastSize: number;
 }
@@ -74,6 +78,8 @@ export class Producers {
   /** Records that were due, but found no room in the buffer before the run ended. */
   unsentCount = 0;
   isWriting = true;
+  /** The thread adds 1 every `beatMs`, unless it is stopped or overloaded. */
+  beatsCount = 0;
 
   readonly #workload: Workload;
   readonly #nowUs: () => number;
@@ -98,9 +104,6 @@ export class Producers {
   /** The last time at which the buffer was known to be full. */
   #fullAtUs = 0;
   #outages: Outage[] = [];
-  /** When this thread last ran, and for how long it has been stopped or starved in all. That time is no outage of the cluster. */
-  #ranAtUs = 0;
-  #pausedUs = 0;
 
   /** `share` is this thread's fraction of the workload's producers, and `nowUs` the time since the start of the run. */
   constructor(
@@ -133,7 +136,7 @@ export class Producers {
         open: undefined,
         inFlightCount: 0,
         waitingSinceUs: 0,
-        pausedUs: 0,
+        beatsCount: 0,
         lastSize: 0,
       })),
       cursor: Math.floor((producer * (keys || partitions)) / workload.producers),
@@ -166,36 +169,28 @@ export class Producers {
     return this.#rate > 0 ? Math.min(rate, (this.#firstRate + this.#rate) / 2) : rate;
   }
 
-  /** The outages so far, including those that have not ended. */
+  /** The outages so far, including those that have not ended, but not those that ended in the warm-up. */
   outages(): readonly Outage[] {
     for (const { outboxes } of this.#producers)
-      for (const outbox of outboxes) if (outbox.inFlightCount > 0) this.#noteOutage(outbox);
+      for (const outbox of outboxes) if (outbox.inFlightCount > 0) this.#noteOutage(outbox, this.#nowUs());
     return this.#outages;
   }
 
-  #noteOutage({ waitingSinceUs, pausedUs }: Outbox): void {
-    const waitedUs = this.#ranAtUs - waitingSinceUs;
-    if (waitedUs - (this.#pausedUs - pausedUs) < outageSecondsMin * 1e6) return;
+  #noteOutage({ waitingSinceUs, beatsCount }: Outbox, nowUs: number): void {
+    const waitedUs = nowUs - waitingSinceUs;
+    if (waitedUs < outageSecondsMin * 1e6 || this.beatsCount - beatsCount < outageBeatsMin) return;
     this.#outages = mergeOutages([...this.#outages, { fromSecond: waitingSinceUs / 1e6, seconds: waitedUs / 1e6 }]);
   }
 
   #beginWait(outbox: Outbox): void {
-    outbox.waitingSinceUs = this.#ranAtUs;
-    outbox.pausedUs = this.#pausedUs;
-  }
-
-  /** Reads the clock. Every sample calls `write`, so a whole second without a call means that the thread did not run. */
-  #tick(): number {
-    const nowUs = this.#nowUs();
-    if (nowUs - this.#ranAtUs >= outageSecondsMin * 1e6) this.#pausedUs += nowUs - this.#ranAtUs;
-    this.#ranAtUs = nowUs;
-    return nowUs;
+    outbox.waitingSinceUs = this.#nowUs();
+    outbox.beatsCount = this.beatsCount;
   }
 
   /** Builds and sends the records that are due. */
   write(): void {
-    const nowUs = this.#tick();
     if (!this.isWriting) return;
+    const nowUs = this.#nowUs();
     const isPaced = this.#rate > 0;
     const window = this.#window;
     if (!isPaced && nowUs < window.fromUs && this.sentCount >= this.#countMax / 4) {
@@ -297,8 +292,8 @@ export class Producers {
   }
 
   #onAcknowledged(outbox: Outbox, { records, dueTimesUs, sequenceIds }: OpenBatch): void {
-    const nowUs = this.#tick();
-    this.#noteOutage(outbox);
+    const nowUs = this.#nowUs();
+    if (nowUs >= this.#window.fromUs) this.#noteOutage(outbox, nowUs);
     this.#beginWait(outbox);
     const { fromUs, endUs } = this.#window;
     for (const dueUs of dueTimesUs) if (dueUs >= fromUs) this.acknowledgement.recordValue(Math.round(nowUs - dueUs));

@@ -79,6 +79,8 @@ test.each(['websocket', 'kafka'])(
     await Promise.all([nodes.start(2), nodes.start(3)]);
     const { events, outages, generatorBottleneck, readBack } = await load.result(0);
     for (const kind of ['node-down', 'failover']) expect(events).toContainEqual(expect.objectContaining({ kind, nodeId: 3 }));
+    // The cluster had no quorum to record this death.
+    expect(events).toContainEqual(expect.objectContaining({ kind: 'node-down', nodeId: 2 }));
     expect(outages).not.toEqual([]);
     expect([generatorBottleneck, readBack?.found]).toEqual([undefined, 600]);
   },

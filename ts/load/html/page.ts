@@ -133,7 +133,11 @@ function tiles(result: LoadResult): Markup {
       const measured = latency[kind];
       return measured === undefined
         ? []
-        : tile(`${latencyNames[kind]} p99`, msText(measured.p99Ms), `median ${msText(measured.p50Ms)}`);
+        : tile(
+            `${latencyNames[kind]} p99`,
+            measured.p99Ms < 1000 ? msText(measured.p99Ms) : secondsText(measured.p99Ms / 1000),
+            `median ${msText(measured.p50Ms)}`,
+          );
     }),
     outages
       .slice(0, 1)
@@ -180,7 +184,7 @@ function nodeSection(result: LoadResult): Content {
         `node ${nodeId}`,
         colourAt(index),
         timeline
-          .filter((point) => pick(point) !== undefined || point.cores === undefined)
+          .filter((point) => pick(point) !== undefined || point.cores === undefined || isInOutage(result, point.second))
           .map((point) => [point.second, pick(point)]),
       ),
     );
@@ -239,19 +243,15 @@ function lineOf(title: string, colour: string, points: readonly (readonly [numbe
   return { title, colour, pieces: pieces.filter((piece) => piece.length > 0), hasDots: points.length <= 30 };
 }
 
+const isInOutage = ({ outages = [] }: LoadResult, second: number) =>
+  outages.some(({ fromSecond, seconds }) => second > fromSecond && second <= fromSecond + seconds);
+
 /** The line has a gap where an outage stopped all records. */
-function rateLine(
-  { timeline, outages = [] }: LoadResult,
-  name: 'acknowledgedRate' | 'deliveredRate',
-  title: string,
-  colour: string,
-): Line {
-  const isInOutage = (second: number) =>
-    outages.some(({ fromSecond, seconds }) => second > fromSecond && second <= fromSecond + seconds);
+function rateLine(result: LoadResult, name: 'acknowledgedRate' | 'deliveredRate', title: string, colour: string): Line {
   return lineOf(
     title,
     colour,
-    timeline.map(({ second, [name]: rate }) => [second, rate === 0 && isInOutage(second) ? undefined : rate]),
+    result.timeline.map(({ second, [name]: rate }) => [second, rate === 0 && isInOutage(result, second) ? undefined : rate]),
   );
 }
 
@@ -295,7 +295,7 @@ function timeChart(title: string, unit: string, lines: readonly Line[], faults: 
 }
 
 /** With more events, labels would hide the lines. Each mark still has its tooltip. */
-const labelsMax = 6;
+const labelsMax = 8;
 
 /** A band for each outage and a vertical line for each event. */
 function faultMarks({ outages = [], events = [] }: Faults, { at }: Scale): Content {
@@ -310,7 +310,8 @@ function faultMarks({ outages = [], events = [] }: Faults, { at }: Scale): Conte
   });
   const marks = events.map(({ second, kind, nodeId, text }, index) => {
     const x = at(second);
-    const side = x > area.x[1] - 80 ? { x: x - 4, 'text-anchor': 'end' } : { x: x + 4 };
+    // Labels go to the left where there is room, because a recovery is followed by a peak.
+    const side = x > area.x[0] + 80 ? { x: x - 4, 'text-anchor': 'end' } : { x: x + 4 };
     const label = tag(
       'text',
       { class: 'tick', ...side, y: top - 4 + 12 * index },
