@@ -3,17 +3,18 @@
 import { assert } from '@millrace/common/assert';
 import { slicesOf } from '@millrace/common/collections';
 import { messageOf } from '@millrace/common/result';
-import type { Driver, DriverEvents, OnRecord, Selection, Target } from './driver.js';
+import type { ClientKinds, Driver, DriverEvents, OnRecord, Selection, Target } from './driver.js';
 import { encodeHistogram, type Histogram, newHistogram } from './histograms.js';
 import { KafkaDriver } from './kafka-driver.js';
 import { clockUs, Pacer } from './pacing.js';
-import { Producers } from './producers.js';
+import { beatMs, Producers } from './producers.js';
+import { ReadBack } from './read-back.js';
 import { addCounts, keyText, noFindings, RecordCheck, type SequenceCounts, type Subscription, valueLayout } from './records.js';
 import { WebSocketDriver } from './websocket-driver.js';
-import type { Workload } from './workload.js';
+import { hasGroups, type Workload } from './workload.js';
 
-export function openDriver(target: Target, events: DriverEvents): Driver {
-  return target.protocol === 'kafka' ? new KafkaDriver(target, events) : new WebSocketDriver(target, events);
+export function openDriver(target: Target, events: DriverEvents, kinds?: ClientKinds): Driver {
+  return target.protocol === 'kafka' ? new KafkaDriver(target, events, kinds) : new WebSocketDriver(target, events, kinds);
 }
 
 /** A subscription and its consumers. All of them run on one thread, because they share the check of their records. */
@@ -25,6 +26,7 @@ export interface ThreadPlan {
   readonly target: Target;
   readonly workload: Workload;
   readonly topics: readonly string[];
+  readonly payloads: readonly string[] | undefined;
   /** This thread's producers, numbered across all topics. */
   readonly producers: readonly number[];
   readonly readings: readonly ReadingPlan[];
@@ -39,7 +41,7 @@ export function readingsOf(workload: Workload, topics: readonly string[]): reado
       const key = subscription % keys;
       if (delivery === 'filtered') return [{ topic, lanes: [key], consumers: [{ topic: name, partitions, key: keyText(key) }] }];
       const member = { topic: name, partitions, group: `${name}-${subscription}` };
-      if (delivery === 'queue') return [{ topic, lanes: partitions, consumers: range(consumers).map(() => member) }];
+      if (hasGroups(workload)) return [{ topic, lanes: partitions, consumers: range(consumers).map(() => member) }];
       return range(consumers).map((consumer) => {
         const lanes = partitions.filter((partition) => partition % consumers === consumer);
         return { topic, lanes, consumers: [{ topic: name, partitions: lanes }] };
@@ -74,6 +76,8 @@ export class Generator {
   sample = () => this.#current.sample();
   sequenceCounts = () => this.#current.producers?.counts;
   check = (counts: SequenceCounts) => this.#current.check(counts);
+  startReadBack = (partitions: readonly number[], counts: SequenceCounts) => this.#current.startReadBack(partitions, counts);
+  readBackState = () => (this.#current.readBack as ReadBack).state;
   totals = () => this.#current.totals();
   close = async () => this.#run?.close();
 
@@ -86,6 +90,7 @@ export class Generator {
 /** A thread's state during one run. Times are microseconds since the start of the run. */
 class ThreadRun {
   producers: Producers | undefined;
+  readBack: ReadBack | undefined;
   readonly #plan: ThreadPlan;
   readonly #pacer: Pacer | undefined;
   readonly #driver: Driver;
@@ -94,6 +99,7 @@ class ThreadRun {
   readonly #notes = new Set<string>();
   #failure: string | undefined;
   #startUs = 0;
+  #beats: NodeJS.Timeout | undefined;
   #isClosed = false;
   #utilization = performance.eventLoopUtilization();
   #deliveredCount = 0;
@@ -105,12 +111,16 @@ class ThreadRun {
   constructor(plan: ThreadPlan) {
     this.#plan = plan;
     this.#pacer = plan.workload.rate > 0 && plan.producers.length > 0 ? new Pacer() : undefined;
-    this.#driver = openDriver(plan.target, {
-      onFailure: (message) => {
-        this.#failure ??= message;
+    this.#driver = openDriver(
+      plan.target,
+      {
+        onFailure: (message) => {
+          this.#failure ??= message;
+        },
+        onNote: (message) => this.#notes.size < notesMax && this.#notes.add(message),
       },
-      onNote: (message) => this.#notes.size < notesMax && this.#notes.add(message),
-    });
+      plan.workload,
+    );
   }
 
   readonly #nowUs = () => clockUs() - this.#startUs;
@@ -124,7 +134,7 @@ class ThreadRun {
       return { topic, producer: index % workload.producers, writer };
     });
     const share = producers.length / (workload.topics * workload.producers);
-    if (share > 0) this.producers = new Producers(workload, plans, share, this.#nowUs);
+    if (share > 0) this.producers = new Producers(workload, plans, share, this.#nowUs, this.#plan.payloads);
   }
 
   async connectConsumers(backlogEndUs: number): Promise<void> {
@@ -178,6 +188,7 @@ class ThreadRun {
     this.#startUs = startUs;
     this.#utilization = performance.eventLoopUtilization();
     if (producers === undefined) return;
+    this.#beats = setInterval(() => producers.beatsCount++, beatMs);
     if (this.#pacer === undefined) producers.write();
     else this.#pacer.start(startUs + producers.firstDueUs, producers.roundUs, () => producers.write());
   }
@@ -214,12 +225,19 @@ class ThreadRun {
     };
   }
 
+  startReadBack(partitions: readonly number[], counts: SequenceCounts): void {
+    const { workload, topics } = this.#plan;
+    this.readBack = new ReadBack(this.#driver, { workload, topics, partitions, counts, ageMs: () => this.#nowUs() / 1000 });
+    void this.readBack.run();
+  }
+
   totals() {
     const { producers } = this;
     return {
       rate: producers?.measuredRate ?? 0,
       seconds: producers?.measuredSeconds ?? 0,
       unsent: producers?.unsentCount ?? 0,
+      outages: producers?.outages() ?? [],
       sendDelay: take(producers?.sendDelay),
       redelivered: this.#checks.reduce((sum, { redeliveredCount }) => sum + redeliveredCount, 0),
       measured: this.#measured,
@@ -230,6 +248,7 @@ class ThreadRun {
 
   async close(): Promise<void> {
     this.#isClosed = true;
+    clearInterval(this.#beats);
     this.#pacer?.stop();
     await this.#driver.close();
   }

@@ -4,8 +4,9 @@ import { randomBytes } from 'node:crypto';
 import { deferred, unlessAborted } from '@millrace/common/async';
 import { slicesOf } from '@millrace/common/collections';
 import { messageOf } from '@millrace/common/result';
-import { type ClusterFacts, type Driver, type Target, type TopicSettings, writeRecord } from './driver.js';
+import { type ClusterFacts, type Driver, type Target, type TopicSettings, type Topology, writeRecord } from './driver.js';
 import { describeDurability, durabilityConfigs } from './durability.js';
+import { watchEvents } from './faults.js';
 import { openDriver, range, readingsOf } from './generator.js';
 import { Machines } from './machines.js';
 import { type MetricsSource, NodeWatch } from './nodes.js';
@@ -19,19 +20,20 @@ import {
   type LoadResult,
   missedThresholds,
   msText,
-  type NodeResult,
   type Step,
   type Thresholds,
 } from './result.js';
 import { Run, type RunProgress, type Threads } from './run.js';
 import { highestSustained } from './sustained-rate.js';
-import { countText, type Workload } from './workload.js';
+import { countText, hasGroups, type Workload } from './workload.js';
 
 export interface LoadTestOptions {
   readonly target: Target;
   /** Absent if the nodes' metrics cannot be reached, as with a cluster that is not Millrace. */
   readonly metrics?: MetricsSource | undefined;
   readonly workload: Workload;
+  /** The lines of the workload's payload file. They are kept out of the workload, because the result includes that. */
+  readonly payloads?: readonly string[] | undefined;
   /** The caller terminates these threads, and may use them for several tests. */
   readonly threads: Threads;
   /** The beginning of the name of every topic and group. */
@@ -48,7 +50,7 @@ export interface LoadTestOptions {
   readonly onProgress?: (progress: RunProgress) => void;
 }
 
-type Measured = Figures & { readonly nodes: readonly NodeResult[] };
+type Measured = Figures & Pick<LoadResult, 'nodes' | 'events'>;
 
 const defaultReplicas = 3;
 const probeTimeoutMs = 60_000;
@@ -152,12 +154,20 @@ class LoadTest {
     const failed = new AbortController();
     const timer = setTimeout(() => failed.abort(new Error(`no response within ${probeTimeoutMs / 1000} s`)), probeTimeoutMs);
     const signal = AbortSignal.any([this.#signal, failed.signal]);
-    const driver = openDriver(target, { onFailure: (message) => failed.abort(new Error(message)), onNote: () => undefined });
+    // A service needs the permissions of a consumer group.
+    const kinds = { ...workload, delivery: workload.delivery === 'request' ? 'group' : workload.delivery } as const;
+    const driver = openDriver(
+      target,
+      { onFailure: (message) => failed.abort(new Error(message)), onNote: () => undefined },
+      kinds,
+    );
     let configs: ReadonlyMap<string, string> | undefined;
     try {
-      const write = async () => writeRecord(await driver.openWriter(topic, 1), new Uint8Array(workload.recordSize));
+      // A compacted topic rejects records without a key.
+      const key = workload.keys > 0 ? Buffer.from('probe') : null;
+      const write = async () => writeRecord(await driver.openWriter(topic, 1), new Uint8Array(workload.recordSize), key);
       await this.#step('write a record', write(), signal);
-      const group = workload.delivery === 'queue' ? topic : undefined;
+      const group = hasGroups(workload) ? topic : undefined;
       const { promise: received, resolve } = deferred();
       const reading = driver.openReader({ topic, partitions: [0], group }, () => resolve());
       await this.#step('start a consumer', reading, signal);
@@ -220,33 +230,48 @@ class LoadTest {
     const { target, machines, onStatus, onProgress } = this.#options;
     const count = machines?.count ?? 1;
     const [sizeMax, backlogSize] = [Math.ceil(whole.sizeMax / count), Math.ceil(whole.backlogSize / count)];
-    const workload = { ...whole, rate: whole.rate / count, sizeMax, backlogSize };
+    const workload = {
+      ...whole,
+      rate: whole.rate / count,
+      rampFrom: whole.rampFrom && whole.rampFrom / count,
+      sizeMax,
+      backlogSize,
+    };
     const topics = range(workload.topics).map((topic) => `${this.#name}-${this.#runsCount}-${topic}`);
     const run = new Run(this.#options.threads, workload, this.#signal);
     const ended = new AbortController();
     if (this.#runsCount++ === 0) onStatus?.(`connecting the clients; the topics begin with ${this.#name}`);
     try {
-      await this.#createTopics(topics, settings);
+      const replyTopics = workload.delivery === 'request' ? topics.map((topic) => `${topic}.replies`) : [];
+      await this.#createTopics([...topics, ...replyTopics], settings);
       for (const { consumers } of readingsOf(workload, topics))
         if (consumers[0]?.group) this.#created.groups.add(consumers[0].group);
-      await run.prepare(target, topics);
+      await run.prepare(target, topics, this.#options.payloads);
       await this.#machines?.reachStep(undefined, this.#signal);
       const span: [number, number] = [0, 0];
       const watching = this.#nodeWatch?.watch(workload, isSynced, ended.signal, () => span);
+      const events = watchEvents(() => this.#topology(topics), ended.signal);
       const own = await run.measure((progress) => {
         if (progress.phase === 'warming up') span[0] = progress.seconds;
-        if (progress.phase !== 'draining') span[1] = progress.seconds;
+        if (progress.phase === 'warming up' || progress.phase === 'measuring') span[1] = progress.seconds;
+        if (progress.phase === 'reading back') ended.abort();
         onProgress?.(progress);
       });
       ended.abort();
       const alone = (error: unknown) => [{ ...own, failure: `${messageOf(error)}; these are the figures of this machine only` }];
       const all = (await this.#machines?.reachStep(own, this.#signal).catch(alone)) ?? [own];
-      return { ...combine(workload, all), nodes: (await watching) ?? [] };
+      return { ...combine(workload, all), nodes: (await watching) ?? [], events: await events };
     } finally {
       ended.abort();
       await run.close().catch(() => undefined);
       for (const problem of await this.#deleteCreated()) onStatus?.(problem);
     }
+  }
+
+  /** A cluster that has lost its quorum cannot record a node's death, but the node's metrics endpoint shows it. */
+  async #topology(topics: readonly string[]): Promise<Topology> {
+    const { nodeIds, leaders } = await this.#admin.topology(topics);
+    return { nodeIds: nodeIds.filter((nodeId) => !this.#nodeWatch?.stopped.has(nodeId)), leaders };
   }
 
   /** Returns the run with the highest sustained rate. A run that fails or has findings ends the search, and is returned instead. */

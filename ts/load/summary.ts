@@ -1,5 +1,6 @@
 // The statements about a result that the terminal and the HTML page share.
 
+import { outageSecondsMin } from './faults.js';
 import { hasFindings, isRateSustained, type LoadResult, msText, type NodeResult, percentText } from './result.js';
 import { counted, countText, workloadText } from './workload.js';
 
@@ -31,15 +32,49 @@ export function factsOf(result: LoadResult): readonly (readonly [name: string, t
       backlog &&
       `${counted(backlog.records, 'record')} read in ${backlog.seconds.toFixed(2)} s: ${countText(backlog.rate)} records/s, ${megabytesText(backlog.rate, result)}`,
     records: recordsText(result),
+    'read back': readBackText(result),
+    outages: outagesText(result),
     generator: generatorTexts.join('; '),
   };
   return Object.entries(facts).flatMap(([name, text]) => (text ? [[name, text] as const] : []));
 }
 
-function recordsText({ records, findings }: LoadResult): string {
+export const secondsText = (seconds: number) => `${seconds.toFixed(1)} s`;
+
+function outagesText({ outages }: LoadResult): string | undefined {
+  if (outages?.[0] === undefined) return outages && `none of ${outageSecondsMin} s or more`;
+  const { seconds, fromSecond } = outages[0];
+  return `${outages.length}; the longest lasted ${secondsText(seconds)}, from second ${fromSecond.toFixed(1)}`;
+}
+
+/** The events and outages in the order of their times. */
+export function eventsTable({ events = [], outages = [] }: LoadResult): Table {
+  const all = [
+    ...events,
+    ...outages.map(({ fromSecond, seconds }) => ({ second: fromSecond, text: `an outage of ${secondsText(seconds)} begins` })),
+  ];
+  return [
+    ['time', 'event'],
+    ...all.sort((one, other) => one.second - other.second).map(({ second, text }) => [secondsText(second), text]),
+  ];
+}
+
+function readBackText({ readBack, records }: LoadResult): string {
+  if (readBack === undefined) return 'no, so records may have been lost after their delivery';
+  const { found, expired, unchecked } = readBack;
+  return [
+    `${countText(found)} of ${countText(records.acknowledged)} acknowledged records found in the log`,
+    expired > 0 && `${countText(expired)} removed by retention or compaction`,
+    unchecked > 0 && `${countText(unchecked)} could not be checked, and may be lost`,
+  ]
+    .filter(Boolean)
+    .join('; ');
+}
+
+function recordsText({ records, findings, readBack }: LoadResult): string {
   const { lost, duplicated, reordered, ...rare } = findings;
   const counts = {
-    lost,
+    [readBack?.unchecked === 0 ? 'lost' : 'known to be lost']: lost,
     duplicated,
     reordered,
     ...Object.fromEntries(Object.entries({ ...rare, redelivered: records.redelivered }).filter(([, found]) => found > 0)),
@@ -79,10 +114,14 @@ export function comparisonTable(results: readonly LoadResult[]): Table {
     const percentiles = [latency.acknowledgement, latency.endToEnd].flatMap((each) =>
       each ? [each.p50Ms, each.p99Ms].map(msText) : ['-', '-'],
     );
+    const outage = result.outages?.[0] ? secondsText(result.outages[0].seconds) : '-';
     const synced = cluster.isSynced === undefined ? 'unknown' : cluster.isSynced ? 'yes' : 'no';
-    return [label, countText(rate), ...percentiles, synced, problemsOf(result).length > 0 ? 'failed' : 'passed'];
+    return [label, countText(rate), ...percentiles, outage, synced, problemsOf(result).length > 0 ? 'failed' : 'passed'];
   });
-  return [['result', 'records/s', 'ack p50', 'ack p99', 'end-to-end p50', 'end-to-end p99', 'synced', 'checks'], ...rows];
+  return [
+    ['result', 'records/s', 'ack p50', 'ack p99', 'end-to-end p50', 'end-to-end p99', 'longest outage', 'synced', 'checks'],
+    ...rows,
+  ];
 }
 
 /** The reasons why the test has failed. */
@@ -102,7 +141,9 @@ export function warningsOf(result: LoadResult): readonly string[] {
   const { generatorBottleneck, records, workload, failure } = result;
   const unsent =
     records.unsent > 0 ? ` The latencies leave out ${counted(records.unsent, 'record')} that could not be sent at all.` : '';
+  const longest = result.outages?.[0];
   const warnings = [
+    longest && `The cluster had an outage: for ${secondsText(longest.seconds)}, at least one partition acknowledged nothing.`,
     generatorBottleneck && `The load generator was the bottleneck, so the figures understate the cluster. ${generatorBottleneck}`,
     !isRateSustained(result) &&
       failure === undefined &&
@@ -115,7 +156,13 @@ export function warningsOf(result: LoadResult): readonly string[] {
 export function notesOf({ workload, notes }: LoadResult): readonly string[] {
   const closedLoop =
     'Without a rate, latency is mostly the wait behind the 4 MiB that each thread keeps in flight. Give a rate to measure it.';
-  return [...(workload.rate === 0 ? [closedLoop] : []), ...notes];
+  const remarks = [
+    workload.rate === 0 && closedLoop,
+    workload.isTransactional && "A record's acknowledgement is the commit of its transaction.",
+    workload.delivery === 'request' && "A request's acknowledgement is its reply. End to end is its way to the server.",
+    workload.compression && !workload.payloadFile && 'Random values do not compress. Use --payload-file for realistic ones.',
+  ];
+  return [...remarks.flatMap((remark) => remark || []), ...notes];
 }
 
 /** The differences that make a comparison of the results unfair. */
