@@ -79,8 +79,10 @@ async function count(threads: number) {
   };
 }
 
+const threadCounts = process.argv.length > 2 ? process.argv.slice(2).map(Number) : [2, 4, 8, 16, 32];
 let buffersMibMax = Infinity;
-for (const threads of process.argv.length > 2 ? process.argv.slice(2).map(Number) : [2, 4, 8, 16, 32]) {
+let failedCount = 0;
+for (const threads of threadCounts) {
   const counts = await count(threads);
   console.log(JSON.stringify(counts, (_, value) => (typeof value === 'number' ? Number(value.toFixed(1)) : value)));
   if (threads === 4) buffersMibMax = 2 * counts.buffersMibPerThread;
@@ -90,9 +92,9 @@ for (const threads of process.argv.length > 2 ? process.argv.slice(2).map(Number
       'a batch should take up to three messages between threads',
     counts.buffersMibPerThread > buffersMibMax && 'a thread needs more than twice the memory that it needs with four threads',
     counts.cpuOverBusiest < 0.7 * threads && 'one thread does too much of the work',
-  ];
-  for (const problem of problems.filter(Boolean)) {
-    console.error(`with ${threads} threads, ${problem}`);
-    process.exitCode = 1;
-  }
+  ].filter(Boolean);
+  for (const problem of problems) console.error(`with ${threads} threads, ${problem}`);
+  if (problems.length > 0) failedCount += 1;
 }
+console.log(`${threadCounts.length} run, ${failedCount} failed`);
+if (failedCount > 0) process.exitCode = 1;

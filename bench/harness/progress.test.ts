@@ -3,7 +3,9 @@ import { scenarios } from '../scenarios/table.js';
 import { type PlannedCase, planCases } from './plan.js';
 import { expectedSeconds, formatDuration, progressLine, secondsLeft } from './progress.js';
 
-const [run] = planCases(scenarios, { names: ['many-groups/1'], coresAwake: 'both' }) as [PlannedCase];
+const [planned] = planCases(scenarios, { names: ['many-groups/1'], coresAwake: 'both' }) as [PlannedCase];
+const cases = planned.scenario.cases.flatMap((each) => ['1', '10', '1000'].map((name) => ({ ...each, name })));
+const run = { ...planned, scenario: { ...planned.scenario, cases } };
 const durations = { 'quick many-groups/1': { seconds: 42, date: '' } };
 
 test('estimates a case from its last duration, and keeps quick and full durations apart', () => {

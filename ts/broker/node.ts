@@ -383,14 +383,8 @@ export class Node {
       this.#verdict.node = health;
       const leaseRemainingMs = this.#lease.remainingMs;
       this.#broadcastLeaseEndMs = clock.monotonicMs() + (leaseRemainingMs ?? 0);
-      for (const thread of this.#threads)
-        thread.send.setHealth({
-          ...health,
-          verdict: this.#verdict.exported,
-          balance,
-          controllerExceptionsCount,
-          leaseRemainingMs,
-        });
+      const whole = { ...health, verdict: this.#verdict.exported, balance, controllerExceptionsCount, leaseRemainingMs };
+      for (const thread of this.#threads) thread.send.setHealth(whole);
     };
     this.#lease = this.#createLease(config['security.max.isolation.ms'], clock);
     this.#health = new HealthMonitor(

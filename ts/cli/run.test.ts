@@ -115,7 +115,9 @@ test('start --help fits on one screen with the common options under headings, an
 
 test('the registry has every command that the files in commands/ export, each once', async () => {
   const files = readdirSync(new URL('./commands', import.meta.url)).filter((name) => /^[^.]+\.ts$/.test(name));
-  const modules: object[] = await Promise.all(files.map((name) => import(`./commands/${name.slice(0, -3)}.ts`)));
+  // Vite would turn a template in `import` into a list of files, and cache it.
+  const paths = files.map((name) => `./commands/${name}`);
+  const modules: object[] = await Promise.all(paths.map((path) => import(path)));
   const exported = modules.flatMap((module) => Object.values(module)).filter((value) => 'summary' in value);
   const registered = await Promise.all(registry.map(({ load }) => load()));
   expect(exported.filter((command) => !registered.includes(command))).toEqual([]);

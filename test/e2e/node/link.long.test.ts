@@ -360,7 +360,14 @@ test('many readers with a tiny size limit each get a whole batch', async () => {
   const { port, handles } = await startLink(1);
   const batch = batchOf(['x'.repeat(60_000)]);
   for (let count = 0; count < 100; count += 1) await append(port, handles[0], batch);
-  const reading = Array.from({ length: 300 }, (_, index) => read(port, handles[0], index % 50, 1));
+  // The smallest rings hold fewer requests than this, so the readers wait for room, as a gateway does.
+  const readWhenAccepted = (from: number): ReturnType<typeof read> =>
+    read(port, handles[0], from, 1).catch(async (error: Error) => {
+      if (error.message !== 'full') throw error;
+      await new Promise(setImmediate);
+      return readWhenAccepted(from);
+    });
+  const reading = Array.from({ length: 300 }, (_, index) => readWhenAccepted(index % 50));
   for (const { result, bytes } of await Promise.all(reading)) {
     expect(result.ok).toBe(true);
     expect(bytes.length).toBe(batch.length);

@@ -18,7 +18,7 @@ test.each([
   [{ ...valid, reasons: 'none' }, '"reasons" in p.json must be an object'],
   [{ ...valid, settings: { memry: 1 } }, '"memry" in p.json cannot be set by a hardware profile; did you mean "memory"?'],
   [{ ...valid, settings: { data: '/tmp' } }, '"data" in p.json cannot be set by a hardware profile'],
-  [{ ...valid, settings: { shards: 0 } }, '"shards" in p.json must be between 1 and 32, not 0'],
+  [{ ...valid, settings: { shards: 0 } }, '"shards" in p.json must be between 1 and 64, not 0'],
   [{ ...valid, settings: { memory: null } }, '"memory" in p.json must be a string, a number or a boolean'],
 ])('rejects %j', (content, error) => {
   expect(readProfile('p.json', content)).toEqual({ ok: false, error });
