@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { Agent, get } from 'node:http';
+import { get } from 'node:http';
 import { get as getWithTls } from 'node:https';
 import { text } from 'node:stream/consumers';
 
@@ -22,14 +22,12 @@ export async function secureMetricsOf(
 
 /**
  * Returns metrics that include everything that any gateway did before this call. A gateway publishes its counters
- * periodically and when it serves /metrics, so one request is current only for the thread that served it. This opens
- * new connections until every gateway has served one. They stay open, because each goes to the thread that has the fewest.
+ * periodically and when it serves /metrics, so one request is current only for the thread that the kernel gave it to. This
+ * opens new connections until every gateway has served one.
  */
 export async function currentMetricsOf(url: string): Promise<Metrics> {
-  const agents: Agent[] = [];
   const request = async () => {
-    agents.push(new Agent({ keepAlive: true }));
-    const [response] = await once(get(`${url}/metrics`, { agent: agents.at(-1) }), 'response');
+    const [response] = await once(get(`${url}/metrics`, { agent: false }), 'response');
     return parse(await text(response));
   };
   const served = (metrics: Metrics, gateway: string) => totalOf('millrace_gateway_http_requests_total', metrics, gateway);
@@ -38,7 +36,6 @@ export async function currentMetricsOf(url: string): Promise<Metrics> {
   let metrics = first;
   // One increase could belong to an earlier request that was counted late.
   while (gateways.some((gateway) => served(metrics, gateway) < served(first, gateway) + 2)) metrics = await request();
-  for (const agent of agents) agent.destroy();
   return metrics;
 }
 

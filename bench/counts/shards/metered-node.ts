@@ -47,7 +47,6 @@ export class MeteredNode {
    */
   async connectToOtherThread<Client extends { close(): unknown }>(connect: () => Promise<Client>): Promise<Client> {
     const previous = this.counters().accepting_thread;
-    // These stay open meanwhile, because the node picks the thread with the fewest connections.
     for (const unwanted: Client[] = []; unwanted.length < connectAttemptsMax; ) {
       const client = await connect();
       if (this.#shards > 1 && this.counters().accepting_thread === previous) unwanted.push(client);

@@ -175,7 +175,6 @@ impl Listeners {
     pub fn release_slot(&mut self, connection: &mut Connection) {
         self.leave_pool(connection);
         let limiter = self.limiter_of(connection.listener);
-        self.shared_port(connection.listener).into_iter().for_each(SharedPort::on_closed);
         limiter.release_sockets(1);
         limiter.release_address(connection.peer.ip());
     }

@@ -1,7 +1,7 @@
 //! Spreads the connections of a port evenly over the threads that listen on it.
 //!
 //! SO_REUSEPORT picks a thread by a hash. With four connections for each of 32 threads, one gets about nine, and it limits the
-//! node. So the thread that has accepted a connection passes it to the one that has the fewest, before any byte is read. The
+//! node. So the thread that has accepted a connection passes it to the one that has served fewest, before any byte is read. The
 //! kernel's choice breaks ties, because a fixed order would put every second connection of each client on the same threads.
 
 use crate::io::socket::{SocketId, SocketNumber, Sockets};
@@ -15,7 +15,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 const PASSED_MAX: usize = 16;
 
 pub(super) struct ListeningThread {
-    open_count: usize,
+    /// Closed connections count too. HTTP leaves the native server, so a count of open ones would send all of it to one thread.
+    served_count: usize,
     passed: VecDeque<(OwnedFd, SocketAddr)>,
     /// Makes the thread's listener readable. It is edge-triggered, and never read.
     event: EventFd,
@@ -35,7 +36,7 @@ impl SharedPort {
         let event = EventFd::new()?;
         sockets.watch(SocketId(event.as_raw_fd()), listener)?;
         let mut all = threads.lock().unwrap_or_else(PoisonError::into_inner);
-        all.push(Some(ListeningThread { open_count: 0, passed: VecDeque::new(), event }));
+        all.push(Some(ListeningThread { served_count: 0, passed: VecDeque::new(), event }));
         Ok(Self { own: all.len() - 1, threads: Arc::clone(&threads) })
     }
 
@@ -50,7 +51,7 @@ impl SharedPort {
         let (before, from_own) = threads.split_at_mut(self.own);
         let responsive =
             from_own.iter_mut().chain(before).flatten().enumerate().filter(|(_, each)| each.passed.len() < PASSED_MAX);
-        let Some((1.., other)) = responsive.min_by_key(|(_, each)| each.open_count + each.passed.len()) else {
+        let Some((1.., other)) = responsive.min_by_key(|(_, each)| each.served_count + each.passed.len()) else {
             return Ok(Some((socket, peer)));
         };
         other.passed.push_back((sockets.detach(socket).expect("a new socket has no TLS session"), peer));
@@ -59,11 +60,7 @@ impl SharedPort {
     }
 
     pub fn on_opened(&self) {
-        self.change_own(|own| own.open_count += 1);
-    }
-
-    pub fn on_closed(&self) {
-        self.change_own(|own| own.open_count -= 1);
+        self.change_own(|own| own.served_count += 1);
     }
 
     fn change_own<T>(&self, change: impl FnOnce(&mut ListeningThread) -> T) -> T {
