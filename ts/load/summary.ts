@@ -47,7 +47,7 @@ function outagesText({ outages }: LoadResult): string | undefined {
   return `${outages.length}; the longest lasted ${secondsText(seconds)}, from second ${fromSecond.toFixed(1)}`;
 }
 
-/** The events and outages in the order of their times. */
+/** The events and outages, sorted by time. */
 export function eventsTable({ events = [], outages = [] }: LoadResult): Table {
   const all = [
     ...events,

@@ -73,7 +73,7 @@ export interface PartitionRoute {
    * that the topic requires.
    */
   readonly produceRejection?: Failure;
-  /** The in-sync replicas that are on full disks, if any. Coordinators can still write there, so their topics have none. */
+  /** The in-sync replicas that are on full disks, if any. Not set for coordinators' topics, which stay writable. */
   readonly fullReplicas?: readonly number[];
 }
 

@@ -31,11 +31,11 @@ export interface Facts {
   readonly forecasts: readonly DriveForecast[];
   /** The drives with a shard whose thread or journal write does not move. */
   readonly stalledDrives: readonly string[];
-  /** When a fenced node failed. Undefined if it was stopped on purpose. */
+  /** The time at which a fenced node failed. Undefined if it was stopped on purpose. */
   failedAtMs(nodeId: number): number | undefined;
 }
 
-/** A finding is the same from one check to the next while its node, drive, group, topic and reason are. */
+/** Identifies a finding across checks by its node, drive, group, topic and reason. */
 export type Finding = Pick<HealthProblem, 'summary'> & Partial<Omit<HealthProblem, 'alert'>> & { readonly graceMs?: number };
 
 export interface Condition {

@@ -147,7 +147,7 @@ export class HealthVerdict {
     return { ofCluster, ofNode, load: { nodeId: view.nodeId, ...busy, drives: syncs } };
   }
 
-  /** Every node works for this, so concurrent requests share one round. */
+  /** This queries every node, so concurrent requests share one result. */
   describe(): Promise<ClusterHealth> {
     this.#round ??= this.#askAll().finally(() => {
       this.#round = undefined;
