@@ -208,6 +208,13 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} has members, but makes no progress on topic {{ $labels.topic }}."
           runbook: docs/OPERATING.md#millraceconsumerstuck
+      - alert: MillraceConsumerGone
+        expr: max by (job, group, topic) (millrace_health_problem{problem="ConsumerGone"})
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "Group {{ $labels.group }} has lost its last member, and records wait on topic {{ $labels.topic }}."
+          runbook: docs/OPERATING.md#millraceconsumergone
       - alert: MillraceConsumerLag
         expr: max by (job, group, topic) (millrace_health_problem{problem="ConsumerLag"})
         for: 20m

@@ -279,7 +279,7 @@ export class Node {
       facts,
       history: this.#history,
       metricsBuffers: threads[0]?.metricsBuffers ?? [],
-      stalledDrives: () => drivePaths.filter((_, shard) => this.#stallDetector.isStalled(shard)),
+      stalledDrives: () => this.#stallDetector.stalledDrives(drivePaths),
       ask: (otherId) => this.#controlPlane.ask(otherId, 'health'),
       onChange: () => this.#health.broadcast(),
     });

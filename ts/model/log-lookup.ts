@@ -10,7 +10,7 @@ export interface LogLookup extends PartitionName {
 /** Null if the node cannot tell, for example because it no longer leads the partition. */
 export type LookupResult = number | null;
 
-/** The timestamp of an offset after which the log has only transaction markers, or nothing. */
+/** The timestamp of an offset after which the log has only transaction markers and aborted records, or nothing. */
 export const noRecord = -1;
 
 /** Requests share their connection with Raft, so each is kept small. */

@@ -101,6 +101,21 @@ const stuckConsumer: Fault = {
       .catch(ignore);
   },
 };
+const shipping = { group: 'shipping', topics: ['orders'] };
+const deadConsumer: Fault = {
+  async cause({ cluster }) {
+    const doomed = await connect(cluster.gateways);
+    await new Promise((resolve) => doomed.consumer(shipping).run({ eachMessage: resolve }).catch(ignore));
+    doomed.destroy();
+  },
+  remedy: ({ client }) => void client.consumer(shipping).run({ eachMessage: ignore }).catch(ignore),
+};
+const neverCommitting: Fault = {
+  cause({ client, state }) {
+    const consumer = client.consumer({ group: 'new', topics: ['orders'], autoCommit: false });
+    consumer.run({ eachMessage: () => (state.isFaulty ? undefined : consumer.commit()) }).catch(ignore);
+  },
+};
 const tooLarge: Fault = {
   async cause({ run, repeat, cluster }) {
     await run('topic create tiny --config max.message.bytes=100');
@@ -160,6 +175,13 @@ const incidents: readonly (readonly [string, 'degraded' | 'unhealthy', readonly 
     { cause: ({ clock }) => clock.set(3_600_000), remedy: ({ clock }) => clock.set(0) },
   ],
   ['a stuck consumer', 'unhealthy', ['ConsumerStuck'], stuckConsumer],
+  [
+    'a dead consumer and one that never commits',
+    'degraded',
+    ['ConsumerGone', 'ConsumerLagMissing'],
+    deadConsumer,
+    neverCommitting,
+  ],
   ['batches that are too large', 'unhealthy', ['BatchesRejected'], tooLarge],
   [
     'too many clients',
@@ -208,6 +230,20 @@ test('load, idle groups and a rolling restart leave the cluster healthy', async 
   await client.admin.createTopic('quiet');
   await client.producer({ transactionalId: 'once' }).transaction((tx) => tx.send({ topic: 'quiet', value: 'x', timestamp: 1 }));
   await client.admin.commitOffsets('abandoned', [{ topic: 'quiet', partition: 0, offset: 0 }]);
+  // As kafkajs does, this member stays in front of aborted records.
+  await client.admin.createTopic('aborted', { partitions: 1 });
+  const aborting = client.producer({ transactionalId: 'never' }).transaction(async (tx) => {
+    for (let count = 0; count < 20; count++) await tx.send({ topic: 'aborted', value: 'x'.repeat(10_000) });
+    throw new Error('abort');
+  });
+  await expect(aborting).rejects.toThrow('abort');
+  await client.admin.commitOffsets('careful', [{ topic: 'aborted', partition: 0, offset: 0 }]);
+  client
+    .consumer({ group: 'careful', topics: ['aborted'], autoCommit: false })
+    .run({ eachMessage: ignore })
+    .catch(ignore);
+  const stopped = client.consumer({ group: 'stopped', topics: ['orders'] });
+  await stopped.run({ eachMessage: () => void stopped.close() });
   for (const topic of ['orders', 'quiet'])
     client
       .consumer({ group: topic, topics: [topic], from: 'beginning' })

@@ -27,7 +27,7 @@ function setUp() {
     facts: { nodeId: 1, autoCreateTopics: true },
     metricsBuffers,
     history: { forecasts: () => [], failedAtMs: () => undefined },
-    stalledDrives: () => [],
+    stalledDrives: () => new Map(),
     ask: async () => undefined,
     onChange: () => undefined,
   });
@@ -54,6 +54,7 @@ test.each<[string, string, number, string?]>([
   ['OfflinePartitions', 'coordinator_offline_partitions', 1],
   ['TransactionStuck', 'transaction_oldest_age', 1000],
   ['TransactionStuck', 'shard_oldest_transaction_age', 1000],
+  ['BatchesRejected', 'gateway_batches_rejected', 1, 'batch-too-large'],
   ['RecordsDropped', 'dropped_record_files', 1],
   ['DamagedReplicas', 'damaged_replicas', 1],
   ['DeadLettersFailing', 'gateway_dead_letter_write_failures', 1],
@@ -100,4 +101,21 @@ test('the alert rules select exactly the conditions that exist', () => {
   const rules = readFileSync(new URL('../../../examples/alerts.yml', import.meta.url), 'utf8');
   const selected = [...rules.matchAll(/alert: Millrace(\w+)\n.*problem="\1"/g)].map(([, name]) => name);
   expect(selected.sort()).toEqual(Object.keys({ ...clusterConditions, ...nodeConditions }).sort());
+});
+
+test('a clock that no quorum can confirm, and a few routine rejections, are not problems', () => {
+  const { verdict, pass, find } = setUp();
+  const { words } = find('gateway_batches_rejected', 'not-leader') ?? expect.unreachable();
+  verdict.node = { ...healthyNode, clocks: { nodeId: 1, isConfirmed: false, skewed: [] } } as NodeHealth;
+  expect(pass(600_000, () => words.fill((words[0] ?? 0) + 1))).toEqual([]);
+});
+
+test('many notices neither add up to a warning nor hide one', () => {
+  const { verdict, pass } = setUp();
+  const quiet = (group: string) => ({ group, topic: 't', records: 0, seconds: 0, uncommittedPartition: 0 });
+  const waiting = { partition: 0, offset: 0, sinceMs: 0, members: 'running' } as const;
+  const uncommitted = [...Array.from({ length: 60 }, (_, index) => quiet(`g${index}`)), { ...quiet('late'), waiting }];
+  verdict.groups = { lags: [], omittedCount: 0, uncommitted };
+  pass(120_000);
+  expect(verdict.check()?.ofNode.filter(({ severity }) => severity === 'warning')).toMatchObject([{ group: 'late' }]);
 });

@@ -9,6 +9,7 @@ import { counted, durationText } from '@millrace/common/quantities';
 import { clockProblems } from '@millrace/protocol/admin/cluster-status';
 import type { HealthProblem } from '@millrace/protocol/admin/health';
 import { type DriveForecast, forecastText, trendMinMs } from '@millrace/protocol/admin/history';
+import { type ErrorName, errors } from '@millrace/protocol/errors';
 import { noNode } from '../../model/cluster.js';
 import { countPartitions, driveProblems, isBlockedByFullDisk, linkProblems } from '../../model/cluster-health.js';
 import { describeDrive } from '../../model/drives.js';
@@ -29,14 +30,15 @@ export interface Facts {
   /** The groups that this node coordinates. */
   readonly groups: GroupLagReport;
   readonly forecasts: readonly DriveForecast[];
-  /** The drives with a shard whose thread or journal write does not move. */
-  readonly stalledDrives: readonly string[];
+  /** The drives with a shard whose thread or journal write does not move, and the times since which. */
+  readonly stalledDrives: ReadonlyMap<string, number>;
   /** The time at which a fenced node failed. Undefined if it was stopped on purpose. */
   failedAtMs(nodeId: number): number | undefined;
 }
 
 /** Identifies a finding across checks by its node, drive, group, topic and reason. */
-export type Finding = Pick<HealthProblem, 'summary'> & Partial<Omit<HealthProblem, 'alert'>> & { readonly graceMs?: number };
+export type Finding = Pick<HealthProblem, 'summary'> &
+  Partial<Omit<HealthProblem, 'alert' | 'sinceMs'>> & { readonly sinceMs?: number | undefined; readonly graceMs?: number };
 
 export interface Condition {
   readonly severity: 'warning' | 'critical';
@@ -140,15 +142,33 @@ function groupsWhere(
   summary: string,
   holds: (lag: GroupLagReport['lags'][number]) => boolean,
 ): readonly Finding[] {
-  return groups.lags.filter(holds).map(({ group, topic, records = 0, seconds = 0, stuck }) => {
+  return groups.lags.filter(holds).map(({ group, topic, records = 0, seconds = 0, waiting }) => {
     const lag = `is ${counted(records, 'record')} and ${durationText(1000 * seconds)} behind on topic ${topic}`;
-    const where = stuck ? `, at offset ${stuck.offset} of partition ${stuck.partition}` : '';
-    return { summary, details: `group ${group} ${lag}${where}`, group, topic, ...(stuck && { sinceMs: stuck.sinceMs }) };
+    const where = waiting ? `, at offset ${waiting.offset} of partition ${waiting.partition}` : '';
+    return { summary, details: `group ${group} ${lag}${where}`, group, topic, sinceMs: waiting?.sinceMs };
   });
 }
 
-function recentByReason(increases: ReadonlyMap<string, number>, countMax: number, summary: string): readonly Finding[] {
-  return [...increases].filter(([, count]) => count > countMax).map(([reason]) => ({ summary, details: reason, reason }));
+/** Some applications keep their offsets elsewhere, so a group that never commits is a warning only for its first hour. */
+function unknownProgress({ groups: { lags, uncommitted = [] }, wallMs }: Facts): readonly Finding[] {
+  return [...uncommitted, ...lags.filter(({ waiting }) => !waiting)]
+    .filter(({ uncommittedPartition }) => uncommittedPartition !== undefined)
+    .map(({ group, topic, waiting, uncommittedPartition }) => ({
+      severity: waiting && wallMs - waiting.sinceMs < hour ? 'warning' : 'notice',
+      summary: 'Progress unknown',
+      details: `group ${group} has committed no offset in partition ${waiting?.partition ?? uncommittedPartition} of topic ${topic}`,
+      ...{ group, topic, reason: 'uncommitted', sinceMs: waiting?.sinceMs },
+    }));
+}
+
+/** Clients retry the routine errors, such as `not-leader`, so those count only above one batch per second. */
+function rejectedBatches({ readings }: Facts): readonly (Finding | false)[] {
+  return [...readings.increasesBy('gateway_batches_rejected', 'error')].map(([reason, count]) => {
+    const finding = { summary: 'Batches rejected', details: reason, reason };
+    if (count > recentMs / second) return finding;
+    const isFinal = errors[reason as ErrorName]?.retry === 'never' && reason !== 'out-of-order-sequence';
+    return count > 0 && isFinal && { ...finding, severity: 'warning' };
+  });
 }
 
 const ofBothProtocols = ({ readings }: Facts, event: string, windowMs: number, reason: string) =>
@@ -171,17 +191,20 @@ export const nodeConditions: Readonly<Record<string, Condition>> = {
   ),
   Stalled: critical(0, ({ node, stalledDrives }) =>
     node.drives
-      .filter(({ path, state }) => state === 'stalled' || stalledDrives.includes(path))
-      .map(({ path }) => ({ summary: 'Drive or data thread stalled', details: path, drive: path })),
+      .filter(({ path, state }) => state === 'stalled' || stalledDrives.has(path))
+      .map(({ path }) => ({
+        summary: 'Drive or data thread stalled',
+        details: path,
+        drive: path,
+        sinceMs: stalledDrives.get(path),
+      })),
   ),
   OfflinePartitions: critical(recentMs, ({ partitions, readings }) => {
     const unloaded = readings.sum('coordinator_offline_partitions') + readings.sum('transaction_coordinator_offline_partitions');
     return ifAny(partitions.unusableHere + unloaded, 'partition', 'unusable');
   }),
-  ConsumerStuck: critical(0, (facts) => groupsWhere(facts, 'Consumer stuck', ({ stuck }) => stuck !== undefined)),
-  BatchesRejected: critical(lastingMs, ({ readings }) =>
-    recentByReason(readings.increasesBy('gateway_batches_rejected', 'error'), recentMs / second, 'Batches rejected'),
-  ),
+  ConsumerStuck: critical(0, (facts) => groupsWhere(facts, 'Consumer stuck', ({ waiting }) => waiting?.members === 'running')),
+  BatchesRejected: critical(lastingMs, rejectedBatches),
   ConnectionsRejected: critical(0, (facts) =>
     ifAny(ofBothProtocols(facts, 'rejected', recentMs, 'too-many-connections'), 'connection', 'rejected'),
   ),
@@ -210,7 +233,9 @@ export const nodeConditions: Readonly<Record<string, Condition>> = {
     Infinity,
     ({ readings }) => readings.increase('damage_found', hour) > 0 && { summary: 'Damage found in the last hour' },
   ),
-  ClockWrong: warning(10 * second, ({ node: { clocks } }) => {
+  ClockWrong: warning(10 * second, ({ node: { clocks }, view }) => {
+    // Without a quorum no clock can be confirmed, and NoController says so.
+    if (view.controllerId === noNode && clocks?.skewed.length === 0) return false;
     const skewed = clocks?.skewed.filter(({ nodeId }) => nodeId === clocks.nodeId) ?? [];
     const details = clocks && clockProblems(clocks.isConfirmed ? { ...clocks, skewed } : clocks).join('; ');
     return !!details && { summary: 'Clocks not in agreement', details, reason: skewed.length > 0 ? 'skewed' : 'unconfirmed' };
@@ -220,6 +245,13 @@ export const nodeConditions: Readonly<Record<string, Condition>> = {
       .filter(({ state, trendMs, fullInMs = day }) => state === 'online' && trendMs >= trendMinMs && fullInMs < day)
       .map((drive) => ({ summary: 'Drive full soon', details: `${drive.path} in ${forecastText(drive)}`, drive: drive.path })),
   ),
+  ConsumerGone: warning(0, (facts) => [
+    ...groupsWhere(facts, 'Consumer gone', ({ waiting }) => waiting?.members === 'lost'),
+    ...groupsWhere(facts, 'Consumer stopped', ({ waiting }) => waiting?.members === 'stopped').map((finding) => ({
+      ...finding,
+      severity: 'notice' as const,
+    })),
+  ]),
   ConsumerLag: warning(20 * minute, (facts) =>
     groupsWhere(
       facts,
@@ -230,16 +262,10 @@ export const nodeConditions: Readonly<Record<string, Condition>> = {
   ConsumerDelayed: warning(5 * minute, (facts) =>
     groupsWhere(facts, 'Consumer delayed', ({ seconds = 0, isUnused }) => !isUnused && seconds > 900),
   ),
-  ConsumerLagMissing: warning(minute, ({ groups: { lags, omittedCount, uncommitted = [] } }) => [
-    // Some applications keep their offsets elsewhere.
-    ...uncommitted.map((group) => ({
-      severity: 'notice' as const,
-      summary: 'Progress unknown',
-      details: `group ${group} has committed no offset`,
-      group,
-    })),
-    lags.some(({ records }) => records === undefined) && { summary: 'Consumer lag unknown', reason: 'no-leader' },
-    omittedCount > 0 && { summary: 'Too many groups to check', reason: 'limit' },
+  ConsumerLagMissing: warning(minute, (facts) => [
+    ...unknownProgress(facts),
+    facts.groups.lags.some(({ records }) => records === undefined) && { summary: 'Consumer lag unknown', reason: 'no-leader' },
+    facts.groups.omittedCount > 0 && { summary: 'Too many groups to check', reason: 'limit' },
   ]),
   QueueSkipping: warning(0, ({ node, readings }) => {
     const totals = new Map<string, number>();
@@ -269,7 +295,9 @@ export const nodeConditions: Readonly<Record<string, Condition>> = {
     ifAny(ofBothProtocols(facts, 'closed', 10 * minute, 'stalled'), 'client', 'closed for not reading'),
   ),
   TieredStorageFailing: warning(3 * minute, ({ readings }) =>
-    recentByReason(readings.increasesBy('tier_errors', 'reason', 2 * minute), 0, 'Tiered storage failing'),
+    [...readings.increasesBy('tier_errors', 'reason', 2 * minute)].map(
+      ([reason, count]) => count > 0 && { summary: 'Tiered storage failing', details: reason, reason },
+    ),
   ),
   BucketStalled: warning(lastingMs, ({ readings }) => {
     const stalls = (name: string) => readings.increase(name, recentMs, 'reason', ['stalled']);

@@ -17,12 +17,14 @@ import { isIsolated } from '../../model/cluster-health.js';
 import { partitionOfGroup } from '../../model/groups/partition-of-group.js';
 import { type LogLookup, type LookupResult, lookupsPerRequestMax, noRecord } from '../../model/log-lookup.js';
 import type { ClusterView } from '../../model/ports.js';
-import { GroupProgress, type Progress } from './group-progress.js';
+import { type Backlog, GroupProgress, type Progress } from './group-progress.js';
 
 export interface GroupLag extends Pick<GroupTopic, 'group' | 'topic'>, Progress {
   /** Undefined if a partition's end is unknown, because a sum over only some partitions would hide lag. */
   readonly records: number | undefined;
   readonly seconds: number | undefined;
+  /** A partition that has records but no committed offset. The group may have started after them, or be stuck on the first. */
+  readonly uncommittedPartition?: number | undefined;
 }
 
 export interface GroupLagReport {
@@ -31,7 +33,8 @@ export interface GroupLagReport {
   readonly omittedCount: number;
   /** Whether groups are missing because a coordinator has not loaded its log. */
   readonly isLoading?: true;
-  readonly uncommitted?: readonly string[];
+  /** The subscribed topics in which a group has no offset at all, and therefore no lag. */
+  readonly uncommitted?: readonly GroupLag[];
 }
 
 export interface GroupLagPorts {
@@ -46,14 +49,19 @@ export interface GroupLagPorts {
 const endsPerSecondMax = 4000;
 /** An update starts no further group's reads after this many. */
 const readsPerUpdateMax = 1000;
+/** An update follows this many partitions without a committed offset, and then only one for each group and topic. */
+const uncommittedMax = 50_000;
 /** A group that waits for its turn keeps its previous lag in seconds for this long. */
 const secondsKeptMs = 300_000;
+/** A record that a running group waits at is read again this often if its partition grows, because its transaction may have aborted. */
+const readAgainMs = 30_000;
 
 /** The timestamp of the first record from `offset` on, which was looked up while the partition ended at `end`. */
 interface FoundTime {
   readonly offset: number;
   readonly end: number;
   readonly timestampMs: number;
+  readonly readAtMs: number;
 }
 
 /** What is remembered about one group and topic between updates. */
@@ -61,16 +69,24 @@ interface Series {
   readonly topicId: TopicId;
   /** By partition. */
   readonly times: Map<number, FoundTime>;
+  /** Where each partition without a committed offset ended when it was first seen. The group must read whatever follows. */
+  readonly firstEnds: Map<number, number>;
   lastTurnMs: number;
   progress?: GroupProgress;
   measured?: { readonly seconds: number; readonly atMs: number } | undefined;
 }
 
 /** One group and topic during an update. */
-interface Measurement extends Pick<GroupLag, 'group' | 'topic' | 'records'> {
+interface Measurement extends Pick<GroupLag, 'records' | 'uncommittedPartition'> {
+  readonly commits: GroupCommits;
   readonly series: Series;
-  /** The partitions with lag. `progress` is the offset, or in a queue a count that rises with every finished job. */
-  readonly behind: readonly Readonly<Record<'partition' | 'offset' | 'end' | 'progress' | 'committedAtMs', number>>[];
+  readonly behind: readonly Backlog[];
+}
+
+/** A group's commits in a topic that exists, and the partitions that it should read but has no offset in. */
+interface CurrentCommits extends GroupCommits {
+  readonly topicId: TopicId;
+  readonly uncommitted: readonly number[];
 }
 
 /** A lookup, with its topic's name and what to do with a result. */
@@ -98,9 +114,14 @@ export class GroupLags {
     if (startMs < this.#nextUpdateMs) return;
     this.#nextUpdateMs = Number.POSITIVE_INFINITY;
     const chosen = this.#selector.choose(reported.flatMap(({ commits }) => commits));
+    let uncommittedLeft = uncommittedMax;
     const commits = chosen.flatMap((each) => {
-      const topicId = topicOf(each.topic)?.topicId;
-      return topicId === undefined || (each.topicId ?? topicId) !== topicId ? [] : [{ ...each, topicId }];
+      const { topicId, partitions = [] } = topicOf(each.topic) ?? {};
+      if (topicId === undefined || (each.topicId ?? topicId) !== topicId) return [];
+      const isComplete = (each.isIdle && !each.isAbandoned) || each.offsets.length === 2 * partitions.length;
+      const uncommitted = isComplete ? [] : partitionsWithoutOffset(each, partitions.length, Math.max(1, uncommittedLeft));
+      uncommittedLeft -= uncommitted.length;
+      return [{ ...each, topicId, uncommitted }];
     });
     const { ends, lookups } = endLookups(commits);
     await this.#lookUp(lookups);
@@ -108,21 +129,18 @@ export class GroupLags {
     this.#series = new Map();
     const measurements = commits.map((each) => {
       const known = previous.get(seriesKey(each));
-      const series = known?.topicId === each.topicId ? known : { topicId: each.topicId, times: new Map(), lastTurnMs: -1 };
+      const series =
+        known?.topicId === each.topicId
+          ? known
+          : { topicId: each.topicId, times: new Map(), firstEnds: new Map(), lastTurnMs: -1 };
       this.#series.set(seriesKey(each), series);
       return measure(each, series, ends.get(each.topicId));
     });
     await this.#lookUp(timeLookups(measurements, startMs));
     this.#nextUpdateMs = startMs + (1000 * lookups.length) / endsPerSecondMax;
     onReport({
-      lags: measurements.map((each, index) => ({
-        group: each.group,
-        topic: each.topic,
-        records: each.records,
-        seconds: this.#secondsOf(each),
-        ...this.#progressOf(each, commits[index] as GroupCommits),
-      })),
-      uncommitted: reported.flatMap(({ uncommitted = [] }) => uncommitted),
+      lags: measurements.filter((each) => each.commits.offsets.length > 0).map((each) => this.#lagOf(each)),
+      uncommitted: measurements.filter((each) => each.commits.offsets.length === 0).map((each) => this.#lagOf(each)),
       omittedCount: reported.reduce((sum, { totalCount }) => sum + totalCount, 0) - chosen.length,
       ...(reported.some(({ isLoading }) => isLoading) && { isLoading: true }),
     });
@@ -149,14 +167,15 @@ export class GroupLags {
     await Promise.all([...byLeader].map(askLeader));
   }
 
-  #progressOf({ series, records, behind }: Measurement, { isIdle, startOffsets }: GroupCommits): Progress {
-    if (records === undefined) return {};
-    const timed = behind.map((each) => ({ ...each, timestampMs: timeAt(series, each) }));
-    series.progress ??= new GroupProgress(this.#ports.clock, startOffsets !== undefined);
-    return series.progress.update(
-      timed.filter(({ timestampMs }) => timestampMs !== noRecord),
-      !isIdle,
-    );
+  #lagOf(measurement: Measurement): GroupLag {
+    const { commits, series, records, behind, uncommittedPartition } = measurement;
+    const lag = { group: commits.group, topic: commits.topic, records, seconds: this.#secondsOf(measurement) };
+    if (records === undefined) return lag;
+    const waiting = behind
+      .map((each) => ({ ...each, timestampMs: timeAt(series, each) }))
+      .filter(({ timestampMs, progress, end }) => timestampMs !== noRecord && progress < end);
+    series.progress ??= new GroupProgress(this.#ports.clock);
+    return { ...lag, uncommittedPartition, ...series.progress.update(waiting, !commits.isIdle, commits.isAbandoned === true) };
   }
 
   #secondsOf({ series, records, behind }: Measurement): number | undefined {
@@ -175,15 +194,24 @@ export class GroupLags {
   }
 }
 
-/** One lookup for each partition with a committed offset, and the table that their results fill. */
-function endLookups(commits: readonly (GroupCommits & { readonly topicId: TopicId })[]) {
+const committedPartitions = ({ offsets }: GroupCommits) => offsets.filter((_, at) => at % 2 === 0);
+
+function partitionsWithoutOffset(commits: GroupCommits, partitionsCount: number, countMax: number): readonly number[] {
+  const [committed, found] = [new Set(committedPartitions(commits)), [] as number[]];
+  for (let partition = 0; partition < partitionsCount && found.length < countMax; partition++)
+    if (!committed.has(partition)) found.push(partition);
+  return found;
+}
+
+/** One lookup for each partition that a group reads, and the table that their results fill. */
+function endLookups(commits: readonly CurrentCommits[]) {
   const ends = new Map<TopicId, Map<number, number | undefined>>();
   const lookups: PendingLookup[] = [];
-  for (const { topic, topicId, offsets } of commits) {
+  for (const each of commits) {
+    const { topic, topicId } = each;
     const known = ends.get(topicId) ?? new Map<number, number | undefined>();
     ends.set(topicId, known);
-    for (let at = 0; at < offsets.length; at += 2) {
-      const partition = offsets[at] ?? 0;
+    for (const partition of [...committedPartitions(each), ...each.uncommitted]) {
       if (known.has(partition)) continue;
       known.set(partition, undefined);
       lookups.push({ topic, lookup: { topicId, partition }, onResult: (end) => known.set(partition, end) });
@@ -192,47 +220,66 @@ function endLookups(commits: readonly (GroupCommits & { readonly topicId: TopicI
   return { ends, lookups };
 }
 
-function measure(commits: GroupCommits, series: Series, ends: ReadonlyMap<number, number | undefined> | undefined): Measurement {
-  const { group, topic, offsets, startOffsets } = commits;
+function measure(
+  commits: CurrentCommits,
+  series: Series,
+  ends: ReadonlyMap<number, number | undefined> | undefined,
+): Measurement {
+  const { offsets, startOffsets, postponedCounts } = commits;
   const behind = [];
   let records = 0;
   for (let at = 0; at < offsets.length; at += 2) {
     const [partition, offset] = [offsets[at] ?? 0, offsets[at + 1] ?? 0];
     const end = ends?.get(partition);
-    if (end === undefined) return { group, topic, series, records: undefined, behind: [] };
+    if (end === undefined) return { commits, series, records: undefined, behind: [] };
     if (end <= offset) continue;
     records += end - offset;
     behind.push({
       partition,
       offset: startOffsets?.[at / 2] ?? offset,
       end,
-      progress: offset,
+      progress: offset + (postponedCounts?.[at / 2] ?? 0),
       committedAtMs: commits.committedAtMs?.[at / 2] ?? Infinity,
     });
   }
-  return { group, topic, series, records, behind };
+  if (commits.uncommitted.length === 0) series.firstEnds.clear();
+  for (const partition of commits.uncommitted) {
+    const end = ends?.get(partition);
+    if (end === undefined) continue;
+    const offset = series.firstEnds.get(partition) ?? end;
+    series.firstEnds.set(partition, offset);
+    if (end <= offset) continue;
+    records += end - offset;
+    behind.push({ partition, offset, end, progress: offset, committedAtMs: Infinity });
+  }
+  const uncommittedPartition = commits.uncommitted.find((partition) => ends?.get(partition) !== 0);
+  return { commits, series, records, behind, uncommittedPartition };
 }
 
 /** The reads of the groups that have waited longest for their turn. */
 function timeLookups(measurements: readonly Measurement[], nowMs: number): readonly PendingLookup[] {
   const lookups: PendingLookup[] = [];
-  for (const { topic, series, behind } of measurements.toSorted((a, b) => a.series.lastTurnMs - b.series.lastTurnMs)) {
+  for (const { commits, series, behind } of measurements.toSorted((a, b) => a.series.lastTurnMs - b.series.lastTurnMs)) {
     if (lookups.length >= readsPerUpdateMax) break;
-    for (const { partition, offset, end } of behind.filter((each) => timeAt(series, each) === undefined)) {
+    for (const backlog of behind) {
+      const { partition, offset, end } = backlog;
+      const [knownMs, found] = [timeAt(series, backlog), series.times.get(partition)];
+      const mayHaveAborted = !commits.isIdle && found?.end !== end && nowMs - (found?.readAtMs ?? 0) >= readAgainMs;
+      if (knownMs !== undefined && !mayHaveAborted) continue;
       series.lastTurnMs = nowMs;
       const onResult = (timestampMs: number) => {
-        series.times.set(partition, { offset, end, timestampMs });
+        series.times.set(partition, { offset, end, timestampMs: Math.min(timestampMs, knownMs ?? Infinity), readAtMs: nowMs });
         // The groups that a leader had no time for go first in the next update.
         series.lastTurnMs = nowMs + 1;
       };
-      lookups.push({ topic, lookup: { topicId: series.topicId, partition, offset }, onResult });
+      lookups.push({ topic: commits.topic, lookup: { topicId: series.topicId, partition, offset }, onResult });
     }
   }
   return lookups;
 }
 
 /** The known timestamp at a group's offset. That no record follows it holds only until the partition grows. */
-function timeAt({ times }: Series, { partition, offset, end }: Measurement['behind'][number]): number | undefined {
+function timeAt({ times }: Series, { partition, offset, end }: Backlog): number | undefined {
   const found = times.get(partition);
   return found?.offset === offset && (found.timestampMs !== noRecord || found.end === end) ? found.timestampMs : undefined;
 }
@@ -241,7 +288,7 @@ export const groupLagMetricDefinitions = {
   records: gauge(
     'group_lag_records',
     'none',
-    "Consumer group lag in records, summed over the partitions of a topic for which the group has committed offsets. For a share group, the records that are not finished. Reported by the node that coordinates the group, and absent while a partition's leader does not respond. Updated every few seconds.",
+    "Consumer group lag in records, summed over the partitions of a topic in which the group has committed offsets. For a share group, the records that are not finished. Reported by the node that coordinates the group, and absent while a partition's leader does not respond. Updated every few seconds.",
   ),
   seconds: gauge(
     'group_lag',

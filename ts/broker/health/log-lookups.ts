@@ -5,6 +5,7 @@ import type { Clock } from '@millrace/common/clock';
 import type { Offset } from '@millrace/protocol/offset';
 import { wholeBatchesOf } from '@millrace/protocol/records/batches';
 import { withDeadline } from '../../cluster/node/with-deadline.js';
+import { withoutAborted } from '../../gateway/partitions/aborted-batches.js';
 import type { RoutedPartition, Routing } from '../../gateway/partitions/routing.js';
 import { type LogLookup, type LookupResult, noRecord } from '../../model/log-lookup.js';
 import type { PartitionRoute, ReadResult } from '../../model/ports.js';
@@ -15,9 +16,8 @@ const workMsMax = 2000;
 const responseMsMax = 2 * workMsMax;
 /** Requests for a data thread that does not respond must not pile up. */
 const requestsPerShardMax = 1024;
-/** A read returns one batch even if that is larger. Several small ones help to get past transaction markers. */
-const readSizeMax = 4096;
-const readsPerLookupMax = 4;
+/** The sizes of a lookup's reads. It needs the later ones only to get past aborted transactions. */
+const readSizes = [4 << 10, 64 << 10, 1 << 20, 1 << 20, 1 << 20];
 
 export interface LookupServerPorts {
   readonly clock: Clock;
@@ -82,25 +82,38 @@ export async function lookUpLogs(
     const log = routed && extentOf(routed.route);
     if (routed === undefined || log?.isHighWatermarkKnown !== true) results.push(null);
     else if (lookup.offset === undefined) results.push(log.highWatermark);
-    else results.push(await timestampFrom(routed, Math.max(lookup.offset, log.logStart) as Offset, readsPerLookupMax));
+    else results.push(await timestampFrom(routed, log, lookup.offset, Math.floor(clock.wallMs())));
   }
   return results;
 }
 
-/** Skips transaction markers, because a consumer that has read everything may have committed the offset of one. */
-function timestampFrom(routed: RoutedPartition, offset: Offset, readsLeft: number): Promise<LookupResult> {
-  const timestampIn = ({ batches }: ReadResult) => {
-    if (batches === undefined) return noRecord;
-    const first = [...wholeBatchesOf(concatBytes(batches.parts))].find(
-      ({ header }) => !header.isControl && header.recordsCount > 0,
+/**
+ * Skips transaction markers and aborted records, because a consumer that has read everything may have committed the offset of one.
+ * Returns `nowMs` for a record without a timestamp, and if the aborted records go on for too long to tell.
+ */
+async function timestampFrom(routed: RoutedPartition, log: Extent, from: number, nowMs: number): Promise<LookupResult> {
+  let offset = Math.max(from, log.logStart) as Offset;
+  for (const sizeMax of readSizes) {
+    const isolation = offset < log.lastStable ? 'read_committed' : 'read_uncommitted';
+    // The bytes are valid only during the callback.
+    const found = await new Promise<LookupResult | { readonly next: Offset }>((resolve) =>
+      routed.calls.call<ReadResult>(
+        (port, done) => port.read(routed.route.handle, offset, sizeMax, done, false, isolation),
+        (result) => {
+          const read = result.ok ? withoutAborted(result.value) : result;
+          resolve(read.ok ? firstTimestampIn(read.value, nowMs) : null);
+        },
+      ),
     );
-    if (first !== undefined) return first.header.maxTimestamp < 0 ? null : first.header.maxTimestamp;
-    return readsLeft > 1 ? timestampFrom(routed, batches.next, readsLeft - 1) : null;
-  };
-  return new Promise((resolve) =>
-    routed.calls.call<ReadResult>(
-      (port, done) => port.read(routed.route.handle, offset, readSizeMax, done),
-      (result) => resolve(result.ok ? timestampIn(result.value) : null),
-    ),
-  );
+    if (found === null || typeof found === 'number') return found;
+    offset = found.next;
+  }
+  return nowMs;
+}
+
+function firstTimestampIn({ batches }: ReadResult, nowMs: number) {
+  if (batches === undefined) return noRecord;
+  for (const { header } of wholeBatchesOf(concatBytes(batches.parts)))
+    if (!header.isControl && header.recordsCount > 0) return header.maxTimestamp < 0 ? nowMs : header.maxTimestamp;
+  return { next: batches.next };
 }

@@ -17,6 +17,7 @@ const busyThreshold = 0.9;
 interface Sample {
   readonly value: number | undefined;
   readonly unchangedCount: number;
+  readonly sinceMs: number;
 }
 
 /**
@@ -50,15 +51,19 @@ export class StallDetector {
     this.#cancel?.();
   }
 
-  isStalled(shard: number): boolean {
-    return [this.#threads[shard], this.#journalWrites[shard]].some(
-      (sample) => (sample?.unchangedCount ?? 0) >= this.#unchangedPollsMax,
-    );
+  /** The drives with a stalled shard, and the times since which. `drivePaths` has the drive of each shard. */
+  stalledDrives(drivePaths: readonly string[]): ReadonlyMap<string, number> {
+    const stalled = new Map<string, number>();
+    for (const [shard, path] of drivePaths.entries())
+      for (const sample of [this.#threads[shard], this.#journalWrites[shard]])
+        if (sample !== undefined && sample.unchangedCount >= this.#unchangedPollsMax)
+          stalled.set(path, Math.min(sample.sinceMs, stalled.get(path) ?? Infinity));
+    return stalled;
   }
 
   #poll(): void {
     this.#cancel = this.#clock.after(intervalMs, () => this.#poll());
-    this.#threads = updateSamples(this.#threads, valuesIn(this.#metricsBuffers, threadMetrics, 'wakes'));
+    this.#threads = updateSamples(this.#threads, valuesIn(this.#metricsBuffers, threadMetrics, 'wakes'), this.#clock.wallMs());
     for (const thread of newlyStalled(this.#threads, this.#unchangedPollsMax))
       this.#log.error({ thread }, 'data thread stalled, possibly on disk I/O; its clients are blocked');
     const busy = valuesIn(this.#metricsBuffers, shardMetrics, 'journalBusy');
@@ -66,16 +71,18 @@ export class StallDetector {
     this.#journalWrites = updateSamples(
       this.#journalWrites,
       journalWrites.map((count, shard) => ((busy[shard] ?? 0) > busyThreshold ? count : undefined)),
+      this.#clock.wallMs(),
     );
     for (const shard of newlyStalled(this.#journalWrites, this.#unchangedPollsMax))
       this.#log.error({ shard }, 'journal write stalled; the disk is not responding and producers are blocked');
   }
 }
 
-function updateSamples(before: readonly Sample[], values: readonly (number | undefined)[]): readonly Sample[] {
+function updateSamples(before: readonly Sample[], values: readonly (number | undefined)[], wallMs: number): readonly Sample[] {
   return values.map((value, index) => {
     const previous = before[index];
-    return { value, unchangedCount: value !== undefined && value === previous?.value ? previous.unchangedCount + 1 : 0 };
+    if (value === undefined || value !== previous?.value) return { value, unchangedCount: 0, sinceMs: wallMs };
+    return { ...previous, unchangedCount: previous.unchangedCount + 1 };
   });
 }
 

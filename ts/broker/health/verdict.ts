@@ -9,6 +9,7 @@ import type { MetricsBuffer } from '@millrace/common/metrics/buffer';
 import { type ClusterHealth, type HealthProblem, type NodeLoad, severities, verdicts } from '@millrace/protocol/admin/health';
 import { offsetsTopic } from '@millrace/protocol/internal-topics';
 import { type StaticViewInfo, View, type ViewChange } from '../../cluster/view.js';
+import { noNode } from '../../model/cluster.js';
 import { array, count, matches, number, object, oneOf, optional, type TypeOf, text, typed } from '../../rpc/schema.js';
 import type { NodeHealth } from '../threads/messages.js';
 import {
@@ -63,7 +64,7 @@ const alertPrefix = 'Millrace';
 
 const keyOf = ({ alert, nodeId, drive, group, topic, reason }: Omit<Finding, 'summary'> & { readonly alert: string }) =>
   JSON.stringify([alert, nodeId, drive, group, topic, reason]);
-const rankOf = ({ severity }: HealthProblem) => severities.indexOf(severity);
+const rankOf = ({ severity }: Pick<HealthProblem, 'severity'>) => severities.indexOf(severity);
 const worstRankOf = (problems: readonly HealthProblem[]) => problems.reduce((worst, each) => Math.max(worst, rankOf(each)), 0);
 
 /** Runs on the cluster thread. */
@@ -78,6 +79,8 @@ export class HealthVerdict {
   #partitions: Facts['partitions'] | undefined;
   /** When each present finding was first made. */
   #since = new Map<string, { readonly wallMs: number; readonly monotonicMs: number }>();
+  /** When each node first failed to report, since it last did. */
+  #uncheckedSinceMs = new Map<number | undefined, number>();
   #round: Promise<ClusterHealth> | undefined;
   #cancelTimer: (() => void) | undefined;
 
@@ -94,6 +97,8 @@ export class HealthVerdict {
   start(): void {
     this.#cancelTimer = this.#ports.clock.after(intervalMs, () => this.start());
     this.check();
+    // Without a controller no node is fenced, so only asking shows when one stops or starts responding.
+    if (this.#view.controllerId === noNode || this.#uncheckedSinceMs.size > 0) void this.describe();
   }
 
   stop(): void {
@@ -157,6 +162,7 @@ export class HealthVerdict {
 
   async #askAll(): Promise<ClusterHealth> {
     const { nodeId: ownId, nodes } = this.#view;
+    const askedAtMs = Math.floor(this.#ports.clock.wallMs());
     const others = this.#isStarting ? [] : nodes.filter(({ nodeId }) => nodeId !== ownId);
     const responses = await Promise.all(others.map(async ({ nodeId }) => ({ nodeId, response: await this.#ask(nodeId) })));
     const own = this.check();
@@ -165,9 +171,10 @@ export class HealthVerdict {
       if (matches(reportSchema, response) || !this.#isActive(nodeId)) return [];
       const [severity, summary] =
         response === undefined ? (['warning', 'not responding'] as const) : (['notice', 'runs an older release'] as const);
-      const [details, sinceMs] = ['its drives and groups were not checked', Math.floor(this.#ports.clock.wallMs())];
+      const [details, sinceMs] = ['its drives and groups were not checked', this.#uncheckedSinceMs.get(nodeId) ?? askedAtMs];
       return [{ alert: 'MillraceDown', severity, summary: `Node ${nodeId} ${summary}`, details, sinceMs, nodeId }];
     });
+    this.#uncheckedSinceMs = new Map(unchecked.map(({ nodeId, sinceMs }) => [nodeId, sinceMs]));
     // A node that is not active serves no clients, but its drives may be the reason.
     const relevant = reports.map((each) =>
       each === own || this.#isActive(each.load.nodeId)
@@ -202,10 +209,10 @@ export class HealthVerdict {
   }
 }
 
-function findingsOf({ find }: Condition, facts: Facts): readonly Finding[] {
-  const all = [find(facts)].flat().filter((finding) => finding !== false);
-  const more = all.splice(findingsMax);
-  return more[0] === undefined ? all : [...all, { summary: more[0].summary, details: `and ${more.length} more` }];
+function findingsOf({ find, severity }: Condition, facts: Facts): readonly Finding[] {
+  const all = [find(facts)].flat().flatMap((finding) => (finding ? { severity, ...finding } : []));
+  const [worst, ...rest] = all.sort((a, b) => rankOf(b) - rankOf(a)).splice(findingsMax);
+  return worst ? [...all, { severity: worst.severity, summary: worst.summary, details: `and ${rest.length + 1} more` }] : all;
 }
 
 function labelsOf(problem: string, { nodeId, drive, group, topic, reason }: Finding): Record<string, string> {

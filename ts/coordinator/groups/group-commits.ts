@@ -12,6 +12,10 @@ export interface GroupCommits extends GroupTopic {
   readonly committedAtMs?: Float64Array;
   /** For a share group, the offset of the oldest unfinished record in each of these partitions. */
   readonly startOffsets?: Float64Array;
+  /** For a share group, the number of unfinished records in each of these partitions that are not due yet. */
+  readonly postponedCounts?: Float64Array;
+  /** Whether the group's last member timed out instead of leaving. */
+  readonly isAbandoned?: boolean;
 }
 
 /** What one shard reports for the lag metrics. */
@@ -19,15 +23,14 @@ export interface ReportedCommits {
   readonly commits: readonly GroupCommits[];
   /** The number of pairs of group and topic, including those that were left out. */
   readonly totalCount: number;
-  /** Some of the consumer groups that have members but no offsets, so that their lag is unknown. */
-  readonly uncommitted?: readonly string[];
   /** Whether groups are missing because a coordinator has not loaded its log. */
   readonly isLoading?: boolean;
 }
 
 /** Maximum number of group-topic pairs that a node reports. Each becomes two metric series. */
 export const groupCommitsMax = 10_000;
-export const uncommittedMax = 10;
+/** Maximum number of subscribed topics without offsets that are reported for one group. */
+export const uncommittedTopicsMax = 10;
 
 /** A coordinator that took over just after a topic was deleted may still hold offsets of the old topic with that name. */
 export function currentOffsets(

@@ -126,8 +126,8 @@ export class GroupRuntime implements GroupCoordinator {
   }
 
   /** See `Serving.commits`. */
-  commits(onUncommitted?: (groupId: string) => void): Iterable<CommittedTopic> {
-    return this.#loader.serving?.commits(onUncommitted) ?? [];
+  commits(): Iterable<CommittedTopic> {
+    return this.#loader.serving?.commits() ?? [];
   }
 
   send<V extends GroupOperation>(

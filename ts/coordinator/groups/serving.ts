@@ -9,7 +9,7 @@ import { Appender, type AppendNumber } from '../log/appender.js';
 import { ClockJumpDetector } from '../log/clock-jumps.js';
 import type { GuardedPorts } from '../log/loader.js';
 import { PacedTask, sliceMs } from './cluster/paced-task.js';
-import { currentOffsets, type GroupCommits } from './group-commits.js';
+import { currentOffsets, type GroupCommits, uncommittedTopicsMax } from './group-commits.js';
 import { filterOf, toListedGroup } from './machine/describe.js';
 import {
   canDiscard,
@@ -27,7 +27,7 @@ import { responseForMissingGroup } from './machine/missing.js';
 import type { DeletedTopic } from './machine/offsets.js';
 import { type GroupEvent, step } from './machine/step.js';
 import type { Effects, Now } from './machine/step-context.js';
-import { isActiveIn, isConsumerGroup, isSubscribed, readsTopic } from './machine/subscription.js';
+import { isActiveIn, readsTopic, subscribedTopics } from './machine/subscription.js';
 import type { CoordinatorCounters, GroupCounts } from './metrics.js';
 import { matchesOf, subscriptionsOf } from './modern/subscriptions.js';
 import { encodeRecord, type GroupRecord, noOpRecord } from './records/record.js';
@@ -60,7 +60,7 @@ export interface ServingOptions extends GuardedPorts {
 
 /** A group's committed offsets for one topic. Only some topics are reported, so the offsets are read on demand. */
 export interface CommittedTopic extends GroupTopic {
-  read(): Pick<GroupCommits, 'topicId' | 'offsets' | 'committedAtMs' | 'startOffsets'>;
+  read(): Omit<GroupCommits, keyof GroupTopic>;
 }
 
 interface Entry {
@@ -158,26 +158,30 @@ export class Serving {
 
   /**
    * Yields the committed offsets of all groups, including empty ones, because a group whose members have all died also
-   * accumulates lag. A share group has the offsets from which its lag counts.
+   * accumulates lag. A share group has the offsets from which its lag counts. A subscribed topic may have no offsets.
    */
-  *commits(onUncommitted?: (groupId: string) => void): Generator<CommittedTopic> {
+  *commits(): Generator<CommittedTopic> {
+    const { cluster, clock } = this.#options;
     for (const { group } of this.#groups.values()) {
-      const { groupId, stored } = group;
-      if (stored.offsets.size === 0 && hasMembers(group) && (typeOf(group) === 'consumer' || isConsumerGroup(group)))
-        onUncommitted?.(groupId);
-      const isRead = hasMembers(group) ? isSubscribed(group, this.#options.cluster) : () => false;
-      for (const [topic, offsets] of stored.offsets)
-        yield { group: groupId, topic, isIdle: !isRead(topic), read: () => currentOffsets(offsets) };
-      for (const [topicId, { pairs, starts }] of stored.shares.lagOffsets()) {
-        const topic = this.#options.cluster.topicById(topicId)?.name;
-        if (topic !== undefined)
-          yield {
-            group: groupId,
-            topic,
-            isIdle: !isRead(topic),
-            read: () => ({ topicId, offsets: new Float64Array(pairs), startOffsets: new Float64Array(starts) }),
-          };
+      const { groupId, stored, hasTimedOut } = group;
+      const subscribed = hasMembers(group) ? subscribedTopics(group, cluster) : new Set<string>();
+      const isAbandoned = hasTimedOut && !hasMembers(group);
+      const entry = (topic: string, read: CommittedTopic['read']): CommittedTopic => {
+        return { group: groupId, topic, isIdle: subscribed?.has(topic) === false, read: () => ({ ...read(), isAbandoned }) };
+      };
+      for (const [topic, offsets] of stored.offsets) yield entry(topic, () => currentOffsets(offsets));
+      for (const [topicId, { pairs, starts, postponed }] of stored.shares.lagOffsets(clock.wallMs())) {
+        const topic = cluster.topicById(topicId)?.name;
+        if (topic === undefined) continue;
+        yield entry(topic, () => ({
+          topicId,
+          offsets: new Float64Array(pairs),
+          startOffsets: new Float64Array(starts),
+          postponedCounts: new Float64Array(postponed),
+        }));
       }
+      const uncommitted = typeOf(group) === 'share' ? [] : [...(subscribed ?? [])].filter((topic) => !stored.offsets.has(topic));
+      for (const topic of uncommitted.slice(0, uncommittedTopicsMax)) yield entry(topic, () => currentOffsets(new Map()));
     }
   }
 

@@ -17,7 +17,7 @@ import { partitionOfGroup } from '../../model/groups/partition-of-group.js';
 import { PacedQueue } from '../../model/paced-queue.js';
 import type { DebugLog, Random } from '../../model/ports.js';
 import { type LedPartition, type OpenLog, Terms } from '../log/terms.js';
-import { type GroupCommits, groupCommitsMax, type ReportedCommits, uncommittedMax } from './group-commits.js';
+import { type GroupCommits, groupCommitsMax, type ReportedCommits } from './group-commits.js';
 import { groupSizeMaxIn } from './machine/settings.js';
 import { CoordinatorCounters } from './metrics.js';
 import { GroupRuntime } from './runtime.js';
@@ -126,10 +126,9 @@ export class ShardGroups implements GroupCoordinator {
     const isLoading = this.#terms.unopenedCount > 0 || [...this.#terms.runtimes].some(({ isServing }) => !isServing);
     const all: CommittedTopic[] = [];
     const commits: GroupCommits[] = [];
-    const uncommitted: string[] = [];
     // One topic can have 10,000 offsets, so both loops may pause after each topic.
     for (const runtime of this.#terms.runtimes)
-      for (const topic of runtime.commits((groupId) => uncommitted.length < uncommittedMax && uncommitted.push(groupId))) {
+      for (const topic of runtime.commits()) {
         all.push(topic);
         yield;
       }
@@ -137,7 +136,7 @@ export class ShardGroups implements GroupCoordinator {
       commits.push({ group, topic, isIdle, ...read() });
       yield;
     }
-    return { commits, totalCount: all.length, ...(uncommitted.length > 0 && { uncommitted }), ...(isLoading && { isLoading }) };
+    return { commits, totalCount: all.length, ...(isLoading && { isLoading }) };
   }
 
   /** Prepares the coordinators for shutdown. */

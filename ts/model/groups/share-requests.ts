@@ -3,7 +3,7 @@
 
 import type { TopicId } from '@millrace/protocol/ids';
 import type { Offset } from '@millrace/protocol/offset';
-import type { DeliveredRange, SharedPartition } from './share-records.js';
+import { countOf, type DeliveredRange, type SharedPartition } from './share-records.js';
 
 /** One partition as consumed by one share group. */
 export interface SharePartitionKey extends SharedPartition {
@@ -47,6 +47,10 @@ export function startOffsetOf({ nextOffset, unfinished }: ShareState): Offset {
 /** How much of a range's delay is left. A clock that is behind the writer's cannot make the delay longer than the stored one. */
 export function remainingDelayMs({ writtenAtMs = 0 }: ShareState, { delayMs = 0 }: UnfinishedRange, wallMs: number): number {
   return Math.max(0, delayMs - Math.max(0, wallMs - writtenAtMs));
+}
+
+export function postponedCountOf(state: ShareState, wallMs: number): number {
+  return countOf(state.unfinished.filter((range) => remainingDelayMs(state, range, wallMs) > 0));
 }
 
 /** Makes the caller the only writer of the state. It fails if a leader with a later epoch has opened the state. */

@@ -149,7 +149,7 @@ export function step(
   else if (event.kind === 'marker') group.stored.endTransaction(event.producerId, event.isCommit);
   else if (event.kind === 'restored') restore(context);
   else if (group.stored.modern !== undefined) updateTarget(context, group.stored.modern);
-  if (membersCountOf(group) !== membersCount) group.activeAtMs = now.monotonicMs;
+  if (membersCountOf(group) !== membersCount) [group.activeAtMs, group.hasTimedOut] = [now.monotonicMs, event.kind === 'tick'];
   const { modern } = group.stored;
   if (modern !== undefined && context.records.some(({ kind }) => kind === 'modern')) {
     endChangedPolls(context, modern);

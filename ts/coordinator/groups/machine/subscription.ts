@@ -1,6 +1,6 @@
 import { serverGraceMs } from '@millrace/protocol/services';
 import type { GroupCluster } from '../../../model/groups/group-cluster.js';
-import { subscribesTo } from '../modern/subscriptions.js';
+import { topicNamesOf } from '../modern/subscriptions.js';
 import { consumerProtocolType, decodeSubscribedTopics } from '../records/consumer-protocol.js';
 import { type Group, hasMembers } from './group.js';
 import { metadataOf } from './members.js';
@@ -11,9 +11,7 @@ import { metadataOf } from './members.js';
  * offsets are deleted.
  */
 export function isSubscribed(group: Group, cluster: GroupCluster): (topic: string) => boolean {
-  if (group.stored.modern !== undefined) return subscribesTo(cluster, group.stored.modern);
-  if (!isConsumerGroup(group)) return () => false;
-  const topics = subscribedTopics(group);
+  const topics = subscribedTopics(group, cluster);
   return topics === undefined ? () => true : (topic) => topics.has(topic);
 }
 
@@ -36,9 +34,10 @@ export function isConsumerGroup({ protocolType }: Group): boolean {
   return protocolType === consumerProtocolType;
 }
 
-function subscribedTopics(group: Group): ReadonlySet<string> | undefined {
+export function subscribedTopics(group: Group, cluster: GroupCluster): ReadonlySet<string> | undefined {
+  if (group.stored.modern !== undefined) return topicNamesOf(cluster, group.stored.modern);
   const topics = new Set<string>();
-  for (const member of group.members) {
+  for (const member of isConsumerGroup(group) ? group.members : []) {
     if (!member.protocols.some(({ name }) => name === group.protocolName)) return undefined;
     const subscription = decodeSubscribedTopics(metadataOf(member, group.protocolName))?.topics;
     if (subscription === undefined) return undefined;

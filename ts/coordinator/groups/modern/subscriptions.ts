@@ -89,15 +89,15 @@ export function assignmentCostOf(
   }, 0);
 }
 
-/** Whether any member subscribes to a topic. While that is unknown it assumes so, because the result protects offsets. */
-export function subscribesTo(cluster: GroupCluster, modern: ModernState): (topic: string) => boolean {
+/** The topics that any member subscribes to, or `undefined` while a regular expression is being resolved. */
+export function topicNamesOf(cluster: GroupCluster, modern: ModernState): ReadonlySet<string> | undefined {
   const names = new Set<string>();
   for (const subscription of subscriptionsOf(cluster, modern)) {
     const matching = matchesOf(cluster, subscription);
-    if (matching === undefined) return () => true;
+    if (matching === undefined) return undefined;
     for (const name of [...subscription.topics, ...matching]) names.add(name);
   }
-  return (topic) => names.has(topic);
+  return names;
 }
 
 export function areSameSubscription(some: AuthorizedSubscription, other: AuthorizedSubscription): boolean {

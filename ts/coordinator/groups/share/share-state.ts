@@ -7,7 +7,7 @@ import type { GroupRejection, GroupRequest, GroupResponse } from '../../../model
 import { countOf, partitionKeyOf, type SharedPartition } from '../../../model/groups/share-records.js';
 import {
   type DescribedShareOffset,
-  remainingDelayMs,
+  postponedCountOf,
   type ShareOperations,
   startOffsetOf,
 } from '../../../model/groups/share-requests.js';
@@ -98,7 +98,7 @@ function describeOffsets({ group, cluster, now }: StepContext): readonly Describ
     const { state, leaderEpoch } = stored;
     const startOffset = startOffsetOf(state);
     const finishedCount = state.nextOffset - startOffset - countOf(state.unfinished);
-    const postponedCount = countOf(state.unfinished.filter((range) => remainingDelayMs(state, range, now.wallMs) > 0));
+    const postponedCount = postponedCountOf(state, now.wallMs);
     const archivingCount = countOf(state.unfinished.filter(({ archiveCause }) => archiveCause !== undefined));
     return [{ topic, topicId, partition, startOffset, leaderEpoch, finishedCount, postponedCount, archivingCount }];
   });

@@ -1,6 +1,6 @@
 import type { TopicId } from '@millrace/protocol/ids';
 import { countOf, partitionKeyOf, type SharedPartition } from '../../../model/groups/share-records.js';
-import { startOffsetOf } from '../../../model/groups/share-requests.js';
+import { postponedCountOf, startOffsetOf } from '../../../model/groups/share-requests.js';
 import type { ShareStateRecord, StoredShare } from '../records/share-state.js';
 
 /** The durable state of one share group's partitions. Like the rest of a `StoredGroup`, it changes only by records. */
@@ -30,15 +30,16 @@ export class StoredShares {
    * The offset from which each partition's lag counts, as flat pairs of partition and offset for each topic. Unfinished
    * records are part of the lag, so it lies that many records below the next offset. `starts` has each partition's start offset.
    */
-  lagOffsets(): ReadonlyMap<TopicId, { readonly pairs: readonly number[]; readonly starts: readonly number[] }> {
-    const topics = new Map<TopicId, { pairs: number[]; starts: number[] }>();
+  lagOffsets(wallMs: number): ReadonlyMap<TopicId, Readonly<Record<'pairs' | 'starts' | 'postponed', readonly number[]>>> {
+    const topics = new Map<TopicId, Record<'pairs' | 'starts' | 'postponed', number[]>>();
     for (const { topicId, partition, stored } of this.#records.values()) {
       if (stored?.state === undefined) continue;
       const { nextOffset, unfinished } = stored.state;
-      const { pairs = [], starts = [] } = topics.get(topicId) ?? {};
+      const { pairs = [], starts = [], postponed = [] } = topics.get(topicId) ?? {};
       pairs.push(partition, nextOffset - countOf(unfinished));
       starts.push(startOffsetOf(stored.state));
-      topics.set(topicId, { pairs, starts });
+      postponed.push(postponedCountOf(stored.state, wallMs));
+      topics.set(topicId, { pairs, starts, postponed });
     }
     return topics;
   }
