@@ -106,7 +106,7 @@ test('the alert rules select exactly the conditions that exist', () => {
 test('a clock that no quorum can confirm, and a few routine rejections, are not problems', () => {
   const { verdict, pass, find } = setUp();
   const { words } = find('gateway_batches_rejected', 'not-leader') ?? expect.unreachable();
-  verdict.node = { ...healthyNode, clocks: { nodeId: 1, isConfirmed: false, skewed: [] } } as NodeHealth;
+  verdict.node = { ...healthyNode, clocks: { nodeId: 1, isConfirmed: false, skewMs: 0, skewed: [] } };
   expect(pass(600_000, () => words.fill((words[0] ?? 0) + 1))).toEqual([]);
 });
 

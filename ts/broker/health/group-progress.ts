@@ -8,7 +8,7 @@ export interface Progress {
     readonly partition: number;
     readonly offset: number;
     readonly sinceMs: number;
-    /** `lost` if the last member timed out or left while it was stuck, and `stopped` if it left in good order. */
+    /** `lost` if the last member died or left while it was stuck, and `stopped` if it left in good order. */
     readonly members: 'running' | 'lost' | 'stopped';
   };
   /** No member reads the topic, and no record has arrived since this node saw the last one leave. */

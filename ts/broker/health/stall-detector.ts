@@ -51,14 +51,21 @@ export class StallDetector {
     this.#cancel?.();
   }
 
+  isStalled(shard: number): boolean {
+    return this.#stalledSamples(shard).length > 0;
+  }
+
   /** The drives with a stalled shard, and the times since which. `drivePaths` has the drive of each shard. */
   stalledDrives(drivePaths: readonly string[]): ReadonlyMap<string, number> {
     const stalled = new Map<string, number>();
     for (const [shard, path] of drivePaths.entries())
-      for (const sample of [this.#threads[shard], this.#journalWrites[shard]])
-        if (sample !== undefined && sample.unchangedCount >= this.#unchangedPollsMax)
-          stalled.set(path, Math.min(sample.sinceMs, stalled.get(path) ?? Infinity));
+      for (const { sinceMs } of this.#stalledSamples(shard)) stalled.set(path, Math.min(sinceMs, stalled.get(path) ?? Infinity));
     return stalled;
+  }
+
+  #stalledSamples(shard: number): readonly Sample[] {
+    const samples = [this.#threads[shard] ?? [], this.#journalWrites[shard] ?? []].flat();
+    return samples.filter(({ unchangedCount }) => unchangedCount >= this.#unchangedPollsMax);
   }
 
   #poll(): void {

@@ -14,7 +14,7 @@ export interface GroupCommits extends GroupTopic {
   readonly startOffsets?: Float64Array;
   /** For a share group, the number of unfinished records in each of these partitions that are not due yet. */
   readonly postponedCounts?: Float64Array;
-  /** Whether the group's last member timed out instead of leaving. */
+  /** Whether the group's last member timed out or lost its connection, instead of leaving. */
   readonly isAbandoned?: boolean;
 }
 

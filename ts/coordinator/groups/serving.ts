@@ -163,9 +163,9 @@ export class Serving {
   *commits(): Generator<CommittedTopic> {
     const { cluster, clock } = this.#options;
     for (const { group } of this.#groups.values()) {
-      const { groupId, stored, hasTimedOut } = group;
+      const { groupId, stored, hasLostMember } = group;
       const subscribed = hasMembers(group) ? subscribedTopics(group, cluster) : new Set<string>();
-      const isAbandoned = hasTimedOut && !hasMembers(group);
+      const isAbandoned = hasLostMember && !hasMembers(group);
       const entry = (topic: string, read: CommittedTopic['read']): CommittedTopic => {
         return { group: groupId, topic, isIdle: subscribed?.has(topic) === false, read: () => ({ ...read(), isAbandoned }) };
       };

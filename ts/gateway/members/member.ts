@@ -127,17 +127,17 @@ export class Member {
     return true;
   }
 
-  /** Called when the client is known to have stopped processing. A static member may leave temporarily. */
-  leave(isTemporary: boolean, done: (result: Result<undefined, Failure>) => void = () => undefined): void {
+  /** Called when the client is known to have stopped processing. A static member may leave temporarily. `done` is given if the client asked. */
+  leave(isTemporary: boolean, done?: (result: Result<undefined, Failure>) => void): void {
     if (this.#phase === 'leaving') {
-      done(ok(undefined));
+      done?.(ok(undefined));
     } else if (this.#phase === 'joining') {
       // The request to leave must not overtake the one to join.
       this.#defer(() => this.leave(isTemporary, done));
     } else {
       this.#enter('leaving', notMember);
       const { groupId, memberId, instanceId } = this.#join;
-      this.#sendLeave({ groupId, memberId, instanceId: isTemporary ? instanceId : undefined }, done);
+      this.#sendLeave({ groupId, memberId, instanceId: isTemporary ? instanceId : undefined, isLost: done === undefined }, done);
     }
   }
 

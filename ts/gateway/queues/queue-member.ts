@@ -136,18 +136,18 @@ export class QueueMember {
       : failed(notQueueMember);
   }
 
-  leave(records: Records): Promise<Failure | undefined> {
-    this.#leaving ??= { records, done: this.#leave(records) };
+  leave(records: Records, isLost: boolean): Promise<Failure | undefined> {
+    this.#leaving ??= { records, done: this.#leave(records, isLost) };
     return this.#leaving.done;
   }
 
-  async #leave(records: Records): Promise<Failure | undefined> {
+  async #leave(records: Records, isLost: boolean): Promise<Failure | undefined> {
     this.#end();
     // The request to leave must not overtake the one to join, nor the release an acquisition.
     await Promise.all([this.#joining, this.#fetch?.done]);
     const held = records === 'keep' ? [] : [...this.#used.values()];
     const released = new Promise<void>((resolve) => this.#ports.shares.release(this.#member, held, resolve, records === 'lapse'));
-    const [failure] = await Promise.all([leaveShareGroup(this.#ports, this.#member), released]);
+    const [failure] = await Promise.all([leaveShareGroup(this.#ports, this.#member, isLost), released]);
     return failure;
   }
 
@@ -254,8 +254,8 @@ export class QueueMember {
 }
 
 /** Removes a member from a share group. Succeeds if it is already gone. */
-export function leaveShareGroup({ groupRouting }: QueuePorts, member: ShareMember): Promise<Failure | undefined> {
-  const request = { ...member, memberEpoch: memberEpochs.leave, clientId: '', clientHost: '' };
+export function leaveShareGroup({ groupRouting }: QueuePorts, member: ShareMember, isLost = false): Promise<Failure | undefined> {
+  const request = { ...member, isLost, memberEpoch: memberEpochs.leave, clientId: '', clientHost: '' };
   return new Promise((resolve) =>
     groupRouting.forward('shareHeartbeat', request, (left) => {
       const isGone = left.ok || left.error.error === 'unknown-member-id' || left.error.error === 'group-id-not-found';
