@@ -263,6 +263,27 @@ test('a handler that never returns fails its request after handlerTimeoutMs, and
   expect(await call('stuck', 'next')).toBe('next');
 });
 
+test('a request that hangs past its deadline is committed, but only once its server has handled another', async () => {
+  await client.admin.createTopic('hung', { partitions: 2 });
+  const signals: AbortSignal[] = [];
+  const { errors } = await serve('hung', ({ value }, { signal }) => {
+    if (value !== 'hang') return value;
+    signals.push(signal);
+    return deferred<string>().promise;
+  });
+  const request = (value: string, timeoutMs = 30_000) => client.request({ topic: 'hung', partition: 0, value }, { timeoutMs });
+  const committed = async () => (await client.admin.describeGroup('hung')).partitions.map(({ offset }) => offset);
+  await request('first');
+  await expect(request('hang', 2_000)).rejects.toThrow('no reply');
+  await expect.poll(() => signals[0]?.aborted, patience).toBe(true);
+  // This malformed request reaches no handler. Its offset shows that the server has committed since the deadline.
+  await client.producer().send({ topic: 'hung', partition: 1, value: '' });
+  await expect.poll(committed, patience).toEqual([1, 1]);
+  await request('next');
+  await expect.poll(committed, patience).toEqual([3, 1]);
+  expect(errors).toMatchObject([{ code: 'invalid-request' }, { code: 'timed-out', partition: 0, offset: 1 }]);
+});
+
 test('at most 10,000 requests wait for replies', async () => {
   const caller = await open();
   const waiting = Promise.allSettled(Array.from({ length: 10_000 }, () => caller.request({ topic: 'bounded', value: '' })));

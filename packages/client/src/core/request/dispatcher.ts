@@ -52,7 +52,10 @@ export class Dispatcher {
   readonly #progress: Progress;
   readonly #yielder: Yielder;
   readonly #reading: Promise<void>;
-  readonly #running = new Set<RunningRequest>();
+  /** Each with its partition, and `#handledCount` at its start. */
+  readonly #running = new Map<RunningRequest, readonly [PartitionProgress, number]>();
+  /** How many handlers have ended in time. */
+  #handledCount = 0;
   /** The partitions whose abandoned requests are being fetched. */
   readonly #recovering = new Set<PartitionProgress>();
   #runningSize = 0;
@@ -125,7 +128,7 @@ export class Dispatcher {
       while (this.#running.size > 0) await this.#nextEnd();
     };
     const reason = await drain.wait(finish());
-    if (reason !== undefined) for (const running of [...this.#running, this.#delivered?.[1]]) running?.abandon(reason);
+    if (reason !== undefined) for (const running of [...this.#running.keys(), this.#delivered?.[1]]) running?.abandon(reason);
     this.#cancelTimer();
     const commit = async () => {
       await left;
@@ -184,13 +187,14 @@ export class Dispatcher {
   }
 
   /** Call this when a handler returns. Several that block the event loop can run before any timer does. */
-  keepAlive(): void {
+  onHandlerEnded(isInTime: boolean): void {
+    if (isInTime) this.#handledCount++;
     this.#membership.current?.member.keepAlive();
   }
 
   async #run(request: ConsumerRecord, progress: PartitionProgress, running: RunningRequest): Promise<void> {
     const size = request.value?.length ?? 0;
-    this.#running.add(running);
+    this.#running.set(running, [progress, this.#handledCount]);
     this.#runningSize += size;
     try {
       if (running.abandonedFor === undefined) await this.#host.serve(request, running);
@@ -204,9 +208,23 @@ export class Dispatcher {
     this.#ended = undefined;
   }
 
+  /**
+   * Lets the commit pass requests whose deadline is over, which no server would start again. Another handler must have ended in time
+   * since their start. So a server whose handlers all hang still looks stuck, and `concurrency: 1` keeps its order in a handover.
+   */
+  #giveUpOverdue(): void {
+    for (const [running, [progress, handledCount]] of this.#running) {
+      if (running.onGivenUp === undefined || handledCount === this.#handledCount) continue;
+      running.onGivenUp();
+      running.onGivenUp = undefined;
+      progress.finish(running);
+    }
+  }
+
   readonly #tick = (): void => {
     this.#cancelTimer = this.#context.clock.after(commitIntervalMs, this.#tick);
-    this.keepAlive();
+    this.#membership.current?.member.keepAlive();
+    this.#giveUpOverdue();
     this.#progress.commit().then(
       () => {
         for (const progress of this.#progress.partitions.values()) this.#resume(progress);

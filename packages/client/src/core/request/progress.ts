@@ -20,6 +20,8 @@ export class RunningRequest {
   /** Set once the request is left to another server. */
   abandonedFor: MillraceError | undefined;
   onAbandoned: ((reason: MillraceError) => void) | undefined;
+  /** Set at the deadline. Called if the request is then committed while its handler still runs. */
+  onGivenUp: (() => void) | undefined;
 
   constructor(offset: number) {
     this.offset = offset;

@@ -234,6 +234,8 @@ export class RequestServer {
     let isPastDeadline = false;
     const cancelTimer = clock.after(remainingMs, () => {
       isPastDeadline = true;
+      running.onGivenUp = () =>
+        this.#report(new RecordError('timed-out', request, 'the request is still running after its deadline'));
       controller.abort(new TimeoutError('timed-out', "the request's deadline has passed"));
     });
     const isWanted = () => !isPastDeadline && running.abandonedFor === undefined;
@@ -276,7 +278,7 @@ export class RequestServer {
       decode(request, this.#deserializers, context, (decoded) => this.#handler(decoded, context)).then(resolve, reject);
     }).finally(() => {
       cancelTimer();
-      this.#dispatcher?.keepAlive();
+      this.#dispatcher?.onHandlerEnded(!controller.signal.aborted);
     });
   }
 
