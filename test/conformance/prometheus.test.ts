@@ -124,14 +124,18 @@ async function expectRulesToPass(ruleTest: object, evaluationInterval = '15s'): 
 test('every condition fires its alert, but not while the verdict still ignores it', async () => {
   const conditions = Object.entries({ ...clusterConditions, ...nodeConditions });
   const firingCount = (name: string) => `count(ALERTS{alertname="Millrace${name}", alertstate="firing"})`;
+  // A whole day of every series would cost promtool 40 s of CPU time.
+  const dueMinutes = (graceMs: number) => 60 + (graceMs < Infinity ? Math.ceil(graceMs / 60_000) : 0);
   const ruleTest = {
     interval: '1m',
-    input_series: conditions.map(([name]) => series(`health_problem{job="a", node="1", problem="${name}"}`, '1x1500')),
+    input_series: conditions.map(([name, { graceMs }]) =>
+      series(`health_problem{job="a", node="1", problem="${name}"}`, `1x${dueMinutes(graceMs)}`),
+    ),
     promql_expr_test: conditions.flatMap(([name, { graceMs }]) => [
       ...(graceMs > 0 && graceMs < Infinity
         ? [{ expr: firingCount(name), eval_time: `${graceMs / 1000 - 1}s`, exp_samples: [] }]
         : []),
-      { expr: firingCount(name), eval_time: '25h', exp_samples: [{ labels: '{}', value: 1 }] },
+      { expr: firingCount(name), eval_time: `${dueMinutes(graceMs)}m`, exp_samples: [{ labels: '{}', value: 1 }] },
     ]),
   };
   await expectRulesToPass(ruleTest, '1m');
