@@ -111,7 +111,7 @@ const incidents: Readonly<Record<string, Incident>> = {
     diagnosis: /(?=[\s\S]*ActiveState=failed)(?=[\s\S]*ExecMainStatus=2)[\s\S]*ca\.pem/,
   },
   NoController: { cause: 'systemctl stop millrace node-3', diagnosis: /controller: none/, remedy: startOther(3) },
-  NodeFenced: { ...stopAnother, diagnosis: /\n +3 +fenced / },
+  NodeFenced: { ...stopAnother, diagnosis: /\n +3 +down / },
   LeaderlessPartitions: { ...stopAnother, diagnosis: /\nunreplicated +\d +offline / },
   UnderMinIsr: { ...stopAnother, diagnosis: /\nstrict +\d +\S*min/ },
   UnderReplicated: {

@@ -103,7 +103,7 @@ test("the console shows a topic's replicas, points to the other nodes when its o
   await expect
     .poll(() => health.textContent(), patience)
     .toBe(`${lostCount} partition${lostCount === 1 ? '' : 's'} rejecting writes`);
-  expect(await column(nodes, 'State')).toEqual([expect.stringMatching(/^Fenced/), 'Active', 'Active']);
+  expect(await column(nodes, 'State')).toEqual([expect.stringMatching(/^Down/), 'Active', 'Active']);
   const unhealthy = page.getByRole('table', { name: 'Unhealthy partitions' });
   expect(await column(unhealthy, 'Health')).toEqual(Array(lostCount).fill('Below minimum ISR'));
 

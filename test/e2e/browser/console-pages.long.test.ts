@@ -251,7 +251,7 @@ test('when its node dies, the console moves to another with its login, misses no
   await expectAccessible(page);
 
   await page.getByRole('link', { name: 'Cluster', exact: true }).click();
-  await cells('Nodes', 'State').toEqual([expect.stringMatching(/^Fenced/), 'Active', 'Active']);
+  await cells('Nodes', 'State').toEqual([expect.stringMatching(/^Down/), 'Active', 'Active']);
   await page.getByRole('link', { name: 'Schemas', exact: true }).click();
   await page.getByRole('link', { name: 'orders-value' }).waitFor(patience);
   await page.getByRole('link', { name: 'Users', exact: true }).click();

@@ -42,7 +42,7 @@ test('the cluster of Getting started survives the kill of a leader under load, a
   expect(started).toContain('in a quorum of 3 voters');
   expect(stderr).toMatch(/500000 records written to topic 'payments' and acknowledged/);
   expect(killed).toContain('every record is there, once and in order\n');
-  expect(killed).toMatch(/\n +\d +fenced /);
+  expect(killed).toMatch(/\n +\d +down /);
   expect(killed).toMatch(/\npayments +0 +under-replicated /);
   expect(restarted).toMatch(/node \d is running again/);
   expect(restarted).toMatch(/\npayments +0 +\d +elected\n/);

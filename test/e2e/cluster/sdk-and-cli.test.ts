@@ -57,7 +57,7 @@ test('with the first address dead, the commands and the metrics show the fenced 
     cli.run(['cluster', 'log-level']),
   ]);
   expect(status).toMatch(/controller: node [23], in a quorum of 3 voters/);
-  expect(status).toMatch(new RegExp(`\\n +1 +fenced +voter +\\d+ +0 +3 +r1 +\\S+ +${cluster.gateways[0]} `));
+  expect(status).toMatch(new RegExp(`\\n +1 +down +voter +\\d+ +0 +3 +r1 +\\S+ +${cluster.gateways[0]} `));
   expect(status.match(/\nt +\d +under-replicated +[23] /g)).toHaveLength(3);
   expect(topic.match(/ (2,3|3,2) .* (1:\S+,[23]:0|[23]:0,1:\S+) +under-replicated\n/g)).toHaveLength(3);
   expect(list).toBe('t\t3\t3\tfsync\tunder-replicated\n');
@@ -83,5 +83,5 @@ test('without a quorum, cluster status says so and names the nodes that are unre
   await expect.poll(async () => (await client.admin.describeCluster()).controllerId, patience).toBe(0);
   const status = await cli.status();
   expect(status).toContain('controller: none; node 3 cannot reach a majority of the voters');
-  expect(status).toMatch(/\n +1 +(unreachable|fenced) .*\n +2 +(unreachable|fenced) .*\n +3 +active /);
+  expect(status).toMatch(/\n +1 +(unreachable|down) .*\n +2 +(unreachable|down) .*\n +3 +active /);
 });

@@ -2,11 +2,11 @@ import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { connect } from '@millrace/client';
 import type { ClusterStatus } from '@millrace/protocol/admin/cluster-status';
-import { afterEach, expect, test, vi } from 'vitest';
-import { commandsAt } from '../../support/cli/command.js';
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
+import { commandsAt, waitForOutput } from '../../support/cli/command.js';
 import { ProcessCluster, reserveHost } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
-import { killAll } from '../../support/node-process.mjs';
+import { killAll, startNode } from '../../support/node-process.mjs';
 import { initSecure, millrace, startInitialized } from '../../support/security/init.js';
 import { securityOptions } from '../../support/security/secured-node.js';
 import { errorNamesIn, logIn, rest, userAuth } from '../../support/security/web-clients.js';
@@ -69,6 +69,48 @@ test('a node that waits for its founders reports that over TLS', async () => {
     millrace('cluster', 'status', '--bootstrap', `https://${host}:19201`, '--ssl-ca', join(directory, 'ca.pem')).catch(String);
   await expect.poll(status, patience).toContain('is not ready; the node is starting; its log has the details');
 }, 120_000);
+
+test('status --wait waits for a node to listen and for all founders, and a lone founder is not told to recover', async () => {
+  const cluster = await ProcessCluster.plan(await newDirectory(), { options: ['--journal', '8MiB', '--shards', '1'] });
+  const cli = commandsAt(cluster.addressesOf(1).gateway);
+  const { child, result } = cli.start(['cluster', 'status', '--wait']);
+  onTestFinished(() => void child.kill());
+  await waitForOutput(child.stderr, /nothing is listening/);
+  const first = cluster.start(1);
+  await expect.poll(() => cli.status(), patience).toContain('start the other nodes in --quorum');
+  expect(await cli.status()).not.toMatch(/recover|elect-leaders/);
+  expect(await cli.run(['cluster', 'status', '--wait', '--timeout', '1'])).toMatchObject({
+    status: 1,
+    stderr: expect.stringMatching(/stopped waiting after 1 s: .*start the other nodes/),
+  });
+  await Promise.all([first, cluster.start(2), cluster.start(3)]);
+  expect(await result).toMatchObject({ status: 0, stdout: expect.stringMatching(/^health: healthy\n.*3 nodes.* 3 voters/s) });
+  const wrongPort = await commandsAt(cluster.addressesOf(1).kafka).run(['cluster', 'status', '--wait']);
+  expect(wrongPort).toMatchObject({ status: 1, stderr: expect.stringContaining('is a Kafka port') });
+});
+
+test('status --wait does not end while a node with a controller waits for the other nodes in --quorum', async () => {
+  const cluster = await ProcessCluster.plan(await newDirectory(), { options: ['--shards', '1'] });
+  await (await startNode(cluster.dataOf(1), ['--shards', '1'])).kill('SIGTERM');
+  cluster.start(1).catch(() => undefined);
+  const cli = commandsAt(cluster.addressesOf(1).gateway);
+  await expect.poll(() => cli.status(), patience).toMatch(/controller: node 1.*have not joined yet: 2, 3/s);
+  expect(await cli.run(['cluster', 'status', '--wait', '--timeout', '1'])).toMatchObject({
+    status: 1,
+    stderr: expect.stringMatching(/stopped waiting .*have not joined yet: 2, 3/),
+  });
+});
+
+test('the status suggests an election only while there is a controller', async () => {
+  const cluster = await ProcessCluster.start(await newDirectory(), { options: ['--journal', '8MiB', '--shards', '1'] });
+  const cli = commandsAt(cluster.node(1).gateway);
+  await cli.out(['topic', 'create', 't', '--partitions', '3', '--replication-factor', '1']);
+  await cluster.node(3).kill('SIGKILL');
+  await expect.poll(() => cli.status(), patience).toContain('elect-leaders');
+  await cluster.node(2).kill('SIGKILL');
+  await expect.poll(() => cli.status(), patience).toMatch(/controller: none.*cluster recover/s);
+  expect(await cli.status()).not.toContain('elect-leaders');
+});
 
 test('a wiped node is ready only when its replicas are in sync, although a partition is offline', async () => {
   const cluster = await ProcessCluster.start(await newDirectory(), { size: 4, votersCount: 3 });

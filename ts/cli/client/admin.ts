@@ -39,6 +39,11 @@ function plainError(error: Error): Error {
   return accessErrorIn(text) ?? new ServerError('unknown-error', `${host} returned HTTP ${status}: ${message}`);
 }
 
+/** Whether a call of `adminAt` may succeed later or at another node. */
+export function isTransient(error: unknown): error is MillraceError {
+  return error instanceof MillraceError && ['connection-failed', 'unknown-error'].includes(error.code);
+}
+
 export function errorIn(body: string): { readonly name?: string; readonly message?: string } {
   return Object(Object(tryParseJson(body)).error);
 }

@@ -84,15 +84,11 @@ const usageCodes: ReadonlySet<string> = new Set([
   'unacceptable-credential',
 ]);
 
-/**
- * Runs `use` with a bootstrap address that is a gateway, and the remaining addresses. Failures are printed with a suggested next
- * step. With `isForStatus`, a node that serves only its status is used if there is no other.
- */
-export async function withGateway(
+/** Runs `use` with the bootstrap addresses and their credentials. Failures are printed with a suggested next step. */
+export async function withAddresses(
   options: ClientOptions,
   terminal: Terminal,
-  use: (address: GatewayAddress, others: readonly GatewayAddress[]) => Promise<ExitReason>,
-  { isForStatus = false } = {},
+  use: (addresses: readonly GatewayAddress[]) => Promise<ExitReason>,
 ): Promise<ExitReason> {
   const connection = chooseConnection(options);
   // The command line does not show which cluster the current profile stands for.
@@ -101,20 +97,30 @@ export async function withGateway(
   const bootstrap = bootstrapAddresses(options, connection);
   const auth = await credentialsOf(options, connection, terminal);
   if (auth !== undefined) warnOfClearText(options, terminal, 'token' in auth ? 'the token' : 'the password');
-  const addresses = bootstrap.map((address): GatewayAddress => ({ ...address, auth }));
-  const search = await findGateway(addresses, (address) => terminal.error(isolationWarning(address)));
-  const failures = 'host' in search ? [] : search;
-  for (const [address, result] of failures) terminal.error(`millrace: ${await explainMissingGateway(address, result)}\n`);
-  const fallback = failures.find(([, result]) => isForStatus && result.kind === 'unavailable' && result.hasStatus);
-  const found = 'host' in search ? search : fallback?.[0];
-  if (found === undefined) return 'failed';
-  // The addresses before the chosen one have just failed, so they come last.
-  const index = addresses.indexOf(found);
-  try {
-    return await use(found, [...addresses.slice(index + 1), ...addresses.slice(0, index)]);
-  } catch (error) {
-    return reportError(error, terminal);
-  }
+  return use(bootstrap.map((address) => ({ ...address, auth }))).catch((error: unknown) => reportError(error, terminal));
+}
+
+/**
+ * Runs `use` with a bootstrap address that is a gateway, and the remaining addresses. With `isForStatus`, a node that serves only
+ * its status is used if there is no other.
+ */
+export function withGateway(
+  options: ClientOptions,
+  terminal: Terminal,
+  use: (address: GatewayAddress, others: readonly GatewayAddress[]) => Promise<ExitReason>,
+  { isForStatus = false } = {},
+): Promise<ExitReason> {
+  return withAddresses(options, terminal, async (addresses) => {
+    const search = await findGateway(addresses, (address) => terminal.error(isolationWarning(address)));
+    const failures = 'host' in search ? [] : search;
+    for (const [address, result] of failures) terminal.error(`millrace: ${await explainMissingGateway(address, result)}\n`);
+    const fallback = failures.find(([, result]) => isForStatus && result.kind === 'unavailable' && result.hasStatus);
+    const found = 'host' in search ? search : fallback?.[0];
+    if (found === undefined) return 'failed';
+    // The addresses before the chosen one have just failed, so they come last.
+    const index = addresses.indexOf(found);
+    return use(found, [...addresses.slice(index + 1), ...addresses.slice(0, index)]);
+  });
 }
 
 /** Warns if `secret` is about to leave this machine unencrypted. */

@@ -9,6 +9,8 @@ import { damageTable, droppedTable } from './scrub-page.js';
 /** What `millrace cluster status` has found. */
 export interface StatusReport {
   readonly health: Pick<ClusterHealth, 'verdict' | 'problems'>;
+  /** The node runs a release that has no verdict. */
+  readonly predatesVerdict?: boolean;
   readonly cluster: ClusterStatus;
   /** The node that responded. */
   readonly node: NodeReport;
@@ -42,6 +44,9 @@ export function stateOf({ unreachable }: StatusReport, { nodeId, state, departur
   return known === 'active' ? step : `${known},${step}`;
 }
 
+/** A state as people read it. The output for programs keeps Kafka's term. */
+export const plainState = (state: string) => state.replace('fenced', 'down');
+
 /** The node's role in the metadata quorum and its metadata lag. Only the controller knows them. */
 export function quorumCells({ controllerId, quorum }: ClusterStatus, nodeId: number): readonly [string, number | '-'] {
   const member = quorum?.members.find((each) => each.nodeId === nodeId);
@@ -72,19 +77,21 @@ function summary({ cluster, node }: StatusReport): string {
     controllerLine(cluster, node.nodeId),
     `partitions: ${underReplicated} under-replicated, ${underMinIsr} below min.insync.replicas, ${offline} offline`,
   ];
-  if (offline > 0)
-    lines.push(
-      'start the nodes that hold the offline partitions',
-      'if their data is gone for good: millrace cluster elect-leaders --unclean --topic NAME --partition N',
-    );
-  if (notOnPreferredLeader > 0)
+  const canElect = cluster.controllerId !== 0;
+  if (offline > 0) lines.push('start the nodes that hold the offline partitions');
+  if (offline > 0 && canElect)
+    lines.push('if their data is gone for good: millrace cluster elect-leaders --unclean --topic NAME --partition N');
+  if (notOnPreferredLeader > 0 && canElect)
     lines.push(
       `${counted(notOnPreferredLeader, 'partition')} can return to the preferred leader: millrace cluster elect-leaders`,
     );
   return `${[...lines, ...(cluster.linkProblems ?? []), ...(cluster.driveProblems ?? []), ...clockLines].join('\n')}\n`;
 }
 
-function controllerLine({ controllerId, quorum }: ClusterStatus, nodeId: number): string {
+function controllerLine({ controllerId, quorum, nodes }: ClusterStatus, nodeId: number): string {
+  // A node that was never a member has nothing to recover.
+  if (controllerId === 0 && !nodes.some((node) => node.nodeId === nodeId))
+    return `controller: none; node ${nodeId} has not joined a cluster yet, and the note below says what it waits for`;
   if (controllerId === 0)
     return (
       `controller: none; node ${nodeId} cannot reach a majority of the voters, or an election is in progress\n` +
@@ -117,7 +124,7 @@ function nodeTable(report: StatusReport): string {
     const addresses = [gateway, kafka.join(',') || '-', peer];
     return [
       nodeId,
-      stateOf(report, node),
+      plainState(stateOf(report, node)),
       ...quorumCells(report.cluster, nodeId),
       leaders,
       replicas,

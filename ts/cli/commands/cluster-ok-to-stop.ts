@@ -1,16 +1,15 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { MillraceError } from '@millrace/client';
 import type { StopCheck } from '@millrace/client/admin';
-import { adminAt } from '../client/admin.js';
+import { adminAt, isTransient } from '../client/admin.js';
 import { clientOptions, type GatewayAddress, jsonOption } from '../client/bootstrap.js';
 import { withGateway } from '../client/client-session.js';
 import { columns, counted, nodesText } from '../client/columns.js';
+import { timeoutOption, waitSecondsOf } from '../cluster/await-health.js';
 import { nodeIdOf } from '../cluster/departure.js';
 import { defineCommand, type Terminal } from '../command.js';
 import { UsageError } from '../usage-error.js';
 
 const pollIntervalMs = 500;
-const waitSecondsDefault = 600;
 const partitionsShownMax = 20;
 
 export const clusterOkToStop = defineCommand({
@@ -25,16 +24,15 @@ export const clusterOkToStop = defineCommand({
       help: 'a topic that may become unavailable, such as one with a single replica',
     },
     wait: { kind: 'flag', help: 'repeat the check until it passes, as between the steps of a rolling restart' },
-    timeout: { kind: 'count', value: 'SECONDS', min: 1, help: `how long --wait waits (default: ${waitSecondsDefault})` },
+    ...timeoutOption,
     ...jsonOption,
     ...clientOptions,
   },
   run({ options, positionals: [list] }, terminal) {
-    const { rack, wait, timeout } = options;
+    const { rack } = options;
     if (list === undefined && rack === undefined) throw new UsageError('missing argument NODE, or --rack NAME');
-    if (timeout !== undefined && !wait) throw new UsageError('--timeout requires --wait');
     const request = { nodes: list?.split(',').map(nodeIdOf).join(), rack, ignoreTopics: options['ignore-topic'].join() };
-    const endMs = performance.now() + (wait ? 1000 * (timeout ?? waitSecondsDefault) : 0);
+    const endMs = performance.now() + 1000 * waitSecondsOf(options);
     return withGateway(options, terminal, async (address, others) => {
       const check = await checkUntil(endMs, (each) => adminAt(each).checkStop(request), [address, ...others], terminal);
       if (options.json) terminal.out(`${JSON.stringify(check)}\n`);
@@ -60,8 +58,7 @@ async function checkUntil(
       if (check.isOk || check.tooFewReplicasCount > 0 || hasTooFewVoters(check) || performance.now() >= endMs) return check;
       reasons = reasonsOf(check);
     } catch (error) {
-      const isTransient = error instanceof MillraceError && ['connection-failed', 'unknown-error'].includes(error.code);
-      if (!isTransient || performance.now() >= endMs) throw error;
+      if (!isTransient(error) || performance.now() >= endMs) throw error;
       failuresCount += 1;
       reasons = error.message;
     }

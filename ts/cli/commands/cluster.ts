@@ -13,14 +13,14 @@ import type {
 import { durationText, parseAddress } from '@millrace/common/quantities';
 import { noNode } from '../../model/cluster.js';
 import { logLevels } from '../../model/config/log-level.js';
-import { adminAt } from '../client/admin.js';
+import { adminAt, connectAdmin } from '../client/admin.js';
 import { checkTableOptions, clientOptions, type GatewayAddress, jsonOption, tableOptions } from '../client/bootstrap.js';
-import { withClient, withGateway, withNode } from '../client/client-session.js';
+import { withAddresses, withClient, withGateway, withNode } from '../client/client-session.js';
 import { columns, counted, nodeIdText, plainRows, sizeText } from '../client/columns.js';
 import { probe } from '../client/probe.js';
 import { Progress } from '../client/progress.js';
 import { checkedPartition, existingTopic } from '../client/topics.js';
-import { awaitHealth } from '../cluster/await-health.js';
+import { awaitHealth, timeoutOption, waitSecondsOf } from '../cluster/await-health.js';
 import { ClusterPoller, followDeparture, nodeArgument, nodeIdOf, noWaitOption } from '../cluster/departure.js';
 import { scrubPage } from '../cluster/scrub-page.js';
 import { quorumCells, type StatusReport, stateOf, statusPage } from '../cluster/status-page.js';
@@ -35,16 +35,20 @@ export const clusterStatus = defineCommand({
   options: {
     wait: {
       kind: 'flag',
-      help: 'first wait until every node is active and every replica is in sync, as between the steps of a rolling restart; warnings then leave the exit code at 0',
+      help: 'first wait until the cluster has started, every node is active and every replica is in sync; warnings then leave the exit code at 0',
     },
+    ...timeoutOption,
     ...tableOptions,
+    tsv: {
+      kind: 'flag',
+      help: 'print a tab-separated row for each node, without a header: node, gateway, kafka, quorum, ready, version, data bytes, free bytes, state (fenced means down), metadata lag, leaders, replicas, rack, peer; only the node that responds has ready and the bytes',
+    },
     ...clientOptions,
   },
   run({ options }, terminal) {
     checkTableOptions(options);
-    const show = async (address: GatewayAddress, otherAddresses: readonly GatewayAddress[]) => {
-      if (options.wait) await awaitHealth([address, ...otherAddresses], terminal);
-      const report = await requestReport(address);
+    const seconds = waitSecondsOf(options);
+    const show = (report: StatusReport) => {
       if (options.json) terminal.out(`${JSON.stringify(jsonOf(report))}\n`);
       else terminal.out(options.tsv ? plainRows(rowsOf(report)) : statusPage(report));
       const { verdict } = report.health;
@@ -54,7 +58,9 @@ export const clusterStatus = defineCommand({
           ? ('done' as const)
           : ('degraded' as const);
     };
-    return withGateway(options, terminal, show, { isForStatus: true });
+    return options.wait
+      ? withAddresses(options, terminal, (addresses) => awaitHealth(addresses, requestReport, seconds, terminal).then(show))
+      : withGateway(options, terminal, (address) => requestReport(address).then(show), { isForStatus: true });
   },
 });
 
@@ -63,17 +69,25 @@ async function requestReport(address: GatewayAddress): Promise<StatusReport> {
   const admin = adminAt(address);
   const cluster = await admin.describeCluster();
   // A node of an earlier release has no scrub or no verdict.
-  const [node, { nodes: scrub }, health] = await Promise.all([
+  const [node, { nodes: scrub }, verdict] = await Promise.all([
     admin.describeNode(),
     admin.describeScrub().catch(() => ({ nodes: [] })),
-    admin.describeHealth().catch(() => ({ verdict: 'unknown' as const, problems: [] })),
+    connectAdmin([address], false)
+      .describeHealth()
+      .then(
+        (health) => ({ health }),
+        ({ cause }: Error) => ({
+          health: { verdict: 'unknown' as const, problems: [] },
+          predatesVerdict: Object(cause).status === 404,
+        }),
+      ),
   ]);
   const others = cluster.nodes.filter(({ nodeId }) => nodeId !== node.nodeId);
   return {
     cluster,
     node,
     scrub,
-    health,
+    ...verdict,
     unreachable: cluster.controllerId === noNode ? await unreachableOf(others, address) : [],
   };
 }

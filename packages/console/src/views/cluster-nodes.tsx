@@ -18,7 +18,7 @@ interface NodesProps {
 const nodeStates: Readonly<Record<NodeState, readonly [text: string, kind: string]>> = {
   active: ['Active', 'connected'],
   stopping: ['Stopping', 'warning'],
-  fenced: ['Fenced', 'bad'],
+  fenced: ['Down', 'bad'],
 };
 
 export function Nodes({ status, monitor, onDrain }: NodesProps) {
@@ -49,7 +49,7 @@ export function Nodes({ status, monitor, onDrain }: NodesProps) {
           Voters: {votersText(quorum.voters)}. To change them, run <code>millrace cluster voters</code>.
         </p>
       )}
-      {counts.notOnPreferredLeader > 0 && (
+      {counts.notOnPreferredLeader > 0 && status.controllerId !== 0 && (
         <p class="muted">
           Partitions that can return to their preferred leader: {count(counts.notOnPreferredLeader)}. To move them, run{' '}
           <code>millrace cluster elect-leaders</code>.
