@@ -47,7 +47,8 @@ test('an operator adds a drive, evens out the replicas, drains it, and abandons 
   });
   expect(await cli().out(['drive', 'abandon', '1', b, '--yes'])).toContain('gave up 1 replica');
   expect(await cluster.summaryOf(1)).toEqual(['online 4']);
-  expect(await metrics()).not.toContain(b);
+  // The health series change only with the node's next check.
+  await expect.poll(metrics).not.toContain(b);
   expect(await cli().status()).not.toContain(b);
   await cluster.client.close();
 }, 180_000);
