@@ -13,7 +13,8 @@ removeDirectoriesAfterwards();
 let [broker, directory] = [] as unknown as [KafkaBroker, string];
 beforeAll(async () => {
   directory = await newDirectory();
-  const properties = 'offsets.topic.num.partitions=1\ntransaction.state.log.num.partitions=1\n';
+  const properties =
+    'offsets.topic.num.partitions=1\ntransaction.state.log.num.partitions=1\nlog.retention.check.interval.ms=200\nlog.initial.task.delay.ms=0\nlog.cleaner.backoff.ms=200\n';
   const started = await startKafkaFromJars(await installedJars('kafka-server'), directory, properties);
   if (!isAvailable(started)) throw new Error(started.unavailable);
   broker = started.value;
@@ -30,6 +31,14 @@ test('a consumer group receives every record of compressed transactions', async 
 test('planted loss, duplicates and reordering are counted', async () => {
   await expectPlantedFindings(await start('--subscriptions 2'));
 });
+
+test.each(['retention.ms=2000', 'retention.bytes=4000', 'cleanup.policy=compact --keys 3'])(
+  'records that %s removes are not lost',
+  async (options) => {
+    const load = await start(`--subscriptions 0 --topic-config segment.ms=500 --topic-config ${options}`);
+    expect((await load.result(0)).readBack?.expired).toBeGreaterThan(0);
+  },
+);
 
 test('unsynced writes that a power failure takes are reported as lost', async () => {
   const load = await start('--durability buffered');

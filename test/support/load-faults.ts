@@ -40,10 +40,11 @@ export async function startLoad(kafka: string, options: string) {
   return {
     topic,
     driver,
+    exited,
     /** Waits for ten more records. */
     grow: () => grow(topic),
-    async deleteBelow(offset: number) {
-      const request = { topics: [{ name: topic, partitions: [{ partitionIndex: 0, offset }] }], timeoutMs: 30_000 };
+    async deleteBelow(offset: number, name = topic) {
+      const request = { topics: [{ name, partitions: [{ partitionIndex: 0, offset }] }], timeoutMs: 30_000 };
       await cluster.connection(kafka).request(deleteRecords, [0, 2], () => request);
     },
     /** Stops the command during `work`, so that it cannot finish first. */

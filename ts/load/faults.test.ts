@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { EventLog, type Outage } from './faults.js';
+import { EventLog, type Outage, outagesBeyond } from './faults.js';
 import { loadPage } from './html/page.js';
 import { noFindings } from './records.js';
 import { combine, type LoadResult, type MachineResult } from './result.js';
@@ -26,6 +26,14 @@ test('a new leader is a failover only if the previous one is down', () => {
 test('silence is the death of a single node, but names no node of a larger cluster', () => {
   expect(eventsOf([[1]], undefined, undefined, [[1]])).toEqual(['1 node-down 1', '3 node-up 1']);
   expect(eventsOf([[1, 2]], undefined, undefined, [[1, 2]])).toEqual(['1 unreachable -', '3 reachable -']);
+});
+
+test('a wait is an outage only if the generator was not saturated for a second of it', () => {
+  const [short, long] = [
+    { fromSecond: 0, seconds: 3 },
+    { fromSecond: 4, seconds: 5 },
+  ];
+  expect(outagesBeyond([short, long], [{ fromSecond: 0.5, seconds: 6 }])).toEqual([long]);
 });
 
 /** The result of fully busy machines that got no acknowledgement in the third second. */

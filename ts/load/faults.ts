@@ -26,6 +26,16 @@ export function mergeOutages(outages: readonly Outage[]): Outage[] {
   return merged.sort((one, other) => other.seconds - one.seconds).slice(0, listedMax);
 }
 
+/** The outages that are still long enough without the times in `busy`, which do not overlap. */
+export function outagesBeyond(outages: readonly Outage[], busy: readonly Outage[]): Outage[] {
+  const endOf = ({ fromSecond, seconds }: Outage) => fromSecond + seconds;
+  const overlap = (one: Outage, other: Outage) =>
+    Math.max(0, Math.min(endOf(one), endOf(other)) - Math.max(one.fromSecond, other.fromSecond));
+  return outages.filter(
+    (outage) => busy.reduce((left, span) => left - overlap(outage, span), outage.seconds) >= outageSecondsMin,
+  );
+}
+
 export const eventSchema = object({
   second: number,
   kind: oneOf('node-down', 'node-up', 'failover', 'leader-change', 'unreachable', 'reachable'),

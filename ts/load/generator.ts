@@ -4,12 +4,22 @@ import { assert } from '@millrace/common/assert';
 import { slicesOf } from '@millrace/common/collections';
 import { messageOf } from '@millrace/common/result';
 import type { ClientKinds, Driver, DriverEvents, OnRecord, Selection, Target } from './driver.js';
+import type { Configs } from './expiry.js';
 import { encodeHistogram, type Histogram, newHistogram } from './histograms.js';
 import { KafkaDriver } from './kafka-driver.js';
 import { clockUs, Pacer } from './pacing.js';
 import { beatMs, Producers } from './producers.js';
 import { ReadBack } from './read-back.js';
-import { addCounts, keyText, noFindings, RecordCheck, type SequenceCounts, type Subscription, valueLayout } from './records.js';
+import {
+  addCounts,
+  keyText,
+  noFindings,
+  RecordCheck,
+  type Removed,
+  type SequenceCounts,
+  type Subscription,
+  valueLayout,
+} from './records.js';
 import { WebSocketDriver } from './websocket-driver.js';
 import { hasGroups, type Workload } from './workload.js';
 
@@ -30,6 +40,9 @@ export interface ThreadPlan {
   /** This thread's producers, numbered across all topics. */
   readonly producers: readonly number[];
   readonly readings: readonly ReadingPlan[];
+  /** The partitions that this thread reads back, numbered across all topics. */
+  readonly partitions: readonly number[];
+  readonly configs: Configs;
 }
 
 /** Lists the readings of a workload. Without subscriptions, each topic has one that checks the records afterwards. */
@@ -75,9 +88,10 @@ export class Generator {
   stopWriting = () => this.#current.producers?.stop();
   sample = () => this.#current.sample();
   sequenceCounts = () => this.#current.producers?.counts;
-  check = (counts: SequenceCounts) => this.#current.check(counts);
-  startReadBack = (partitions: readonly number[], counts: SequenceCounts) => this.#current.startReadBack(partitions, counts);
-  readBackState = () => (this.#current.readBack as ReadBack).state;
+  check = (counts: SequenceCounts, removed: readonly Removed[]) => this.#current.check(counts, removed);
+  watchRetention = (ms: number, counts: SequenceCounts) => void this.#current.readBack.watch(ms, counts);
+  startReadBack = (counts: SequenceCounts) => void this.#current.readBack.run(counts);
+  readBackState = () => this.#current.readBack.state;
   totals = () => this.#current.totals();
   close = async () => this.#run?.close();
 
@@ -90,7 +104,7 @@ export class Generator {
 /** A thread's state during one run. Times are microseconds since the start of the run. */
 class ThreadRun {
   producers: Producers | undefined;
-  readBack: ReadBack | undefined;
+  readonly readBack: ReadBack;
   readonly #plan: ThreadPlan;
   readonly #pacer: Pacer | undefined;
   readonly #driver: Driver;
@@ -121,6 +135,9 @@ class ThreadRun {
       },
       plan.workload,
     );
+    const sizes = plan.payloads?.map((payload) => valueLayout.payload + Buffer.byteLength(payload)) ?? [];
+    const valueSizeMax = sizes.reduce((max, size) => Math.max(max, size), plan.workload.recordSize);
+    this.readBack = new ReadBack(this.#driver, { ...plan, valueSizeMax, nowMs: () => this.#nowUs() / 1000 });
   }
 
   readonly #nowUs = () => clockUs() - this.#startUs;
@@ -214,21 +231,18 @@ class ThreadRun {
       endToEnd: take(this.#endToEnd),
       busyMs: this.#utilization.active - before.active,
       failure: this.#failure,
+      outage: producers?.currentOutage(),
     };
   }
 
-  check(counts: SequenceCounts) {
-    const results = this.#checks.map((check) => check.result(counts));
+  check(counts: SequenceCounts, removed: readonly Removed[]) {
+    const removedById = new Map(removed.map((each) => [each.id, each]));
+    const results = this.#checks.map((check) => check.result(counts, removedById));
     return {
+      missedCount: results.reduce((sum, { missedCount }) => sum + missedCount, 0),
       findings: results.reduce((sums, { findings }) => addCounts(sums, findings), noFindings()),
       examples: results.flatMap(({ examples }) => examples).slice(0, notesMax),
     };
-  }
-
-  startReadBack(partitions: readonly number[], counts: SequenceCounts): void {
-    const { workload, topics } = this.#plan;
-    this.readBack = new ReadBack(this.#driver, { workload, topics, partitions, counts, ageMs: () => this.#nowUs() / 1000 });
-    void this.readBack.run();
   }
 
   totals() {

@@ -312,7 +312,7 @@ class KafkaReader {
     } else fail(error);
   }
 
-  /** Continues at the start of the log. The check of the records counts the deleted ones as lost. */
+  /** Continues at the start of the log. The read-back decides whether the deleted records are lost. */
   async #skipDeleted(position: Position): Promise<void> {
     const { partition, fetchOffset } = position;
     position.fetchOffset = await listOffset(this.#session, this.#topic, partition, logStartTimestamp);

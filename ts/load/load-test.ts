@@ -6,6 +6,7 @@ import { slicesOf } from '@millrace/common/collections';
 import { messageOf } from '@millrace/common/result';
 import { type ClusterFacts, type Driver, type Target, type TopicSettings, type Topology, writeRecord } from './driver.js';
 import { describeDurability, durabilityConfigs } from './durability.js';
+import type { Configs } from './expiry.js';
 import { watchEvents } from './faults.js';
 import { openDriver, range, readingsOf } from './generator.js';
 import { Machines } from './machines.js';
@@ -25,7 +26,7 @@ import {
 } from './result.js';
 import { Run, type RunProgress, type Threads } from './run.js';
 import { highestSustained } from './sustained-rate.js';
-import { countText, hasGroups, type Workload } from './workload.js';
+import { counted, countText, hasGroups, replyTopicsOf, type Workload } from './workload.js';
 
 export interface LoadTestOptions {
   readonly target: Target;
@@ -86,6 +87,8 @@ class LoadTest {
   /** What has to be deleted. A name is added before the request that creates it, which may succeed without a response. */
   readonly #created = { topics: new Set<string>(), groups: new Set<string>() };
   #runsCount = 0;
+  /** The effective configs of the test's topics, as far as the probe could read them. */
+  #configs: Configs = {};
 
   constructor(options: LoadTestOptions) {
     const { target, machines, metrics, prefix, signal } = options;
@@ -111,6 +114,11 @@ class LoadTest {
         ...workload.topicConfigs,
       },
     };
+    const replicasNote =
+      workload.replicationFactor === undefined &&
+      facts.nodesCount < defaultReplicas &&
+      `The topics have ${counted(facts.nodesCount, 'replica')} instead of ${defaultReplicas}, because the cluster had ${counted(facts.nodesCount, 'live node')} at the start.`;
+    if (replicasNote) onStatus?.(replicasNote);
     const cluster = await this.#probe(facts, settings);
     if (machines !== undefined) {
       onStatus?.(`waiting until ${machines.count} machines have joined the test "${machines.testName}"`);
@@ -132,7 +140,7 @@ class LoadTest {
       startedAt,
       cluster,
       ...measured,
-      notes: [...measured.notes, ...[this.#nodeWatch?.problem, metricsNote].flatMap((note) => note || [])],
+      notes: [...measured.notes, ...[replicasNote, this.#nodeWatch?.problem, metricsNote].flatMap((note) => note || [])],
       missedThresholds: missed,
     };
   }
@@ -174,6 +182,7 @@ class LoadTest {
       if (group !== undefined) this.#created.groups.add(group);
       await this.#step('read a record', received, signal);
       configs = await this.#admin.topicConfigs(topic).catch(() => undefined);
+      this.#configs = { ...settings.configs, ...Object.fromEntries(configs ?? []) };
     } finally {
       clearTimeout(timer);
       await driver.close();
@@ -242,11 +251,10 @@ class LoadTest {
     const ended = new AbortController();
     if (this.#runsCount++ === 0) onStatus?.(`connecting the clients; the topics begin with ${this.#name}`);
     try {
-      const replyTopics = workload.delivery === 'request' ? topics.map((topic) => `${topic}.replies`) : [];
-      await this.#createTopics([...topics, ...replyTopics], settings);
+      await this.#createTopics([...topics, ...replyTopicsOf(workload, topics)], settings);
       for (const { consumers } of readingsOf(workload, topics))
         if (consumers[0]?.group) this.#created.groups.add(consumers[0].group);
-      await run.prepare(target, topics, this.#options.payloads);
+      await run.prepare(target, topics, this.#configs, this.#options.payloads);
       await this.#machines?.reachStep(undefined, this.#signal);
       const span: [number, number] = [0, 0];
       const watching = this.#nodeWatch?.watch(workload, isSynced, ended.signal, () => span);

@@ -84,6 +84,11 @@ test('waits of a second or more are outages, longest first, including one that n
   ]);
 });
 
+test('only the part of a wait after the warm-up can be an outage', () => {
+  expect(simulate({}, (ms) => ms < 1500).producers.outages()).toEqual([]);
+  expect(simulate({}, (ms) => ms < 3000).producers.outages()).toEqual([{ fromSecond: 1, seconds: 2 }]);
+});
+
 test('neither a pause of the generator nor an idle partition is an outage', () => {
   expect(simulate({}, undefined, (ms) => ms > 3000 && ms < 6000).producers.outages()).toEqual([]);
   expect(simulate({ rate: 1 }).producers.outages()).toEqual([]);

@@ -10,7 +10,7 @@ import { partitionOfKey } from '@millrace/protocol/records/murmur2';
 import type { Writer } from './driver.js';
 import { mergeOutages, type Outage, outageSecondsMin } from './faults.js';
 import { newHistogram } from './histograms.js';
-import { keyText, type SequenceCounts, sequenceId, valueLayout, valuesOf } from './records.js';
+import { firstCursor, keyText, type SequenceCounts, sequenceId, valueLayout, valuesOf } from './records.js';
 import { sequencesCount, type Workload } from './workload.js';
 
 /** The most unacknowledged bytes. The first is the default `buffer.memory` of Kafka's producer. */
@@ -104,6 +104,7 @@ export class Producers {
   /** The last time at which the buffer was known to be full. */
   #fullAtUs = 0;
   #outages: Outage[] = [];
+  #warmupBeatsCount = 0;
 
   /** `share` is this thread's fraction of the workload's producers, and `nowUs` the time since the start of the run. */
   constructor(
@@ -139,7 +140,7 @@ export class Producers {
         beatsCount: 0,
         lastSize: 0,
       })),
-      cursor: Math.floor((producer * (keys || partitions)) / workload.producers),
+      cursor: firstCursor(workload, producer),
       round: 0,
     }));
     const intervalUs = 1e6 / this.#rate;
@@ -169,17 +170,26 @@ export class Producers {
     return this.#rate > 0 ? Math.min(rate, (this.#firstRate + this.#rate) / 2) : rate;
   }
 
-  /** The outages so far, including those that have not ended, but not those that ended in the warm-up. */
+  /** The outages so far, including the current one. */
   outages(): readonly Outage[] {
-    for (const { outboxes } of this.#producers)
-      for (const outbox of outboxes) if (outbox.inFlightCount > 0) this.#noteOutage(outbox, this.#nowUs());
-    return this.#outages;
+    const current = this.currentOutage();
+    return current === undefined ? this.#outages : mergeOutages([...this.#outages, current]);
   }
 
-  #noteOutage({ waitingSinceUs, beatsCount }: Outbox, nowUs: number): void {
-    const waitedUs = nowUs - waitingSinceUs;
-    if (waitedUs < outageSecondsMin * 1e6 || this.beatsCount - beatsCount < outageBeatsMin) return;
-    this.#outages = mergeOutages([...this.#outages, { fromSecond: waitingSinceUs / 1e6, seconds: waitedUs / 1e6 }]);
+  currentOutage(): Outage | undefined {
+    let oldest: Outbox | undefined;
+    for (const { outboxes } of this.#producers)
+      for (const outbox of outboxes)
+        if (outbox.inFlightCount > 0 && (oldest === undefined || outbox.waitingSinceUs < oldest.waitingSinceUs)) oldest = outbox;
+    return oldest && this.#outageOf(oldest, this.#nowUs());
+  }
+
+  /** As with the latencies, the warm-up does not count. */
+  #outageOf({ waitingSinceUs, beatsCount }: Outbox, nowUs: number): Outage | undefined {
+    const fromUs = Math.max(waitingSinceUs, this.#window.fromUs);
+    const waitedBeats = this.beatsCount - Math.max(beatsCount, this.#warmupBeatsCount);
+    if (nowUs - fromUs < outageSecondsMin * 1e6 || waitedBeats < outageBeatsMin) return undefined;
+    return { fromSecond: fromUs / 1e6, seconds: (nowUs - fromUs) / 1e6 };
   }
 
   #beginWait(outbox: Outbox): void {
@@ -193,6 +203,7 @@ export class Producers {
     const nowUs = this.#nowUs();
     const isPaced = this.#rate > 0;
     const window = this.#window;
+    if (nowUs < window.fromUs) this.#warmupBeatsCount = this.beatsCount;
     if (!isPaced && nowUs < window.fromUs && this.sentCount >= this.#countMax / 4) {
       window.fromUs = nowUs;
       window.endUs = nowUs + this.#workload.durationSeconds * 1e6;
@@ -293,7 +304,8 @@ export class Producers {
 
   #onAcknowledged(outbox: Outbox, { records, dueTimesUs, sequenceIds }: OpenBatch): void {
     const nowUs = this.#nowUs();
-    if (nowUs >= this.#window.fromUs) this.#noteOutage(outbox, nowUs);
+    const outage = this.#outageOf(outbox, nowUs);
+    if (outage !== undefined) this.#outages = mergeOutages([...this.#outages, outage]);
     this.#beginWait(outbox);
     const { fromUs, endUs } = this.#window;
     for (const dueUs of dueTimesUs) if (dueUs >= fromUs) this.acknowledgement.recordValue(Math.round(nowUs - dueUs));

@@ -10,7 +10,7 @@ type Entry = number | 'deleted' | 'empty' | 'error' | 'truncated';
 /** Reads back one partition, a minute after the start. Seven records were sent to it, and five acknowledged. */
 async function readBack(entries: readonly Entry[], configs: Record<string, string> = {}, changes: Partial<Workload> = {}) {
   const log = {
-    topicConfigs: async () => new Map(Object.entries(configs)),
+    topicConfigs: async () => new Map(Object.entries({ 'retention.ms': '-1', ...configs })),
     offsetAt: async (_: string, position: string) => (position === 'end' ? entries.length : entries.lastIndexOf('deleted') + 1),
     async fetch(_: string, partition: number, offset: number, onRecord: OnRecord) {
       const entry = entries[offset];
@@ -22,10 +22,17 @@ async function readBack(entries: readonly Entry[], configs: Record<string, strin
       return offset + 1;
     },
   };
-  const workload = { ...defaultWorkload, partitions: 1, recordSize: 24, ...changes };
+  const workload = { ...defaultWorkload, partitions: 1, recordSize: 24, keys: 2, ...changes };
   const counts = { sent: Float64Array.of(7), acknowledged: Float64Array.of(5) };
-  const reading = new ReadBack(log, { workload, topics: ['t'], partitions: [0], counts, ageMs: () => 60_000 });
-  await reading.run();
+  const reading = new ReadBack(log, {
+    workload,
+    topics: ['t'],
+    partitions: [0],
+    configs: {},
+    valueSizeMax: 24,
+    nowMs: () => 60_000,
+  });
+  await reading.run(counts);
   return reading.state;
 }
 
@@ -39,6 +46,9 @@ test.each<[string, Entry[], Record<string, string>, lost: number, expired: numbe
   ['lost its beginning to retention', ['deleted', 'deleted', 2, 3, 4], retention, 0, 2],
   ['was rolled back in the part that retention has deleted', ['deleted', 3, 4], retention, 2, 1],
   ['has a hole that retention cannot explain', [0, 'empty', 2, 3, 4], retention, 1, 0],
+  ['lost its beginning below the size limit', ['deleted', 1, 2, 3, 4], { 'retention.bytes': '9999' }, 1, 0],
+  ['lost more than exceeded the size limit', ['deleted', 'deleted', 'deleted', 3, 4], { 'retention.bytes': '480' }, 2, 1],
+  ['lost the last record of a key', [0, 1, 'empty', 'empty', 4], compaction, 1, 1],
   ['was compacted', [0, 'empty', 'empty', 3, 4], compaction, 0, 2],
   ['was compacted and lost its end', [0, 'empty', 2], compaction, 2, 1],
 ])('the counts of a log that %s', async (_, entries, configs, lost, expired) => {

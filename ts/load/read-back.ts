@@ -2,120 +2,167 @@
 // cluster can deliver a record and then lose it, for example when a node returns with older data.
 //
 // Records are recognized by their numbers (see records.ts), so it does not matter if later records reuse the offsets of lost ones.
-// Retention and compaction also remove records, but each leaves an empty offset behind. On a topic whose configs allow that, as
-// many missing records count as expired as there are such offsets. The rest are lost.
+// A missing record is expired if it has left an empty offset behind, and retention or compaction was allowed to remove it (see
+// expiry.ts). The rest are lost.
 
 import { messageOf } from '@millrace/common/result';
 import { partitionOfKey } from '@millrace/protocol/records/murmur2';
 import type { Driver, OnRecord } from './driver.js';
-import { addCounts, keyText, noFindings, RecordCheck, type SequenceCounts } from './records.js';
-import { lanesCount, type Workload } from './workload.js';
+import { LastRecords, limitsOf, RetentionCheck, type RetentionPlan } from './expiry.js';
+import { addCounts, keyText, noFindings, RecordCheck, type Removed, type SequenceCounts, sequenceId } from './records.js';
+import { replyTopicsOf } from './workload.js';
 
-export interface ReadBackPlan {
-  readonly workload: Workload;
+export interface ReadBackPlan extends RetentionPlan {
   readonly topics: readonly string[];
-  /** This thread's partitions, numbered across all topics. */
+  /** This thread's partitions, numbered across all topics. It also reads the partitions with their replies. */
   readonly partitions: readonly number[];
-  /** Taken before the read-back begins, so that every acknowledged record is below its partition's end. */
-  readonly counts: SequenceCounts;
-  /** The age of the run's oldest record. */
-  readonly ageMs: () => number;
 }
 
 type Log = Pick<Driver, 'offsetAt' | 'fetch' | 'topicConfigs'>;
+
+interface PartitionLog {
+  readonly name: string;
+  readonly topic: number;
+  readonly partition: number;
+  readonly hasReplies: boolean;
+  readonly keys: readonly number[];
+  readonly lanes: readonly number[];
+  readonly retention: RetentionCheck;
+}
 
 /** Partitions that a thread reads at once. Each has one fetch of about 1 MiB in flight. */
 const partitionsMax = 16;
 const examplesMax = 3;
 
+const newState = () => ({
+  isDone: false,
+  counts: { read: 0, found: 0, expired: 0 },
+  findings: noFindings(),
+  examples: [] as string[],
+  removed: [] as Removed[],
+  problem: undefined as string | undefined,
+});
+
 /** One thread's part of the read-back. */
 export class ReadBack {
   /** A partition adds to `found`, `expired` and the findings only once it has been read to its end. */
-  readonly state = {
-    isDone: false,
-    counts: { read: 0, found: 0, expired: 0 },
-    findings: noFindings(),
-    examples: [] as string[],
-    problem: undefined as string | undefined,
-  };
+  state = newState();
   readonly #log: Log;
   readonly #plan: ReadBackPlan;
-  /** The lanes of each partition. */
-  readonly #lanes: number[][];
+  readonly #partitions: readonly PartitionLog[];
+  #isWatching = false;
 
   constructor(log: Log, plan: ReadBackPlan) {
-    const { delivery, partitions } = plan.workload;
+    const { workload, topics } = plan;
     this.#log = log;
     this.#plan = plan;
-    this.#lanes = Array.from({ length: partitions }, () => []);
-    for (let lane = 0; lane < lanesCount(plan.workload); lane++)
-      this.#lanes[delivery === 'filtered' ? partitionOfKey(Buffer.from(keyText(lane)), partitions) : lane]?.push(lane);
+    const keysByPartition = Array.from({ length: workload.partitions }, (): number[] => []);
+    for (let key = 0; key < workload.keys; key++)
+      keysByPartition[partitionOfKey(Buffer.from(keyText(key)), workload.partitions)]?.push(key);
+    this.#partitions = plan.partitions.flatMap((index) => {
+      const [topic, partition] = [Math.floor(index / workload.partitions), index % workload.partitions];
+      const [written, keys] = [topics[topic] as string, keysByPartition[partition] ?? []];
+      const lanes = workload.delivery === 'filtered' ? keys : [partition];
+      return [written, ...replyTopicsOf(workload, [written])].map((name) => {
+        const retention = new RetentionCheck(plan, () => log.topicConfigs(name));
+        return { name, topic, partition, hasReplies: name !== written, keys, lanes, retention };
+      });
+    });
   }
 
-  async run(): Promise<void> {
-    const { workload, topics, partitions } = this.#plan;
-    const remaining = partitions.values();
+  /** Checks the log start offsets during the run. By its end, a record that was deleted too early may be due for retention. */
+  async watch(ms: number, counts: SequenceCounts): Promise<void> {
+    for (const each of this.#partitions) each.retention.addSent(ms, this.#sentCount(each, counts));
+    // The number of transaction markers and of repeated replies is known only at the end.
+    if (this.#isWatching || this.#plan.workload.isTransactional) return;
+    this.#isWatching = true;
+    for (const { name, partition, retention } of this.#partitions.filter(({ hasReplies }) => !hasReplies)) {
+      try {
+        const start = await this.#log.offsetAt(name, 'beginning', partition);
+        if (start > 0) await retention.addStart(start, await this.#log.offsetAt(name, 'end', partition));
+      } catch {
+        // The read-back reports a partition that stays unreadable.
+        break;
+      }
+    }
+    this.#isWatching = false;
+  }
+
+  /** `counts` are taken before the read-back begins, so that every acknowledged record is below its partition's end. */
+  async run(counts: SequenceCounts): Promise<void> {
+    const state = newState();
+    this.state = state;
+    const remaining = this.#partitions.values();
     const checkRemaining = async () => {
-      for (const index of remaining) {
-        const [topic, partition] = [Math.floor(index / workload.partitions), index % workload.partitions];
-        await this.#check(topic, partition).catch((error: unknown) => {
-          this.state.problem ??= `${topics[topic]}-${partition}: ${messageOf(error)}`;
+      for (const each of remaining) {
+        await this.#check(each, counts, state).catch((error: unknown) => {
+          state.problem ??= `${each.name}-${each.partition}: ${messageOf(error)}`;
         });
       }
     };
     await Promise.all(Array.from({ length: partitionsMax }, checkRemaining));
-    this.state.isDone = true;
+    state.isDone = true;
   }
 
-  async #check(topic: number, partition: number): Promise<void> {
-    const { workload, topics, counts } = this.#plan;
-    const { state } = this;
-    const name = topics[topic] as string;
-    const check = new RecordCheck(workload, { topic, lanes: this.#lanes[partition] ?? [] }, 'log');
-    const empty = await this.#read(name, partition, check);
+  #sentCount({ topic, lanes }: PartitionLog, { sent }: SequenceCounts): number {
+    const { workload } = this.#plan;
+    let count = 0;
+    for (let producer = 0; producer < workload.producers; producer++)
+      for (const lane of lanes) count += sent[sequenceId(workload, topic, producer, lane)] ?? 0;
+    return count;
+  }
+
+  async #check(log: PartitionLog, counts: SequenceCounts, state: ReadBack['state']): Promise<void> {
+    const { workload } = this.#plan;
+    const { retention, hasReplies } = log;
+    const check = new RecordCheck(workload, log, hasReplies ? 'replies' : 'log');
+    const last = new LastRecords(workload, log.topic, log.partition, log.keys, counts);
+    let view: DataView | undefined;
+    const empty = await this.#read(log, counts, (bytes, from, end, partition, offset) => {
+      if (view?.buffer !== bytes.buffer) view = new DataView(bytes.buffer);
+      if (check.add(view, bytes.byteOffset + from, bytes.byteOffset + end, partition, offset))
+        last.add(view, bytes.byteOffset + from);
+      state.counts.read++;
+    });
     const { findings, examples, expectedCount } = check.result(counts);
-    const expired = findings.lost === 0 ? 0 : Math.min(findings.lost, await this.#expiredMax(name, empty));
+    if (!hasReplies) state.removed = state.removed.concat(check.missing(counts));
+
+    if (findings.lost > 0) await retention.refreshConfigs();
+    const supersededCount = limitsOf(retention.configs).isCompacted ? findings.lost - last.missingKeys.size : 0;
+    const dueCount = Math.max(0, empty.deletedCount - retention.prematureCount);
+    const expired = Math.min(findings.lost, empty.count, supersededCount + dueCount);
+    const lost = findings.lost - expired;
     if (expired > 0 && workload.isTransactional)
       throw new Error('expired records cannot be told from lost ones, because transaction markers leave empty offsets too');
-    const lost = findings.lost - expired;
+    if (lost > 0 && lost <= retention.prematureCount && retention.configs['retention.ms'] === undefined)
+      throw new Error("records were deleted, and the topic's retention is unknown; allow the user describe-configs");
     addCounts(state.counts, { read: 0, found: expectedCount - findings.lost, expired });
     addCounts(state.findings, { ...findings, lost });
     // The first missing record may be an expired one.
     const certain = examples.filter((example) => expired === 0 || !example.startsWith('lost'));
-    state.examples = [...state.examples, ...certain].slice(0, examplesMax);
+    const named = certain.map((example) => (hasReplies ? `${example} of the replies` : example));
+    state.examples = [...state.examples, ...named].slice(0, examplesMax);
   }
 
   /** Reads up to the high watermark. Returns how many offsets had no record, and how many of them were below the log start. */
-  async #read(topic: string, partition: number, check: RecordCheck) {
-    const end = await this.#log.offsetAt(topic, 'end', partition);
+  async #read(log: PartitionLog, counts: SequenceCounts, onRecord: OnRecord) {
+    const { name, partition, retention } = log;
+    const end = await this.#log.offsetAt(name, 'end', partition);
     const empty = { count: end, deletedCount: 0 };
-    let view: DataView | undefined;
-    const onRecord: OnRecord = (bytes, from, until, _partition, offset) => {
-      if (view?.buffer !== bytes.buffer) view = new DataView(bytes.buffer);
-      check.add(view, bytes.byteOffset + from, bytes.byteOffset + until, partition, offset);
+    const onFetched: OnRecord = (bytes, from, until, _partition, offset) => {
+      onRecord(bytes, from, until, partition, offset);
       if (offset < end) empty.count--;
-      this.state.counts.read++;
     };
     for (let offset = 0; offset < end; ) {
-      let next = await this.#log.fetch(topic, partition, offset, onRecord);
+      let next = await this.#log.fetch(name, partition, offset, onFetched);
       if (next === undefined) {
-        next = await this.#log.offsetAt(topic, 'beginning', partition);
+        next = await this.#log.offsetAt(name, 'beginning', partition);
         if (next <= offset) throw new Error(`the log was truncated below offset ${offset} while it was read`);
         empty.deletedCount += next - offset;
+        await retention.addStart(next, end, Math.max(0, end - this.#sentCount(log, counts)));
       }
       offset = next;
     }
     return empty;
-  }
-
-  /** The number of records that the topic's retention or compaction can have removed. */
-  async #expiredMax(topic: string, empty: { count: number; deletedCount: number }): Promise<number> {
-    if (empty.count === 0) return 0;
-    const effective = await this.#log.topicConfigs(topic).catch(() => []);
-    const configs = { ...this.#plan.workload.topicConfigs, ...Object.fromEntries(effective) };
-    if (configs['cleanup.policy']?.includes('compact')) return empty.count;
-    const retentionMs = Number(configs['retention.ms']);
-    const hasRetention = Number(configs['retention.bytes']) >= 0 || (retentionMs >= 0 && retentionMs <= this.#plan.ageMs());
-    return hasRetention ? empty.deletedCount : 0;
   }
 }

@@ -26,7 +26,12 @@ test('a NumberSet still counts the gaps that it no longer stores', () => {
 });
 
 /** Checks deliveries of one sequence, given as [number, offset] or as a number with a new offset. Five records were acknowledged. */
-function findingsOf(deliveries: readonly (number | [number, number])[], changes: Partial<Workload> = {}, id = 0) {
+function findingsOf(
+  deliveries: readonly (number | [number, number])[],
+  changes: Partial<Workload> = {},
+  id = 0,
+  removedCount = 0,
+) {
   const workload = { ...defaultWorkload, partitions: 2, recordSize: 24, ...changes };
   const check = new RecordCheck(workload, { topic: 0, lanes: [0] });
   for (const [index, delivery] of deliveries.entries()) {
@@ -36,7 +41,10 @@ function findingsOf(deliveries: readonly (number | [number, number])[], changes:
     view.setFloat64(valueLayout.number, number, true);
     check.add(view, 0, 24, 0, offset);
   }
-  return check.result({ sent: Float64Array.of(7, 0), acknowledged: Float64Array.of(5, 0) }).findings;
+  return check.result(
+    { sent: Float64Array.of(7, 0), acknowledged: Float64Array.of(5, 0) },
+    new Map([[0, { id: 0, count: removedCount, end: removedCount }]]),
+  ).findings;
 }
 
 test.each([
@@ -50,6 +58,15 @@ test.each([
   ['a record that was never sent', [0, 1, 2, 3, 4, 7], { unexpected: 1 }],
 ])('the findings of a consumer that receives %s', (_, numbers, expected) => {
   expect(findingsOf(numbers)).toEqual({ ...noFindings(), ...expected });
+});
+
+test.each([
+  [[2, 3, 4], {}],
+  [[0, 1, 2, 4], { lost: 1 }],
+  [[3, 4], { lost: 1 }],
+  [[], { undelivered: 3 }],
+])('a consumer that receives %j may miss only records 0 and 1, which the log no longer has', (numbers, expected) => {
+  expect(findingsOf(numbers, {}, 0, 2)).toEqual({ ...noFindings(), ...expected });
 });
 
 test('a record of a lane that the consumer did not subscribe to is unexpected', () => {

@@ -23,6 +23,10 @@ export function sequenceId(workload: Workload, topic: number, producer: number, 
   return (topic * workload.producers + producer) * lanesCount(workload) + lane;
 }
 
+/** The key before a producer's first one, or its partition if records have no keys. */
+export const firstCursor = ({ keys, partitions, producers }: Workload, producer: number) =>
+  Math.floor((producer * (keys || partitions)) / producers);
+
 export const keyText = (key: number) => `key-${key}`;
 
 /** One value for each payload. Without payloads, about 256 KiB of random values, so that compressing batches gains nothing. */
@@ -35,7 +39,7 @@ export function valuesOf(size: number, payloads?: readonly string[]) {
 
 /** Counts of records. A record that the log has wrong counts once. Otherwise each subscription counts separately. */
 export const findingsSchema = object({
-  /** Acknowledged records that are missing from the log, or that a consumer skipped. */
+  /** Acknowledged records that are missing from the log, or that a consumer skipped although the log has them. */
   lost: count,
   /** The number of acknowledged records that a consumer had not received when the load test stopped waiting for them. */
   undelivered: count,
@@ -84,6 +88,11 @@ export class NumberSet {
     return this.#gaps.reduce((sum, [from, end]) => sum + Math.max(0, Math.min(end, limit) - from), this.#forgottenCount);
   }
 
+  /** One more than the highest number below `limit` that is not in the set. */
+  missingEnd(limit: number): number {
+    return limit > this.end ? limit : Math.min(limit, this.#gaps.findLast(([from]) => from < limit)?.[1] ?? 0);
+  }
+
   get firstMissing(): number {
     return this.#gaps[0]?.[0] ?? this.end;
   }
@@ -107,6 +116,13 @@ export interface SequenceCounts {
   readonly acknowledged: Float64Array;
 }
 
+/** The log lacks `count` acknowledged records of the sequence `id`, all with numbers below `end`. */
+export interface Removed {
+  readonly id: number;
+  readonly count: number;
+  readonly end: number;
+}
+
 const examplesMax = 3;
 
 /** Checks the records of one subscription, or of one partition's log. */
@@ -115,6 +131,8 @@ export class RecordCheck {
   readonly #isLog: boolean;
   readonly #isOrdered: boolean;
   readonly #mayRedeliver: boolean;
+  /** A server replies again to a request that is redelivered. */
+  readonly #mayRepeat: boolean;
   readonly #received = new Map<number, NumberSet>();
   /** For a group, the delivered offsets of each partition. They tell a redelivery from a record that was stored twice. */
   readonly #offsets: NumberSet[] = [];
@@ -122,9 +140,10 @@ export class RecordCheck {
   readonly #examples: string[] = [];
   redeliveredCount = 0;
 
-  constructor(workload: Workload, { topic, lanes }: Subscription, source: 'consumers' | 'log' = 'consumers') {
+  constructor(workload: Workload, { topic, lanes }: Subscription, source: 'consumers' | 'log' | 'replies' = 'consumers') {
     this.#workload = workload;
-    this.#isLog = source === 'log';
+    this.#isLog = source !== 'consumers';
+    this.#mayRepeat = source === 'replies';
     this.#isOrdered = workload.delivery !== 'request' && (this.#isLog || workload.delivery !== 'queue');
     this.#mayRedeliver = !this.#isLog && hasGroups(workload);
     for (let producer = 0; producer < workload.producers; producer++)
@@ -148,29 +167,45 @@ export class RecordCheck {
     if (received === undefined || !Number.isSafeInteger(number) || number < 0)
       return this.#report('unexpected', partition, offset);
     const arrival = received.add(number);
-    if (arrival === 'repeated') return this.#report('duplicated', partition, offset);
+    if (arrival === 'repeated') return !this.#mayRepeat && this.#report('duplicated', partition, offset);
     if (arrival === 'late' && this.#isOrdered) this.#report('reordered', partition, offset);
     return true;
   }
 
-  /** The findings so far. Records that are still on their way count as undelivered. */
-  result({ sent, acknowledged }: SequenceCounts) {
-    let expectedCount = 0;
+  /** The acknowledged records that have not been added. */
+  missing({ acknowledged }: SequenceCounts): Removed[] {
+    return [...this.#received].flatMap(([id, received]) => {
+      const limit = acknowledged[id] ?? 0;
+      const count = received.missingBelow(limit) + Math.max(0, limit - received.end);
+      return count > 0 ? { id, count, end: received.missingEnd(limit) } : [];
+    });
+  }
+
+  /**
+   * The findings so far. Records that are still on their way count as undelivered. Records that were `removed` from the log count
+   * as missed instead, and the read-back decides whether they are lost.
+   */
+  result({ sent, acknowledged }: SequenceCounts, removed?: ReadonlyMap<number, Removed>) {
+    let [expectedCount, missedCount] = [0, 0];
     const [findings, examples] = [{ ...this.#findings }, [...this.#examples]];
     for (const [id, received] of this.#received) {
       const acknowledgedCount = acknowledged[id] ?? 0;
-      const skippedCount = received.missingBelow(acknowledgedCount);
-      const missingCount = skippedCount + Math.max(0, acknowledgedCount - received.end);
+      const { count, end } = removed?.get(id) ?? { count: 0, end: 0 };
+      const missedInGaps = Math.min(count, received.missingBelow(end));
+      const missedAtEnd = Math.min(count - missedInGaps, Math.max(0, end - received.end));
+      const skippedCount = received.missingBelow(acknowledgedCount) - missedInGaps;
+      const missingCount = skippedCount + Math.max(0, acknowledgedCount - received.end) - missedAtEnd;
+      missedCount += missedInGaps + missedAtEnd;
       // A log has been read to its end. A queue delivers in any order, so a gap may still be filled.
       const lostCount = this.#isLog ? missingCount : this.#isOrdered ? skippedCount : 0;
       expectedCount += acknowledgedCount;
       findings.lost += lostCount;
       findings.undelivered += missingCount - lostCount;
       if (received.end > (sent[id] ?? 0)) findings.unexpected++;
-      if (lostCount > 0 && examples.length < examplesMax)
+      if (lostCount > 0 && missedInGaps === 0 && examples.length < examplesMax)
         examples.push(`lost: record ${received.firstMissing} of ${this.#sequenceText(id)}`);
     }
-    return { findings, examples, expectedCount };
+    return { findings, examples, expectedCount, missedCount };
   }
 
   #sequenceText(id: number): string {

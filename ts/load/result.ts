@@ -26,10 +26,10 @@ const countsFields = {
   redelivered: count,
 };
 
-/** What had become of the acknowledged records when the log was read back. The remaining ones are lost. */
+/** What had become of the acknowledged records and their replies when the log was read back. The remaining ones are lost. */
 const readBackSchema = object({
   found: count,
-  /** Removed by the topic's retention or compaction. */
+  /** Gone, as the topic's retention or compaction allowed. They could not be verified. */
   expired: count,
   /** In partitions that could not be read to their end. The test has then failed. */
   unchecked: count,
@@ -247,7 +247,8 @@ function timelineOf(machines: readonly MachineResult[]): Figures['timeline'] {
   });
 }
 
-const saturated = 0.9;
+/** The utilization from which a thread or a machine is a bottleneck. */
+export const saturated = 0.9;
 /** A send delay matters if it exceeds the linger time by this much, and also makes up this share of the latency. */
 const delayLimits = { ms: 1, share: 0.5 };
 

@@ -7,13 +7,14 @@ import { sleep, unlessAborted } from '@millrace/common/async';
 import { systemClock } from '@millrace/common/clock';
 import { ThreadChannel } from '../rpc/thread-channel.js';
 import { deliveryTimeoutMs, type Target } from './driver.js';
-import { mergeOutages } from './faults.js';
+import { type Configs, limitsOf } from './expiry.js';
+import { mergeOutages, type Outage, outagesBeyond } from './faults.js';
 import { type Generator, range, readingsOf } from './generator.js';
 import { addHistograms, encodeHistogram, newHistogram } from './histograms.js';
 import { clockUs } from './pacing.js';
-import { addCounts, type Findings, noFindings, type SequenceCounts } from './records.js';
-import type { MachineResult } from './result.js';
-import { countText, readsLive, sequencesCount, type Workload } from './workload.js';
+import { addCounts, type Findings, noFindings, type Removed, type SequenceCounts } from './records.js';
+import { type MachineResult, saturated } from './result.js';
+import { countText, readsLive, sequencesCount, storedCount, type Workload } from './workload.js';
 
 /** The bundle of generator-worker.ts. The path works from ts/load, dist/load and dist/program. */
 const workerFile = new URL('../../dist/program/generator-worker.js', import.meta.url);
@@ -58,6 +59,8 @@ export interface RunProgress {
   /** The share of the acknowledged records that has been read back. */
   readonly readShare?: number;
   readonly seconds: number;
+  /** How long the current outage has lasted. */
+  readonly outageSeconds?: number | undefined;
   /** Records per second since the previous sample. */
   readonly acknowledgedRate: number;
   readonly deliveredRate: number;
@@ -76,11 +79,16 @@ const suspicionMs = 5_000;
 /** The read-back of a failed run gives up after `failedMs` without a record, and an interruption leaves it `interruptedMs`. */
 const readBackLimits = { failedMs: 30_000, interruptedMs: 2_000 };
 const readBackPollMs = 100;
+/** How often the log start offsets are checked within `retention.ms`. With `retention.bytes`, it is at least every `sizeMs`. */
+const retentionChecks = { count: 20, sizeMs: 2_000 };
 const notesMax = 10;
 const nothingMeasured = 'no record was due after the warm-up; raise --rate, --duration or --max-bytes';
 
 type Sample = ReturnType<Generator['sample']>;
-type Checked = Pick<MachineResult, 'findings' | 'examples' | 'readBack'> & { readonly problem: string | undefined };
+type Checked = Pick<MachineResult, 'findings' | 'examples' | 'readBack'> & {
+  readonly problem: string | undefined;
+  readonly removed: readonly Removed[];
+};
 const noCounts = (): Sample['counts'] => ({ sent: 0, acknowledged: 0, delivered: 0, backlog: 0 });
 
 export class Run {
@@ -99,6 +107,10 @@ export class Run {
   /** The generator's own load while it writes, and while it reads a backlog. */
   readonly #loads = { writing: new GeneratorLoad(), catchingUp: new GeneratorLoad() };
   #usage = readUsage();
+  #limits = limitsOf({});
+  #retentionCheckedMs = 0;
+  /** When a thread was saturated in a run with requests. The generator is also their server, so such a wait is no outage. */
+  readonly #busySpans: Outage[] = [];
 
   /** Aborting `signal` ends the run early, with the figures so far. */
   constructor(threads: Threads, workload: Workload, signal: AbortSignal) {
@@ -108,7 +120,8 @@ export class Run {
   }
 
   /** Connects the clients. Throws if one cannot connect. */
-  async prepare(target: Target, topics: readonly string[], payloads?: readonly string[]): Promise<void> {
+  async prepare(target: Target, topics: readonly string[], configs: Configs, payloads?: readonly string[]): Promise<void> {
+    this.#limits = limitsOf(configs);
     const workload = this.#workload;
     const producers = range(workload.topics * workload.producers);
     const readings = readingsOf(workload, topics);
@@ -120,6 +133,8 @@ export class Run {
         workload,
         topics,
         payloads,
+        configs,
+        partitions: range(workload.topics * workload.partitions).filter((index) => index % count === thread),
         producers: producers.filter((index) => index % count === thread),
         readings: readings.filter((_, index) => (producers.length + index) % count === thread),
       }),
@@ -152,6 +167,7 @@ export class Run {
       const wasWriting = isWriting;
       isWriting = await this.#sample(wasWriting, onProgress);
       if (isInterrupted) break;
+      await this.#watchRetention();
       const { sent, acknowledged, delivered } = this.#counts;
       const hasBacklog = subscriptions > 0 && acknowledged * recordSize >= backlogSize;
       if (wasWriting || acknowledged !== before.acknowledged || delivered !== before.delivered) progressUs = this.#sampledUs;
@@ -166,7 +182,7 @@ export class Run {
         );
       } else if (idleMs > (this.#failure === undefined ? patienceMs : patienceAfterFailureMs)) break;
       // A sample without records must follow the last record, so that a duplicate behind it is seen too.
-      else if (idleMs > 0 && sent === acknowledged) isComplete = (await this.#check()).findings.undelivered === 0;
+      else if (idleMs > 0 && sent === acknowledged) isComplete = (await this.#check(early?.removed)).findings.undelivered === 0;
       if (isComplete || early !== undefined || idleMs < suspicionMs || sent > acknowledged) continue;
       early = await this.#readBack(onProgress);
       if (early.findings.lost > 0 || early.problem !== undefined) return this.#result(early);
@@ -180,6 +196,16 @@ export class Run {
 
   #nowUs(): number {
     return clockUs() - this.#startUs;
+  }
+
+  async #watchRetention(): Promise<void> {
+    const { ageMs, size } = this.#limits;
+    const ms = this.#nowUs() / 1000;
+    const waitedMs = ms - this.#retentionCheckedMs;
+    if (waitedMs < ageMs / retentionChecks.count && !(Number.isFinite(size) && waitedMs >= retentionChecks.sizeMs)) return;
+    this.#retentionCheckedMs = ms;
+    const sums = await this.#sequenceCounts();
+    await this.#threads.all((generator) => generator.watchRetention(ms, sums));
   }
 
   /** Collects the threads' samples, and returns whether any thread is still writing. */
@@ -198,6 +224,9 @@ export class Run {
     // The sample in which writing ends is partly idle. It counts only if the run is too short to have another.
     if (wasWriting && (isWriting ? isWarm : this.#loads.writing.isEmpty)) addLoad(this.#loads.writing);
     if (this.#counts.backlog > before.backlog) addLoad(this.#loads.catchingUp);
+    if (this.#workload.delivery === 'request' && samples.some(({ busyMs }) => busyMs >= saturated * elapsedMs))
+      this.#busySpans.push({ fromSecond: beforeUs / 1e6, seconds: elapsedMs / 1000 });
+    const outages = mergeOutages(samples.flatMap(({ outage }) => outage ?? []));
 
     const acknowledgement = addHistograms(samples.map((sample) => sample.acknowledgement));
     const endToEnd = addHistograms(samples.map((sample) => sample.endToEnd));
@@ -213,6 +242,7 @@ export class Run {
     onProgress({
       phase: isWriting ? (isWarm ? 'measuring' : 'warming up') : 'draining',
       seconds: this.#sampledUs / 1e6,
+      outageSeconds: outagesBeyond(outages, this.#busySpans)[0]?.seconds,
       acknowledgedRate: (acknowledgedCount * 1000) / elapsedMs,
       deliveredRate: ((this.#counts.delivered - before.delivered) * 1000) / elapsedMs,
       acknowledgementP99Ms: p99Ms(acknowledgement),
@@ -249,14 +279,9 @@ export class Run {
     const threads = this.#threads;
     const sums = await this.#sequenceCounts();
     const acknowledged = sums.acknowledged.reduce((sum, count) => sum + count, 0);
-    const partitions = range(this.#workload.topics * this.#workload.partitions);
+    const stored = storedCount(this.#workload, acknowledged);
     this.#counts = { ...this.#counts, acknowledged };
-    await threads.all((generator, thread) =>
-      generator.startReadBack(
-        partitions.filter((index) => index % threads.count === thread),
-        sums,
-      ),
-    );
+    await threads.all((generator) => generator.startReadBack(sums));
     let [readCount, idleMs, interruptedMs] = [0, 0, 0];
     const idleMsMax = this.#failure === undefined ? patienceMs : readBackLimits.failedMs;
     for (;;) {
@@ -270,26 +295,33 @@ export class Run {
       idleMs = read > readCount ? 0 : idleMs + readBackPollMs;
       readCount = read;
       if (this.#signal.aborted) interruptedMs += readBackPollMs;
-      const readShare = Math.min(1, read / Math.max(1, acknowledged));
+      const readShare = Math.min(1, read / Math.max(1, stored));
       onProgress({ phase: 'reading back', seconds: this.#nowUs() / 1e6, acknowledgedRate: 0, deliveredRate: 0, readShare });
       if (states.some(({ isDone }) => !isDone) && idleMs < idleMsMax && interruptedMs < readBackLimits.interruptedMs) continue;
 
       const { findings, examples } = addChecks(states);
-      const unchecked = acknowledged - found - expired - findings.lost;
+      const unchecked = stored - found - expired - findings.lost;
       const reason = states.find(({ problem }) => problem)?.problem ?? `no record arrived for ${idleMs / 1000} s`;
       const problem = unchecked > 0 ? `the log could not be read back: ${reason}` : undefined;
-      return { findings, examples, readBack: { found, expired, unchecked }, problem };
+      return {
+        findings,
+        examples,
+        readBack: { found, expired, unchecked },
+        problem,
+        removed: states.flatMap(({ removed }) => removed),
+      };
     }
   }
 
   /** Compares what the consumers have received with what the producers have sent. */
-  async #check() {
+  async #check(removed: readonly Removed[] = []) {
     const sums = await this.#sequenceCounts();
-    return addChecks(await this.#threads.all((generator) => generator.check(sums)));
+    const checks = await this.#threads.all((generator) => generator.check(sums, removed));
+    return { ...addChecks(checks), missedCount: checks.reduce((sum, { missedCount }) => sum + missedCount, 0) };
   }
 
   async #result(log: Checked): Promise<MachineResult> {
-    const { findings, examples } = await this.#check();
+    const { findings, examples, missedCount } = await this.#check(log.removed);
     const totals = await this.#threads.all((generator) => generator.totals());
     const sum = (pick: (total: (typeof totals)[number]) => number) => totals.reduce((all, total) => all + pick(total), 0);
     const max = (pick: (total: (typeof totals)[number]) => number) => Math.max(...totals.map(pick));
@@ -300,6 +332,11 @@ export class Run {
     const failure = problem ?? (sent > acknowledged ? unanswered : isEmpty ? nothingMeasured : log.problem);
     // A run that ends early has not waited for the records that were on their way, and a lost record cannot be delivered.
     if (failure !== undefined || log.findings.lost > 0) findings.undelivered = 0;
+    // Without the log, a record that a consumer skipped cannot be told from an expired one. The run fails as unchecked.
+    const { isCompacted, size, ageMs } = this.#limits;
+    if (log.readBack.unchecked > 0 && (isCompacted || Number.isFinite(size) || ageMs <= this.#nowUs() / 1000)) findings.lost = 0;
+    const missed =
+      missedCount > 0 ? [`Consumers missed ${countText(missedCount)} of their records, which the log no longer has.`] : [];
     // Consumers repeat what is wrong in the log, once for each subscription. The log has the number of records.
     for (const kind of Object.keys(findings) as (keyof Findings)[]) findings[kind] = log.findings[kind] || findings[kind];
     const readSeconds = (max(({ measured }) => measured.endUs) + max(({ measured }) => -measured.fromUs)) / 1e6;
@@ -316,8 +353,8 @@ export class Run {
       findings,
       examples: [...new Set([...log.examples, ...examples])].slice(0, notesMax),
       readBack: log.readBack,
-      outages: mergeOutages(totals.flatMap(({ outages }) => outages)),
-      notes: [...new Set(totals.flatMap(({ notes }) => notes))].slice(0, notesMax),
+      outages: outagesBeyond(mergeOutages(totals.flatMap(({ outages }) => outages)), this.#busySpans),
+      notes: [...missed, ...new Set(totals.flatMap(({ notes }) => notes))].slice(0, notesMax),
       seconds: max(({ seconds }) => seconds),
       rate: sum(({ rate }) => rate),
       deliveryRate: readSeconds > 0 ? sum(({ measured }) => measured.count) / readSeconds : 0,

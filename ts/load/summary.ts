@@ -2,7 +2,7 @@
 
 import { outageSecondsMin } from './faults.js';
 import { hasFindings, isRateSustained, type LoadResult, msText, type NodeResult, percentText } from './result.js';
-import { counted, countText, workloadText } from './workload.js';
+import { counted, countText, storedCount, workloadText } from './workload.js';
 
 export const latencyNames = { acknowledgement: 'acknowledgement', endToEnd: 'end to end', sendDelay: 'send delay' } as const;
 const percentileNames = { p50Ms: 'p50', p90Ms: 'p90', p99Ms: 'p99', p999Ms: 'p99.9', maxMs: 'max' } as const;
@@ -59,12 +59,13 @@ export function eventsTable({ events = [], outages = [] }: LoadResult): Table {
   ];
 }
 
-function readBackText({ readBack, records }: LoadResult): string {
+function readBackText({ readBack, records, workload }: LoadResult): string {
   if (readBack === undefined) return 'no, so records may have been lost after their delivery';
   const { found, expired, unchecked } = readBack;
+  const stored = workload.delivery === 'request' ? 'requests and replies' : 'acknowledged records';
   return [
-    `${countText(found)} of ${countText(records.acknowledged)} acknowledged records found in the log`,
-    expired > 0 && `${countText(expired)} removed by retention or compaction`,
+    `${countText(found)} of ${countText(storedCount(workload, records.acknowledged))} ${stored} found in the log`,
+    expired > 0 && `${countText(expired)} expired, and not verified`,
     unchecked > 0 && `${countText(unchecked)} could not be checked, and may be lost`,
   ]
     .filter(Boolean)
@@ -74,7 +75,7 @@ function readBackText({ readBack, records }: LoadResult): string {
 function recordsText({ records, findings, readBack }: LoadResult): string {
   const { lost, duplicated, reordered, ...rare } = findings;
   const counts = {
-    [readBack?.unchecked === 0 ? 'lost' : 'known to be lost']: lost,
+    [readBack?.unchecked === 0 && readBack.expired === 0 ? 'lost' : 'known to be lost']: lost,
     duplicated,
     reordered,
     ...Object.fromEntries(Object.entries({ ...rare, redelivered: records.redelivered }).filter(([, found]) => found > 0)),
@@ -116,12 +117,19 @@ export function comparisonTable(results: readonly LoadResult[]): Table {
     );
     const outage = result.outages?.[0] ? secondsText(result.outages[0].seconds) : '-';
     const synced = cluster.isSynced === undefined ? 'unknown' : cluster.isSynced ? 'yes' : 'no';
-    return [label, countText(rate), ...percentiles, outage, synced, problemsOf(result).length > 0 ? 'failed' : 'passed'];
+    return [label, countText(rate), ...percentiles, outage, synced, recordCheckText(result)];
   });
   return [
-    ['result', 'records/s', 'ack p50', 'ack p99', 'end-to-end p50', 'end-to-end p99', 'longest outage', 'synced', 'checks'],
+    ['result', 'records/s', 'ack p50', 'ack p99', 'end-to-end p50', 'end-to-end p99', 'longest outage', 'synced', 'record check'],
     ...rows,
   ];
+}
+
+/** The check has passed only if every acknowledged record was read back. */
+export function recordCheckText(result: LoadResult): string {
+  if (hasFindings(result)) return 'failed';
+  if (result.failure !== undefined) return 'ended early';
+  return result.readBack?.expired === 0 ? 'passed' : 'partial';
 }
 
 /** The reasons why the test has failed. */
@@ -142,7 +150,10 @@ export function warningsOf(result: LoadResult): readonly string[] {
   const unsent =
     records.unsent > 0 ? ` The latencies leave out ${counted(records.unsent, 'record')} that could not be sent at all.` : '';
   const longest = result.outages?.[0];
+  const expired = result.readBack?.expired ?? 0;
   const warnings = [
+    expired > 0 &&
+      `The record check is partial: ${counted(expired, 'record')} could not be read back. Retention or compaction was allowed to remove them, which can hide a loss.`,
     longest && `The cluster had an outage: for ${secondsText(longest.seconds)}, at least one partition acknowledged nothing.`,
     generatorBottleneck && `The load generator was the bottleneck, so the figures understate the cluster. ${generatorBottleneck}`,
     !isRateSustained(result) &&

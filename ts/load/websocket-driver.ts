@@ -291,8 +291,12 @@ function* recordsIn(topic: string, partition: number, batch: BatchWriter) {
 function sendAsRequests(client: Client, topic: string, onFailure: (error: unknown) => void): Writer['send'] {
   const latest: Promise<void>[] = [];
   return (partition, batch, onAcknowledged) => {
+    // Each reply goes to the partition with its request's number, so that the replies can be read back one partition at a time.
+    const replyPartition = Buffer.alloc(4);
+    replyPartition.writeInt32BE(partition);
+    const headers = [['kafka_replyPartition', replyPartition]] as const;
     const replies = Array.from(recordsIn(topic, partition, batch), async (request) => {
-      const { value } = await client.request(request, { timeoutMs: deliveryTimeoutMs, waitForServer: true });
+      const { value } = await client.request({ ...request, headers }, { timeoutMs: deliveryTimeoutMs, waitForServer: true });
       if (value === null || Buffer.compare(value, request.value) !== 0) throw new Error('a reply does not match its request');
     });
     latest[partition] = Promise.all([latest[partition], ...replies]).then(() => onAcknowledged());

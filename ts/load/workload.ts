@@ -112,6 +112,12 @@ export function readsLive({ subscriptions, backlogSize }: Workload): boolean {
 /** Whether consumers join a group. A group may deliver an offset again. */
 export const hasGroups = ({ delivery }: Workload) => delivery !== 'stream' && delivery !== 'filtered';
 
+export const replyTopicsOf = ({ delivery }: Workload, topics: readonly string[]) =>
+  delivery === 'request' ? topics.map((topic) => `${topic}.replies`) : [];
+
+/** The number of records that the logs must have. An acknowledged request also has a reply. */
+export const storedCount = ({ delivery }: Workload, acknowledged: number) => acknowledged * (delivery === 'request' ? 2 : 1);
+
 /** The target rate, averaged over the measurement. */
 export const meanRate = ({ rate, rampFrom = rate }: Workload) => (rampFrom + rate) / 2;
 

@@ -3,6 +3,7 @@ import { renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { recordCheckText, warningsOf } from '../../../ts/load/summary.js';
 import { ProcessCluster } from '../../support/cluster-process.mjs';
 import { newDirectory, removeDirectoriesAfterwards } from '../../support/directory.js';
 import { freeze } from '../../support/freeze.js';
@@ -11,11 +12,13 @@ import { killAll, type RunningNode, startNode } from '../../support/node-process
 
 removeDirectoriesAfterwards();
 
+const eagerCleaner = ['--log-cleaner-backoff-ms', '200'];
+
 describe.each(['websocket', 'kafka'])('one node over %s', (protocol) => {
   let [node, data] = [] as unknown as [RunningNode, string];
   beforeAll(async () => {
     data = join(await newDirectory(), 'data');
-    node = await startNode(data);
+    node = await startNode(data, eagerCleaner);
   });
   afterAll(killAll);
   const kafka = () => node.kafka.replace(/^\w+:\/\//, '');
@@ -30,7 +33,7 @@ describe.each(['websocket', 'kafka'])('one node over %s', (protocol) => {
     await node.kill('SIGKILL');
     rmSync(data, { recursive: true });
     renameSync(`${data}.old`, data);
-    node = await startNode(data, ['--gateway', node.gateway, '--kafka', kafka()]);
+    node = await startNode(data, ['--gateway', node.gateway, '--kafka', kafka(), ...eagerCleaner]);
   };
 
   test.each([1, 0])('a restart from an older copy of the directory is reported as loss, with %i subscriptions', async (count) => {
@@ -52,12 +55,43 @@ describe.each(['websocket', 'kafka'])('one node over %s', (protocol) => {
     await expectPlantedFindings(await start('--subscriptions 2'));
   });
 
-  test('delivered records that retention may have deleted are expired, and not lost', async () => {
-    const load = await start('--topic-config retention.bytes=1000000000');
-    await load.grow();
+  test.each([
+    'retention.bytes=1000000000 --duration 4',
+    'cleanup.policy=compact,delete --keys 1000 --duration 4',
+    // By the end of this run, the deleted records are old enough to expire.
+    'retention.ms=12000 --duration 14',
+  ])('records that are deleted too early are lost, with %s', async (options) => {
+    const load = await start(`--topic-config ${options}`);
     await load.paused(() => load.deleteBelow(5));
-    expect((await load.result(0)).readBack).toMatchObject({ expired: 5, unchecked: 0 });
+    expect(await load.result(7)).toMatchObject({ findings: { lost: 5 }, readBack: { expired: 0, unchecked: 0 } });
   });
+
+  test.each(['retention.ms=2000', 'retention.bytes=4000', 'cleanup.policy=compact --keys 7 --producers 3'])(
+    'records that %s removes before they are read are not lost, and the check is partial',
+    async (options) => {
+      const load = await start(
+        `--subscriptions 0 --rate 100 --partitions 2 --topic-config segment.bytes=2000 --topic-config ${options}`,
+      );
+      const result = await load.result(0);
+      expect(recordCheckText(result)).toBe('partial');
+      expect([...warningsOf(result), ...result.notes].join()).toMatch(/could not be read back.*Consumers missed/);
+    },
+  );
+
+  test.runIf(protocol === 'websocket')('replies that are deleted after their delivery are lost', async () => {
+    const load = await start('--delivery request --partitions 2');
+    await load.grow();
+    await load.paused(() => load.deleteBelow(5, `${load.topic}.replies`));
+    expect(await load.result(7)).toMatchObject({ findings: { lost: 5 }, examples: [expect.stringContaining('of the replies')] });
+  });
+});
+
+test('the result says so if its topics have fewer replicas because a node is down', async () => {
+  onTestFinished(killAll);
+  const nodes = await ProcessCluster.start(await newDirectory(), { options: ['--shards', '1'] });
+  await nodes.node(3).kill('SIGTERM');
+  const load = await startLoad(nodes.addressesOf(1).kafka, `--bootstrap ${nodes.gateways} --duration 4`);
+  expect((await load.result(0)).notes).toContainEqual(expect.stringContaining('2 replicas instead of 3'));
 });
 
 test.each(['websocket', 'kafka'])(
@@ -82,6 +116,7 @@ test.each(['websocket', 'kafka'])(
     // The cluster had no quorum to record this death.
     expect(events).toContainEqual(expect.objectContaining({ kind: 'node-down', nodeId: 2 }));
     expect(outages).not.toEqual([]);
+    expect((await load.exited).stderr).toContain(': outage for ');
     expect([generatorBottleneck, readBack?.found]).toEqual([undefined, 600]);
   },
 );

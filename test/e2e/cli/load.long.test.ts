@@ -35,7 +35,8 @@ async function load(options: string, expectedStatus = 0): Promise<LoadResult> {
   expect({ status, stderr }).toMatchObject({ status: expectedStatus });
   const result: LoadResult = JSON.parse(stdout);
   expect(result.findings).toEqual(noFindings());
-  expect(result.readBack).toEqual({ found: result.records.acknowledged, expired: 0, unchecked: 0 });
+  const found = result.records.acknowledged * (options.includes('requests') ? 2 : 1);
+  expect(result.readBack).toEqual({ found, expired: 0, unchecked: 0 });
   return result;
 }
 

@@ -1,6 +1,6 @@
 import { basename } from 'node:path';
 import { type LoadResult, resultSchema } from '../../load/result.js';
-import { comparisonTable, differencesOf, warningsOf } from '../../load/summary.js';
+import { comparisonTable, differencesOf, problemsOf, warningsOf } from '../../load/summary.js';
 import { parseJson } from '../../rpc/schema.js';
 import { clientOptions, jsonOption } from '../client/bootstrap.js';
 import { printable } from '../client/columns.js';
@@ -58,7 +58,9 @@ export const loadCompare = defineCommand({
     const results = read.map((result, index) =>
       isAmbiguous ? { ...result, label: basename(files[index] ?? '', '.json') } : result,
     );
-    const warnings = results.flatMap((result) => warningsOf(result).map((warning) => printable(`${result.label}: ${warning}`)));
+    const warnings = results.flatMap((result) =>
+      [...problemsOf(result), ...warningsOf(result)].map((warning) => printable(`${result.label}: ${warning}`)),
+    );
     terminal.out(
       `${tableText(comparisonTable(results))}${[...differencesOf(results), ...warnings].join('\n')}`.replace(/\n{0,2}$/, '\n'),
     );

@@ -9,7 +9,7 @@ import { canRun } from '../doctor/verdicts.js';
 import { writeProfile } from '../hardware-profiles.js';
 import { hostPage, hostProfile, withoutNames } from '../load/host-report.js';
 import { checkWritable, tableText } from '../load/output.js';
-import { type Load, predictedLoads, qualify } from '../load/qualify.js';
+import { figuresTable, type Load, predictedLoads, qualify } from '../load/qualify.js';
 import { dataDefault, requestedDirectories } from '../settings.js';
 import { choose } from '../tune/choose.js';
 import { measureHost, probedDirectory, profileOf } from '../tune/measure-host.js';
@@ -63,7 +63,7 @@ export const command = defineCommand({
     const report = withoutNames({ checks, measurements, warnings, ...measured });
     writeProfile(file, hostProfile(basename(stem), report));
     writeFileSync(page, hostPage(report));
-    terminal.out(`\n${tableText(comparisonTable(report.results))}`);
+    terminal.out(`\n${tableText(comparisonTable(report.results))}${tableText(figuresTable(report.qualification))}`);
     for (const warning of [...report.qualification.warnings, ...warnings]) terminal.error(`millrace: warning: ${warning}\n`);
     terminal.out(`Wrote ${page} and ${file}. To use these settings, start the node with --profile ${file}\n`);
     return 'done';
@@ -73,7 +73,7 @@ export const command = defineCommand({
 /** The workloads that `tune` predicts, and three presets of `millrace load` whose clients get up to half of the cores. */
 function standardLoads(kafka: string, coresCount: number | undefined, sizeMax: number): readonly Load[] {
   const preset = (name: keyof typeof presets): Load => ({
-    workload: { ...defaultWorkload, ...presets[name], name, durability: 'fsync' },
+    workload: { ...defaultWorkload, ...presets[name], name, replicationFactor: 1, durability: 'fsync' },
     threadsCount: Math.min(8, Math.ceil((coresCount ?? 1) / 2)),
   });
   const throughput: Load = { ...preset('throughput'), target: { protocol: 'kafka', bootstrap: [kafka] } };

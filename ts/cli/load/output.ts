@@ -14,6 +14,7 @@ import {
   nodesTable,
   notesOf,
   problemsOf,
+  secondsText,
   type Table,
   warningsOf,
 } from '../../load/summary.js';
@@ -45,11 +46,14 @@ export async function runWithProgress(options: LoadTestOptions, terminal: Termin
   const clear = terminal.isStderrTty ? clearLine : '';
   const onStatus = (text: string) => terminal.error(`${clear}millrace: ${printable(text)}\n`);
   let loggedPeriod = 0;
+  let hadOutage = false;
   const onProgress = (progress: RunProgress) => {
     const period = Math.floor(progress.seconds / logIntervalSeconds);
+    const hasOutage = progress.outageSeconds !== undefined;
     if (terminal.isStderrTty) terminal.error(`${clear}${progressText(progress)}`);
-    else if (period > loggedPeriod) terminal.error(`${progressText(progress)}\n`);
+    else if (period > loggedPeriod || hasOutage !== hadOutage) terminal.error(`${progressText(progress)}\n`);
     loggedPeriod = period;
+    hadOutage = hasOutage;
   };
   onStatus(workloadText(options.workload));
   try {
@@ -72,10 +76,13 @@ function progressText({
   acknowledgementP99Ms,
   endToEndP99Ms,
   readShare,
+  outageSeconds,
 }: RunProgress): string {
   if (readShare !== undefined) return `${Math.floor(seconds)} s ${phase}: ${percentText(readShare)} of the records`;
-  const side = (name: string, rate: number, p99Ms: number | undefined) =>
+  const side = (name: string, rate: number, p99Ms?: number) =>
     `${name} ${countText(rate)}/s${p99Ms === undefined ? '' : ` p99 ${msText(p99Ms)}`}`;
+  if (outageSeconds !== undefined)
+    return `${Math.floor(seconds)} s ${phase}: outage for ${secondsText(outageSeconds)}, ${side('acks', acknowledgedRate)}, ${side('reads', deliveredRate)}`;
   return `${Math.floor(seconds)} s ${phase}: ${side('acks', acknowledgedRate, acknowledgementP99Ms)}, ${side('reads', deliveredRate, endToEndP99Ms)}`;
 }
 

@@ -13,11 +13,12 @@ import {
   nodesTable,
   notesOf,
   problemsOf,
+  recordCheckText,
   secondsText,
   type Table,
   warningsOf,
 } from '../summary.js';
-import { countText } from '../workload.js';
+import { countText, storedCount } from '../workload.js';
 import { area, type Line, legendOf, lineChart, type Point } from './lines.js';
 import { type Content, type Markup, tag } from './markup.js';
 import { linear, logarithmic, type Scale } from './scale.js';
@@ -146,8 +147,8 @@ function tiles(result: LoadResult): Markup {
       ),
     tile(
       'checks',
-      hasFailed ? 'failed' : 'passed',
-      `${countText(result.readBack?.found ?? 0)} of ${countText(result.records.acknowledged)} read back`,
+      hasFailed ? 'failed' : recordCheckText(result),
+      `${countText(result.readBack?.found ?? 0)} of ${countText(storedCount(result.workload, result.records.acknowledged))} read back`,
       hasFailed ? 'failed' : 'met',
     ),
   );
