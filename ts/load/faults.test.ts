@@ -28,12 +28,12 @@ test('silence is the death of a single node, but names no node of a larger clust
   expect(eventsOf([[1, 2]], undefined, undefined, [[1, 2]])).toEqual(['1 unreachable -', '3 reachable -']);
 });
 
-test('a wait is an outage only if the generator was not saturated for a second of it', () => {
+test('a wait is an outage only if the generator was saturated for at most half of it', () => {
   const [short, long] = [
     { fromSecond: 0, seconds: 3 },
     { fromSecond: 4, seconds: 5 },
   ];
-  expect(outagesBeyond([short, long], [{ fromSecond: 0.5, seconds: 6 }])).toEqual([long]);
+  expect(outagesBeyond([short, long], [{ fromSecond: 1.2, seconds: 5 }])).toEqual([long]);
 });
 
 /** The result of fully busy machines that got no acknowledgement in the third second. */

@@ -26,13 +26,14 @@ export function mergeOutages(outages: readonly Outage[]): Outage[] {
   return merged.sort((one, other) => other.seconds - one.seconds).slice(0, listedMax);
 }
 
-/** The outages that are still long enough without the times in `busy`, which do not overlap. */
+/** The outages of which at least half, and a second, lies outside the times in `busy`. Those do not overlap. */
 export function outagesBeyond(outages: readonly Outage[], busy: readonly Outage[]): Outage[] {
   const endOf = ({ fromSecond, seconds }: Outage) => fromSecond + seconds;
   const overlap = (one: Outage, other: Outage) =>
     Math.max(0, Math.min(endOf(one), endOf(other)) - Math.max(one.fromSecond, other.fromSecond));
   return outages.filter(
-    (outage) => busy.reduce((left, span) => left - overlap(outage, span), outage.seconds) >= outageSecondsMin,
+    (outage) =>
+      busy.reduce((left, span) => left - overlap(outage, span), outage.seconds) >= Math.max(outageSecondsMin, outage.seconds / 2),
   );
 }
 

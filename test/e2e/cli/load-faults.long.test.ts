@@ -69,8 +69,9 @@ describe.each(['websocket', 'kafka'])('one node over %s', (protocol) => {
   test.each(['retention.ms=2000', 'retention.bytes=4000', 'cleanup.policy=compact --keys 7 --producers 3'])(
     'records that %s removes before they are read are not lost, and the check is partial',
     async (options) => {
+      // A node applies retention every 10 s.
       const load = await start(
-        `--subscriptions 0 --rate 100 --partitions 2 --topic-config segment.bytes=2000 --topic-config ${options}`,
+        `--subscriptions 0 --duration 14 --rate 50 --partitions 2 --topic-config segment.bytes=2000 --topic-config ${options}`,
       );
       const result = await load.result(0);
       expect(recordCheckText(result)).toBe('partial');
