@@ -188,7 +188,7 @@ test('tune and load qualify end in a profile with measured and predicted figures
   expect(readdirSync(dirname(data))).toEqual(['data.hardware-profile.json']);
   const tuned = await startNode(data);
   const qualified = await runCommand(['load', 'qualify', '--data', data, '--bootstrap', tuned.gateway, '--duration', '2']);
-  expect(qualified).toMatchObject({ status: 0, stdout: expect.stringMatching(/catch-up +records\/s/) });
+  expect(qualified, qualified.stderr).toMatchObject({ status: 0, stdout: expect.stringMatching(/catch-up +records\/s/) });
   const { figures } = JSON.parse(readFileSync(`${data}.hardware-profile.json`, 'utf8')).measured.qualification;
   expect(figures).toHaveLength(7);
   expect(figures).toContainEqual({ workload: 'steady', figure: 'rate', predicted: 1000, measured: expect.any(Number) });
