@@ -50,6 +50,7 @@ const generators: Readonly<Record<string, () => string | Promise<string>>> = {
   'docs/generated/kafka-api-versions.md': kafkaApiVersionsPage,
   'docs/generated/metrics.md': metricsPage,
   'docs/generated/topic-configs.md': topicConfigsPage,
+  'docs/images/results.svg': async () => (await import('../bench/report/results-chart.js')).resultsChart(),
   'examples/grafana-dashboard.json': grafanaDashboard,
   'hardware-profiles/schema.json': profileSchema,
   'packages/protocol/src/admin/generated/api.ts': adminTypes,

@@ -1,3 +1,4 @@
+import { developmentLogin } from '#ts/model/config/development';
 import { NodeProcess } from './node-process.js';
 import { type ClusterPlan, defaultDirectory, planNodes } from './plan.js';
 
@@ -64,6 +65,8 @@ export class Supervisor {
       return `node ${nodeId}: pid ${pid}, Kafka ${kafka}, console http://${gateway}/, log ${logFile}\n`;
     });
     const gateways = this.#nodes.map(({ plan }) => plan.gateway).join(',');
-    return `${rows.join('')}the cluster is ready; Ctrl-C stops it. To use it: export MILLRACE_BOOTSTRAP=${gateways}\n`;
+    const { username, password } = developmentLogin;
+    const login = this.#plan.options.includes('--dev') ? ` MILLRACE_USER=${username} MILLRACE_PASSWORD=${password}` : '';
+    return `${rows.join('')}the cluster is ready; Ctrl-C stops it. To use it: export MILLRACE_BOOTSTRAP=${gateways}${login}\n`;
   }
 }

@@ -116,7 +116,9 @@ const filesIn = (folder: string, names: string) =>
 
 /** The slowest files that are not marked as long. `npm test` leaves them to `--extended`. */
 const slowFiles = [
-  ...filesIn('e2e/cli', 'load readme records'),
+  ...filesIn('e2e/cli', 'load records'),
+  ...filesIn('e2e/browser', 'getting-started'),
+  ...filesIn('e2e/security', 'development'),
   ...filesIn('e2e/cluster', 'drives peer-tls proxy queues sdk-and-cli sdk-groups sdk-transactions websocket-groups'),
   ...filesIn(
     'e2e/node',
@@ -129,8 +131,8 @@ const slowFiles = [
 /** The tools that test files need, by their paths. */
 const toolsByPath: readonly (readonly [RegExp, OptionalTool])[] = [
   [/e2e\/(browser\/|node\/tracing\.long)/, 'chromium'],
-  [/e2e\/(cli\/readme|cluster\/sdk-transactions\.long|examples\/)/, 'curl'],
-  [/e2e\/cli\/readme\.long/, 'kcat'],
+  [/e2e\/(cli\/shell\.long|cluster\/sdk-transactions\.long|examples\/)/, 'curl'],
+  [/e2e\/(cli\/shell\.long|security\/development)/, 'kcat'],
   [/e2e\/cluster\/clocks|fault\/disk\/health/, 'faketime'],
   [/fault\/disk\//, 'disks'],
   [/fault\/disk\/hung\.long/, 'clusterFaults'],

@@ -3,13 +3,22 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { failed, ok, type Result } from '@millrace/common/result';
 import { retryOf } from '@millrace/protocol/errors';
 import type { ClusterCommands } from '../cluster/node/admin-commands.js';
+import type { BrokerConfig } from '../model/config/broker-config.js';
+import { developmentLogin, developmentUser } from '../model/config/development.js';
 import type { InitialUser } from '../model/security/users.js';
 import { parseInitialUsers } from '../security/initial-users.js';
+import { deriveCredentials } from '../security/scram-keys.js';
 import type { NodeExit } from './log-directory.js';
 
 const retryMs = 200;
 
-export function readInitialUsers(file: string | undefined): Result<readonly InitialUser[], NodeExit> {
+export async function initialUsersOf(config: BrokerConfig): Promise<Result<readonly InitialUser[], NodeExit>> {
+  const users = readInitialUsers(config['initial-users']);
+  if (!users.ok || !config.dev) return users;
+  return ok([...users.value, { ...developmentUser, credentials: await deriveCredentials(developmentLogin.password) }]);
+}
+
+function readInitialUsers(file: string | undefined): Result<readonly InitialUser[], NodeExit> {
   if (file === undefined) return ok([]);
   const unusable = (why: string) =>
     failed<NodeExit>({ reason: 'wrongUsage', message: `cannot use the initial-users file ${file}: ${why}` });

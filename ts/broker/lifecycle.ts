@@ -2,6 +2,7 @@ import { fstatSync } from 'node:fs';
 import type { Worker } from 'node:worker_threads';
 import { type Logger, pino } from 'pino';
 import type { BrokerConfig } from '../model/config/broker-config.js';
+import { developmentLogin } from '../model/config/development.js';
 import { type ExitReason, exitCodes } from '../model/exit-codes.js';
 import { fatal, notifySupervisor } from '../native/process.js';
 import { createSharedTime, systemClock } from './clock.js';
@@ -67,7 +68,7 @@ export async function runUntilSignal(
 
 /** A refill can take hours, which a supervisor's start timeout does not allow. Only the printed line waits for it, as /readyz does. */
 async function announce(node: Node, config: BrokerConfig, terminal: NodeTerminal, log: Logger, stopping: Promise<void>) {
-  const ready = { ready: true, pid: process.pid, ...node.addresses };
+  const ready = { ready: true, pid: process.pid, ...node.addresses, ...(config.dev && { auth: developmentLogin }) };
   for (const data of node.dataDirectories) writeNodeFile(data, ready, log);
   notifySupervisor('READY=1');
   const isSettled = node.whenSettled().then(() => true);

@@ -24,7 +24,6 @@ import { LogDeduplicator } from '../model/log-dedup.js';
 import { callMethod } from '../model/method-proxy.js';
 import type { SystemClock } from '../model/ports.js';
 import type { ReplicaLogEnd } from '../model/replication.js';
-import { unsecuredStartError } from '../model/security/node-policies.js';
 import type { InitialUser } from '../model/security/users.js';
 import { createConnectionLimiter } from '../native/connection-limiter.js';
 import { disconnectClients } from '../native/process.js';
@@ -52,7 +51,7 @@ import { ShardFailures } from './health/shard-failures.js';
 import { StallDetector } from './health/stall-detector.js';
 import { HealthVerdict } from './health/verdict.js';
 import { NodeHistory } from './history/node-history.js';
-import { readInitialUsers, storeInitialUsers } from './initial-users.js';
+import { initialUsersOf, storeInitialUsers } from './initial-users.js';
 import { exitForPortError, type NodeExit, type NodeStorage, openStorage } from './log-directory.js';
 import { removeNodeFile } from './node-file.js';
 import { createPeerListener } from './peer-network.js';
@@ -61,7 +60,7 @@ import { RecordPool } from './record-pool.js';
 import { removeRecoveryRequest } from './recovery-file.js';
 import { NodeRepair } from './repair/node-repair.js';
 import { RepairReporter } from './repair/reporter.js';
-import { securityWarnings } from './security-warnings.js';
+import { securityRefusal, securityWarnings } from './security-warnings.js';
 import { ServiceSupervisor } from './services/supervisor.js';
 import type { DataThreadStart } from './threads/data-thread.js';
 import type {
@@ -457,7 +456,7 @@ export class Node {
     environment: NodeEnvironment,
   ): Promise<Result<Node, NodeExit>> {
     const { clock, log, stopping, onFatal } = environment;
-    const users = readInitialUsers(config['initial-users']);
+    const users = await initialUsersOf(config);
     if (!users.ok) return users;
     const tls = await TlsFiles.load(config, 'ssl', { clock, log });
     if (!tls.ok) return failed({ reason: 'wrongUsage', message: tls.error });
@@ -528,8 +527,7 @@ export class Node {
     if (!statusListening.ok) return statusListening;
     const isReady = await (peer === undefined ? ready : Promise.race([ready, stopping]));
     // A ready node has the registrations of all founders, whatever their order was.
-    const isSecurityOmitted = isReady === true && !config['security.enable'] && !config['security.turn.off'];
-    const refusal = isSecurityOmitted ? unsecuredStartError(this.#controlPlane.image.security) : undefined;
+    const refusal = isReady === true ? securityRefusal(config, this.#controlPlane.image.security) : undefined;
     if (refusal !== undefined) return failed({ reason: 'wrongUsage', message: refusal });
     if (isReady === true && config['security.enable'] && peer !== undefined) this.#lease.start();
     const stored = await storeInitialUsers(isReady === true ? initialUsers : [], this.#controlPlane.commands, stopping);

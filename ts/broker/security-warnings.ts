@@ -1,9 +1,20 @@
 import { statSync } from 'node:fs';
 import type { BrokerConfig } from '../model/config/broker-config.js';
+import { developmentStartError } from '../model/config/development.js';
 import { exposures } from '../model/config/exposure.js';
+import { unsecuredStartError } from '../model/security/node-policies.js';
+import type { SecurityTables } from '../model/security/tables.js';
+
+/** Why a node with these settings must not serve this cluster, or `undefined` if it may. */
+export function securityRefusal(config: BrokerConfig, tables: SecurityTables): string | undefined {
+  const isOmitted = !config['security.enable'] && !config['security.turn.off'];
+  return developmentStartError(config.dev, tables) ?? (isOmitted ? unsecuredStartError(tables) : undefined);
+}
 
 /** The ways around logins and ACLs that a starting node should log. */
 export function securityWarnings(config: BrokerConfig, directories: readonly string[]): readonly string[] {
+  if (config.dev)
+    return ['running with --dev: any program or page on this machine can log in as dev, with the password development'];
   const warnings = exposures(config).map((exposure) => `running with --insecure: ${exposure}`);
   if (config['security.turn.off'])
     warnings.push(

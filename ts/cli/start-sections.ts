@@ -17,7 +17,7 @@ const otherTopicDefaults = (Object.keys(topicDefaultSettings) as Name[]).filter(
 /** The headings of `millrace start --help`. */
 export const startSections: readonly HelpSection[] = [
   common('Node', ['data', 'config', 'node-id', 'shards', 'memory']),
-  common('Network', ['kafka', 'kafka-advertised', 'gateway', 'gateway-advertised', 'origins', 'insecure']),
+  common('Network', ['kafka', 'kafka-advertised', 'gateway', 'gateway-advertised', 'origins', 'dev', 'insecure']),
   common('Cluster', ['peer', 'quorum', 'join']),
   common('Topics', ['num.partitions', 'auto.create.topics.enable', ...commonTopicDefaults]),
   advanced('Public gateways', ['admin-gateway', 'trusted-proxies']),

@@ -111,6 +111,7 @@ export interface GatewaySettings {
   readonly advertised: readonly string[];
   /** Additional origins whose web pages may use this node. */
   readonly origins: readonly string[];
+  readonly allowsLocalOrigins: boolean;
   readonly limits: SessionLimits;
   /** Maximum bytes sent to subscribers but not yet accepted by their sockets, across all connections. */
   readonly unsentSizeMax: number;
@@ -178,6 +179,7 @@ export const defaultSettings: GatewaySettings = {
   listeners: [{ protocol: 'http', host: '127.0.0.1', port: 9080, clientAuth: undefined }],
   advertised: [],
   origins: [],
+  allowsLocalOrigins: false,
   limits: defaultLimits,
   unsentSizeMax: 64 * mebibyte,
   stallMsMin: 1_000,

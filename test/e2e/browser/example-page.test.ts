@@ -169,10 +169,10 @@ test('two tabs work on a queue, and the job of a closed tab goes to the other be
 
 test("the README's dashboard shows the changing prices of its two symbols, and no others", async () => {
   const port = `${await freePort()}`;
-  const [commands = ''] = blocksOf('Live dashboards');
+  const [commands = ''] = blocksOf('A live page');
   const [, options = ''] = /^npm start -- (.*)\nnode dashboard\.mjs /.exec(commands.replace('8000', port)) ?? [];
   const node = await startSmallNode('e', options.split(' '));
-  const [program = ''] = blocksOf('Live dashboards', 'README.md', 'js');
+  const [program = ''] = blocksOf('A live page', 'README.md', 'js');
   const source = program.replace('8000', port).replaceAll('127.0.0.1:9080', node.gateway);
   const backend = spawn(process.execPath, ['--input-type=module', '--eval', source], { cwd: root, stdio: 'inherit' });
   onTestFinished(() => void backend.kill());

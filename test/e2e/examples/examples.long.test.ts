@@ -18,17 +18,7 @@ let folder: ExampleFolder;
 
 beforeAll(async () => {
   folder = await prepareExamples();
-  await produceQuickStartRecords();
 });
-
-/** Produces the records of docs/getting-started.md, which a reader will already have run on the same node. */
-async function produceQuickStartRecords(): Promise<void> {
-  const client = await connect(folder.gateway);
-  const guide = readFileSync(join(root, 'docs/getting-started.md'), 'utf8');
-  const [, topic = ''] = /echo 'ann:three apples' \| millrace produce (\S+)/.exec(guide) ?? [];
-  await client.producer().send({ topic, key: 'ann', value: 'three apples' });
-  await client.close();
-}
 
 /** Runs a command that must succeed, and returns its output. */
 async function run(command: string, ...args: readonly string[]): Promise<string> {

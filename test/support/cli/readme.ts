@@ -1,6 +1,6 @@
-import { spawn } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from './command-wrapper.js';
 
@@ -24,17 +24,28 @@ export async function runInShell(directory: string, lines: readonly string[], ti
   shell.stderr.setEncoding('utf8').on('data', (text: string) => {
     stderr += text;
   });
-  const killGroup = () => {
-    try {
-      process.kill(-(shell.pid ?? 0), 'SIGKILL');
-    } catch {
-      // No processes were left.
-    }
-  };
   // If a line hangs, the test fails with the output so far.
-  const limit = setTimeout(killGroup, timeoutMs);
+  const limit = setTimeout(() => killGroup(shell), timeoutMs);
   const [code] = await once(shell, 'exit');
   clearTimeout(limit);
-  killGroup();
+  killGroup(shell);
   return { code: code as number | null, stdout, stderr };
+}
+
+/** Kills a detached process and its children. */
+export function killGroup({ pid }: ChildProcess): void {
+  try {
+    if (pid !== undefined) process.kill(-pid, 'SIGKILL');
+  } catch {
+    // No processes were left.
+  }
+}
+
+/** Makes a folder look like a clone that has been built, in which `npm run cluster` listens on `host`. */
+export function imitateClone(directory: string, host: string): void {
+  const tool = `#!/bin/sh\nexec "${process.execPath}" dist/tools/cluster.js "$@" --host ${host}\n`;
+  mkdirSync(join(directory, 'bin'));
+  writeFileSync(join(directory, 'bin/cluster'), tool, { mode: 0o755 });
+  writeFileSync(join(directory, 'package.json'), JSON.stringify({ scripts: { cluster: 'exec bin/cluster' } }));
+  for (const name of ['dist', 'node_modules']) symlinkSync(join(root, name), join(directory, name));
 }

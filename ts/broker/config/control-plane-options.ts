@@ -75,7 +75,8 @@ export function controlPlaneOptions(
       gateway: [...gateways.map(formatListener), ...admin].join(','),
       kafka: (config['kafka-advertised'] ?? config.kafka).map(formatListener),
       topicDefaults: topicDefaultsOf(config),
-      security: config['security.turn.off'] ? 'off' : nodePolicyOf(config),
+      // A node with `--dev` records no policy, so a start that is refused leaves the cluster as it was.
+      security: config['security.turn.off'] ? 'off' : config.dev ? undefined : nodePolicyOf(config),
     },
     settings: {
       offsetsTopic: offsetsTopicSettings(config),

@@ -83,6 +83,7 @@ export function gatewaySettings(
     listeners: listeners.map(withClientAuth),
     advertised: (config['gateway-advertised'] ?? []).map(formatAddress),
     origins: config.origins ?? defaultSettings.origins,
+    allowsLocalOrigins: config.dev,
     limits: {
       ...defaultSettings.limits,
       messageSizeMax: config['message-size-max'],

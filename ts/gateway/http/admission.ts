@@ -7,6 +7,7 @@
 import { isWildcard } from '@millrace/common/quantities';
 import type { ConsoleAddress } from '@millrace/protocol/admin/generated/api';
 import type { ClusterNode } from '../../model/cluster.js';
+import { isLocalOrigin } from '../../model/config/development.js';
 import { type ListenerKind, withGatewaysFor } from '../../model/config/listeners.js';
 import { abbreviate } from '../requests/client-name.js';
 
@@ -17,6 +18,8 @@ export interface AdmissionSettings {
   readonly advertised: readonly string[];
   /** Additional origins whose pages may use this node, such as "https://console.example". */
   readonly origins: readonly string[];
+  /** Whether every page that is served on loopback may use it too. */
+  readonly allowsLocalOrigins?: boolean;
 }
 
 export type AdmissionResult =
@@ -68,17 +71,22 @@ export class Admission {
   readonly #nodes: () => NodeAddresses;
   readonly #names: ReadonlySet<string>;
   readonly #origins: ReadonlySet<string>;
+  readonly #allowsLocalOrigins: boolean;
   /**
    * A node bound to all addresses cannot enumerate them, so it accepts any IP literal as Host. This is safe because DNS
    * rebinding needs a host name.
    */
   readonly #acceptsAnyAddress: boolean;
 
-  constructor({ listeners, advertised, origins }: AdmissionSettings, nodes: () => NodeAddresses = () => []) {
+  constructor(
+    { listeners, advertised, origins, allowsLocalOrigins = false }: AdmissionSettings,
+    nodes: () => NodeAddresses = () => [],
+  ) {
     this.#nodes = nodes;
     const known = [...listeners.map(({ host }) => host), ...advertised].flatMap((name) => hostnameOf(name) ?? []);
     this.#names = new Set([...loopback, ...known]);
     this.#origins = new Set(origins.map((origin) => origin.toLowerCase().replace(/\/$/, '')));
+    this.#allowsLocalOrigins = allowsLocalOrigins;
     this.#acceptsAnyAddress = listeners.some(isWildcard);
   }
 
@@ -102,7 +110,7 @@ export class Admission {
   /** Whether the origin is on the configured allow list, or is that of a node's console. */
   allowsCrossOrigin(origin: string, listener: ListenerKind): boolean {
     if (origin === '') return false;
-    if (this.#origins.has(origin.toLowerCase())) return true;
+    if (this.#origins.has(origin.toLowerCase()) || (this.#allowsLocalOrigins && isLocalOrigin(origin))) return true;
     return consolesOf(this.#nodes(), listener).some((each) => isSameConsole(each.origin, origin));
   }
 

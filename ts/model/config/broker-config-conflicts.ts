@@ -4,6 +4,7 @@ import { type Address, formatAddress, isWildcard } from '@millrace/common/quanti
 import { superUsersProblem } from './authorization-config.js';
 import type { BrokerConfig, BrokerSettingName } from './broker-config.js';
 import { adminListenersOf, connectionConflict } from './connection-config.js';
+import { developmentConflict } from './development.js';
 import { exposures } from './exposure.js';
 import { failureTimeoutsConflict } from './failure-timeouts.js';
 import { groupConfigSettingsConflict } from './group-config.js';
@@ -14,7 +15,7 @@ import { topicDefaultsConflict } from './topic-defaults.js';
 
 /** Returns an error message if settings contradict each other, or `undefined` if they are consistent. */
 export function settingsConflict(config: BrokerConfig): string | undefined {
-  const clusterProblem = clusterConflict(config);
+  const clusterProblem = developmentConflict(config) ?? clusterConflict(config);
   if (clusterProblem !== undefined) return clusterProblem;
   const superUsers = superUsersProblem(config['super.users']);
   if (superUsers !== undefined) return `super.users ${superUsers}`;

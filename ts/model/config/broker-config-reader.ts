@@ -17,6 +17,7 @@ import {
   variableName,
 } from './broker-config.js';
 import { parseCores } from './core-list.js';
+import { withDevelopmentSettings } from './development.js';
 import { type ListenerProtocol, type PrefixedAddress, parsePrefixedAddress } from './listeners.js';
 import { checkTopicDefault } from './topic-defaults.js';
 
@@ -108,7 +109,9 @@ export function readBrokerConfig(sources: SettingSources): Result<BrokerConfig, 
     values[setting] = parsed.value;
   }
   // Every row has produced a value of its own kind, which the compiler cannot prove.
-  return ok(values as BrokerConfig);
+  const config = values as BrokerConfig;
+  const isDataGiven = given.value.some(({ setting }) => setting === 'data');
+  return ok(config.dev ? withDevelopmentSettings(config, isDataGiven) : config);
 }
 
 function collect({ profile, file, environment = {}, options = {} }: SettingSources): Result<readonly RawSetting[], string> {

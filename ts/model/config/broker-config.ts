@@ -247,6 +247,11 @@ export const brokerSettings = {
     default: false,
     help: 'Start even if some data is corrupt. Intact data is served, and requests for corrupt data are rejected.',
   },
+  dev: {
+    kind: 'flag',
+    default: false,
+    help: 'Require logins, on loopback only and without TLS, and allow local web pages. The user is dev, the password development, and the data in ./dev-data.',
+  },
   insecure: {
     kind: 'flag',
     default: false,

@@ -55,7 +55,7 @@ export const userChangesMax = 500;
 
 export const secretNames = { tokenKey: 'token-key', decoyKey: 'decoy-key', voucherKey: 'voucher-key' } as const;
 
-export const initialUserMarker = ({ id }: InitialUser): string => `initial-user:${id}`;
+export const initialUserMarker = ({ id }: Pick<User, 'id'>): string => `initial-user:${id}`;
 
 export function findUser({ users }: SecurityTables, name: string): User | undefined {
   const stored = users.get(name);
