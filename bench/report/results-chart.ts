@@ -8,7 +8,7 @@ type Row = readonly [label: string, name: string, metric: string, peerMetric?: s
 
 const sections: Readonly<Record<string, readonly Row[]>> = {
   'Against Kafka, which does not sync its writes': [
-    ['Pause when a leader is killed', 'cluster/kill', 'java_gap_ms', 'peer_java_gap_ms'],
+    ['Pause when the controller is killed', 'cluster/kill', 'java_gap_ms', 'peer_java_gap_ms'],
     ['Produce to three replicas: CPU', 'cluster/produce 1 KiB', 'cpu_ratio'],
     ['Consume: CPU', 'kafka-consume/1 KiB first read', 'cpu_ratio'],
     ['Produce with default batches: time', 'kafka-shards/1 shard produce', 'kafka_krecords_per_s', 'ours_krecords_per_s'],
@@ -58,7 +58,7 @@ export function resultsChart(baseline = committedBaselines()[0] as Baseline): st
     y += 1.5 * rowHeight;
   }
   const { cores, processor } = baseline.hardware;
-  return `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${width} ${y + 14}" width="${width}" font-family="sans-serif" font-size="14" fill="#1f2328">
+  return `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${width} ${y + 14}" width="${width}" height="${y + 14}" font-family="sans-serif" font-size="14" fill="#1f2328">
 <title>Millrace against Kafka and NATS</title>
 <rect width="100%" height="100%" rx="8" fill="#fff"/>
 ${parts.join('\n')}

@@ -58,6 +58,7 @@ function cliAt(...nodeIds: readonly number[]) {
   return commandsAt(nodeIds.map(cluster.gatewayOf).join(','), login);
 }
 
+const revokeIssuer = ['token', 'revoke', '--all', '--issuer', 'former'];
 const untilHealthy = (nodeId = 1) => cliAt(nodeId).out(['cluster', 'status', '--wait']);
 const versions = async (nodeId: number) => JSON.parse(await cliAt(nodeId).out(['cluster', 'versions', '--json']));
 const controllerId = () => vi.waitUntil(async () => (await client.admin.describeCluster()).controllerId, patience);
@@ -160,7 +161,7 @@ describe('an upgrade under load', { timeout: 600_000 }, () => {
   });
 
   test('features that need the new metadata version are refused with the reason', async () => {
-    const { status, stderr } = await cliAt(...nodesOf('current')).run(['cluster', 'voters', '--count', '3']);
+    const { status, stderr } = await cliAt(...nodesOf('current')).run(revokeIssuer);
     expect({ status, stderr }).toEqual({ status: 1, stderr: expect.stringContaining('see `millrace cluster versions`') });
   });
 
@@ -185,7 +186,8 @@ describe('an upgrade under load', { timeout: 600_000 }, () => {
     await expect.poll(fetched, patience).toBeGreaterThan(0);
   });
 
-  test('a feature of the new metadata version then works: a token that is limited to keys', async () => {
+  test('a feature of the new metadata version then works, and so does a token that is limited to keys', async () => {
+    await cliAt(1).out(revokeIssuer);
     await client.admin.createTopic('keyed', { partitions: 1 });
     const issued = await client.admin.issueToken({ subject: 'ann', writeTopics: [{ topic: 'keyed', keyPrefixes: ['ann/'] }] });
     const visitor = await connectThrough(1, { token: issued.token });

@@ -21,12 +21,15 @@ export function isLocalOrigin(origin: string): boolean {
 
 /** The data directory has its own default, so that a later start without `--dev` still works. */
 export function withDevelopmentSettings(config: BrokerConfig, isDataGiven: boolean): BrokerConfig {
+  const [first, ...others] = config.kafka;
+  const withLogin = (each: typeof first): typeof first =>
+    each.protocol === 'PLAINTEXT' ? { ...each, protocol: 'SASL_PLAINTEXT' } : each;
   return {
     ...config,
     data: isDataGiven ? config.data : './dev-data',
     'security.enable': true,
     'super.users': [`User:${developmentUser.name}`, config['super.users']].filter(Boolean).join(';'),
-    kafka: config.kafka.map((each) => (each.protocol === 'PLAINTEXT' ? { ...each, protocol: 'SASL_PLAINTEXT' } : each)),
+    kafka: [withLogin(first), ...others.map(withLogin)],
   };
 }
 
