@@ -11,16 +11,22 @@ export async function connectSettings(): Promise<string> {
     section('Every connector', commonSettings),
     section('Every source', sourceSettings),
     section('Every sink', sinkSettings),
-    ...plugins.map(({ name, kind, config }) => section(`\`${name}\` (${kind})`, config)),
+    ...plugins.map(({ name, kind, config }, index) => section(`\`${name}\` (${kind})`, config, plugins.slice(0, index))),
   ].join('\n');
 }
 
-function section(heading: string, fields: Fields): string {
-  const rows = Object.entries(fields)
-    .filter(([name]) => fields !== commonSettings || name !== 'name')
-    .map(([name, field]) => row(name, field));
-  const table = `| setting | values | default | description |\n|---|---|---|---|\n${rows.join('')}`;
-  return `## ${heading}\n\n${rows.length === 0 ? 'It has no settings.\n' : table}`;
+/** Settings that a plugin shares with one of the `earlier` plugins are only named. */
+function section(heading: string, fields: Fields, earlier: readonly { name: string; config: Fields }[] = []): string {
+  const all = Object.entries(fields).filter(([name]) => fields !== commonSettings || name !== 'name');
+  const sharedWith = (other: Fields) => all.filter(([name, field]) => other[name] && row(name, other[name]) === row(name, field));
+  const similar = earlier.find(({ config }) => sharedWith(config).length > 1);
+  const shared = sharedWith(similar?.config ?? {});
+  const rows = all.filter((entry) => !shared.includes(entry)).map(([name, field]) => row(name, field));
+  const parts = [
+    similar && `It shares these settings with \`${similar.name}\`: ${shared.map(([name]) => `\`${name}\``).join(', ')}.\n`,
+    rows.length > 0 && `| setting | values | default | description |\n|---|---|---|---|\n${rows.join('')}`,
+  ].filter(Boolean);
+  return `## ${heading}\n\n${parts.join('\n') || 'It has no settings.\n'}`;
 }
 
 function row(name: string, field: Field<unknown>): string {

@@ -15,7 +15,6 @@ import { collectedMetrics } from '#ts/broker/health/scrape-metrics';
 import { repairMetrics } from '#ts/broker/repair/metrics';
 import { serviceMetrics } from '#ts/broker/services/supervisor';
 import { threadMetrics } from '#ts/broker/threads/thread-metrics';
-import { commandHelp } from '#ts/cli/help';
 import { coordinatorMetrics } from '#ts/coordinator/groups/metrics';
 import { transactionMetrics } from '#ts/coordinator/transactions/metrics';
 import { gatewayMetricDefinitions } from '#ts/gateway/metrics/definitions';
@@ -29,7 +28,8 @@ import { registryMetrics } from '#ts/services/registry/metrics';
 import { tierMetrics } from '#ts/services/tiering/metrics';
 import { shardMetrics } from '#ts/shard/metrics';
 import { adminReference, adminTypes } from './admin-api.js';
-import { commandRegistry, findCommands } from './command-registry.js';
+import { commandReference } from './command-reference.js';
+import { commandRegistry } from './command-registry.js';
 import { connectSettings } from './connect-settings.js';
 import { grafanaDashboard } from './dashboard.js';
 import { profileSchema } from './profile-schema.js';
@@ -43,7 +43,7 @@ const generators: Readonly<Record<string, () => string | Promise<string>>> = {
   'docs/generated/admin-operations.md': () =>
     page('Admin operations', 'packages/protocol/src/admin/operations', adminReference()),
   'docs/generated/exit-codes.md': exitCodesPage,
-  'docs/generated/commands.md': commandsPage,
+  'docs/generated/commands.md': async () => page('Commands', 'ts/cli/commands', await commandReference()),
   'docs/generated/broker-configs.md': brokerConfigsPage,
   'docs/generated/connect-settings.md': async () => page('Connector settings', 'packages/connect/src', await connectSettings()),
   'docs/generated/error-codes.md': errorCodesPage,
@@ -114,28 +114,24 @@ function metricsPage(): string {
   return page('Metrics', 'the metric definitions of each subsystem', sections.join('\n'));
 }
 
-const retryAdvice = {
-  never: 'no: the same request would fail again',
-  later: 'yes, on this connection, after `retry_after_ms`',
-  reconnect: 'yes, on a new connection',
-  refresh: 'yes, after refreshing metadata',
-} as const;
-
 function errorCodesPage(): string {
   const rows = Object.entries(errors).map(
-    ([name, { code, kafka, retry, text }]) => `| ${code} | ${name} | ${text} | ${retryAdvice[retry]} | ${kafka} |\n`,
+    ([name, { code, kafka, retry, text }]) => `| ${code} | ${name} | ${text} | ${retry} | ${kafka} |\n`,
   );
+  const intro =
+    'A request can be retried `later` (on this connection, after `retry_after_ms`), after a `reconnect`, after a `refresh` of the metadata, or `never`.\n\n';
   const head = '| code | name | meaning | retry | Kafka error code |\n|---|---|---|---|---|\n';
-  return page('Error codes', 'packages/protocol/src/errors.ts', `${head}${rows.join('')}`);
+  return page('Error codes', 'packages/protocol/src/errors.ts', `${intro}${head}${rows.join('')}`);
 }
 
 function kafkaApiVersionsPage(): string {
   const rows = apis.map(
-    ({ key, name, served, advertised }) => `| ${key} | ${name} | ${rangeOf(served)} | ${rangeOf(advertised)} |\n`,
+    ({ key, name, served, advertised }) =>
+      `| ${key} | ${name} | ${[...new Set([served, advertised].map(rangeOf))].join(', advertised as ')} |\n`,
   );
   const intro =
-    'The Kafka API versions that Millrace serves, and those that it advertises in ApiVersions. The schemas in `packages/protocol/src/kafka/schema/`\ndescribe what each version changed.\n\n';
-  const head = '| key | API | served | advertised |\n|---|---|---|---|\n';
+    'The Kafka API versions that Millrace serves. The schemas in `packages/protocol/src/kafka/schema/`\ndescribe what each version changed.\n\n';
+  const head = '| key | API | versions |\n|---|---|---|\n';
   return page('Kafka API versions', 'packages/protocol/src/kafka/schema', `${intro}${head}${rows.join('')}`);
 }
 
@@ -143,24 +139,23 @@ function rangeOf([first, last]: Versions): string {
   return first === last ? `${first}` : `${first}–${last}`;
 }
 
-async function commandsPage(): Promise<string> {
-  const sections = findCommands().map(async ({ commandName, file, exported }) => {
-    const command = (await import(`#ts/cli/commands/${file}`))[exported];
-    return `## millrace ${commandName}\n\n\`\`\`\n${commandHelp(commandName, command, true)}\`\`\`\n`;
-  });
-  return page('Commands', 'ts/cli/commands', (await Promise.all(sections)).join('\n'));
-}
-
 function brokerConfigsPage(): string {
-  const rows = describeSettings().map(({ name, option, variable, value, default: fallback, help }) => {
-    const dynamic = nodeConfigNameOf(name) ? 'one node or all' : topicDefaultRow(name) ? 'all nodes' : '';
-    return `| \`${name}\` | \`${option}\` | \`${variable}\` | ${value} | ${fallback} | ${dynamic} | ${help} |\n`;
-  });
-  const intro =
-    'A setting can be given in `millrace.config.json`, in the environment, or as an option of `millrace start`. Options override the\nenvironment, which overrides the file. In the file, a name may be written with dashes, with dots or in camel case, and a path may start with `$CONFIG_DIR/`,\nwhich is the directory of the file. The file may have `//` comments and a trailing comma. A boolean option needs no\nvalue: `--insecure` means `--insecure=true`, and `--insecure=false` overrides the file.\n\n';
-  const head =
-    '| setting | option | environment | value | default | [changes at run time](../operating/settings.md) | description |\n|---|---|---|---|---|---|---|\n';
-  return page('Broker settings', 'ts/model/config/broker-config.ts', `${intro}${head}${rows.join('')}`);
+  const rows = describeSettings()
+    .filter(({ name }) => topicDefaultRow(name) === undefined)
+    .map(({ name, value, default: fallback, help }) => {
+      const dynamic = nodeConfigNameOf(name) ? ' It can [change at run time](../operating/settings.md).' : '';
+      return `| \`${name}\` | ${value} | ${fallback} | ${help}${dynamic} |\n`;
+    });
+  const intro = [
+    'A setting such as `super.users` can be given in `millrace.config.json`, in the environment as `MILLRACE_SUPER_USERS`, or to `millrace start` as `--super-users`.',
+    'Options override the environment, which overrides the file. In the file, a name may be written with dashes, with dots or in camel case, and a path may start with `$CONFIG_DIR/`,',
+    'which is the directory of the file. The file may have `//` comments and a trailing comma. A boolean option needs no',
+    'value: `--insecure` means `--insecure=true`, and `--insecure=false` overrides the file.',
+    '',
+    'The settings that give topics their defaults, such as `log.retention.ms`, are listed with the [topic configs](topic-configs.md).',
+  ].join('\n');
+  const head = '| setting | value | default | description |\n|---|---|---|---|\n';
+  return page('Broker settings', 'ts/model/config/broker-config.ts', `${intro}\n\n${head}${rows.join('')}`);
 }
 
 function topicConfigsPage(): string {
@@ -172,7 +167,7 @@ function topicConfigsPage(): string {
     config.reader === 'none' ? row(key, config, `${config.doc} | ${config.why}`) : [],
   );
   const intro =
-    'Millrace accepts, validates, stores and reports all topic configs of Kafka 4.4, over both protocols. All of them can be changed while a\ntopic is in use. `durability` is an alias for `flush.messages`: `fsync` is 1 and `buffered` is 9223372036854775807.\n\nA config that a topic does not set comes from the corresponding broker setting (docs/generated/broker-configs.md), or else from the built-in\ndefault. After a restart with a different broker setting, the new value applies to every topic that does not set the config itself.\n\n';
+    'Millrace accepts, validates, stores and reports all topic configs of Kafka 4.4, over both protocols. All of them can be changed while a\ntopic is in use. `durability` is an alias for `flush.messages`: `fsync` is 1 and `buffered` is 9223372036854775807.\n\nA config that a topic does not set comes from the corresponding [broker setting](broker-configs.md), or else from the built-in\ndefault. Those settings can [change at run time](../operating/settings.md) for all nodes, and a new value applies to existing topics too. If one is set in several units, the finest wins.\n\n';
   const head = '| config | values | default | broker setting | description |\n|---|---|---|---|---|\n';
   const without =
     '\n## Configs that have no effect\n\n| config | values | default | broker setting | description | why it has no effect |\n|---|---|---|---|---|---|\n';

@@ -1,5 +1,5 @@
-import type { Command, HelpSection } from './command.js';
-import type { OptionSpec } from './options.js';
+import type { Command, HelpSection, Positional } from './command.js';
+import type { OptionSpec, OptionTable } from './options.js';
 import { registry } from './registry.js';
 
 const lineWidth = 120;
@@ -31,11 +31,8 @@ async function commandList(usage: string, prefix: string, others: readonly Row[]
 
 /** A command's help. `isFull` includes the advanced options. */
 export function commandHelp(commandName: string, command: Command, isFull: boolean): string {
-  const names = command.positionals
-    .map(({ name, isOptional, isRepeated }) => `${isOptional ? ` [${name}]` : ` ${name}`}${isRepeated ? '…' : ''}`)
-    .join('');
   return lines([
-    `Usage: millrace ${commandName}${names} [OPTIONS]`,
+    `Usage: ${synopsis(commandName, command.positionals)} [OPTIONS]`,
     '',
     command.summary,
     '',
@@ -45,9 +42,21 @@ export function commandHelp(commandName: string, command: Command, isFull: boole
   ]);
 }
 
+/** A command's name with its positional arguments. */
+export function synopsis(commandName: string, positionals: readonly Positional[]): string {
+  const names = positionals.map(
+    ({ name, isOptional, isRepeated }) => `${isOptional ? `[${name}]` : name}${isRepeated ? '…' : ''}`,
+  );
+  return ['millrace', commandName, ...names].join(' ');
+}
+
+/** Describes arguments and options in two columns. */
+export function argumentLines(positionals: readonly Positional[], options: OptionTable): readonly string[] {
+  return columns([...positionals.map(({ name, help }): Row => [name, help]), ...Object.entries(options).map(optionRow)]);
+}
+
 function flatOptions({ positionals, options }: Command): readonly string[] {
-  const argumentRows = positionals.map(({ name, help }): Row => [name, help]);
-  return columns([...argumentRows, ...Object.entries(options).map(optionRow), ['-h, --help', 'show this help']]);
+  return argumentLines(positionals, { ...options, help: { kind: 'flag', short: 'h', help: 'show this help' } });
 }
 
 function groupedOptions({ options, sections }: Command, isFull: boolean): readonly string[] {
@@ -92,7 +101,7 @@ function columns(rows: readonly Row[], width = widthOf(rows)): readonly string[]
 }
 
 function widthOf(rows: readonly Row[]): number {
-  return Math.max(...rows.map(([name]) => name.length).filter((length) => length <= nameWidthMax));
+  return Math.max(0, ...rows.map(([name]) => name.length).filter((length) => length <= nameWidthMax));
 }
 
 /** Breaks text at spaces into lines of at most `width` characters. */

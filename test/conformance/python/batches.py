@@ -1,4 +1,4 @@
-"""Record batch format v2, as described in section 10 of docs/reference/websocket-protocol.md. Supports uncompressed and gzip batches."""
+"""Record batch format v2, as described in section 9 of docs/reference/websocket-protocol.md. Supports uncompressed and gzip batches."""
 
 import gzip
 import struct

@@ -1,5 +1,5 @@
 // Everything that can make a cluster less than healthy. This is the only place that has these rules: `cluster status`, the console
-// and the metrics show what it finds, and each alert in examples/alerts.yml selects one of its entries (decision 0184).
+// and the metrics show what it finds, and each alert in examples/alerts.yml selects one of its entries.
 //
 // An entry has the name of its runbook in docs/OPERATING.md. It is `critical` if clients fail or wait now, and a `warning` if they
 // are at risk. What routine work also causes, such as a rolling restart, counts only after `graceMs`.

@@ -1,4 +1,4 @@
-// The last day of a node's main figures, and of the cluster's events as the node saw them (decision 0164).
+// The last day of a node's main figures, and of the cluster's events as the node saw them.
 //
 // The history is served from memory, and copied to DATA/history/ so that it survives a crash. It is expendable: the node never
 // waits for those files, at most one operation on them is in flight, and a failure is only logged.

@@ -180,7 +180,7 @@ function ioChoice(ioBackends: readonly StorePoint[]): readonly Choice[] {
     : [{ setting: 'io', reason: `${reason}; no reason to change it` }];
 }
 
-/** Settings whose default is best on every machine measured so far (decision 0027). */
+/** Settings whose default is best on every machine measured so far. */
 const socketChoices: readonly Choice[] = [
   {
     setting: 'socket.receive.buffer.bytes',

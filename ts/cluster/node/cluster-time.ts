@@ -1,4 +1,4 @@
-// Finds the cluster's time, so that one wrong clock neither deletes data nor stamps it wrongly (decision 0131).
+// Finds the cluster's time, so that one wrong clock neither deletes data nor stamps it wrongly.
 //
 // Every second a node asks all others for their system clock. The cluster's time is the first of these that exists:
 //

@@ -1,4 +1,4 @@
-// Decides whether nodes can be stopped now, for `millrace cluster ok-to-stop` (decision 0154).
+// Decides whether nodes can be stopped now, for `millrace cluster ok-to-stop`.
 //
 // The metadata alone is not enough: this node's copy may be behind, and a node that froze a moment ago is still in every ISR. So
 // a check takes three steps, which use only a request that every release understands:

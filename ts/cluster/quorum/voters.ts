@@ -5,7 +5,7 @@
 // while it still runs, after its replacement has one.
 //
 // Once the metadata has a `VoterChoice`, `--quorum` no longer counts, and the votes move one at a time towards `targetVoters`. An
-// operator records a choice (voter-choice.ts), and so does the controller when it can spread the voters over more racks (decision 0155).
+// operator records a choice (voter-choice.ts), and so does the controller when it can spread the voters over more racks.
 
 import type { VoterStatus } from '@millrace/protocol/admin/cluster-status';
 import { hasFeature } from '../../model/metadata-features.js';

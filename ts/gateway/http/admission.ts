@@ -2,7 +2,7 @@
 // site can make a visitor's browser call this address, in which case Origin names that site. An attacker can also point
 // their own host name at this node after the page has loaded (DNS rebinding), in which case Host carries that name. So Host
 // must be one of this node's names, and Origin, if present, must match Host, be explicitly allowed, or be the console
-// of another node of the cluster (decision 0163).
+// of another node of the cluster.
 
 import { isWildcard } from '@millrace/common/quantities';
 import type { ConsoleAddress } from '@millrace/protocol/admin/generated/api';

@@ -1,4 +1,4 @@
-// Shares HTTP connections, or memory for bodies, among the clients of one thread (decision 0180).
+// Shares HTTP connections, or memory for bodies, among the clients of one thread.
 //
 // Users are refused when their part is full. Untrusted clients, which are visitors and clients that are not identified yet, are never
 // refused, because the next one may turn out to be a user. They replace each other instead.

@@ -1,4 +1,4 @@
-// Limits per client address, and finding a client's address behind a proxy (decision 0085).
+// Limits per client address, and finding a client's address behind a proxy.
 
 import { canonicalHost } from '@millrace/protocol/security/host';
 import type { ClientTransport } from '../../model/config/listeners.js';

@@ -1,4 +1,4 @@
-// Spans for OpenTelemetry, after its conventions for messaging and Kafka (decision 0166).
+// Spans for OpenTelemetry, after its conventions for messaging and Kafka.
 //
 // `connect` loads this module only if the application has registered a tracer provider. The module imports nothing at run time: it
 // gets the provider, the context manager and the propagator from the object in which every copy of @opentelemetry/api 1.x keeps them.

@@ -14,7 +14,7 @@ const foreverMs = 2 ** 31 - 1;
 
 /**
  * The connection to the node that served this page. After an interruption, the client and its consumers reconnect
- * automatically, if necessary to another node (decision 0163). HTTP requests follow it there. The client is replaced only if it closes permanently, as when a different cluster appears at the same
+ * automatically, if necessary to another node. HTTP requests follow it there. The client is replaced only if it closes permanently, as when a different cluster appears at the same
  * address. All views then start over.
  */
 export class GatewayConnection {

@@ -1,4 +1,4 @@
-// Skipping one record of a consumer group, also while the group has members (decision 0162).
+// Skipping one record of a consumer group, also while the group has members.
 
 import { failed } from '@millrace/common/result';
 import type { SkipRecordRequest, SkipRecordResult } from '../../../model/groups/group-requests.js';

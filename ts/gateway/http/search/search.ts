@@ -1,4 +1,4 @@
-// One request of a search: it merges the partitions by time until its page is full or its budget is spent (decision 0160).
+// One request of a search: it merges the partitions by time until its page is full or its budget is spent.
 //
 // Each partition stays in offset order. A record's *merge time* is the largest timestamp up to it in its partition, which never
 // decreases, even if timestamps do. The search always works on the partition whose merge time is next: it returns that partition's

@@ -1,4 +1,4 @@
-// Reading a queue's dead letters and sending their records again, for the CLI and the console (decision 0162).
+// Reading a queue's dead letters and sending their records again, for the CLI and the console.
 
 import { messageOf } from '@millrace/common/result';
 import type { GroupStatus } from '@millrace/protocol/admin/group-status';

@@ -1,5 +1,5 @@
 // What callers and servers agree on. Requests and replies are ordinary records with Spring Kafka's headers, and a reply has the key
-// of its request. See decision 0144.
+// of its request.
 
 import type { ConsumerRecord } from '../consumer/batch.js';
 import { type Context, withRetries } from '../context.js';
