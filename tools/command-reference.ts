@@ -11,7 +11,7 @@ import { findCommands } from './command-registry.js';
 type Option = readonly [name: string, spec: OptionSpec];
 
 /** An option that this many commands have is described at the top of the page. */
-const commonUsesMin = 4;
+const commonUsesMin = 6;
 
 export async function commandReference(): Promise<string> {
   const commands = await Promise.all(
