@@ -250,7 +250,7 @@ export const brokerSettings = {
   dev: {
     kind: 'flag',
     default: false,
-    help: 'Require logins, on loopback only and without TLS, and allow local web pages. The user is dev, the password development, and the data in ./dev-data.',
+    help: 'Logins without TLS, on loopback only, as user dev with password development.',
   },
   insecure: {
     kind: 'flag',
